@@ -105,4 +105,4 @@ if __name__ == "__main__":
     for file in map(Path, sys.argv[1:]):
         for module, listing in json.loads(lzma.decompress(file.read_bytes())).items():
             for entry in missing(module, listing):
-                print(file.name.partition(".")[0], module.removeprefix("consensus_bench."), entry)
+                print(file.name.removesuffix(".definitions.xz"), module.removeprefix("consensus_bench."), entry)

@@ -3,10 +3,11 @@
     python tests/compatibility/record.py SOURCES NAME
 
 SOURCES is an unpacked release (``git archive``). The exported interface is written to NAME.json, all public
-definitions to NAME.definitions.xz, and the output to NAME.tar.xz. Run this once per release, and never edit those
-files.
+definitions to NAME.definitions.xz, the output to NAME.tar.xz, and the release's own mutants, examples, notebooks and
+scripts to NAME.programs.tar.xz. Run this once per release, and never edit those files.
 """
 
+import io
 import json
 import os
 import re
@@ -36,8 +37,22 @@ RUNS = {
     "plan": "plan --users us-east-1 --candidates us-east-1,us-west-2,eu-west-1 --replicas 3 --no-proof",
     "topology": "topology paxi-wan --no-figures",
     "break": "break own-value",
+    "throughput": "throughput --sites us-east-1,us-west-2,eu-west-1 --protocols raft --profile live/profile.toml "
+    "--duration 2 --runs 1 --no-sweeps --jobs 1",
+    "reproduce": "reproduce examples/experiment.toml --jobs 1",
+    "live-compare": f"live {SMALL} --protocols raft,etcd --duration 3",
+    "live-failover": f"live {SMALL} --protocols raft --fault crash-leader --at 2 --duration 7",
 }
-COPIED = {"docs/examples": "examples", "results/break/traces": "traces", "results/liveness": "liveness"}
+"""Output folder -> command line. The commands can read the ``COPIED`` folders."""
+COPIED = {
+    "docs/examples": "examples",
+    "results/break/traces": "traces",
+    "results/liveness": "liveness",
+    "results/live": "live",
+    "consensus_bench/reproduce/published": "published",
+}
+PROGRAMS = ("benchmarks", "docs", "results", "tests/mutants", "topologies")
+"""The folders whose Python files and notebooks use the package as a user's program would."""
 EXCLUDED_SUFFIXES = (".png", ".pyc")
 """These files are not archived, because they are large and no command reads them."""
 
@@ -49,6 +64,7 @@ def modules(sources):
     for prefix, folder in (("", "consensus_bench"), (top, "protocols")):
         for file in sorted((sources / folder).rglob("*.py")):
             found[prefix + ".".join(file.relative_to(sources).with_suffix("").parts).removesuffix(".__init__")] = file
+    found.pop("consensus_bench.fast.clock", None)  # it exists only inside a build
     return found
 
 
@@ -64,6 +80,23 @@ def record_definitions(sources, name):
             if path not in hidden
         }
     save(listing, HERE / f"{name}.definitions.xz")
+
+
+def record_programs(sources, name):
+    """Archive the ``PROGRAMS``, the test helpers that they import, and the code of the notebooks."""
+    found = [file for folder in PROGRAMS for file in (sources / folder).rglob("*")]
+    found += [*sources.glob("tests/**/*.py")]
+    with tarfile.open(HERE / f"{name}.programs.tar.xz", "w:xz") as archive:
+        for file in sorted({file for file in found if file.suffix in (".py", ".ipynb")}):
+            if file.name.startswith("test_"):
+                continue
+            code = file.read_bytes()
+            if file.suffix == ".ipynb":
+                cells = [cell["source"] for cell in json.loads(code)["cells"] if cell["cell_type"] == "code"]
+                code = "\n".join(map("".join, cells)).encode()
+            member = tarfile.TarInfo(file.relative_to(sources).as_posix())
+            member.size = len(code)
+            archive.addfile(member, io.BytesIO(code))
 
 
 def public_names(sources):
@@ -89,20 +122,22 @@ def public_names(sources):
 
 def record(sources, name):
     """Write the fixtures. The working directory must be empty, and the release must be on ``sys.path``."""
+    import consensus_bench
     from consensus_bench import Scenario
     from consensus_bench.contract import Replica
     from consensus_bench.contract.registry import find_protocol, protocol_names
 
+    assert Path(consensus_bench.__file__).is_relative_to(sources), "another copy of the package was imported"
+    for source, folder in COPIED.items():
+        shutil.copytree(sources / source, folder, ignore=shutil.ignore_patterns("make.py", "*.svg"))
     runs = {}
     for folder, line in RUNS.items():
-        if folder in commands():
-            args = shlex.split(line) + ["--json"] * ("--json" in flags(commands()[folder]))
+        if command := commands().get(line.split()[0]):
+            args = shlex.split(line) + ["--json"] * ("--json" in flags(command))
             main = [sys.executable, "-c", "from consensus_bench.cli import main; main()"]
             output = subprocess.run([*main, *args, "--out", folder], check=True, stdout=subprocess.PIPE).stdout
             keys = sorted(json.loads(output)) if "--json" in args else []
             runs[folder] = {"command": shlex.join(args), "json": " ".join(keys), "columns": columns(Path(folder))}
-    for source, folder in COPIED.items():
-        shutil.copytree(sources / source, folder, ignore=shutil.ignore_patterns("make.py", "*.svg"))
     with tarfile.open(HERE / f"{name}.tar.xz", "w:xz") as archive:
         for file in sorted(Path().rglob("*")):
             if file.is_file() and file.suffix not in EXCLUDED_SUFFIXES:
@@ -136,9 +171,11 @@ def main(sources, name):
         )
         sys.path[:0] = [str(sources), site]
         os.environ["PYTHONPATH"] = os.pathsep.join(sys.path[:2])
+        os.environ["CONSENSUS_BENCH_PURE"] = "1"
         os.chdir(work)
         record(sources, name)
         record_definitions(sources, name)
+        record_programs(sources, name)
 
 
 if __name__ == "__main__":

@@ -2,23 +2,39 @@
 
 import json
 import shlex
+import shutil
 import tomllib
 
 import pandas as pd
 import pytest
 from blank_figures import skip_rendering
 from interface import columns
-from released import SNAPSHOTS, files, invoke, unpack
+from released import RELEASES, SNAPSHOTS, files, invoke, unpack
 
 import consensus_bench
+from consensus_bench.contract.registry import find_protocol
+from consensus_bench.experiments.config.profile_tables import parse_profile
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import load_scenario, read_toml
+from consensus_bench.experiments.config.scenario_versions import VERSION
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.reproduce.experiment import read_experiment
 
-TABLES = {"compare": "summary", "failover": "failover", "soak": "runs"}
+TABLES = {
+    "compare": "summary",
+    "failover": "failover",
+    "soak": "runs",
+    "throughput": "throughput",
+    "reproduce": "values",
+    "live-compare": "summary",
+    "live-failover": "failover",
+}
+NEUTRAL_OPTIONS = set()
+"""Options added since the last release that need no former value, although their default is not zero or false. Give
+the reason next to each: it has no effect unless another option is set, or it belongs to the correction of a bug."""
 
 
 def folders(*kinds, slow=()):
@@ -36,7 +52,7 @@ def _no_rendering(monkeypatch):
     skip_rendering(monkeypatch)
 
 
-@folders("compare", "failover", "elections", "soak", "study")
+@folders(*TABLES, "elections", "study")
 def test_folder_loads_without_losing_values(release, kind, tmp_path):
     folder = unpack(release, kind, tmp_path)
     loaded = consensus_bench.load(folder)
@@ -44,18 +60,26 @@ def test_folder_loads_without_losing_values(release, kind, tmp_path):
         assert sum(loaded.elect_ms) / 5 == pytest.approx(loaded.manifest["summary"]["mean"])
         return
     table = loaded if kind == "study" else getattr(loaded, TABLES[kind])
-    stored = pd.read_parquet(folder / "results") if kind == "study" else pd.read_csv(folder / f"{TABLES[kind]}.csv")
+    stored = (
+        pd.read_parquet(folder / "results")
+        if kind == "study"
+        else pd.read_csv(folder / f"{kind if kind == 'reproduce' else TABLES[kind]}.csv")
+    )
     numbers = stored.select_dtypes("float").dropna(axis="columns")
     assert numbers.size
     pd.testing.assert_frame_equal(table[numbers.columns], numbers, check_dtype=False)
 
 
-@folders("compare", "failover", "elections", slow=("compare", "failover"))
+_REPORTED = ("compare", "failover", "throughput", "live-compare", "live-failover")
+
+
+@folders("elections", *_REPORTED, slow=_REPORTED)
 def test_report_is_written_again_in_place(release, kind, tmp_path):
     folder = unpack(release, kind, tmp_path)
+    written_ns = (folder / "report.html").stat().st_mtime_ns
     assert invoke("report", folder).exit_code == 0
-    assert (folder / "report.html").read_bytes() != files(release)[f"{kind}/report.html"]
-    assert "multi-paxos" in (folder / "report.html").read_text().lower()
+    assert (folder / "report.html").stat().st_mtime_ns > written_ns
+    assert ("raft" if kind in _REPORTED[2:] else "multi-paxos") in (folder / "report.html").read_text().lower()
 
 
 @folders("compare", "failover")
@@ -66,6 +90,9 @@ def test_saved_scenario_resolves_to_the_options_that_it_ran_with(release, kind, 
     options = {entry.label: entry.all_options(3) for entry in setup.entries}
     for label, former in recorded.items():
         assert json.loads(json.dumps({name: getattr(options[label], name) for name in former})) == former
+        known = {*SNAPSHOTS[RELEASES[-1]]["options"][label], *former, *NEUTRAL_OPTIONS}
+        added = {*find_protocol(label).options_type.__struct_fields__} - known
+        assert {name for name in added if getattr(options[label], name)} == set(), "a new option changes old scenarios"
     is_first_release = release == "e1476ae"
     assert options["multi-paxos"].pre_vote is not is_first_release
     assert options["epaxos"].execution_order == ("published" if is_first_release else "pairwise")
@@ -75,9 +102,27 @@ def test_saved_scenario_resolves_to_the_options_that_it_ran_with(release, kind, 
         ]
 
 
-def test_saved_study_and_plan(tmp_path):
-    assert len(prepare_study(read_toml(unpack("7157d31", "study", tmp_path) / "scenario.toml")).runs) == 6
-    assert prepare(load_scenario(unpack("7157d31", "plan/plan.toml", tmp_path))).leader_site == "us-east-1"
+@pytest.mark.parametrize("release", RELEASES[1:])
+def test_saved_study_and_plan(release, tmp_path):
+    assert len(prepare_study(read_toml(unpack(release, "study", tmp_path) / "scenario.toml")).runs) == 6
+    assert prepare(load_scenario(unpack(release, "plan/plan.toml", tmp_path))).leader_site == "us-east-1"
+
+
+@pytest.mark.parametrize("release", RELEASES[2:])
+def test_profile_file_keeps_its_costs(release, tmp_path):
+    path = unpack(release, "live/profile.toml", tmp_path)
+    profile = parse_profile(str(path))
+    costs = {key: value for key, value in tomllib.loads(path.read_text()).items() if isinstance(value, float)}
+    assert costs and {key: getattr(profile, key) for key in costs} == costs
+
+
+@pytest.mark.parametrize("release", RELEASES[2:])
+def test_experiment_files_keep_their_cases(release, tmp_path):
+    for path in (
+        *unpack(release, "published", tmp_path).iterdir(),
+        unpack(release, "examples/experiment.toml", tmp_path),
+    ):
+        assert len(read_experiment(path).cases) == len(tomllib.loads(path.read_text())["case"]) > 0
 
 
 def test_diff_names_what_differs_between_releases(tmp_path):
@@ -109,10 +154,19 @@ def test_example_protocol_runs(release, tmp_path):
     assert result.ok and result.summary["count"].min() > 0
 
 
-@pytest.mark.parametrize("kind", ["compare", "failover", "elections", "soak", "study", "plan", "topology"])
-def test_released_command_writes_the_released_columns(kind, tmp_path):
+@pytest.mark.parametrize(
+    "kind",
+    [
+        *("compare", "failover", "elections", "soak", "study", "plan", "topology", "reproduce"),
+        *(pytest.param(kind, marks=pytest.mark.slow) for kind in ("throughput", "live-compare", "live-failover")),
+    ],
+)
+def test_released_command_writes_the_released_columns(kind, tmp_path, monkeypatch):
     runs = {release: each["runs"][kind] for release, each in SNAPSHOTS.items() if kind in each["runs"]}
     (command,) = {run["command"] for run in runs.values()}
+    if "etcd" in command and not shutil.which("etcd"):
+        pytest.skip("etcd is not installed")
+    monkeypatch.chdir(unpack(RELEASES[-1], "", tmp_path))  # for the files that the command names
     out = tmp_path / "out"
     keys, written = {*json.loads(invoke(*shlex.split(command), "--out", out).stdout)}, columns(out)
     for release, run in runs.items():
@@ -128,7 +182,7 @@ def test_released_command_writes_the_released_columns(kind, tmp_path):
             assert json.loads(invoke("diff", unpack(release, kind, tmp_path), out, "--json").stdout)["changes"]
     for file in out.glob("*.toml"):
         saved = tomllib.loads(file.read_text())
-        assert (saved["version"], saved["defaults"]["raft"]["pre_vote"]) == (2, True)
+        assert (saved["version"], saved["defaults"]["raft"]["pre_vote"]) == (VERSION, True)
 
 
 def test_the_checks_that_are_not_safety_checks_keep_their_saved_names():

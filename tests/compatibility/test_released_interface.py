@@ -10,7 +10,7 @@ from pkgutil import iter_modules
 
 import pytest
 from interface import commands, defaults, flags, parameters
-from released import SNAPSHOTS, unpack
+from released import SNAPSHOTS, UNVERSIONED, unpack
 
 import consensus_bench
 from consensus_bench import compat
@@ -85,9 +85,12 @@ def test_flags(release):
 @each_release
 def test_every_changed_default_is_migrated(release):
     for name, former in SNAPSHOTS[release]["options"].items():
-        current, migrated = defaults(find_protocol(name).options_type), FORMER_DEFAULTS[release].get(name, {})
-        assert migrated.keys() <= current.keys()
-        assert {option: (current | migrated).get(option) for option in former} == former
+        current = defaults(find_protocol(name).options_type)
+        assert former.keys() <= current.keys()
+        if release in UNVERSIONED:  # later files record their defaults, which test_released_folders.py checks
+            migrated = FORMER_DEFAULTS[release].get(name, {})
+            assert migrated.keys() <= current.keys()
+            assert {option: (current | migrated)[option] for option in former} == former
     former, current = SNAPSHOTS[release]["scenario"], defaults(consensus_bench.Scenario)
     assert {key: current.get(key) for key in former} == former  # saved studies and plans rely on these
 
