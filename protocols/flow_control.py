@@ -2,7 +2,7 @@
 
 The *backlog* is the older data that a peer is missing. A NIC transmits in order, so sending the backlog delays every
 new command queued behind it. A replica therefore sends each peer one chunk of backlog at a time, and sends the next
-after an acknowledgement or a timeout.
+after an acknowledgement or a timeout. On a slow NIC or link, chunks are smaller.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from consensus_bench.contract import Command
+from consensus_bench.contract import Command, Context, State
 
 CHUNK_BYTES: Final = 2 << 20
 """Maximum backlog in flight to one peer: 17 ms on a 1 Gb/s link."""
@@ -22,6 +22,12 @@ prolong that outage, so this limit is high. Its only purpose is to bound the del
 at least ``CHUNK_BYTES``, even if the total then exceeds this limit."""
 HEADER_BYTES: Final = 48
 """Approximate wire size of a command without its payload."""
+_NIC_MS: Final = 20
+"""Maximum time for which a chunk occupies the NIC, and so delays new commands."""
+_BLOCKING_MS: Final = 200
+"""Maximum time for which a chunk occupies a link, or urgent chunks the NIC. It is well below the default timeouts."""
+_PATIENCE_NS: Final = 5_000_000_000
+"""How long the log is retained for a peer that makes no progress."""
 
 
 def command_bytes(command: Command) -> int:
@@ -34,6 +40,21 @@ def urgent_chunk(peers: int) -> int:
     return max(CHUNK_BYTES, URGENT_BYTES // max(peers, 1))
 
 
+def chunk_bytes(ctx: Context) -> int:
+    """Return the chunk size for the bandwidths of this replica."""
+    return _within(_within(CHUNK_BYTES, ctx.nic_rate, _NIC_MS), ctx.link_rate, _BLOCKING_MS)
+
+
+def urgent_chunk_bytes(ctx: Context, peers: int) -> int:
+    """Return ``urgent_chunk`` for the bandwidths of this replica."""
+    size = _within(urgent_chunk(peers), ctx.nic_rate // max(peers, 1), _BLOCKING_MS)
+    return max(chunk_bytes(ctx), _within(size, ctx.link_rate, _BLOCKING_MS))
+
+
+def _within(size: int, rate: int, milliseconds: int) -> int:
+    return max(1, min(size, rate * milliseconds // 1000)) if rate else size
+
+
 def count_fitting(commands: Iterable[Command], budget: int = CHUNK_BYTES) -> int:
     """Return how many leading ``commands`` fit into ``budget``. The first always counts, whatever its size."""
     count = 0
@@ -43,3 +64,38 @@ def count_fitting(commands: Iterable[Command], budget: int = CHUNK_BYTES) -> int
             break
         count += 1
     return count
+
+
+class Retention(State):
+    """Postpones log compaction for peers that are receiving a large snapshot, until they have caught up.
+
+    Otherwise the entries after the snapshot would be compacted during the transfer, and under load the peer would need
+    one snapshot after another.
+    """
+
+    __slots__ = ("needed",)
+
+    def __init__(self) -> None:
+        self.needed: dict[int, tuple[int, int]] = {}
+        """By peer: the first position that it may need, and when that position last advanced."""
+
+    def begin(self, ctx: Context, peer: int, first: int) -> None:
+        """Retain the log from ``first`` on if a snapshot is being streamed to ``peer``."""
+        if peer not in self.needed and ctx.snapshot_in_flight(peer):
+            self.needed[peer] = (first, ctx.clock_ns)
+
+    def advance(self, ctx: Context, peer: int, first: int) -> None:
+        """Record that ``peer`` has all positions below ``first``."""
+        if peer in self.needed and first > self.needed[peer][0]:
+            self.needed[peer] = (first, ctx.clock_ns)
+
+    def first_kept(self, ctx: Context, first: int, limit: int) -> int:
+        """Return the first position that compaction must keep: ``first``, or up to ``limit`` positions earlier.
+
+        Peers that have caught up, have stalled or are more than ``limit`` behind are released.
+        """
+        for peer, (needed, since_ns) in list(self.needed.items()):
+            catching_up = needed < first and ctx.clock_ns - since_ns < _PATIENCE_NS
+            if first - needed > limit or not (catching_up or ctx.snapshot_in_flight(peer)):
+                del self.needed[peer]
+        return min([first, *[needed for needed, _ in self.needed.values()]])

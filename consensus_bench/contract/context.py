@@ -55,9 +55,13 @@ class Context:
     ``incarnation`` is a number that changes with every restart and is never reused, even after disk loss or clock
     errors. Use it to discard replies to requests that were sent before a restart. Drivers count restarts; a production
     server would draw a random 128-bit number at startup.
+
+    ``nic_rate`` and ``link_rate`` are the bandwidths of the replica's NIC and of each of its links in bytes per second,
+    or 0 if they are unlimited or unknown. Like ``throttle`` and ``snapshot_in_flight``, they serve flow control, and
+    only the simulator models them. Safety must not depend on them.
     """
 
-    __slots__ = ("_record", "clock_ns", "effects", "incarnation", "wrote")
+    __slots__ = ("_record", "clock_ns", "effects", "incarnation", "link_rate", "nic_rate", "wrote")
 
     def __init__(self) -> None:
         self.effects: list[Effect] = []
@@ -65,6 +69,7 @@ class Context:
         self.clock_ns = 0
         self.incarnation = 0
         self.wrote = False
+        self.nic_rate = self.link_rate = 0
 
     def send(self, to: ReplicaId, message: Message) -> None:
         """Send ``message`` once all earlier writes, including this handler's, are durable.
@@ -84,6 +89,34 @@ class Context:
     def broadcast_unsynced(self, targets: Sequence[ReplicaId], message: Message) -> None:
         """``send_unsynced`` the same message to each of ``targets``."""
         self._record((BROADCAST_UNSYNCED, targets, message))
+
+    def send_catch_up(self, to: ReplicaId, message: Message, synced: bool = False) -> None:
+        """Send committed data to a lagging replica, with ``send`` if ``synced`` and otherwise with ``send_unsynced``.
+
+        The time that the message occupies its link does not hold back client requests.
+        """
+        if synced:
+            self.send(to, message)
+        else:
+            self.send_unsynced(to, message)
+
+    def throttle(self, requests: list[Command]) -> list[Command]:
+        """Return the leading ``requests`` that can be handled at once. Call it before working off a queue.
+
+        The driver takes the others back, and passes them to ``on_request`` as its backpressure allows.
+        """
+        return requests
+
+    def snapshot_in_flight(self, to: ReplicaId) -> bool:
+        """Return whether ``to``, which may be this replica, is receiving a large snapshot or has just received one.
+
+        A message with a large ``Snapshot`` in one of its fields is streamed in the background, so later messages
+        overtake it. Other snapshots for the same replica are dropped meanwhile.
+        """
+        return False
+
+    def cancel_snapshot(self, to: ReplicaId) -> None:
+        """Abort the snapshot that this replica is streaming to ``to``, or that it is receiving if it is ``to``."""
 
     def persist(self, key: Hashable, value: Any) -> None:
         """Write ``key -> value`` (an immutable value) to stable storage, as part of this handler's atomic record."""

@@ -174,6 +174,8 @@ class Population:
         kind, key, value, size = next(client.stream)
         client.sequence += 1
         command = Command(client.number, client.sequence, kind, key, value, size)
+        if size != self.world.workload.size and kind != "get":
+            self.world.transfers.value_sizes[value] = size
         if client.contact and self.world.reachable(client.site.index, client.site.contacts[0]):
             client.contact = 0
         request = client.pending[client.sequence] = _Request(command, due_ns, client.contact)

@@ -76,6 +76,7 @@ class Hardware(metaclass=ABCMeta):
         "execute_ns",
         "handlers",
         "incarnation",
+        "link_ps",
         "links",
         "me",
         "ps_per_byte",
@@ -98,6 +99,7 @@ class Hardware(metaclass=ABCMeta):
         self.timer_stream = timer_stream
         self.set_cpu_costs(profile)
         self.ps_per_byte = ps_per_byte(profile.bandwidth_mbps)
+        self.link_ps = ps_per_byte(profile.link_mbps)
         self.links: list[Link] = []  # to each replica
         self.response_links: list[Link] = []  # by client number, to that client's site
         self.alive = True

@@ -23,6 +23,7 @@ from consensus_bench.simulation.contents import commands_in, conflicts, dependen
 from consensus_bench.simulation.events import Delivery, Response
 from consensus_bench.simulation.hardware import Hardware, LocalClock, ps_per_byte
 from consensus_bench.simulation.network import Link
+from consensus_bench.simulation.transfers import snapshot_fields
 
 RESPONSE_BYTES: Final = FRAME_BYTES + 16
 """Size of a response without its value: the frame and the operation ID."""
@@ -33,6 +34,8 @@ MAX_SLACK_NS: Final = 200_000_000
 
 It is well below an election timeout, so that heartbeats delayed by this backlog do not cause an election.
 """
+_MAX_CATCH_UP_NS: Final = 500_000_000
+"""Catch-up traffic counts as backlog only where a link's queue exceeds this time, which bounds that queue."""
 ADMIT: Final = object()
 """Name of the machine's internal timer that admits queued client requests."""
 
@@ -56,7 +59,7 @@ class SimulatorContext(Context):
 
     The *backlog* is the time needed to finish the work queued at the busiest resource (CPU, NIC, a link or the disk).
     While it exceeds the limit ``_backlog_ns``, client requests are queued instead of handled. A limit of 0 disables
-    this backpressure.
+    this backpressure. No quorum waits for catch-up traffic, so the backlog of a link excludes it.
     """
 
     __slots__ = (
@@ -108,8 +111,10 @@ class SimulatorContext(Context):
         "_sent_bytes",
         "_sizers",
         "_slack_ns",
+        "_snapshot_fields",
         "_store",
         "_timers",
+        "_transfers",
         "_value_bytes",
         "_verifier",
         "_writes",
@@ -136,7 +141,10 @@ class SimulatorContext(Context):
         self.take_costs()
         self._ps_per_byte = machine.ps_per_byte
         profile = machine.world.profile_of(machine.me)
-        self._link_ps = ps_per_byte(profile.link_mbps)
+        self._link_ps = machine.link_ps
+        self.nic_rate, self.link_rate = round(profile.bandwidth_mbps * 125_000), round(profile.link_mbps * 125_000)
+        self._transfers = machine.world.transfers
+        self._snapshot_fields = snapshot_fields(machine.world.protocol.handlers)
         self._disk_ps = ps_per_byte(profile.disk_mbps)
         if self._value_bytes * self._disk_ps // 1000 < machine.receive_ns // 100:
             # With this profile, writing a value takes under 1 % of the time to receive a message. Ignore the disk's
@@ -254,7 +262,7 @@ class SimulatorContext(Context):
         """
         now, queued = self._now, self._queued_requests
         limit = max(now + self._backlog_ns, self._idle_at() + self._backlog_ns // 4)
-        replicate_ps = max((len(self._links) - 1) * self._ps_per_byte, self._link_ps, self._disk_ps)
+        replicate_ps = self._replicate_ps()
         expected = max(now, self._idle_at())
         while queued and self.machine.alive and max(expected, self._idle_at()) <= limit:
             event = queued.popleft()
@@ -266,6 +274,23 @@ class SimulatorContext(Context):
                 self.deliver(event, True)
         if queued:
             self._admit_later(now)
+
+    def _replicate_ps(self) -> int:
+        """Return the time for which replicating one byte occupies the slowest resource."""
+        return max((len(self._links) - 1) * self._ps_per_byte, self._link_ps, self._disk_ps)
+
+    def throttle(self, requests: list[Command]) -> list[Command]:
+        if not self._backlog_ns:
+            return requests
+        count, left_ns, now = 0, self._backlog_ns, self._now
+        while count < len(requests) and left_ns > 0:
+            left_ns -= (REQUEST_BYTES + requests[count].size) * self._replicate_ps() // 1000
+            count += 1
+        if count < len(requests) and not self._queued_requests:
+            self._admit_later(now)
+        for command in reversed(requests[count:]):  # they are older than the queued requests
+            self._queued_requests.appendleft(Delivery(self.request, self._incarnation, now, now, command))
+        return requests[:count]
 
     def _reserve(self, now: int, request: Any) -> int:
         """Add the execution time of the writes in ``request`` to the backlog, and return their payload bytes."""
@@ -354,6 +379,9 @@ class SimulatorContext(Context):
         size = self._fixed_sizes.get(type(message))
         dependencies = 0
         if size is None:
+            if type(message) in self._snapshot_fields:
+                self._transmit((to,), message, self._durable, True)
+                return
             size, dependencies = self._size_of(message), dependency_entries(message)
         if to == self._me:  # delivered once earlier writes are durable
             self._send_to_self(self._visible_ns(), message)
@@ -373,13 +401,16 @@ class SimulatorContext(Context):
             self._incarnation, leave if leave > self._durable else self._durable, message, size, dependencies
         )
 
-    def _occupy(self, link: Link, sent_ns: int, size: int) -> int:
+    def _occupy(self, link: Link, sent_ns: int, size: int, catch_up: bool = False) -> int:
         """Return when ``link`` has transmitted a message whose last byte leaves the NIC at ``sent_ns``.
 
         The link can start as soon as the NIC sends the first byte.
         """
-        end = link.occupy(sent_ns - size * self._ps_per_byte // 1000, size * self._link_ps // 1000)
-        self._drained = max(self._drained, end)
+        start, duration = sent_ns - size * self._ps_per_byte // 1000, size * self._link_ps // 1000
+        end = link.occupy(start, duration)
+        if not catch_up:
+            link.foreground_ns = max(link.foreground_ns, start) + duration
+        self._drained = max(self._drained, link.foreground_ns, end - _MAX_CATCH_UP_NS)
         return max(sent_ns, end)
 
     def broadcast(self, targets: Sequence[int], message: Any) -> None:
@@ -391,7 +422,12 @@ class SimulatorContext(Context):
     def broadcast_unsynced(self, targets: Sequence[int], message: Any) -> None:
         self._transmit(targets, message, 0, False)
 
-    def _transmit(self, targets: Sequence[int], message: Any, durable_ns: int, synced: bool) -> None:
+    def send_catch_up(self, to: int, message: Any, synced: bool = False) -> None:
+        self._transmit((to,), message, self._durable if synced else 0, synced, True)
+
+    def _transmit(
+        self, targets: Sequence[int], message: Any, durable_ns: int, synced: bool, catch_up: bool = False
+    ) -> None:
         """Send ``message`` to each target in turn, no earlier than ``durable_ns``.
 
         Synced and unsynced messages use separate FIFO lanes of a link.
@@ -400,6 +436,11 @@ class SimulatorContext(Context):
         dependencies = 0
         if size is None:
             size, dependencies = self._size_of(message), dependency_entries(message)
+            if type(message) in self._snapshot_fields:
+                payload = self._transfers.payload_bytes(message, self._snapshot_fields[type(message)])
+                if payload is not None:
+                    size += payload
+                    targets = [to for to in targets if not self._stream(to, message, size, durable_ns)]
         transmit_ns = size * self._ps_per_byte // 1000
         send_ns = self._send_ns + size * self._byte_ps // 1000 + dependencies * self._dependency_ns
         me, links, incarnation = self._me, self._links, self._incarnation
@@ -413,7 +454,7 @@ class SimulatorContext(Context):
             leave = nic_free = (cpu_free if cpu_free > nic_free else nic_free) + transmit_ns
             link = links[to]
             if self._link_ps:
-                leave = self._occupy(link, leave, size)
+                leave = self._occupy(link, leave, size, catch_up)
             if durable_ns > leave:
                 leave = durable_ns
             lane = link.synced if synced else link.unsynced
@@ -422,6 +463,42 @@ class SimulatorContext(Context):
         self.message_ns += sent * send_ns
         self._sent += sent
         self._sent_bytes += sent * size
+
+    def _stream(self, to: int, message: Any, size: int, durable_ns: int) -> bool:
+        """Stream or drop a message with a snapshot, or return False if it is to be sent like any other."""
+        if to == self._me:
+            return False
+        if self._transfers.in_flight(to):
+            return True
+        if not self._transfers.start(self._me, to, message, size, max(self._cpu_free, durable_ns)):
+            return False
+        self._sent += 1
+        return True
+
+    def send_chunk(self, now: int, link: Link, size: int) -> int:
+        """Queue ``size`` bytes of a snapshot at the CPU, the NIC and ``link``, and return when they have been sent.
+
+        The CPU prepares the next chunk while the NIC sends this one, so their times overlap.
+        """
+        cost = size * self._byte_ps // 1000
+        self._cpu_free = max(self._cpu_free, now) + cost
+        self.message_ns += cost
+        self._sent_bytes += size
+        self._nic_free = sent_ns = max(self._nic_free, now) + size * self._ps_per_byte // 1000
+        return max(self._cpu_free, self._occupy(link, sent_ns, size, True) if self._link_ps else sent_ns)
+
+    def receive_chunk(self, now: int, size: int) -> int:
+        """Queue ``size`` bytes of a snapshot at the CPU, and return when they have been processed."""
+        cost = size * self._byte_ps // 1000
+        self._cpu_free = max(self._cpu_free, now) + cost
+        self.message_ns += cost
+        return self._cpu_free
+
+    def snapshot_in_flight(self, to: int) -> bool:
+        return self._transfers.in_flight(to)
+
+    def cancel_snapshot(self, to: int) -> None:
+        self._transfers.cancel(self._me, to)
 
     def _send_to_self(self, at_ns: int, message: Any) -> None:
         """Send a message to this replica, bypassing the NIC and the network."""

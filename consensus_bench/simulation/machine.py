@@ -22,6 +22,7 @@ class Machine(Hardware):
     def __init__(self, world: WorldState, me: int, replica: Replica, disk: Disk, timer_stream: Random) -> None:
         super().__init__(world, me, disk, timer_stream)
         self.context = self.new_context()
+        world.transfers.machines[me] = self
         self._boot(replica, 0)
 
     def _boot(self, replica: Replica, now_ns: int) -> None:
@@ -51,6 +52,10 @@ class Machine(Hardware):
     def request_callback(self) -> Callable[[Any], None]:
         """The callback that delivers a client's request to this machine."""
         return self.context.request
+
+    def is_paused(self) -> bool:
+        """Return whether the process is suspended."""
+        return False
 
     def counters(self) -> Counters:
         """Return the machine's cumulative counters."""

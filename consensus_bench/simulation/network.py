@@ -16,6 +16,8 @@ from consensus_bench.simulation.randomness import stream
 if TYPE_CHECKING:
     import numpy as np
 
+    from consensus_bench.simulation.faults.impairments import Impairments
+
 TICK_BITS: Final = 28
 """The delay of a link can change once per tick of 2^28 ns (268 ms)."""
 TICKS: Final = 512
@@ -126,16 +128,27 @@ class Link:
     """One direction between two endpoints. ``callback`` receives each arriving event.
 
     A link has two FIFO lanes. ``synced`` carries the messages that wait for the sender's fsync, and ``unsynced`` those
-    that do not. An unsynced message may overtake a synced one.
+    that do not. An unsynced message may overtake a synced one. ``impairments`` is set if faults can affect the link.
     """
 
-    __slots__ = ("_clock", "busy_ns", "callback", "delays", "free_ns", "synced", "unsynced")
+    __slots__ = (
+        "_clock",
+        "busy_ns",
+        "callback",
+        "delays",
+        "foreground_ns",
+        "free_ns",
+        "impairments",
+        "synced",
+        "unsynced",
+    )
 
     def __init__(self, clock: Clock, delays: Delays, callback: Callable[[Any], None]) -> None:
         self._clock = clock
         self.delays = delays
         self.callback = callback
         self.busy_ns = 0  # total transmission time, if its bandwidth is limited
+        self.impairments: Impairments | None = None
         self.reconnect()
 
     def reconnect(self) -> None:
@@ -143,6 +156,16 @@ class Link:
         self.synced = Lane(self._clock, self)
         self.unsynced = Lane(self._clock, self)
         self.free_ns = 0
+        self.foreground_ns = 0  # when the link would be free if it carried no catch-up traffic
+
+    def is_cut(self) -> bool:
+        """Return whether the link is partitioned."""
+        return self.impairments is not None and self.impairments.is_cut()
+
+    def one_way_ns(self) -> int:
+        """Return the current delay, including that of faults."""
+        delay_ns = self.delays[self._clock.now >> TICK_BITS & LAST_TICK]
+        return delay_ns if self.impairments is None else delay_ns + self.impairments.extra_delay_ns()
 
     def occupy(self, at_ns: int, duration_ns: int) -> int:
         """Queue a transmission at ``at_ns``, and return the time at which it ends."""

@@ -17,6 +17,7 @@ from consensus_bench.simulation.faults import Fault, Nemesis
 from consensus_bench.simulation.network import NO_JITTER, Geography, Jitter
 from consensus_bench.simulation.operations import Operations
 from consensus_bench.simulation.profiles import Profile
+from consensus_bench.simulation.transfers import Transfers
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.workload_trace import WorkloadTrace
 from consensus_bench.topology.matrix import Topology
@@ -102,6 +103,7 @@ class WorldState(ABC):
         self.protocol = find_protocol(settings.protocol)
         self.options = make_options(self.protocol, settings.options, size)
         self.cluster = Cluster(size, geography.replica_delays(), settings.first_leader, ns(settings.profile.fsync_ms))
+        self.transfers = Transfers(self.env, ns(self.options.retry_ms), settings.workload.size)
         self.keeps_disks = settings.crashable or settings.has_faults
         """Whether disks store their contents, which restarts require."""
         self.verifier = DurableVerifier(size, self.protocol.decides, self.env, self.keeps_disks)

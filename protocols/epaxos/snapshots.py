@@ -132,8 +132,8 @@ class Snapshots(State):
 
     def take(self, epaxos: EPaxos, ctx: Context, to: int) -> None:
         """Request a snapshot of the current state for replica ``to``, which may be this one. A replica under repair
-        takes no snapshots."""
-        if epaxos.repair.lost_state:
+        takes no snapshots, and none is taken for a replica that is receiving one."""
+        if epaxos.repair.lost_state or ctx.snapshot_in_flight(to):
             return
         graph = epaxos.graph
         position = sum(graph.executed_upto) + sum(map(len, graph.executed_ahead)) + epaxos.cluster.size
@@ -187,6 +187,16 @@ class Snapshots(State):
             self.adopt(epaxos, ctx, message.snapshot, message.image)
             ctx.persist(IMAGE, (message.snapshot, message.image))
         elif self.compacts_more(epaxos, message.image) and not epaxos.graph.paused:
+            epaxos.graph.paused = True
+            epaxos.catch_up.in_flight.clear()
+
+    def pause_for_transfer(self, epaxos: EPaxos, ctx: Context) -> None:
+        """Pause execution as soon as a large snapshot starts to arrive, and request a later one.
+
+        This replica may already be ahead of the snapshot, and ``on_install`` would find out only after the transfer.
+        """
+        if epaxos.repair.lost_state and not epaxos.graph.paused and ctx.snapshot_in_flight(epaxos.me):
+            ctx.cancel_snapshot(epaxos.me)
             epaxos.graph.paused = True
             epaxos.catch_up.in_flight.clear()
 

@@ -60,7 +60,7 @@ from consensus_bench.contract import (
     ns,
 )
 from consensus_bench.protocols.fifo import Fifo
-from consensus_bench.protocols.flow_control import command_bytes, count_fitting, urgent_chunk
+from consensus_bench.protocols.flow_control import chunk_bytes, command_bytes, count_fitting, urgent_chunk_bytes
 from consensus_bench.protocols.quorums import majority
 from consensus_bench.protocols.sessions import Sessions
 from consensus_bench.protocols.slots import CHOSEN, FIRST_SLOT, Slots
@@ -496,7 +496,7 @@ class MultiPaxosCore(Replica):
 
     def _retransmit(self, ctx: Context) -> None:
         """Retransmit one chunk of the lost proposals, oldest first, to the acceptors that have not voted for them."""
-        budget = urgent_chunk(len(self.others))
+        budget = urgent_chunk_bytes(ctx, len(self.others))
         lost = sorted([slot for slot in self.proposed if slot < self.lost_below])
         if not lost:
             self.lost_below = self.resent_last = self.resent_before = 0
@@ -569,7 +569,8 @@ class MultiPaxosCore(Replica):
     def _send_chosen(self, ctx: Context, to: int, first: int) -> None:
         if first < self.slot_out:
             values = self.log.values(first, min(first + MAX_CHOSEN, self.slot_out))
-            ctx.send_unsynced(to, Chosen(self.promised, first, values[: count_fitting(values)], self.slot_out))
+            chunk = values[: count_fitting(values, chunk_bytes(ctx))]
+            ctx.send_catch_up(to, Chosen(self.promised, first, chunk, self.slot_out))
 
     def on_chosen(self, ctx: Context, source: int, message: Chosen) -> None:
         """Learn the chosen values and request the next chunk."""
@@ -696,7 +697,7 @@ class MultiPaxosCore(Replica):
         requests = [*self.forwarded.values(), *self.queue.waiting()]
         self.forwarded.clear()
         self.queue = Fifo()
-        for command in {(command.client, command.sequence): command for command in requests}.values():
+        for command in ctx.throttle(list({(c.client, c.sequence): c for c in requests}.values())):
             self.on_request(ctx, command)
 
     # --- timers -------------------------------------------------------------------------------------------------------

@@ -328,6 +328,7 @@ class MultiPaxos(MultiPaxosCore):
         if first < self.log.first:
             self.snapshots.send(self, ctx, to)
         else:
+            self.snapshots.retention.advance(ctx, to, first)
             super()._send_chosen(ctx, to, first)
 
     def _continue_catch_up(self, ctx: Context, source: int, committed: int) -> None:

@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from consensus_bench.contract import Ballot, Context, Message, Snapshot, State
+from consensus_bench.protocols.flow_control import Retention
 from consensus_bench.protocols.leadership import NEVER
 from consensus_bench.protocols.sessions import SessionsImage
 from consensus_bench.protocols.slots import FIRST_SLOT
@@ -34,7 +35,7 @@ class Install(Message, frozen=True, gc=False):
 class Snapshots(State):
     """A replica's latest snapshot and the schedule for the next."""
 
-    __slots__ = ("due", "every", "newest", "taking")
+    __slots__ = ("due", "every", "newest", "retention", "taking")
     constants: ClassVar[tuple[str, ...]] = ("every",)
 
     def __init__(self, every: int) -> None:
@@ -45,6 +46,7 @@ class Snapshots(State):
         """The last slot and the sessions of the snapshot in progress."""
         self.due = FIRST_SLOT + every if every else NEVER
         """The value of ``slot_out`` at which the next snapshot is taken."""
+        self.retention = Retention()
 
     def plan(self, paxos: MultiPaxos) -> None:
         """Schedule the next snapshot ``every`` slots from now."""
@@ -61,12 +63,13 @@ class Snapshots(State):
 
     def on_snapshot(self, paxos: MultiPaxos, ctx: Context, message: Snapshot) -> None:
         """Store the most recently requested snapshot, and compact the log except for the last ``every`` slots that it
-        covers."""
+        covers and those that the recipient of an earlier snapshot needs."""
         if self.taking is None or message.position != self.taking[0] or paxos.repair.lost_state:
             return
         self.newest = (message, self.taking[1])
         self.taking = None
-        self.save(paxos, ctx, message.position + 1 - self.every)
+        limit = paxos.window + len(message.items)
+        self.save(paxos, ctx, self.retention.first_kept(ctx, message.position + 1 - self.every, limit))
 
     def save(self, paxos: MultiPaxos, ctx: Context, first: int) -> None:
         """Persist the snapshot and delete the slots below ``first``."""
@@ -103,8 +106,9 @@ class Snapshots(State):
 
     def send(self, paxos: MultiPaxos, ctx: Context, to: int) -> None:
         """Send the snapshot in place of compacted slots."""
-        if self.newest is not None:
-            ctx.send_unsynced(to, Install(paxos.promised, *self.newest, paxos.slot_out))
+        if self.newest is not None and not ctx.snapshot_in_flight(to):
+            ctx.send_catch_up(to, Install(paxos.promised, *self.newest, paxos.slot_out))
+        self.retention.begin(ctx, to, paxos.log.first)
 
     def on_install(self, paxos: MultiPaxos, ctx: Context, source: int, message: Install) -> None:
         """Install a snapshot that is ahead of this replica, and then fetch any later chosen slots."""

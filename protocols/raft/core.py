@@ -46,7 +46,7 @@ from consensus_bench.contract import (
     View,
     ns,
 )
-from consensus_bench.protocols.flow_control import CHUNK_BYTES, PROBE_BYTES, urgent_chunk
+from consensus_bench.protocols.flow_control import CHUNK_BYTES, PROBE_BYTES, chunk_bytes, urgent_chunk_bytes
 from consensus_bench.protocols.quorums import majority
 from consensus_bench.protocols.raft.former_keywords import FormerKeywords
 from consensus_bench.protocols.raft.log import Log, LogEntry
@@ -392,7 +392,8 @@ class RaftCore(Replica):
         self.queue = []
         in_log = [entry.command for entry in log.slice(self.commit_index + 1, log.last_index - self.commit_index)]
         self.pending = {(c.client, c.sequence): c for c in in_log if c.kind != "noop"}
-        commands = [*self._first_commands(), *[command for command in waiting if self._is_new(ctx, command)]]
+        admitted = [command for command in ctx.throttle(waiting) if self._is_new(ctx, command)]
+        commands = [*self._first_commands(), *admitted]
         next_index = log.last_index + 1
         self._append(ctx, tuple([LogEntry(self.current_term, command) for command in commands]))
         self.last_at_retry = log.last_index
@@ -533,7 +534,7 @@ class RaftCore(Replica):
     def _probe(self, ctx: Context, follower: int, next_index: int, budget: int = CHUNK_BYTES) -> None:
         """Send one AppendEntries to test whether the logs match before ``next_index``."""
         self._set_progress(follower, PROBE, next_index)
-        self._send_within(ctx, follower, next_index, self.options.window, budget)
+        self._send_within(ctx, follower, next_index, self.options.window, min(budget, chunk_bytes(ctx)))
 
     def _probe_unresponsive(self, ctx: Context, follower: int, next_index: int) -> None:
         """Send a small probe to a follower that may be down."""
@@ -555,7 +556,7 @@ class RaftCore(Replica):
         progress, match, last = self.progress[follower], self.match_index[follower], self.log.last_index
         next_index, end = max(progress.next_index, match + 1), match + self.options.window
         chunk_end = progress.chunk_end if match < progress.chunk_end else 0
-        credit = progress.credit if chunk_end else self._chunk_bytes()
+        credit = progress.credit if chunk_end else self._chunk_bytes(ctx)
         while next_index <= min(last, end) and credit > 0:
             sent = self._send_within(ctx, follower, next_index, end + 1 - next_index, credit)
             assert sent > 0, f"no entries sent from index {next_index}, although the last index is {last}"
@@ -568,11 +569,11 @@ class RaftCore(Replica):
         if chunk_end or credit <= 0:
             progress.chunk_end, progress.credit = chunk_end or next_index - 1, min(credit, 0)
 
-    def _chunk_bytes(self) -> int:
+    def _chunk_bytes(self, ctx: Context) -> int:
         """Return the catch-up chunk size. It is larger if commits are blocked until a lagging follower catches up."""
         if self._is_quorum(sum([1 << server for server in self.replicating]) | 1 << self.me):
-            return CHUNK_BYTES
-        return urgent_chunk(len(self.others) - len(self.replicating))
+            return chunk_bytes(ctx)
+        return urgent_chunk_bytes(ctx, len(self.others) - len(self.replicating))
 
     def _send_within(self, ctx: Context, to: int, first: int, count: int, budget: int) -> int:
         """Send at most ``budget`` bytes of entries, or one larger entry. Return the number sent."""
@@ -582,7 +583,10 @@ class RaftCore(Replica):
         """Send one AppendEntries with up to ``count`` entries starting at index ``first``. Return the number sent."""
         previous, entries = first - 1, self.log.slice(first, min(count, self.max_entries))
         message = AppendEntries(self.current_term, previous, self.log.term(previous), entries, self.commit_index)
-        ctx.send_unsynced(to, message)
+        if entries and first <= self.commit_index:
+            ctx.send_catch_up(to, message)
+        else:
+            ctx.send_unsynced(to, message)
         return len(entries)
 
     def _pause(self, prev_log_index: int, last: int) -> None:
@@ -653,7 +657,7 @@ class RaftCore(Replica):
         self.leader = leader
         waiting = {**self.pending, **{(command.client, command.sequence): command for command in self.queue}}
         self.pending, self.queue = {}, []
-        for command in waiting.values():
+        for command in ctx.throttle(list(waiting.values())):
             self.on_request(ctx, command)
 
     def _log_matches(self, index: int, term: int) -> bool:

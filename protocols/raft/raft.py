@@ -356,6 +356,8 @@ class Raft(RaftCore):
         """Reset the components' leader state, and queue unconfirmed reads for the next leader."""
         super()._stop_leading(ctx)
         self.thrifty, self.inflights = None, None
+        for follower in self.others:
+            ctx.cancel_snapshot(follower)  # its term is stale
         if self.options.periodic_quorum_check:
             ctx.cancel_timer("quorum")
         self.term_start = 0

@@ -20,7 +20,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from consensus_bench.contract import CORRUPT, Context, Message, State
-from consensus_bench.protocols.flow_control import CHUNK_BYTES
+from consensus_bench.protocols.flow_control import chunk_bytes
 from consensus_bench.protocols.raft.log import LogEntry
 
 if TYPE_CHECKING:
@@ -99,7 +99,7 @@ class Salvage(State):
         log, previous = raft.log, message.last_index
         end = log.last_up_to(message.next_index, message.next_term)
         if log.base_index <= previous < end and log.term(end) == message.next_term:
-            entries = log.slice(previous + 1, log.count_fitting(previous + 1, end - previous, CHUNK_BYTES))
+            entries = log.slice(previous + 1, log.count_fitting(previous + 1, end - previous, chunk_bytes(ctx)))
             ctx.send_unsynced(source, GapEntries(previous, log.term(previous), entries))
 
     def on_gap_entries(self, raft: Raft, ctx: Context, message: GapEntries) -> None:

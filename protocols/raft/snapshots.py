@@ -3,7 +3,7 @@
 Each server takes snapshots independently. A snapshot holds the state machine, the client sessions, the configuration,
 and the index and term of the last included entry. It is written atomically with the removal of the compacted entries.
 Some older entries are retained for slow followers. A follower that is further behind receives the snapshot in a single
-InstallSnapshot message.
+InstallSnapshot message, which the driver streams in chunks if it is large (``Context.snapshot_in_flight``).
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from consensus_bench.contract import CORRUPT, LOST, Context, Message, Snapshot, State
 from consensus_bench.contract.values import wire_bytes
-from consensus_bench.protocols.flow_control import PROBE_BYTES
+from consensus_bench.protocols.flow_control import PROBE_BYTES, Retention
 from consensus_bench.protocols.leadership import NEVER
 from consensus_bench.protocols.raft.core import Appended
 from consensus_bench.protocols.raft.membership import Members
@@ -36,7 +36,7 @@ class InstallSnapshot(Message, frozen=True, gc=False):
 class Snapshots(State):
     """A server's latest snapshot and the schedule for the next."""
 
-    __slots__ = ("every", "next_at", "snapshot", "taking")
+    __slots__ = ("every", "next_at", "retention", "snapshot", "taking")
     constants: ClassVar[tuple[str, ...]] = ("every",)
 
     def __init__(self, every: int) -> None:
@@ -45,6 +45,7 @@ class Snapshots(State):
         """The latest snapshot with its sessions, last included term and configuration."""
         self.taking: tuple[int, SessionsImage] | None = None
         """The last index and the sessions of the snapshot in progress."""
+        self.retention = Retention()
         self.plan(0)
 
     def plan(self, commit_index: int) -> None:
@@ -59,13 +60,16 @@ class Snapshots(State):
 
     def on_snapshot(self, raft: Raft, ctx: Context, message: Snapshot) -> None:
         """Store the most recently requested snapshot, and compact the log except for the last ``every`` entries that it
-        covers."""
+        covers and those that the recipient of an earlier snapshot needs."""
         position = message.position
         if self.taking is None or position != self.taking[0] or position < raft.log.base_index:
             return
         self.snapshot = (message, self.taking[1], raft.log.term(position), raft.membership.members_at(position))
         self.taking = None
-        gone = raft.log.discard(position - self.every)
+        for follower in raft.others:
+            self.retention.advance(ctx, follower, raft.match_index[follower] + 1)
+        first = self.retention.first_kept(ctx, position + 1 - self.every, raft.options.window + len(message.items))
+        gone = raft.log.discard(first - 1)
         raft.membership.discard(raft.log.base_index)
         self.save(raft, ctx, gone)
 
@@ -121,7 +125,9 @@ class Snapshots(State):
     def send(self, raft: Raft, ctx: Context, to: int) -> int:
         """Send the snapshot to a follower and return its last included index."""
         assert self.snapshot is not None, "the log is compacted but there is no snapshot"
-        ctx.send_unsynced(to, InstallSnapshot(raft.current_term, *self.snapshot))
+        if not ctx.snapshot_in_flight(to):
+            ctx.send_catch_up(to, InstallSnapshot(raft.current_term, *self.snapshot))
+        self.retention.begin(ctx, to, raft.log.base_index + 1)
         return self.snapshot[0].position
 
     def on_install_snapshot(self, raft: Raft, ctx: Context, source: int, message: InstallSnapshot) -> None:

@@ -90,7 +90,7 @@ class FaultyLink:
         self.origin = origin
         self.target = target
         name = f"{origin.site}/{origin.replica} to {target.site}/{target.replica}"
-        self.impairments = Impairments(world.seed, name, target.machine, base_ns, back_ns)
+        self.impairments = link.impairments = Impairments(world.seed, name, target.machine, base_ns, back_ns)
         link.callback = self.arrive
 
     def set_latency(self, one_way_ns: int) -> None:

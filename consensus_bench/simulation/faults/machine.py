@@ -78,6 +78,9 @@ class FaultyMachine(Machine):
         self.paused = True
         self.pauses.append((self.world.env.now, NEVER_NS))
 
+    def is_paused(self) -> bool:
+        return self.paused
+
     def resume(self) -> None:
         """Resume the process: release its outgoing messages, then handle its inbox in order."""
         now = self.world.env.now

@@ -1,0 +1,121 @@
+"""Streams large snapshots in chunks, on a connection of their own, as etcd does.
+
+A chunk joins the sender's CPU, NIC and link queues only when the previous chunk has left them. Other messages therefore
+wait for at most one chunk, and a transfer gets the capacity that they leave. The receiver handles the protocol's
+message when the last chunk arrives. To a protocol, a transfer is thus a message that is slow, and may be overtaken or
+lost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any, Final
+
+from consensus_bench.contract import Snapshot
+from consensus_bench.simulation.clock import FOREVER_NS, Clock
+from consensus_bench.simulation.events import Alarm
+
+if TYPE_CHECKING:
+    from consensus_bench.simulation.machine import Machine
+
+_CHUNK_NS: Final = 1_000_000
+"""The time for which a chunk occupies the slowest resource on its path."""
+
+
+def snapshot_fields(kinds: Iterable[Any]) -> dict[type, list[str]]:
+    """Return, by message type, the fields that can hold a ``Snapshot``. Types without such a field are omitted."""
+    found: dict[type, list[str]] = {Snapshot: []}
+    for kind in kinds:
+        hints = {name: hint for base in kind.__mro__ for name, hint in getattr(base, "__annotations__", {}).items()}
+        # Compiled classes have no annotations, so the field's name counts too.
+        if names := [name for name in kind.__struct_fields__ if "snapshot" in f"{name} {hints.get(name)}".lower()]:
+            found[kind] = names
+    return found
+
+
+class _Transfer:
+    """A message on its way. ``unsent`` is in bytes."""
+
+    __slots__ = ("ends_ns", "incarnations", "message", "receiver", "sender", "unsent")
+
+    def __init__(self, sender: Machine, receiver: Machine, message: Any, size: int) -> None:
+        self.sender, self.receiver = sender, receiver
+        self.incarnations = (sender.incarnation, receiver.incarnation)
+        self.message = message
+        self.unsent = size
+        self.ends_ns = FOREVER_NS
+
+    def is_open(self, now_ns: int) -> bool:
+        """Return whether both processes are still running, and the transfer has not ended."""
+        return now_ns < min(self.ends_ns, self.incarnations[0].died_ns, self.incarnations[1].died_ns)
+
+    def chunk_bytes(self) -> int:
+        """Return the size of the next chunk, which depends on the current costs."""
+        sender = self.sender
+        slowest_ps = max(sender.byte_ps, sender.ps_per_byte, sender.link_ps, self.receiver.byte_ps)
+        return min(self.unsent, max(1, _CHUNK_NS * 1000 // slowest_ps)) if slowest_ps else self.unsent
+
+
+class Transfers:
+    """The snapshot transfers of a run. A replica receives one at a time, and refuses other snapshots meanwhile.
+
+    A completed transfer stays open for a round trip plus ``retry_ns``, so that requests and retransmissions that cross
+    its last chunk do not start another. ``value_bytes`` is the usual size of a value.
+    """
+
+    def __init__(self, env: Clock, retry_ns: int, value_bytes: int) -> None:
+        self._env = env
+        self._retry_ns = retry_ns
+        self._value_bytes = value_bytes
+        self._latest: dict[int, _Transfer] = {}  # by receiver
+        self.machines: dict[int, Machine] = {}
+        self.value_sizes: dict[int, int] = {}
+        """The size of each written value that does not have the usual size."""
+
+    def payload_bytes(self, message: Any, fields: list[str]) -> int | None:
+        """Return the size of the values in the snapshots among ``fields``, or None if there is no snapshot."""
+        parts = [message, *(getattr(message, name) for name in fields)]
+        snapshots = [part for part in parts if isinstance(part, Snapshot)]
+        if not snapshots:
+            return None
+        values = [result for snapshot in snapshots for _, _, result in snapshot.results]
+        values += [value for snapshot in snapshots for _, value in snapshot.items]
+        return sum(self.value_sizes.get(value, self._value_bytes) for value in values if value is not None)
+
+    def in_flight(self, to: int) -> bool:
+        """Return whether a transfer to replica ``to`` is open."""
+        return to in self._latest and self._latest[to].is_open(self._env.now)
+
+    def cancel(self, me: int, to: int) -> None:
+        """Abort an incomplete transfer to replica ``to``, if ``me`` is its sender or its receiver."""
+        transfer = self._latest.get(to)
+        if transfer is not None and transfer.unsent and me in (to, transfer.sender.me):
+            transfer.ends_ns = 0
+
+    def start(self, me: int, to: int, message: Any, size: int, at_ns: int) -> bool:
+        """Stream ``message`` from ``at_ns`` on, unless it fits into one chunk. Return whether it is streamed."""
+        transfer = _Transfer(self.machines[me], self.machines[to], message, size)
+        if transfer.chunk_bytes() == size:
+            return False
+        self._latest[to] = transfer
+        self._env.push(at_ns, Alarm(self._send_chunk, transfer))
+        return True
+
+    def _send_chunk(self, alarm: Alarm) -> None:
+        transfer: _Transfer = alarm.what
+        now, sender, receiver = self._env.now, transfer.sender, transfer.receiver
+        link = sender.links[receiver.me]
+        if not transfer.is_open(now) or link.is_cut():
+            transfer.ends_ns = 0
+            return
+        if sender.is_paused() or receiver.is_paused():
+            self._env.push(now + 10 * _CHUNK_NS, alarm)
+            return
+        size = transfer.chunk_bytes()
+        transfer.unsent -= size
+        done_ns = max(sender.context.send_chunk(now, link, size), receiver.context.receive_chunk(now, size))
+        if transfer.unsent:
+            self._env.push(done_ns, alarm)
+        else:
+            link.unsynced.send(sender.incarnation, done_ns, transfer.message)
+            transfer.ends_ns = done_ns + link.one_way_ns() + receiver.links[sender.me].one_way_ns() + self._retry_ns
