@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, State
 from consensus_bench.protocols.epaxos.messages import Committed, Fetch
-from consensus_bench.protocols.flow_control import count_fitting
+from consensus_bench.protocols.flow_control import chunk_bytes, count_fitting
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.core import EPaxosCore
@@ -104,8 +104,8 @@ class CatchUp(State):
         log, held, end = epaxos.log[row], set(message.held), start + MAX_FETCHED
         found = [log[number] for number in range(start, end) if number in log and number not in held]
         if found:
-            count = count_fitting([commit.command for commit in found])
-            ctx.send(source, Committed(tuple(found[:count]), count < len(found) or end in log))
+            count = count_fitting([commit.command for commit in found], chunk_bytes(ctx))
+            ctx.send_catch_up(source, Committed(tuple(found[:count]), count < len(found) or end in log), synced=True)
 
     def on_committed(self, epaxos: EPaxosCore, ctx: Context, source: int, message: Committed) -> None:
         """Learn a chunk of decisions and request the next.

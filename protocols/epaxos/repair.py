@@ -44,7 +44,7 @@ from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId
 from consensus_bench.protocols.epaxos.catch_up import first_missing
 from consensus_bench.protocols.epaxos.messages import Commit, PreAccept
 from consensus_bench.protocols.epaxos.snapshots import IMAGE, RepairFetch, Undecided
-from consensus_bench.protocols.flow_control import CHUNK_BYTES, command_bytes
+from consensus_bench.protocols.flow_control import chunk_bytes, command_bytes
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.epaxos import EPaxos
@@ -183,6 +183,7 @@ class Repair(State):
         """Request the missing state, or rejoin if the repair is complete. Called on every tick during a repair."""
         damaged = tuple(instance_id for instance_id in self.damaged if not epaxos._is_committed(instance_id))
         epaxos.catch_up.expire(epaxos)
+        epaxos.snapshots.pause_for_transfer(epaxos, ctx)
         if damaged:
             source = self.next_source(epaxos, damaged[0])
             for r in epaxos.others:
@@ -203,7 +204,7 @@ class Repair(State):
     def on_lost_instances(self, epaxos: EPaxos, ctx: Context, source: int, message: LostInstances) -> None:
         """Schedule the undecided instances for recovery. If ``transfer`` is set, also send one chunk of the decisions,
         or a snapshot for those that are compacted."""
-        budget = CHUNK_BYTES if message.transfer else 0
+        budget = chunk_bytes(ctx) if message.transfer else 0
         if message.transfer and not epaxos._is_committed(message.instances[0]):
             ctx.send_unsynced(source, Undecided(message.instances[0]))
         for instance_id in message.instances:
@@ -215,7 +216,7 @@ class Repair(State):
                 epaxos.snapshots.take(epaxos, ctx, source)
             elif budget > 0:
                 budget -= command_bytes(epaxos.log[row][number].command)
-                ctx.send(source, epaxos.log[row][number])
+                ctx.send_catch_up(source, epaxos.log[row][number], synced=True)
 
     def send_queries(self, epaxos: EPaxos, ctx: Context) -> None:
         """Query the peers that have not confirmed the requested fence."""
