@@ -82,8 +82,9 @@ class GraphOrder:
 
     def __init__(self, replicas: int) -> None:
         self._replicas = replicas
-        self._chosen: list[list[_Chosen | None]] = [[] for _ in range(replicas)]
-        self._decisions: list[list[Any]] = [[] for _ in range(replicas)]
+        self._chosen: list[dict[int, _Chosen]] = [{} for _ in range(replicas)]
+        """By command leader and instance number. The numbers need not be consecutive."""
+        self._decisions: list[dict[int, Any]] = [{} for _ in range(replicas)]
         """The decision of each instance, indexed like ``_chosen``."""
         self._sessions: dict[int, list[_Chosen | None]] = {}
         """Chosen commands by client and sequence number."""
@@ -104,21 +105,20 @@ class GraphOrder:
 
         def committed(replica: ReplicaId, position: tuple[int, int], command: Command, decision: Any = None) -> None:
             leader, number = position
-            column = columns[leader]
-            known = column[number] if number < len(column) else None
+            known = columns[leader].get(number)
             if known is None:
                 known = self._record_chosen(leader, number, command)
             elif known.command is not command and known.command != command:
                 raise_disagreement(replica, position, known.command, command)
             latest[replica] = known
             known.committed |= 1 << replica
-            if decision is not None and all_decisions[leader][number] is not decision:
+            if decision is not None and all_decisions[leader].get(number) is not decision:
                 decided(replica, position, decision)
 
         def decided(replica: ReplicaId, position: tuple[int, int], decision: Any) -> None:
             leader, number = position
             decisions = all_decisions[leader]
-            known = decisions[number]
+            known = decisions.get(number)
             if known is decision:
                 return
             if known is None:
@@ -164,7 +164,7 @@ class GraphOrder:
         dependency on all lower-numbered instances of the same replica, even if ``deps`` is a set.
         """
         chosen = self._chosen[leader][number]
-        if chosen is None or chosen.command.kind == "noop":
+        if chosen.command.kind == "noop":
             return
         command, instances = chosen.command, chosen.key.instances
         for row, numbers in instances.items():
@@ -172,7 +172,7 @@ class GraphOrder:
                 for other in numbers[bisect_right(numbers, upto[row]) :]:
                     known = self._chosen[row][other]
                     other_upto = _highest_dependencies(self._decisions[row][other].deps, self._replicas)
-                    if other_upto[leader] < number and known is not None and interferes(known.command, command):
+                    if other_upto[leader] < number and interferes(known.command, command):
                         raise PropertyViolated(
                             AGREEMENT,
                             f"neither {command} of instance {(leader, number)} nor {known.command} of instance "
@@ -182,12 +182,7 @@ class GraphOrder:
 
     def _record_chosen(self, leader: int, number: int, command: Command) -> _Chosen:
         """Record the first commit of an instance at any replica."""
-        column = self._chosen[leader]
-        if number >= len(column):
-            more = [None] * (number + 1 - len(column))
-            column.extend(more)
-            self._decisions[leader].extend(more)
-        known = column[number] = self._chosen_of(command, f"is chosen at position ({leader}, {number})")
+        known = self._chosen[leader][number] = self._chosen_of(command, f"is chosen at position ({leader}, {number})")
         return known
 
     def _chosen_of(self, command: Command, where: str) -> _Chosen:
@@ -270,7 +265,7 @@ class GraphOrder:
             key.writes[replica] = writes.get(name, 0)
 
     def chosen(self) -> Iterable[Command]:
-        return (known.command for column in self._chosen for known in column if known is not None)
+        return (known.command for column in self._chosen for _, known in sorted(column.items()))
 
     def has_executed(self, replica: ReplicaId, command: Command) -> bool:
         known = self._find(command)

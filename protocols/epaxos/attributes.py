@@ -3,8 +3,9 @@
 As in the authors' implementation, a dependency set is a vector with one number per *row*, where row r holds the
 instances that replica r leads. ``deps[r] = k`` represents every conflicting instance (r, j) with j <= k, and -1
 represents none. Union is the element-wise maximum, and (r, j) is a member if ``j <= deps[r]``. The protocol treats
-every such member as a dependency. A replica may therefore report dependencies on instances that it has never seen, but
-extra dependencies are always safe.
+every such member as a dependency. A replica may therefore report dependencies on instances that it has never seen, or
+that do not conflict. Execution ignores a dependency once its command is known not to conflict. That is safe only
+because an instance commits that command or a no-op, so its number must never be reused (numbering.py).
 """
 
 from __future__ import annotations

@@ -6,8 +6,9 @@ more often.
 
 Unlike in SOSP'13, each command keeps its own instance. A batch occupies consecutive instances, and a batch message is
 equivalent to one ordinary message per instance, with the dependencies and sequence number that ``member`` computes.
-These dependencies contain every conflict that an unbatched vote would, and extra dependencies are safe (attributes.py).
-Retransmission, recovery and execution are therefore independent of batching.
+These dependencies contain every conflict that an unbatched vote would, and also instances that do not
+conflict. These are harmless because an instance never changes its command (attributes.py). Retransmission, recovery and
+execution are therefore independent of batching.
 
 Figure and line numbers refer to the EPaxos* paper (see core.py).
 """
@@ -126,9 +127,8 @@ class Batching(State):
         """Propose batches as long as at least ``minimum`` commands are queued and fit into the window."""
         queue, options = self.queue, epaxos.options
         while (size := min(len(queue), options.batch_size, options.window - len(epaxos.leading))) >= minimum:
-            epaxos.repair.skip_used_numbers(epaxos)
             size = count_fitting(queue.items[queue.taken : queue.taken + size], BATCH_BYTES)
-            if size > 1 and epaxos.majority > 1 and _are_new(epaxos, (epaxos.me, epaxos.next_number), size):
+            if size > 1 and epaxos.majority > 1:
                 self.propose(epaxos, ctx, queue.take(size))
             else:
                 epaxos._submit_unbatched(ctx, queue.take(1)[0])

@@ -23,10 +23,11 @@ MAX_FETCHED: Final = 256
 
 
 def first_missing(epaxos: EPaxosCore, row: int, number: int) -> int:
-    """Return the lowest instance number of ``row``, starting at ``number``, that is not in the log."""
-    log = epaxos.log[row]
+    """Return the lowest instance number of ``row``, starting at ``number``, that is neither logged nor skipped."""
+    log, numbering = epaxos.log[row], epaxos.graph.numbering
+    number = numbering.successor(row, number - 1)
     while number in log:
-        number += 1
+        number = numbering.successor(row, number)
     return number
 
 

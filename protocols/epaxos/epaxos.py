@@ -11,6 +11,7 @@ here delegate to those modules, which cite the lines of the paper that they impl
     quorum_reads.py  quorum reads, which use no instance
     snapshots.py     log compaction and snapshots
     repair.py        repair of a corrupt or lost disk
+    numbering.py     instance numbers after a disk loss
 """
 
 from __future__ import annotations
@@ -180,9 +181,12 @@ class EPaxos(EPaxosCore):
 
     def recover(self, ctx: Context, disk: Mapping[Any, Any]) -> None:
         super().recover(ctx, self.repair.read_disk(self, ctx, disk))
+        self.repair.skip_gaps(self, ctx)
 
     def on_timer(self, ctx: Context, name: TimerName) -> None:
         """Dispatch a timer. A replica under repair sends only repair messages, so its peers treat it as crashed."""
+        if name == "tick":
+            self.repair.skip_gaps(self, ctx)
         if name == "votes":
             self.batching.merging = self.options.batch_size > 1
             self.late_votes.stop_waiting(self, ctx)
@@ -207,6 +211,7 @@ class EPaxos(EPaxosCore):
     def _send_heartbeat(self, ctx: Context) -> None:
         self.snapshots.report(self, ctx)
         self.snapshots.compact(self)
+        self.repair.drop_skipped(self)
         self.snapshots.maybe_snapshot(self, ctx)
 
     def _retry(self, ctx: Context) -> None:
@@ -263,6 +268,7 @@ class EPaxos(EPaxosCore):
 
     def _filter_pre_accept(self, ctx: Context, source: int, message: PreAccept) -> bool:
         """Queue or reject the PreAccept if necessary, and return whether that happened."""
+        self.repair.skip_gaps_below(self, ctx, message.instance)
         if self.queueing.defer(self, ctx, source, message):
             return True
         rejected = self.repair.rejects(message)

@@ -47,6 +47,7 @@ from typing import ClassVar, TypeAlias
 from consensus_bench.contract import Command, Key, State
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, contains
 from consensus_bench.protocols.epaxos.messages import Commit
+from consensus_bench.protocols.epaxos.numbering import Numbering
 
 Span: TypeAlias = tuple[InstanceId, int, int, int]
 """(instance, row, above, last): the dependencies of ``instance`` in ``row`` with ``above < number <= last``."""
@@ -57,7 +58,7 @@ class DependencyGraph(State):
 
     __slots__ = (
         "blocked_on", "executed_ahead", "executed_upto", "known_ahead", "known_upto", "members", "merged", "nodes",
-        "pairwise", "paused", "reads", "requests", "spans", "unknown", "waiters", "waits_for", "writes",
+        "numbering", "pairwise", "paused", "reads", "requests", "spans", "unknown", "waiters", "waits_for", "writes",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("pairwise",)
 
@@ -66,6 +67,8 @@ class DependencyGraph(State):
         """Whether to use the pairwise order instead of the published one."""
         self.paused = False
         """Whether commits are ignored while a snapshot is awaited. Afterwards, snapshots.py rebuilds the graph."""
+        self.numbering = Numbering()
+        """The gaps in the rows. The prefixes ``known_upto`` and ``executed_upto`` extend across the skipped ones."""
         self.known_upto = [-1] * size
         """By row: the number up to which all instances are known. ``known_ahead`` holds the known numbers above it."""
         self.known_ahead: list[set[int]] = [set() for _ in range(size)]
@@ -100,6 +103,17 @@ class DependencyGraph(State):
         for row, number in ahead:
             self.known_ahead[row].add(number)
             self.executed_ahead[row].add(number)
+        for row in self.numbering.skipped:
+            self.skip_gaps(row)
+
+    def skip_gaps(self, row: int) -> Sequence[Command]:
+        """Treat the row's skipped instances as executed no-ops, and return the commands that become executable."""
+        self.executed_upto[row] = self._extend(row, self.executed_upto[row], self.executed_ahead[row])
+        return self._extend_known(row)
+
+    def highest(self, row: int) -> int:
+        """Return the highest instance number of ``row`` that is known or blocks execution."""
+        return max([self.known_upto[row], *self.known_ahead[row], *[number for r, number in self.unknown if r == row]])
 
     def executed(self, instance: InstanceId) -> bool:
         """Whether the instance has been executed here, or skipped as a no-op."""
@@ -110,8 +124,7 @@ class DependencyGraph(State):
         """Yield the unknown instances that precede a known one in their row or that block execution."""
         for row, upto in enumerate(self.known_upto):
             ahead = self.known_ahead[row]
-            awaited = [number for r, number in self.unknown if r == row]
-            for number in range(upto + 1, max([upto, *ahead, *awaited]) + 1):
+            for number in self.numbering.between(row, upto + 1, self.highest(row)):
                 if number not in ahead:
                     yield row, number
 
@@ -129,7 +142,7 @@ class DependencyGraph(State):
             numbers.append(number)
         else:
             insort(numbers, number)
-        if number == upto + 1 and not ahead and not self.unknown:
+        if number == upto + 1 and not ahead and not self.unknown and not self.numbering.skipped:
             self.known_upto[row] = number
             return ()
         return self._mark_known(row, number)
@@ -155,7 +168,8 @@ class DependencyGraph(State):
             return ()
         ready: Sequence[Command] = ()
         if command is None:
-            ready = self._mark_known(*instance_id)
+            if instance_id[1] > self.known_upto[instance_id[0]]:  # otherwise it is in a skipped gap
+                ready = self._mark_known(*instance_id)
             self._mark_executed(*instance_id)
         else:
             self._retire(instance_id[0], instance_id[1], command)
@@ -189,16 +203,31 @@ class DependencyGraph(State):
         return True
 
     def _mark_known(self, row: int, number: int) -> Sequence[Command]:
-        ahead = self.known_ahead[row]
-        ahead.add(number)
-        upto = self.known_upto[row]
+        self.known_ahead[row].add(number)
+        return self._extend_known(row)
+
+    def _extend_known(self, row: int) -> Sequence[Command]:
+        before = self.known_upto[row]
+        upto = self.known_upto[row] = self._extend(row, before, self.known_ahead[row])
+        if upto - before > len(self.unknown):
+            reached = sorted([number for r, number in self.unknown if r == row and number <= upto])
+        else:
+            reached = list(range(before + 1, upto + 1))
         woken: list[InstanceId] = []
-        while upto + 1 in ahead:
-            upto += 1
-            ahead.remove(upto)
-            woken += self.unknown.pop((row, upto), ())
-        self.known_upto[row] = upto
+        for number in reached:
+            woken += self.unknown.pop((row, number), ())
         return self._run(woken, []) if woken else ()
+
+    def _extend(self, row: int, upto: int, ahead: set[int]) -> int:
+        """Return the end of the prefix ``upto`` once the adjacent gaps and numbers of ``ahead`` are moved into it."""
+        while True:
+            while upto + 1 in ahead:
+                upto += 1
+                ahead.remove(upto)
+            if not self.numbering.skipped or (end := self.numbering.successor(row, upto) - 1) == upto:
+                return upto
+            upto = end
+            ahead.difference_update([number for number in ahead if number <= end])
 
     def _retire(self, row: int, number: int, command: Command) -> None:
         """Mark the instance as executed and remove it from ``reads`` or ``writes``."""
@@ -208,21 +237,17 @@ class DependencyGraph(State):
             del pending[command.key]
         else:
             numbers.remove(number)
-        if number == self.executed_upto[row] + 1 and not self.executed_ahead[row]:
+        if number == self.executed_upto[row] + 1 and not self.executed_ahead[row] and not self.numbering.skipped:
             self.executed_upto[row] = number
         else:
             self._mark_executed(row, number)
 
     def _mark_executed(self, row: int, number: int) -> None:
         ahead = self.executed_ahead[row]
-        if number != self.executed_upto[row] + 1:
+        if number == self.executed_upto[row] + 1:
+            self.executed_upto[row] = self._extend(row, number, ahead)
+        else:
             ahead.add(number)
-            return
-        if ahead:
-            while number + 1 in ahead:
-                number += 1
-                ahead.remove(number)
-        self.executed_upto[row] = number
 
     def _run(self, queue: list[InstanceId], ready: list[Command]) -> list[Command]:
         """Visit each instance in ``queue``. Executing an instance appends its waiters to the queue."""

@@ -340,7 +340,7 @@ class CorrectedRules(State):
         """
         for row in range(epaxos.cluster.size):
             last = max([epaxos.graph.known_upto[row], *epaxos.graph.known_ahead[row]])
-            for number in range(max(deps[row] + 1, epaxos._log_start(row)), last + 1):
+            for number in epaxos.graph.numbering.between(row, max(deps[row] + 1, epaxos._log_start(row)), last):
                 found = epaxos.log[row].get(number) or epaxos.live.get((row, number))
                 if found is not None and found.command is not None and interferes(found.command, command):
                     yield (row, number), found if isinstance(found, Commit) else epaxos._ensure_instance((row, number))

@@ -21,11 +21,14 @@ Safety argument. Let p be the damaged replica, b(r) the bound of row r, and h = 
 3. A replica that pre-accepted A must report A when it votes on a conflicting B. The bounds cover every A that p voted
    for, and every A that it led and a peer received. When it rejoins, p holds A's decision: the command, or a no-op,
    which conflicts with every command.
-4. Proposals that p sent for its instances above h before the disk loss may still be in flight. Before p resumes at
-   h + 1, each peer that has seen nothing above h persists a *fence*. The fence raises the row's initial ballot above
-   (0, p) from h + 1 onwards, which makes those messages stale. A replica that loses a row's fences gets them back from
-   the row's leader. If a peer has seen a higher number in the meantime, p requests a new fence. Some peers then hold a
-   fence that p has abandoned, so a fence is only a promise and never counts as a vote.
+4. Proposals that p sent for its instances above h before the disk loss may still be in flight. Before p rejoins, each
+   peer that has seen nothing above h persists a *fence*. The fence raises the row's initial ballot above (0, p) from
+   h + 1 onwards, which makes those messages stale. A replica that loses a row's fences gets them back from the row's
+   leader. If a peer has seen a higher number in the meantime, p requests a new fence. Some peers then hold a fence
+   that p has abandoned, so a fence is only a promise and never counts as a vote.
+5. p may have reported instances above h as dependencies, and executed commands that depend on them because it knew
+   that they do not conflict. A new command in such an instance could be ordered before those commands. p therefore
+   resumes above every number that it can have used, in the epoch of its fence (numbering.py).
 
 Compacted instances are transferred as a snapshot (snapshots.py).
 
@@ -43,6 +46,7 @@ from consensus_bench.contract import CORRUPT, LOST, Ballot, Command, Context, Me
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId
 from consensus_bench.protocols.epaxos.catch_up import first_missing
 from consensus_bench.protocols.epaxos.messages import Commit, PreAccept
+from consensus_bench.protocols.epaxos.numbering import EPOCH_SIZE
 from consensus_bench.protocols.epaxos.snapshots import IMAGE, RepairFetch, Undecided
 from consensus_bench.protocols.flow_control import chunk_bytes, command_bytes
 
@@ -95,6 +99,11 @@ def fence_key(row: int) -> tuple[str, int]:
     return ("fences", row)
 
 
+def _epoch(ballot: Ballot) -> int:
+    """Return the epoch of instance numbers that the fence with this ballot opens."""
+    return ballot[0] // FENCE_STRIDE
+
+
 def is_instance(key: Any) -> bool:
     """Whether a storage key belongs to an instance record."""
     return type(key) is tuple and type(key[0]) is int
@@ -121,7 +130,7 @@ class Repair(State):
         self.process = 0
         """This replica's incarnation."""
         self.start = 0
-        """The number at which this replica's row will resume. With ``start_ballot``, it forms the requested fence."""
+        """The first number of its row that no peer has seen. With ``start_ballot``, it forms the requested fence."""
         self.start_ballot: Ballot = (0, me)
         self.replies: dict[int, RepairReply] = {}
         """The latest reply from each peer."""
@@ -137,12 +146,47 @@ class Repair(State):
         return (0, row)
 
     def update_filter(self, epaxos: EPaxos) -> None:
-        """Recompute whether requests and PreAccepts need extra checks, after the fences or ``lost_state`` change."""
+        """Recompute what depends on the fences and ``lost_state``: the possible gaps in the rows, and whether requests
+        and PreAccepts need extra checks."""
+        epaxos.graph.numbering.fenced = {
+            (row, _epoch(ballot)): start for row, fences in self.fences.items() for start, ballot in fences
+        }
         epaxos.filters_pre_accepts = self.lost_state or bool(self.fences) or epaxos.options.toq
 
     def rejects(self, message: PreAccept) -> bool:
         """Whether this replica is under repair or the PreAccept is below a fence."""
         return self.lost_state or message.ballot < self.initial_ballot(message.instance)
+
+    # --- the gaps that repairs leave in the rows (numbering.py) -------------------------------------------------------
+
+    def skip_gaps(self, epaxos: EPaxos, ctx: Context) -> None:
+        """Skip the gaps below the highest number that this replica knows in each row. Called on every tick."""
+        for row in sorted(self.fences):
+            own = epaxos.next_number - 1 if row == epaxos.me else -1
+            highest = max(own, epaxos.graph.highest(row), epaxos._highest_reported(row), self.bound[row])
+            self.skip_gaps_below(epaxos, ctx, (row, highest))
+
+    def skip_gaps_below(self, epaxos: EPaxos, ctx: Context, instance_id: InstanceId) -> None:
+        """Skip the gaps that the existence of an instance proves. Like any no-op, they conflict with every command."""
+        row, number = instance_id
+        numbering = epaxos.graph.numbering
+        gaps, skipped = numbering.gaps(row, number), numbering.skipped.get(row)
+        if gaps and (skipped is None or skipped[-1][1] < gaps[-1][1]):
+            numbering.skipped[row] = gaps
+            epaxos.index.commit_noop((row, gaps[-1][1]))
+            epaxos._execute(ctx, epaxos.graph.skip_gaps(row))
+
+    def drop_skipped(self, epaxos: EPaxos) -> None:
+        """Drop the compacted instances of the gaps. Their recoveries may be unfinished, and would get no reply."""
+        for row in epaxos.graph.numbering.skipped:
+            upto, log = epaxos.compacted_upto[row], epaxos.log[row]
+            for instance_id in [i for i in epaxos.live if i[0] == row and i[1] <= upto]:
+                del epaxos.live[instance_id]
+                epaxos.leading.pop(instance_id, None)
+                epaxos.recovering.pop(instance_id, None)
+                epaxos.index.withdraw_noop(instance_id)
+            for number in [number for number in log if number <= upto]:
+                del log[number]
 
     # --- starting with a damaged disk ---------------------------------------------------------------------------------
 
@@ -173,7 +217,7 @@ class Repair(State):
             del instances[row, number]
             ctx.forget((row, number))  # corrupt records stay, so that the repair resumes after another crash
         if self.fences.get(epaxos.me):
-            epaxos.next_number = max(epaxos.next_number, self.fences[epaxos.me][-1][0])
+            self.skip_used_numbers(epaxos)
         self.update_filter(epaxos)
         return instances
 
@@ -258,6 +302,7 @@ class Repair(State):
             return
         if self.is_bounded(epaxos):
             self.take_bounds(epaxos)
+            self.update_filter(epaxos)
             return
         seen = max(reply.heard[epaxos.me] for reply in self.replies.values())
         last = [reply.fences[-1] for reply in self.replies.values() if reply.fences]
@@ -266,7 +311,7 @@ class Repair(State):
         if self.start_ballot[0] == 0 or seen >= self.start or superseded:
             highest = max([self.start_ballot, *[ballot for _, ballot in last]])
             self.start = seen + 1
-            self.start_ballot = (FENCE_STRIDE * (highest[0] // FENCE_STRIDE + 1), epaxos.me)
+            self.start_ballot = (FENCE_STRIDE * (_epoch(highest) + 1), epaxos.me)
             self.send_queries(epaxos, ctx)
 
     def take_bounds(self, epaxos: EPaxos) -> None:
@@ -333,6 +378,7 @@ class Repair(State):
             ctx.forget(LOST)
         self.replies.clear()
         self.update_filter(epaxos)
+        self.skip_gaps(epaxos, ctx)
         ctx.note("repaired")
         epaxos.recovery_queue.start(epaxos, ctx, [i for i in sorted(epaxos.live) if i[0] == epaxos.me])
         self.drop_settled(epaxos)
@@ -341,8 +387,8 @@ class Repair(State):
             epaxos._resume(ctx, command)
 
     def first_number(self, epaxos: EPaxos) -> int:
-        """Return the instance number at which this replica's row resumes."""
-        return self.start
+        """Return the instance number at which this replica's row resumes: the first in the epoch of its last fence."""
+        return _epoch(self.fences[epaxos.me][-1][1]) * EPOCH_SIZE + 1
 
     def drop_settled(self, epaxos: EPaxos) -> None:
         """Drop the pending client requests that are not in flight any more. Their clients will retry.
@@ -364,15 +410,8 @@ class Repair(State):
         """Return whether ``command`` can be submitted now. During a repair, defer it instead."""
         if self.lost_state:
             self.deferred.append(command)
-            return False
-        self.skip_used_numbers(epaxos)
-        return True
+        return not self.lost_state
 
     def skip_used_numbers(self, epaxos: EPaxos) -> None:
-        """Advance ``next_number`` past the instances of this replica's row that already exist.
-
-        Before losing its disk, this replica may have sent votes that list such instances as dependencies. Peers then
-        create the instances by recovering them.
-        """
-        while (epaxos.me, epaxos.next_number) in epaxos.live or epaxos._is_committed((epaxos.me, epaxos.next_number)):
-            epaxos.next_number += 1
+        """Advance ``next_number`` past the epochs that this replica used before its last disk loss."""
+        epaxos.next_number = max(epaxos.next_number, self.first_number(epaxos))

@@ -13,11 +13,13 @@ need them (``CorrectedRules.conflicting_outside``).
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, Message, Snapshot, State
 from consensus_bench.protocols.epaxos.attributes import Dependencies, IndexImage, InstanceId, union
 from consensus_bench.protocols.epaxos.messages import Executed, Fetch
+from consensus_bench.protocols.epaxos.numbering import Numbering
 from consensus_bench.protocols.sessions import SessionsImage
 
 if TYPE_CHECKING:
@@ -109,7 +111,7 @@ class Snapshots(State):
         """
         for row, upto in enumerate(map(min, epaxos.graph.executed_upto, *epaxos.reported)):
             log = epaxos.log[row]
-            for number in range(epaxos.compacted_upto[row] + 1, upto + 1):
+            for number in epaxos.graph.numbering.between(row, epaxos.compacted_upto[row] + 1, upto):
                 log.pop(number, None)  # absent if it arrived in a snapshot
             epaxos.compacted_upto[row] = max(upto, epaxos.compacted_upto[row])
 
@@ -154,7 +156,7 @@ class Snapshots(State):
         if image is not None:
             superseded = union(self.saved, image.collected) != image.collected
             if epaxos.me in recipients and not superseded:
-                self.save(ctx, message, image)
+                self.save(ctx, message, image, epaxos.graph.numbering)
             ctx.broadcast(tuple(r for r in recipients if r != epaxos.me), Install(message, image))
 
     def maybe_snapshot(self, epaxos: EPaxos, ctx: Context) -> None:
@@ -163,12 +165,12 @@ class Snapshots(State):
         if every and sum(epaxos.compacted_upto) - sum(self.saved) >= every:
             self.take(epaxos, ctx, epaxos.me)
 
-    def save(self, ctx: Context, snapshot: Snapshot, image: Image) -> None:
+    def save(self, ctx: Context, snapshot: Snapshot, image: Image, numbering: Numbering | None = None) -> None:
         """Persist the snapshot and delete the compacted instances. Uncompacted instances stay on disk, for lagging
         peers and for the validation phase of recovery."""
         ctx.persist(IMAGE, (snapshot, image))
         for row, (first, last) in enumerate(zip(self.saved, image.collected, strict=True)):
-            for number in range(first + 1, last + 1):
+            for number in (numbering or Numbering()).between(row, first + 1, last):
                 ctx.forget((row, number))
         self.saved = image.collected
 
@@ -204,7 +206,9 @@ class Snapshots(State):
         """Whether the snapshot covers every instance executed here and advances the compacted prefix."""
         graph, ahead = epaxos.graph, set(image.ahead)
         for row, upto in enumerate(image.upto):
-            executed = [*range(upto + 1, graph.executed_upto[row] + 1), *graph.executed_ahead[row]]
+            executed = chain(
+                graph.numbering.between(row, upto + 1, graph.executed_upto[row]), graph.executed_ahead[row]
+            )
             if any(number > upto and (row, number) not in ahead for number in executed):
                 return False
         return self.compacts_more(epaxos, image)
@@ -236,7 +240,8 @@ class Snapshots(State):
 
     def rebuild_graph(self, epaxos: EPaxos, ctx: Context, upto: Dependencies, ahead: tuple[InstanceId, ...]) -> None:
         """Start a new graph in which ``upto`` and ``ahead`` are executed, and add all other known instances."""
-        graph = epaxos.graph = epaxos._new_graph()
+        graph = epaxos._new_graph()
+        graph.numbering, epaxos.graph = epaxos.graph.numbering, graph
         graph.begin_at(upto, ahead)
         for instance_id in [i for i in epaxos.live if graph.executed(i)]:
             del epaxos.live[instance_id]

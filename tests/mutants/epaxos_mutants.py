@@ -25,6 +25,7 @@ from consensus_bench.protocols.epaxos.attributes import (
     contains,
     without,
 )
+from consensus_bench.protocols.epaxos.batching import Batching
 from consensus_bench.protocols.epaxos.core import EPaxosCore
 from consensus_bench.protocols.epaxos.epaxos import EPaxos, EPaxosOptions
 from consensus_bench.protocols.epaxos.graph import DependencyGraph
@@ -41,6 +42,7 @@ from consensus_bench.protocols.epaxos.messages import (
     Recovery,
     Refused,
 )
+from consensus_bench.protocols.epaxos.numbering import EPOCH_SIZE
 from consensus_bench.protocols.epaxos.published import PublishedRules, TryPreAccept
 from consensus_bench.protocols.epaxos.queueing import Queueing
 from consensus_bench.protocols.epaxos.quorum_reads import QuorumReads
@@ -51,6 +53,7 @@ from consensus_bench.protocols.epaxos.snapshots import Image, Snapshots
 CORE: Final = "tests/protocols/test_epaxos.py::"
 GRAPH: Final = "tests/protocols/test_epaxos_graph.py::"
 NOOPS: Final = "tests/protocols/test_epaxos_noops.py::"
+NUMBERING: Final = "tests/protocols/test_epaxos_numbering.py::"
 READS: Final = "tests/protocols/test_epaxos_reads.py::"
 REPAIR: Final = "tests/protocols/test_epaxos_repair.py::"
 RECOVERY: Final = "tests/protocols/test_epaxos_recovery.py::"
@@ -446,22 +449,59 @@ class ReadsBeforeExecutingWrites(QuorumReads):
         return True
 
 
+class _ResumesAtTheFence(Repair):
+    __slots__ = ()
+
+    def first_number(self, epaxos: EPaxos) -> int:
+        return self.fences[epaxos.me][-1][0]
+
+
 @with_part(Mutant, killed_by=REPAIR + "test_a_number_that_peers_have_recovered_is_skipped")
-class ReusesRecoveredInstanceNumbers(Repair):
+class ReusesRecoveredInstanceNumbers(_ResumesAtTheFence):
     """After a repair, reuses instance numbers that its peers have already recovered."""
 
     __slots__ = ()
 
-    def skip_used_numbers(self, epaxos: EPaxos) -> None:
-        pass
+
+class _BatchingAfterSeenNumbers(Batching):
+    __slots__ = ()
+
+    def flush(self, epaxos: EPaxos, ctx: Context, minimum: int) -> None:
+        if epaxos.repair.fences:
+            epaxos.next_number = epaxos.repair.highest_seen(epaxos, epaxos.me) + 1
+        super().flush(epaxos, ctx, minimum)
 
 
-@with_part(
-    Mutant,
-    killed_by=REPAIR + "test_repair_bounds_include_instances_that_their_leader_lost",
-)
+class ReusesNumbersOfDependencies(Mutant):
+    """After a repair, reuses instance numbers that its peers know only as dependencies."""
+
+    __slots__ = ()
+    killed_by = NUMBERING + "test_a_write_after_a_disk_loss_is_not_ordered_before_an_acknowledged_one"
+    settings: ClassVar[dict[str, Any]] = {"batch_size": 2}
+    repair_type = _ResumesAtTheFence
+    batching_type = _BatchingAfterSeenNumbers
+
+    def _submit_unbatched(self, ctx: Context, command: Command) -> None:
+        if self.repair.fences:
+            self.next_number = self.repair.highest_seen(self, self.me) + 1
+        super()._submit_unbatched(ctx, command)
+
+
+@with_part(Mutant, killed_by=NUMBERING + "test_an_abandoned_fence_leaves_no_gap")
+class SkipsGapsOfAbandonedFences(Repair):
+    """Skips the gap of a fence without proof that all peers have confirmed it."""
+
+    __slots__ = ()
+
+    def skip_gaps(self, epaxos: EPaxos, ctx: Context) -> None:
+        for row, epoch in epaxos.graph.numbering.fenced:
+            self.skip_gaps_below(epaxos, ctx, (row, epoch * EPOCH_SIZE))
+
+
+@with_part(Mutant)
 class RepairTrustsCommandLeadersOnly(Repair):
-    """During repair, takes each peer's highest instance number from that peer alone, which may have lost it."""
+    """During repair, takes each peer's highest instance number from that peer alone. This is not in ``MUTANTS``: the
+    epochs of numbering.py make it safe, and it remains only for the traces of earlier releases."""
 
     __slots__ = ()
 
@@ -781,15 +821,16 @@ MUTANTS: tuple[type[Mutant], ...] = (
     TryPreAcceptIgnoresConflicts, RecoveryAlwaysRestartsPhase1, SlowPathIgnoresReplies, CompactsTooEarly,
     DropsCommandReplacedByNoop, RejoinsWithoutRepair, RepairsFromMajorityOnly, ReusesInstanceNumbers,
     IgnoresRepairFences, IgnoresCorruptRecords, ReadsWithoutQuorum, ReadsBeforeExecutingWrites, CountsStaleReadReplies,
-    QueuedCommandNotIndexed, FastPathWithoutLeaderVote, ReusesRecoveredInstanceNumbers, RepairTrustsCommandLeadersOnly,
+    QueuedCommandNotIndexed, FastPathWithoutLeaderVote, ReusesRecoveredInstanceNumbers, ReusesNumbersOfDependencies,
     ForgetsSessions, RecoversLowestBallotValue, FastQuorumTooSmall, AnyConflictRulesOutFastCommit,
     AnyWaitingRulesOutFastCommit, IgnoresWaitingMessages, SkipsTryPreAcceptWithoutMajority,
     TryPreAcceptRaisesVoteBallot, TryPreAcceptOverwritesAccept, CountsStaleRecoverOk, ExecutesTwice,
     IgnoresUnknownDependencies, IgnoresHigherSeqDependencies, OrdersSameLeaderBySeq, IgnoresUncommittedDependencies,
     OmitsQueuedDependencies, ReportsProgressBeforeFsync, ReportsFenceAsVote, RejoinsBeforeFsync, InstallsStaleSnapshot,
-    IgnoresDependenciesOfConflicts,
+    IgnoresDependenciesOfConflicts, SkipsGapsOfAbandonedFences,
 )  # fmt: skip
 
 # Traces and results of earlier releases refer to some mutants by a former name.
 FORMER_NAMES = json.loads(Path(__file__).with_name("former_names.json").read_bytes())["epaxos"]
 globals().update({former: globals()[current] for former, current in FORMER_NAMES.items()})
+AsksLeadersAlone = RepairTrustsCommandLeadersOnly

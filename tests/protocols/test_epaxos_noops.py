@@ -8,6 +8,7 @@ from consensus_bench.contract import CORRUPT, LOST, NOOP
 from consensus_bench.contract.steps import Deliver
 from consensus_bench.protocols.epaxos import EPaxos, EPaxosCore
 from consensus_bench.protocols.epaxos.messages import Accept, Commit, PreAccept, PreAcceptOk, PreAcceptReply, Recover
+from consensus_bench.protocols.epaxos.numbering import EPOCH_SIZE
 
 KEPT, DROPPED = (4, 0), (3, 0)
 """Two conflicting instances; the second becomes a no-op."""
@@ -73,8 +74,8 @@ def test_a_fast_commit_survives_a_leader_that_is_repaired_with_a_noop(protocol, 
     cluster.begin_recovery(2, DROPPED)
     exchange(cluster, {4, 3, 2, 1}, DROPPED)
     cluster.drop()
-    for _ in range(3):
-        cluster.timer(3, "tick")
+    for r in (3, 3, 3, 4, 2):
+        cluster.timer(r, "tick")
         cluster.settle()
     assert not cluster.replicas[3].repair.lost_state
     assert (cluster.committed[3], cluster.committed[0]) == ({DROPPED: NOOP}, {})
@@ -119,4 +120,4 @@ def test_a_snapshot_keeps_the_noops_that_it_replaces(protocol, deps, lose_disk):
     cluster.crash(0)
     (cluster.lose_disk if lose_disk else cluster.restart)(0)
     cluster.pass_time(3)
-    assert next_deps(cluster, 0, put(1)) == deps
+    assert next_deps(cluster, 0, put(1)) == (EPOCH_SIZE if lose_disk else -1, *deps[1:])

@@ -11,6 +11,7 @@ from consensus_bench.contract import Message
 from consensus_bench.contract.steps import Deliver
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.epaxos.messages import Accept, AcceptOk, Commit, Executed, PreAccept, PreAcceptReply
+from consensus_bench.protocols.epaxos.numbering import EPOCH_SIZE
 from consensus_bench.protocols.epaxos.quorum_reads import ReadQuery, ReadReply
 
 
@@ -166,7 +167,7 @@ def test_a_read_during_repair_is_deferred() -> None:
     cluster.pass_time(sweeps=4)
     assert not cluster.replicas[1].repair.lost_state
     assert cluster.read_results == [(1, get(2), 1)] and (1, get(2)) in cluster.responses
-    assert cluster.replicas[1].next_number == 0 and not cluster.replicas[1].live
+    assert cluster.replicas[1].next_number == EPOCH_SIZE + 1 and not cluster.replicas[1].live
 
 
 @pytest.mark.parametrize("rules", ["star", "sosp13"])

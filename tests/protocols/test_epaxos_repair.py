@@ -11,6 +11,7 @@ from epaxos_cluster import EPaxosCluster, get, put
 from consensus_bench.contract import CORRUPT, LOST, NOOP, Snapshot
 from consensus_bench.contract.steps import Deliver
 from consensus_bench.protocols.epaxos import EPaxos
+from consensus_bench.protocols.epaxos.attributes import including
 from consensus_bench.protocols.epaxos.messages import (
     Accept,
     Commit,
@@ -20,6 +21,7 @@ from consensus_bench.protocols.epaxos.messages import (
     Recover,
     Refused,
 )
+from consensus_bench.protocols.epaxos.numbering import EPOCH_SIZE
 from consensus_bench.protocols.epaxos.recovery import Validate
 from consensus_bench.protocols.epaxos.repair import RepairQuery, RepairReply
 from consensus_bench.protocols.epaxos.snapshots import Install, RepairFetch
@@ -137,7 +139,7 @@ def test_deferred_requests_are_submitted_after_repair() -> None:
     cluster.request(1, put(1, sequence=3))
     assert repaired(cluster, 1)
     cluster.settle()
-    assert cluster.committed[1][1, 2] == put(1, sequence=3)
+    assert cluster.committed[1][1, EPOCH_SIZE + 1] == put(1, sequence=3)
     assert (1, put(1, sequence=3)) in cluster.responses
     assert all(executed == cluster.executed[0] for executed in cluster.executed)
 
@@ -152,33 +154,25 @@ def test_instance_numbers_are_not_reused(protocol: type[EPaxos]) -> None:
     with nullcontext() if protocol is EPaxos else pytest.raises(AssertionError, match="listed as uncommitted"):
         cluster.request(1, put(2))
         cluster.settle()
-        assert cluster.committed[0][1, 1] == put(2)
+        assert cluster.committed[0][1, EPOCH_SIZE + 1] == put(2)
 
 
 @pytest.mark.parametrize("protocol", [EPaxos, mutants.IgnoresRepairFences])
 def test_a_fence_rejects_proposals_from_before_the_disk_loss(protocol: type[EPaxos]) -> None:
-    """No peer received (1, 0) before the loss, so its number is reused. The old PreAccept then reaches 0."""
+    """No peer received (1, 0) before the loss, so replica 1 skips it. The old PreAccept then reaches both peers."""
     cluster = EPaxosCluster(3, protocol)
     cluster.request(1, put(1))
     old = cluster.in_flight(PreAccept, 1, 0)[0]
     cluster.drop()
-    cluster.lose_disk(1)
-    assert repaired(cluster, 1)
-    cluster.request(1, put(2))
-    new = cluster.in_flight(PreAccept, 1, 2)[0]
-    assert new.instance == old.instance and new.ballot > old.ballot  # type: ignore[attr-defined]
-    cluster.feed(0, Deliver(1, old))
-    assert bool(cluster.in_flight(Refused, 0)) == (protocol is EPaxos)
-    cluster.drop(PreAcceptOk)
-    cluster.deliver(PreAccept, 1)
-    cluster.deliver(PreAcceptOk, 2, 1)
-    assert cluster.decision(1, (1, 0)) == (put(2), NONE3)
-    cluster.crash(1)
+    lose_and_repair(cluster, 1)
+    for peer in (0, 2):
+        cluster.feed(peer, Deliver(1, old))
+    assert len(cluster.in_flight(Refused)) == (2 if protocol is EPaxos else 0)
     cluster.drop()
     cluster.recover_with(2, (1, 0), 0)
     cluster.settle()
-    decided = cluster.decision(2, (1, 0))
-    assert decided is not None and (decided[0] == put(2)) == (protocol is EPaxos)
+    elsewhere = [] if protocol is EPaxos else [put(1)]
+    assert cluster.executed == [elsewhere, [], elsewhere]
 
 
 @pytest.mark.parametrize("protocol", [EPaxos, mutants.ReusesRecoveredInstanceNumbers])
@@ -192,20 +186,17 @@ def test_a_number_that_peers_have_recovered_is_skipped(protocol: type[EPaxos]) -
     assert repaired(cluster, 1)
     cluster.feed(0, Deliver(1, old))
     cluster.pass_time(sweeps=14)
-    assert cluster.committed[1] == {(1, 0): NOOP}
+    assert cluster.replicas[1].graph.executed((1, 0))
     with nullcontext() if protocol is EPaxos else pytest.raises(AssertionError, match="listed as uncommitted"):
         cluster.request(1, put(2))
         cluster.settle()
-        assert cluster.committed[0][1, 1] == put(2)
+        assert cluster.committed[0][1, EPOCH_SIZE + 1] == put(2)
 
 
-@pytest.mark.parametrize("protocol", [EPaxos, mutants.RepairTrustsCommandLeadersOnly])
-def test_repair_bounds_include_instances_that_their_leader_lost(
-    protocol: type[EPaxos],
-) -> None:
+def test_a_noop_in_an_instance_that_its_leader_lost_survives_another_repair() -> None:
     """After replica 1 loses its disk, (1, 0) is known only as a dependency. Replica 0 commits a no-op there with 2's
     vote, but the Commit is lost. Then 2 loses its disk too."""
-    cluster = EPaxosCluster(3, protocol)
+    cluster = EPaxosCluster(3)
     cluster.request(1, put(1))
     cluster.drop()
     cluster.request(0, put(2))
@@ -220,7 +211,9 @@ def test_repair_bounds_include_instances_that_their_leader_lost(
     lose_and_repair(cluster, 2)
     cluster.request(1, put(3))
     cluster.settle(keep=lambda s, t, m: 0 in (s, t))
-    assert (cluster.decision(1, (1, 0)) in (None, (NOOP, NONE3))) == (protocol is EPaxos)
+    assert cluster.decision(1, (1, 0)) in (None, (NOOP, NONE3))
+    cluster.pass_time()
+    assert cluster.executed == [[put(2), put(3)]] * 3
 
 
 def test_each_disk_loss_adds_a_fence_on_all_replicas() -> None:
@@ -344,7 +337,7 @@ def test_repair_transfers_a_snapshot_and_the_uncompacted_decisions() -> None:
     assert repaired(cluster, 1)
     assert cluster.stores[1] == cluster.stores[0] and len(cluster.stores[1]) == 4
     assert cluster.replicas[1].log[0].keys() == cluster.replicas[0].log[0].keys() != set()
-    interfering = cluster.replicas[0].index.conflicts(put(15, key="k1"))
+    interfering = including(cluster.replicas[0].index.conflicts(put(15, key="k1")), 1, EPOCH_SIZE)
     cluster.request(1, put(15, key="k1"))
     assert cluster.in_flight(PreAccept, 1)[0].deps == interfering  # type: ignore[attr-defined]
     cluster.settle()
@@ -493,9 +486,8 @@ def test_a_snapshot_preserves_client_sessions() -> None:
         assert repaired(cluster, 1)
         cluster.request(1, put(5, key="k1", sequence=1))
         cluster.settle()
-        assert ((1, put(5, key="k1")) in cluster.responses) and (cluster.replicas[1].next_number == 5) != (
-            protocol is EPaxos
-        )
+        assert (1, put(5, key="k1")) in cluster.responses
+        assert cluster.replicas[1].next_number == EPOCH_SIZE + (1 if protocol is EPaxos else 2)
 
 
 def test_a_corrupt_fence_or_snapshot_counts_as_a_lost_disk() -> None:
