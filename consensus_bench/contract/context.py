@@ -93,7 +93,8 @@ class Context:
     def send_catch_up(self, to: ReplicaId, message: Message, synced: bool = False) -> None:
         """Send committed data to a lagging replica, with ``send`` if ``synced`` and otherwise with ``send_unsynced``.
 
-        The time that the message occupies its link does not hold back client requests.
+        The time that the message occupies its link does not hold back client requests. The message is dropped if that
+        link is already congested by catch-up.
         """
         if synced:
             self.send(to, message)

@@ -35,7 +35,7 @@ MAX_SLACK_NS: Final = 200_000_000
 It is well below an election timeout, so that heartbeats delayed by this backlog do not cause an election.
 """
 _MAX_CATCH_UP_NS: Final = 500_000_000
-"""Catch-up traffic counts as backlog only where a link's queue exceeds this time, which bounds that queue."""
+"""The send buffer for catch-up: more is dropped while it lengthens a link's queue by more than this time."""
 ADMIT: Final = object()
 """Name of the machine's internal timer that admits queued client requests."""
 
@@ -275,6 +275,10 @@ class SimulatorContext(Context):
         if queued:
             self._admit_later(now)
 
+    def drop_queued_requests(self) -> None:
+        """Discard the client requests that backpressure has delayed."""
+        self._queued_requests.clear()
+
     def _replicate_ps(self) -> int:
         """Return the time for which replicating one byte occupies the slowest resource."""
         return max((len(self._links) - 1) * self._ps_per_byte, self._link_ps, self._disk_ps)
@@ -410,7 +414,7 @@ class SimulatorContext(Context):
         end = link.occupy(start, duration)
         if not catch_up:
             link.foreground_ns = max(link.foreground_ns, start) + duration
-        self._drained = max(self._drained, link.foreground_ns, end - _MAX_CATCH_UP_NS)
+        self._drained = max(self._drained, link.foreground_ns)
         return max(sent_ns, end)
 
     def broadcast(self, targets: Sequence[int], message: Any) -> None:
@@ -423,7 +427,9 @@ class SimulatorContext(Context):
         self._transmit(targets, message, 0, False)
 
     def send_catch_up(self, to: int, message: Any, synced: bool = False) -> None:
-        self._transmit((to,), message, self._durable if synced else 0, synced, True)
+        link = self._links[to]
+        if link.free_ns - max(link.foreground_ns, self._nic_free, self._now) <= _MAX_CATCH_UP_NS:
+            self._transmit((to,), message, self._durable if synced else 0, synced, True)
 
     def _transmit(
         self, targets: Sequence[int], message: Any, durable_ns: int, synced: bool, catch_up: bool = False
