@@ -187,12 +187,14 @@ class FaultFreeWorld(WorldState):
         self.population.start()
 
     def close(self) -> None:
-        """Discard pending events so that the world can be freed.
+        """Discard scheduled and queued events so that the world can be freed.
 
-        Pending events form reference cycles with the world. The garbage collector does not track the events of
+        These events form reference cycles with the world. The garbage collector does not track the events of
         events.py, so it cannot break these cycles.
         """
         self.env.clear()
+        for machine in self.machines:
+            machine.close()
 
     def _counters(self) -> list[list[int]]:
         """Return a row for each replica: four counters, followed by busy times. ``usage`` unpacks them."""

@@ -95,6 +95,10 @@ class Machine(Hardware):
         self.context.incarnation += 1
         replica.recover(self.context, self.disk.contents())
 
+    def close(self) -> None:
+        """Discard the events that wait at this machine, at the end of a run."""
+        self.context.drop_queued_requests()
+
     def fire(self, name: Any) -> None:
         self.context.enter(self.world.env.now)
         if name is ADMIT:

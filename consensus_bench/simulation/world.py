@@ -54,6 +54,11 @@ class World(FaultFreeWorld):
         with reporting_errors(self.env, self.settings.processes):
             super()._run(progress)
 
+    def close(self) -> None:
+        super().close()
+        for link in [] if self.injector is None else self.injector.faulty_links:
+            link.close()
+
     @property
     def fault_log(self) -> list[Injected]:
         """The faults injected so far, ordered by start time."""

@@ -113,8 +113,12 @@ class Connection:
         left_ns = now - self._impairments.one_way_ns()
         died = left_ns > self._sender.died_ns or (self._receiver is not None and now >= self._receiver.died_ns)
         if died or self._impairments.is_cut():
-            self.broken = True
-            self._undelivered.clear()
-            self._lost.clear()
+            self.close()
         if not self.broken:
             self._arrive(alarm.what)
+
+    def close(self) -> None:
+        """Break the connection and discard its buffered messages."""
+        self.broken = True
+        self._undelivered.clear()
+        self._lost.clear()

@@ -109,6 +109,11 @@ class FaultyLink:
 
         self._inner = notify_and_deliver
 
+    def close(self) -> None:
+        """Discard the messages that wait for a retransmission, at the end of a run."""
+        if self._connection is not None:
+            self._connection.close()
+
     def arrive(self, event: Any) -> None:
         """Handle a message at its fault-free arrival time."""
         sender = self.origin.machine

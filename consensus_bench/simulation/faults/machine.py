@@ -73,6 +73,11 @@ class FaultyMachine(Machine):
         self.booted_ns = self.world.env.now
         super().restart(replica)
 
+    def close(self) -> None:
+        super().close()
+        self.inbox.clear()
+        self.outbox.clear()
+
     def pause(self) -> None:
         """Suspend the process."""
         self.paused = True

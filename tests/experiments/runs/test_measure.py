@@ -117,10 +117,20 @@ def test_a_run_passes_every_checker() -> None:
     assert (np.diff(column(operations, "due_ns")) >= 0).all()
 
 
-@pytest.mark.parametrize("faults", [[], ["crash:leader@0.6+0.3"]], ids=["no fault", "a crash"])
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {},
+        {"faults": ["crash:leader@0.6+0.3"]},
+        {"faults": ["pause:us-east-1@0.6"]},
+        {"faults": ["lossy-link:all@0.6,rate=0.9"]},
+        {"workload": {"rate": 200, "size": 16_000_000}},
+    ],
+    ids=["no fault", "a crash", "paused", "packets lost", "saturated"],
+)
 @pytest.mark.parametrize("protocol", ["multi-paxos", "raft", "epaxos", f"{BROKEN}:Selfish"])
-def test_a_finished_world_is_freed(protocol: str, faults: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
-    """Pending events refer to the world but are not tracked by the garbage collector, so they could leak it."""
+def test_a_finished_world_is_freed(protocol: str, changes: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
+    """Scheduled and queued events refer to the world, and the garbage collector does not track them."""
     worlds: list[weakref.ref[World]] = []
 
     class Watched(World):
@@ -129,7 +139,7 @@ def test_a_finished_world_is_freed(protocol: str, faults: list[str], monkeypatch
             worlds.append(weakref.ref(self))
 
     monkeypatch.setattr("consensus_bench.experiments.runs.measure.World", Watched)
-    run = plan(prepare(small(protocols=(protocol,), seeds=(1,), faults=faults)))[0]
+    run = plan(prepare(small(protocols=(protocol,), seeds=(1,), **changes)))[0]
     measure(run)
     gc.collect()
     assert len(worlds) == 1 and worlds[0]() is None
