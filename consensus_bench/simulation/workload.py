@@ -6,6 +6,7 @@ protocol receives the same requests. The protocol determines only how many of th
 
 from __future__ import annotations
 
+import math
 from array import array
 from bisect import bisect_right
 from collections.abc import Callable, Iterator
@@ -39,6 +40,8 @@ records.
 """
 YCSB_HEAD: Final = 100_000
 """The most popular items are hashed individually up to this rank. The rest are spread evenly over the records."""
+_TABLE_ROWS: Final = 100_000
+"""A skewed distribution is tabulated for up to this many records. The rest is computed, so that memory is bounded."""
 
 
 class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -169,9 +172,9 @@ class _KeyDraws:
             case "uniform":
                 return int(draw() * w.records)
             case "zipf":
-                return bisect_right(_zipf(w.records), draw())
+                return _zipf_rank(w.records, draw())
             case "scrambled":
-                return bisect_right(_scrambled(w.records), draw())
+                return _scrambled_record(w.records, draw())
             case "latest":
                 return self._latest()
             case "hotspot":
@@ -193,7 +196,7 @@ class _KeyDraws:
         returns nothing.
         """
         w = self.workload
-        distance = bisect_right(_zipf(w.records), self.draw())
+        distance = _zipf_rank(w.records, self.draw())
         inserts = self.inserted * self.clients
         if distance < inserts:
             client = (self.client - distance) % self.clients
@@ -201,30 +204,55 @@ class _KeyDraws:
         return w.records - 1 - (distance - inserts)
 
 
-def _distribution(shares: NDArray[np.float64]) -> array[float]:
-    """The cumulative distribution, for sampling with ``bisect_right``. It ends at exactly 1 despite rounding."""
-    table = array("d", shares.cumsum().tobytes())
-    table[-1] = 1.0
-    return table
+def _cumulative(shares: NDArray[np.float64]) -> array[float]:
+    return array("d", shares.cumsum().tobytes())
+
+
+def _zipf_rank(records: int, u: float) -> int:
+    """The rank at quantile ``u``, if ranks have a probability proportional to 1 / (rank + 1)^0.99."""
+    table, total = _zipf(records)
+    rank = bisect_right(table, u)
+    if rank == len(table):
+        power = 1 - ZIPF_CONSTANT
+        rank = int(math.pow(power * (_integral(rank) + (u - table[-1]) * total), 1 / power) - 0.5)
+    return min(rank, records - 1)
+
+
+def _integral(ranks: int) -> float:
+    """The integral of x^-0.99 up to ``ranks`` + 1/2. Beyond the table, it grows like the sum of the weights, to within
+    10^-11 (the midpoint rule)."""
+    return math.pow(ranks + 0.5, 1 - ZIPF_CONSTANT) / (1 - ZIPF_CONSTANT)
 
 
 @cache
-def _zipf(records: int) -> array[float]:
-    """The cumulative distribution of ranks with probability proportional to 1 / (rank + 1)^0.99."""
+def _zipf(records: int) -> tuple[array[float], float]:
+    """The cumulative distribution of the first ranks, and the total weight of all ranks."""
     import numpy as np
 
-    weights = np.arange(1, records + 1, dtype=float) ** -ZIPF_CONSTANT
-    return _distribution(weights / weights.sum())
+    weights = np.arange(1, min(records, _TABLE_ROWS) + 1, dtype=float) ** -ZIPF_CONSTANT
+    total = float(weights.sum()) + (_integral(records) - _integral(len(weights)))
+    return _cumulative(weights / total), total
+
+
+def _scrambled_record(records: int, u: float) -> int:
+    """The record at quantile ``u`` under YCSB's ScrambledZipfianGenerator."""
+    listed, table, share = _scrambled(records)
+    row = bisect_right(table, u)
+    record = listed[row - 1] + 1 + int((u - table[row - 1]) / share) if row else int(u / share)
+    return min(record, listed[row] if row < len(listed) else records - 1)
 
 
 @cache
-def _scrambled(records: int) -> array[float]:
-    """The cumulative distribution of records under YCSB's ScrambledZipfianGenerator."""
+def _scrambled(records: int) -> tuple[array[int], array[float], float]:
+    """Some records in ascending order, the cumulative distribution at each, and the probability of any other record."""
     import numpy as np
 
     weights = np.arange(1, YCSB_HEAD + 1, dtype=float) ** -ZIPF_CONSTANT / YCSB_ZETA
-    record = _fnv64(np.arange(YCSB_HEAD, dtype=np.uint64)) % records
-    return _distribution(np.bincount(record, weights, minlength=records) + (1 - weights.sum()) / records)
+    popular = _fnv64(np.arange(YCSB_HEAD, dtype=np.uint64)) % records
+    listed = np.arange(records) if records <= _TABLE_ROWS else np.unique(popular)
+    share = float(1 - weights.sum()) / records
+    shares = np.bincount(listed.searchsorted(popular), weights, len(listed)) + share * np.diff(listed, prepend=-1)
+    return array("q", listed.tolist()), _cumulative(shares), share
 
 
 def _fnv64(numbers: NDArray[np.uint64]) -> NDArray[np.int64]:

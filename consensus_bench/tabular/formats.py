@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.tabular.documents import html_sheets, latex_sheets, markdown_sheets, workbook_sheets
 from consensus_bench.tabular.files import decoded
 from consensus_bench.tabular.nested import Shapes, is_json, json_sheets, records, yaml_sheets
@@ -35,8 +36,15 @@ def parse_sheets(data: bytes, file: str, delimiter: str = "", shapes: Shapes = r
     if file.lower().removesuffix(".gz").endswith((".yaml", ".yml")):
         return yaml_sheets(text, file, shapes)
     if is_json(text):
-        return json_sheets(text, file, shapes)
+        try:
+            return json_sheets(text, file, shapes)
+        except ConfigError:  # a page can start with a brace too, as in "{% include note.html %}"
+            if sheets := _page_sheets(text, file):
+                return sheets
+            raise
     text = text.translate(_BOX_DRAWING)
-    return (
-        markdown_sheets(text, file) or html_sheets(text, file) or latex_sheets(text, file) or [text_sheet(text, file)]
-    )
+    return _page_sheets(text, file) or [text_sheet(text, file)]
+
+
+def _page_sheets(text: str, file: str) -> list[Sheet]:
+    return markdown_sheets(text, file) or html_sheets(text, file) or latex_sheets(text, file)

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Any, Final, NoReturn, TypeAlias
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.tabular.files import normalized
-from consensus_bench.tabular.sheet import Sheet, rows_of
+from consensus_bench.tabular.sheet import Row, Sheet, rows_of
 
 MAX_DEPTH: Final = 32
 _COMMENT_OR_FENCE: Final = re.compile(r"^[ \t]*(?:#|//|```)(.*)$", re.M)
 _JSON_START: Final = re.compile(r'(?:\s|(?:#|//|```).*\n)*+(?:\{|\[\s*[\[\]{"]|\[[\d\s.]+,)')
+_NOT_SPACE: Final = re.compile(r"\S")
 _METADATA_KEY: Final = re.compile(r"(?:^|_)(?:units?|description|title|note|comment|metric|type|direction)$", re.I)
 
 Tables: TypeAlias = dict[str, Iterable[Iterable[Any]]]
@@ -23,13 +24,23 @@ Shapes: TypeAlias = Callable[[Any], Tables]
 """A function that extracts the tables at the top level of a parsed JSON or YAML value."""
 
 
+class _Records:
+    """A list of objects as a table. Its first row holds their keys."""
+
+    def __init__(self, objects: list[dict[str, Any]]) -> None:
+        self.objects = objects
+
+    def __iter__(self) -> Iterator[Iterable[Any]]:
+        keys = list(dict.fromkeys(key for row in self.objects for key in row))
+        return chain([keys], (map(row.get, keys) for row in self.objects))
+
+
 def records(data: Any) -> Tables:
     """Convert a list of objects or a list of rows to a table."""
     if not isinstance(data, list) or not data:
         return {}
     if all(isinstance(row, dict) for row in data):
-        keys = list(dict.fromkeys(key for row in data for key in row))
-        return {"": chain([keys], (map(row.get, keys) for row in data))}
+        return {"": _Records(data)}
     return {"": data} if all(isinstance(row, list) for row in data) else {}
 
 
@@ -38,23 +49,41 @@ def is_json(text: str) -> bool:
 
 
 def json_sheets(text: str, file: str, shapes: Shapes) -> list[Sheet]:
-    bare = _COMMENT_OR_FENCE.sub("", text)
-    lines = [line.strip() for line in bare.split("\n") if line.strip()]
-    if len(lines) > 1 and all(line[0] + line[-1] == "{}" for line in lines):
-        bare = "[" + ",\n".join(lines) + "]"
-    try:
-        data = json.loads(bare, parse_int=str, parse_float=str)
-    except json.JSONDecodeError as error:
-        raise ConfigError(f"{file}:{error.lineno}: invalid JSON: {error.msg}") from error
-    except RecursionError:
-        _raise_too_deep(file)
+    """The tables in one JSON value, or in a sequence of values (JSON Lines)."""
+    values, lines = _json_values(_COMMENT_OR_FENCE.sub("", text), file)
+    data = values if len(values) > 1 else values[0]
     level = [data]
     for _ in range(MAX_DEPTH):
         inner = chain.from_iterable(value.values() if isinstance(value, dict) else value for value in level)
         level = [value for value in inner if isinstance(value, dict | list)]
     if level:
         _raise_too_deep(file)
-    return list(_sheets(data, file, shapes, (), tuple(_COMMENT_OR_FENCE.findall(text))))
+    notes = tuple(_COMMENT_OR_FENCE.findall(text))
+    sheets = list(_sheets(data, file, shapes, (), notes)) if len(values) == 1 else []
+    return sheets or list(_sheets(values, file, shapes, (), notes, lines))
+
+
+def _json_values(text: str, file: str) -> tuple[list[Any], list[int]]:
+    """The consecutive JSON values in ``text``, and the line on which each starts."""
+    decode = json.JSONDecoder(parse_int=str, parse_float=str).raw_decode
+    values, lines = [], []
+    line, start, end = 1, 0, 0
+    while found := _NOT_SPACE.search(text, end):
+        line += text.count("\n", start, found.start())
+        one_per_line = end > 0 and text.find("\n", start, end) < 0
+        start = found.start()
+        try:
+            value, end = decode(text, start)
+        except json.JSONDecodeError as error:  # the parser notices a truncated line only on a later one
+            reason = error.msg.removesuffix(" at")
+            raise ConfigError(f"{file}:{line if one_per_line else error.lineno}: invalid JSON: {reason}") from error
+        except RecursionError:
+            _raise_too_deep(file)
+        if values and not (isinstance(value, dict | list) and type(value) is type(values[0])):
+            raise ConfigError(f"{file}:{line}: invalid JSON: Extra data")
+        values.append(value)
+        lines.append(line)
+    return values or [None], lines or [1]
 
 
 def yaml_sheets(text: str, file: str, shapes: Shapes) -> list[Sheet]:
@@ -78,8 +107,10 @@ def _raise_too_deep(file: str) -> NoReturn:
     raise ConfigError(f"{file}: nested more than {MAX_DEPTH} levels deep") from None
 
 
-def _sheets(data: Any, file: str, shapes: Shapes, path: tuple[str, ...], notes: tuple[str, ...]) -> Iterator[Sheet]:
-    """Yield the tables in ``data``, at any depth.
+def _sheets(
+    data: Any, file: str, shapes: Shapes, path: tuple[str, ...], notes: tuple[str, ...], lines: Sequence[int] = ()
+) -> Iterator[Sheet]:
+    """Yield the tables in ``data``, at any depth. If ``data`` is a list, ``lines`` may give the line of each item.
 
     Text fields in the enclosing objects, such as "unit": "ms", are collected in each table's ``Sheet.notes``.
     """
@@ -94,9 +125,22 @@ def _sheets(data: Any, file: str, shapes: Shapes, path: tuple[str, ...], notes: 
     members = {key: value for key, value in members.items() if not _is_metadata(key, value)}
     tables = shapes(members or data)
     for key, rows in tables.items():
-        yield Sheet(rows_of(rows, f"{file}: row "), ".".join(filter(None, (*path, key))), notes=notes)
+        yield Sheet(_numbered(rows, file, lines), ".".join(filter(None, (*path, key))), notes=notes)
     for key, value in () if tables else members.items():
         yield from _sheets(value, file, shapes, (*path, key), notes)
+
+
+def _numbered(table: Iterable[Iterable[Any]], file: str, lines: Sequence[int]) -> Iterator[Row]:
+    """Number the rows by their lines if these are known. The keys of records are not a row of the file."""
+    added = int(isinstance(table, _Records))
+    items = table.objects if isinstance(table, _Records) else table
+    has_lines = isinstance(items, list) and len(items) == len(lines)
+    for row in rows_of(table, f"{file}: row "):
+        number = max(1, row.number - added)
+        if has_lines:
+            yield Row(f"{file}:", lines[number - 1], row.cells, row.is_comment)
+        else:
+            yield Row(row.origin, number, row.cells, row.is_comment)
 
 
 def _is_metadata(key: str, value: Any) -> bool:

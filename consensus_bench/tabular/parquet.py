@@ -10,6 +10,9 @@ from consensus_bench.tabular.sheet import Row, Sheet
 
 MAGIC: Final = b"PAR1"
 BATCH_ROWS: Final = 1 << 14
+MAX_ROWS: Final = 10_000_000
+"""Parquet can hold millions of rows in a few kilobytes, so the limit on a file's size does not bound the work."""
+_MAX_CELLS: Final = 200_000_000
 
 
 def parquet_sheet(data: bytes, file: str) -> Sheet:
@@ -24,6 +27,9 @@ def _rows(data: bytes, file: str) -> Iterator[Row]:
     origin = f"{file}: row "
     try:
         table = pq.ParquetFile(pa.BufferReader(data))
+        count, limit = table.metadata.num_rows, min(MAX_ROWS, _MAX_CELLS // max(1, table.metadata.num_columns))
+        if count > limit:
+            raise ConfigError(f"{file}: has {count:,} rows, but the limit is {limit:,}: aggregate or filter the table")
         yield Row(origin, 0, tuple(table.schema_arrow.names))
         batches = table.iter_batches(BATCH_ROWS, use_threads=False)
         rows = (row for batch in batches for row in zip(*map(_cells, batch.columns), strict=True))

@@ -2,16 +2,30 @@
 
 from __future__ import annotations
 
+import tracemalloc
 from collections import Counter
 from itertools import islice, pairwise
 
+import numpy as np
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from text_checks import in_order
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.simulation.workload import PRESETS, Operation, Workload, arrivals_ns, operations, preset
+from consensus_bench.simulation.randomness import plain_stream
+from consensus_bench.simulation.workload import (
+    MAX_RECORDS,
+    PRESETS,
+    YCSB_HEAD,
+    YCSB_ZETA,
+    Operation,
+    Workload,
+    _fnv64,
+    arrivals_ns,
+    operations,
+    preset,
+)
 
 
 def take(workload: Workload, count: int, seed: int = 1, client: int = 0, clients: int = 1) -> list[Operation]:
@@ -163,3 +177,34 @@ def test_numbers_out_of_range_are_refused(change: dict[str, float], text: str) -
 def test_unknown_workload_is_refused() -> None:
     with pytest.raises(ConfigError, match=in_order("'ycsb-z'", "unknown", "'ycsb-")):
         preset("ycsb-z")
+
+
+def tabulated_keys(keys: str, records: int, count: int) -> list[int]:
+    """The keys that inverting the whole cumulative distribution gives."""
+    weights = np.arange(1, (records if keys == "zipf" else YCSB_HEAD) + 1, dtype=float) ** -0.99
+    if keys == "zipf":
+        shares = weights / weights.sum()
+    else:
+        weights /= YCSB_ZETA
+        record = _fnv64(np.arange(YCSB_HEAD, dtype=np.uint64)) % records
+        shares = np.bincount(record, weights, minlength=records) + (1 - weights.sum()) / records
+    draw = plain_stream(1, "operations", 0).random
+    return shares.cumsum().searchsorted([draw() for _ in range(2 * count)][1::2], "right").tolist()
+
+
+@pytest.mark.parametrize("keys", ["zipf", "scrambled"])
+@pytest.mark.parametrize("records", [1, 1000, 100_000, 100_001, 1_000_000])
+def test_skewed_keys_equal_those_of_a_full_table(keys: str, records: int) -> None:
+    drawn = islice(operations(Workload(keys=keys, records=records), 1, 0), 5000)
+    assert [key for _, key, _, _ in drawn] == tabulated_keys(keys, records, 5000)
+
+
+@pytest.mark.parametrize("keys", ["zipf", "scrambled", "latest"])
+def test_memory_does_not_grow_with_the_number_of_records(keys: str) -> None:
+    tracemalloc.start()
+    try:
+        drawn = [key for _, key, _, _ in take(Workload(keys=keys, records=MAX_RECORDS, reads=1.0), 1000)]
+        assert tracemalloc.get_traced_memory()[1] < 20e6
+    finally:
+        tracemalloc.stop()
+    assert 0 <= min(drawn) < MAX_RECORDS / 2 < max(drawn) < MAX_RECORDS

@@ -26,13 +26,20 @@ _IGNORED: Final = (
     "fieldlengthhistogram", "minscanlength", "maxscanlength", "scanlengthdistribution", "insertorder",
 )  # fmt: skip
 """Core properties that have no effect here. They are listed so that they are not mistaken for typos."""
-_PROPERTY: Final = re.compile(r"([\w.-]+)(?:\s*[=:]\s*|\s+|$)(.*)")
+_PROPERTY: Final = re.compile(r"((?:[\w./\[\]-]|\\.)+)(?:\s*[=:]\s*|\s+|$)(.*)")
+_ESCAPE: Final = re.compile(r"\\(u[\da-fA-F]{4}|.)")
+_CONTROL_CHARACTERS: Final = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 _SIGNATURE: Final = re.compile(r"^[ \t]*(?:workload[ \t]*=|(?:recordcount|[a-z]+proportion)[ \t=:]+[\d.])", re.M | re.I)
 
 
 def is_ycsb(text: str) -> bool:
     """Whether ``text`` sets a property that identifies a YCSB file."""
     return _SIGNATURE.search(text) is not None
+
+
+def _unescaped(escape: re.Match[str]) -> str:
+    code = escape[1]
+    return chr(int(code[1:], 16)) if len(code) > 1 else _CONTROL_CHARACTERS.get(code, code)
 
 
 class _Properties:
@@ -42,16 +49,17 @@ class _Properties:
         self.file = file
         self.values: dict[str, str] = {}
         self._lines: dict[str, int] = {}
-        lines = enumerate(map(str.strip, text.split("\n")), 1)
+        lines = enumerate(map(str.lstrip, text.split("\n")), 1)
         for number, line in lines:
             if not line or line.startswith(("#", "!")):
                 continue
-            while line.endswith("\\"):
+            while (len(line) - len(line.rstrip("\\"))) % 2:  # two backslashes stand for one
                 line = line[:-1] + next(lines, (0, ""))[1]
             match = _PROPERTY.fullmatch(line)
             if match is None:
                 raise ConfigError(f"{file}:{number}: expected NAME=VALUE")
-            self.values[match[1]], self._lines[match[1]] = match[2], number
+            name, value = (" ".join(_ESCAPE.sub(_unescaped, part).split()) for part in match.groups())
+            self.values[name], self._lines[name] = value, number
 
     def error(self, name: str, reason: str) -> ConfigError:
         if name not in self.values:

@@ -173,3 +173,12 @@ def test_ycsb_hotspot_has_the_configured_fractions():
 def test_unsupported_ycsb_properties_are_named(line):
     with pytest.raises(ConfigError, match=f"file:2: {line}: "):
         parse_ycsb(f"recordcount=10\n{line}", "file")
+
+
+@pytest.mark.parametrize(
+    ("line", "reads"),
+    [(r"dir=C:\\data\\", 0.1), ("dir=a\\ ", 0.1), (r"my\ dir\:=\u0041", 0.1), ("dir=a\\\\\\", 0.95 / 1.85)],
+)
+def test_only_an_unescaped_backslash_continues_a_property(line, reads):
+    workload, ignored = parse_ycsb(f"recordcount=\\u0035\n{line}\nreadproportion=0.1 \nupdateproportion=0.9", "file")
+    assert (workload.records, workload.reads, len(ignored)) == (5, pytest.approx(reads), 1)

@@ -1,0 +1,50 @@
+"""Recognizing a file's format, and locating its rows."""
+
+import io
+
+import pandas as pd
+import pytest
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.tabular import parquet, parse_sheets
+
+RECORD = '{"a": 1, "b": "x"}\n'
+
+
+def rows(data):
+    [sheet] = parse_sheets(data.encode() if isinstance(data, str) else data, "f")
+    return [(row.where, *row.cells) for row in sheet.rows]
+
+
+@pytest.mark.parametrize("line", ["{: #rtt}", "{% include top.html %}", "{{< note >}}", '{"title": "RTT"}'])
+@pytest.mark.parametrize("table", ["| a | b |\n|---|---|\n| 1 | x |\n", "<table><tr><td>1</td><td>x</td></tr></table>"])
+def test_a_page_that_starts_with_a_brace_is_not_json(line, table):
+    assert rows(f"# Title\n{line}\n\n{table}")[-1][1:] == ("1", "x")
+
+
+@pytest.mark.parametrize(
+    ("text", "places"),
+    [
+        (RECORD, ["f:1"]),
+        (f"# note\n{RECORD}\n\n{RECORD}", ["f:2", "f:5"]),
+        (RECORD.replace(",", ",\n") * 2, ["f:1", "f:3"]),
+        ('["a", "b"]\n\n[1, "x"]\n', ["f:3"]),
+        (f"[{RECORD},{RECORD}]", ["f: row 1", "f: row 2"]),
+    ],
+)
+def test_json_records_are_located(text, places):
+    assert rows(text)[1:] == [(place, "1", "x") for place in places]
+
+
+@pytest.mark.parametrize("broken", ['{"a": 1, "b', '{"a": 1,', '{"a":', "restarting", "7"])
+@pytest.mark.parametrize("after", [0, 2])
+def test_a_broken_json_line_is_named(broken, after):
+    with pytest.raises(ConfigError, match=r"^f:4: invalid JSON"):
+        rows(f"{RECORD * 3}{broken}\n{RECORD * after}")
+
+
+def test_too_many_parquet_rows_are_refused_before_any_is_read(monkeypatch):
+    monkeypatch.setattr(parquet, "MAX_ROWS", 1000)
+    pd.DataFrame({"a": range(1001)}).to_parquet(data := io.BytesIO())
+    with pytest.raises(ConfigError, match=r"1,001 rows.* 1,000"):
+        next(parse_sheets(data.getvalue(), "f")[0].rows)
