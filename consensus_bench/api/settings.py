@@ -30,6 +30,23 @@ class _Aliases(TypedDict, total=False):
     reads: float
     swaps: float
     inserts: bool
+    time_column: str | int
+    operation_column: str | int
+    key_column: str | int
+    size_column: str | int
+    site_column: str | int
+    count_column: str | int
+    time_unit: str
+    time_format: str
+    time_resolution: str | float
+    max_gap: str | float
+    size_unit: str | int
+    max_size: str | int
+    operation_map: str | Mapping[str, str]
+    site_map: str | Mapping[str, str]
+    key_pattern: str
+    row_filter: str | Mapping[str, str]
+    delimiter: str
 
 
 class CommonSettings(_Aliases, total=False):

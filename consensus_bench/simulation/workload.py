@@ -59,7 +59,8 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     - "trace": the operations and arrival times of the file ``name``. "trace-mix" uses only its operations.
 
     ``reads`` and ``swaps`` are the fractions of gets and atomic read-modify-writes. With ``inserts`` or "latest" keys,
-    every write creates a key. ``size`` is the value size in bytes.
+    every write creates a key. ``size`` is the value size in bytes. ``layout`` holds the user's settings for reading a
+    trace, as sorted pairs of key and text.
     """
 
     name: str = "conflict"
@@ -75,6 +76,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     swaps: float = 0.0
     inserts: bool = False
     size: int = 16
+    layout: tuple[tuple[str, str], ...] | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def from_trace(self) -> bool:

@@ -66,7 +66,8 @@ def json_sheets(text: str, file: str, shapes: Shapes) -> list[Sheet]:
 def _json_values(text: str, file: str) -> tuple[list[Any], list[int]]:
     """The consecutive JSON values in ``text``, and the line on which each starts."""
     decode = json.JSONDecoder(parse_int=str, parse_float=str).raw_decode
-    values, lines = [], []
+    values: list[Any] = []
+    lines = []
     line, start, end = 1, 0, 0
     while found := _NOT_SPACE.search(text, end):
         line += text.count("\n", start, found.start())

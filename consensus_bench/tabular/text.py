@@ -49,7 +49,7 @@ def text_sheet(text: str, file: str, delimiter: str = "", first_line: int = 1) -
         # Split lines like "New York  London  70" only at ": " or several spaces, because names may contain a space.
         if {len(cells) for cells in wide} in ({2}, {3}) and is_number(wide[-1][-1]):
             lines, delimiter = (_WIDE_GAP.sub("\t", line.rstrip()) for line in lines), "\t"
-        elif len(sample) < SAMPLE_LINES and (aligned := _aligned(sample)):
+        elif len(sample) < SAMPLE_LINES and any("  " in line for line in data) and (aligned := _aligned(sample)):
             return Sheet(_rows(aligned, "\t", file, first_line))
         else:
             lines = (_SPACE_BEFORE_UNIT.sub("", line.strip()) for line in lines)

@@ -11,7 +11,7 @@ from consensus_bench.experiments.config.profile_tables import profile_flags
 from consensus_bench.experiments.config.run_list import Run
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.setting_names import flag_of
-from consensus_bench.experiments.config.workloads import parse_workload, with_default_clients
+from consensus_bench.experiments.config.workloads import layout_of, parse_workload, with_default_clients
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.topology.deployment import abbreviate_zones
@@ -75,9 +75,9 @@ def _workload(scenario: Scenario, default_clients: int) -> list[str]:
     """Return the flags that select the workload and override its values."""
     workload = scenario.workload
     args = [] if workload.name == "conflict" else ["--workload", workload.name]
-    given: dict[str, Any] = {"preset": workload.name}
+    given: dict[str, Any] = {"preset": workload.name, **layout_of(workload)}
     preset, implied = parse_workload(given), parse_workload(with_default_clients(given, default_clients))
-    for field in (f for f in workload.__struct_fields__ if f not in ("name", "swaps")):
+    for field in (f for f in workload.__struct_fields__ if f not in ("name", "swaps", "layout")):
         value = getattr(workload, field)
         if value != getattr(preset, field) or value != getattr(implied, field):
             given[field] = value

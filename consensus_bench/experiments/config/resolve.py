@@ -17,7 +17,8 @@ from consensus_bench.experiments.config.notices import warn_once
 from consensus_bench.experiments.config.profile_tables import COST_KEYS
 from consensus_bench.experiments.config.releases import default_values
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, MIN_REPLICAS, Scenario, type_hints
-from consensus_bench.experiments.config.trace_replay import Replay, plan_replay, trace_sites
+from consensus_bench.experiments.config.trace_replay import Replay, default_client_sites, plan_replay, trace_sites
+from consensus_bench.experiments.config.workload_reading import announce_reading
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.simulation.faults.kinds import Fault
 from consensus_bench.simulation.faults.parsing import fault_line
@@ -86,6 +87,8 @@ class Setup(msgspec.Struct, frozen=True, metaclass=RenamedFields):
     first_leader: int | None
     leader_choice: str
     replay: Replay | None = None
+    reading: tuple[str, ...] = ()
+    """How the workload file was read, if there is one."""
 
     @property
     def workload(self) -> Workload:
@@ -118,17 +121,16 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
     users = [split_share(site) for site in join_names(topology, scenario.client_sites)]
     users = users or trace_sites(scenario.workload, topology)
     sites, client_sites = resolve_sites(topology, replicas, [name for name, _ in users])
-    shares = tuple(share for name, share in users for _ in resolve_sites(topology, replicas, [name])[1]) or (
-        1.0,
-    ) * len(sites)
-    client_sites = client_sites or sites
+    client_sites = client_sites if users else default_client_sites(scenario.workload, sites)
+    shares = tuple(share for name, share in users for _ in resolve_sites(topology, replicas, [name])[1])
+    shares = shares or (1.0,) * len(client_sites)
     if len(sites) < MIN_REPLICAS:
         raise ConfigError(f"sites = {','.join(sites)}: too few replicas; tolerating a failure requires {MIN_REPLICAS}")
     entries = tuple(_entries(scenario, len(sites)))
     jitter = parse_jitter(scenario.jitter)
     selected = topology.select(sites, client_sites)
     geography = _geography(selected, scenario, sites, client_sites, jitter)
-    replay = plan_replay(scenario, selected, client_sites)
+    replay = plan_replay(scenario, selected, client_sites, topology)
     check_size(msgspec.structs.replace(scenario, workload=replay.workload) if replay else scenario, geography)
     for process in scenario.processes:
         find_process(process)
@@ -163,6 +165,7 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
         first_leader=first_leader,
         leader_choice=choice,
         replay=replay,
+        reading=announce_reading(scenario.workload, replay, len(client_sites)),
     )
 
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from functools import lru_cache
@@ -12,11 +14,13 @@ from consensus_bench.simulation.operations import KIND_CODES
 from consensus_bench.simulation.workload import MAX_SIZE
 from consensus_bench.tabular.numbers import is_missing, split_number
 
-_NS: Final = {"h": 3600 * 10**9, "min": 60 * 10**9, "s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
+_NS: Final = {
+    "days": 86_400 * 10**9, "h": 3600 * 10**9, "min": 60 * 10**9, "s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1
+}  # fmt: skip
 TIME_UNITS: Final = {
     spelling: names.split()[0]
     for names in (
-        "h hours", "min minutes", "s sec secs seconds", "ms msec millis milliseconds",
+        "days", "h hours", "min minutes", "s sec secs seconds", "ms msec millis milliseconds",
         "us μs usec micros microseconds", "ns nsec nano nanos nanoseconds",
     )
     for spelling in names.split()
@@ -27,14 +31,30 @@ _OPERATIONS: Final = {
     name: code
     for code, names in (
         (KIND_CODES["get"], "get gets read r select lookup head"),
-        (KIND_CODES["put"], "put set write w update insert upsert create post"),
+        (KIND_CODES["put"], "put set write w update insert upsert create post patch setex psetex"),
         (KIND_CODES["swap"], "swap rmw readmodifywrite cas compareandswap getset incr decr append prepend add replace"),
-        (DELETE, "delete del remove"),
+        (KIND_CODES["swap"], "setnx incrby decrby getdel"),
+        (DELETE, "delete del remove unlink"),
     )
     for name in names.split()
 }
+_VERBS: Final = {"get", "head", "read", "put", "set", "write", "delete"}
+"""These determine the kind of a longer name, such as "REST.GET.OBJECT", unless it has a word of ``_SEVERAL_KEYS``."""
+_SEVERAL_KEYS: Final = {"all", "batch", "bucket", "bulk", "list", "many", "multi", "prefix", "range", "scan", "txn"}
+NUMBER: Final = "a number"
+CLOCK: Final = "a time of day"
+DAY: Final = "a date"
 _UNIX_SECONDS: Final = range(10**9, 4 * 10**9)
 """The range in which a number is taken to be Unix time: the years 2001 to 2096."""
+_FILETIME_SECONDS: Final = 11_644_473_600
+"""The time from 1601, the origin of Windows' FILETIME, to 1970."""
+_SERIAL_DAYS: Final = range(36_526, 73_051)
+"""The years 2000 to 2099 as a spreadsheet's day numbers."""
+_COMPACT: Final = re.compile(r"((?:19|20)\d\d(?:0[1-9]|1[0-2])[0-3]\d)([0-2]\d[0-5]\d[0-5]\d)(?:\.(\d+)|(\d{3}))?")
+_MONTHS: Final = ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"]
+_NAMED_MONTH: Final = re.compile(rf"(?:[A-Z]{{3}},? )?(\d\d?)[-/ ]({'|'.join(_MONTHS)})[-/ ](\d{{4}})[:T ]")
+_ZONE: Final = re.compile(r" ?(?:([-+]\d\d:?\d\d)(?: [-+\w]+)?|UTC|GMT)(?: M=\S+)?$")
+"""Matches a time zone. Go prints an offset, the zone's name and a reading of the monotonic clock."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _CLOCK: Final = re.compile(r"(?:(\d+) days?,? )?(\d+):([0-5]\d):([0-5]\d(?:[.,]\d+)?)")
 _GROUPED_INTEGER: Final = re.compile(r"[1-9]\d{0,2}(?:[, ']\d{3})+")
@@ -43,79 +63,160 @@ _DOTTED_THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}\.\d{3}")
 
 def is_operation(cell: str) -> bool:
     """Whether ``cell`` names a supported operation."""
-    return _letters(cell) in _OPERATIONS
+    return _operation(cell) is not None
 
 
-def _letters(cell: str) -> str:
-    return re.sub(r"[\W_]", "", cell.casefold())
+def is_listed_operation(cell: str) -> bool:
+    """Whether ``cell`` as a whole is a known name, so that its kind needs no inference."""
+    return re.sub(r"[\W_]", "", cell.casefold()) in _OPERATIONS
+
+
+def words_of(name: str) -> list[str]:
+    """The words of a name such as "getChunk" or "REST.GET.OBJECT", in lower case."""
+    return re.findall(r"[^\W_]+", re.sub(r"(?<=[a-z]{2})(?=[A-Z])", " ", name).casefold())
 
 
 @lru_cache(maxsize=256)
+def _operation(cell: str) -> int | None:
+    words = words_of(re.sub(r" \S+ HTTP/[\d.]+$", "", cell))
+    if (code := _OPERATIONS.get("".join(words))) is not None:
+        return code
+    codes = {_OPERATIONS[word] for word in words if word in _VERBS}
+    is_name = not re.search(r"[\d\s:]", cell) and _SEVERAL_KEYS.isdisjoint(words)
+    return codes.pop() if len(codes) == 1 and is_name else None
+
+
 def operation_code(cell: str) -> int:
     """Map an operation name such as "SET" to a value of ``KIND_CODES``, or to ``DELETE``."""
-    code = _OPERATIONS.get(_letters(cell))
+    code = _operation(cell)
     if code is None:
         raise ValueError(f"operation {cell!r} is not supported; use get, put, swap or delete, each on one key")
     return code
 
 
 @lru_cache(maxsize=1 << 12)
-def size_bytes(cell: str, unit: str) -> int | None:
-    """The size in ``cell``, or None if it is missing. ``unit`` applies unless the cell states a unit."""
+def size_bytes(cell: str, unit: str | int, limit: float = MAX_SIZE) -> int | None:
+    """The size in ``cell``, or None if it is missing. ``unit``, a name or bytes, applies unless the cell states one."""
     if is_missing(cell):
         return None
-    is_grouped = SIZE_UNITS[unit] == 1 and _GROUPED_INTEGER.fullmatch(cell)
+    default = SIZE_UNITS[unit] if isinstance(unit, str) else unit
+    is_grouped = default == 1 and _GROUPED_INTEGER.fullmatch(cell)
     digits, cell_unit = split_number(re.sub(r"\D", "", cell) if is_grouped else cell) or ("", "")
-    factor = SIZE_UNITS.get(cell_unit or unit)
-    if factor and re.fullmatch(r"\+?\d+(\.\d*|,\d\d?)?(e\+?\d\d?)?", digits):
+    factor = SIZE_UNITS.get(cell_unit) if cell_unit else default
+    if factor and re.fullmatch(r"\+?\d{1,30}(\.\d*|,\d\d?)?(e\+?\d\d?)?", digits):
         size = float(digits.replace(",", ".")) * factor
-        if size <= MAX_SIZE and (factor > 1 or (size.is_integer() and not _DOTTED_THOUSANDS.fullmatch(digits))):
+        if size <= limit and (factor > 1 or (size.is_integer() and not _DOTTED_THOUSANDS.fullmatch(digits))):
             return round(size)
     raise ValueError(f"size {cell!r} is not a whole number of bytes from 0 to {MAX_SIZE}")
 
 
-class TimeParser:
-    """Parses one time column. ``unit`` is the unit in the header, if any; ``mark`` is the decimal mark."""
+def duration_ns(text: str) -> int:
+    """The nanoseconds in a duration such as "100ns", "ms" or "1.5". The default unit is seconds."""
+    match = re.fullmatch(r"(\d+\.?\d*(?:e-\d\d?)?)? ?([a-zμ]*)", text.casefold().strip())
+    if not (match and match[0]) or (match[2] or "s") not in TIME_UNITS:
+        raise ValueError(text)
+    if (ns := round(Decimal(match[1] or 1) * _NS[TIME_UNITS[match[2] or "s"]])) >= 1 << 61:
+        raise ValueError(text)
+    return ns
 
-    def __init__(self, unit: str, mark: str) -> None:
-        self._unit, self._mark = unit, mark
-        self._form = ""
+
+def time_of(cell: str) -> tuple[str, int] | None:
+    """The form of a time and its value on a scale that suits comparisons, or None if ``cell`` is not a time.
+
+    The form is ``NUMBER`` only for a number that is not recognized as a timestamp.
+    """
+    parser = TimeParser("", "," if "," in cell else ".")
+    with suppress(ValueError):
+        ns = parser.ns(cell) + parser.origin
+        is_day = parser.form != NUMBER and re.fullmatch(r"[-/\d]{10}", cell)
+        return DAY if is_day else "a timestamp" if parser.is_timestamp else parser.form, ns
+    return None
+
+
+class TimeParser:
+    """Parses one time column. ``unit`` is the unit of its numbers, if known; ``mark`` is the decimal mark.
+
+    ``pattern`` is a format for ``strptime``. ``sample`` holds the first cells, as evidence for the unit.
+    """
+
+    def __init__(self, unit: str, mark: str, pattern: str = "", sample: Sequence[str] = ()) -> None:
+        self._mark, self._pattern, self._sample = mark, pattern, sample
+        self.unit_ns = duration_ns(unit) if unit else 0
+        self.origin = 0
+        """Subtracted from times that would not fit in 64 bits."""
+        self.form = ""
         self.assumption = ""
         """The inferred unit, if the file states none."""
+        self.is_timestamp = False
+        """Whether the column has numbers that were recognized as timestamps."""
+        self.may_be_days = False
 
     def ns(self, cell: str) -> int:
         """The time in nanoseconds, from an origin that is the same for the whole column."""
         try:
             form, ns = self._parse(cell)
-            if abs(ns) >= 1 << 62:
+            if not self.form and 1 << 62 <= ns < 1 << 66:
+                self.origin = ns
+            if abs(ns - self.origin) >= 1 << 62:
                 raise OverflowError
-        except (ValueError, ArithmeticError, KeyError):
+        except (ValueError, ArithmeticError, KeyError, re.error):
+            if self._pattern:
+                raise ValueError(f"time {cell!r} does not match workload.time_format {self._pattern!r}") from None
             raise ValueError(
-                f"time {cell!r} is invalid or out of range; use ISO 8601 (2025-01-31T12:00:00.250Z), "
-                "or numbers with the unit in the header (time_ms)"
+                f"time {cell!r} is invalid or out of range; use ISO 8601 (2025-01-31T12:00:00.250Z) or numbers, or "
+                "describe it as in --set 'workload.time_format=%d/%m/%Y %H:%M:%S'"
             ) from None
-        self._form = self._form or form
-        if form != self._form:
-            raise ValueError(f"time {cell!r} is {form}, but the first row has {self._form}")
-        return ns
+        self.form = self.form or form
+        if form != self.form:
+            raise ValueError(f"time {cell!r} is {form}, but the first row has {self.form}")
+        return ns - self.origin
 
     def _parse(self, cell: str) -> tuple[str, int]:
+        if self._pattern:
+            return _dated(datetime.strptime(cell, self._pattern))
+        if not self.unit_ns and (compact := _COMPACT.fullmatch(cell)):
+            return _dated(datetime.fromisoformat(f"{compact[1]}T{compact[2]}.{compact[3] or compact[4] or 0}"))
         if number := split_number(cell):
             digits, unit = number
             if self._mark == "," and "." in digits:
                 raise ValueError(cell)
             value = Decimal(digits.replace(self._mark, "."))
-            if not (unit or self._unit):
+            if value.adjusted() > 30:
+                raise OverflowError
+            if not (unit or self.unit_ns):
                 self._infer_unit(value)
-            return "a number", round(value * _NS[TIME_UNITS[unit or self._unit]])
+            factor = _NS[TIME_UNITS[unit]] if unit else self.unit_ns
+            # Days are written with too few digits for more than milliseconds.
+            return NUMBER, round(round(value * factor), -6 if factor == _NS["days"] else 0)
         if clock := _CLOCK.fullmatch(cell):
             days, hours, minutes, seconds = (Decimal(part.replace(",", ".")) for part in clock.groups("0"))
-            return "a time of day", round((((days * 24 + hours) * 60 + minutes) * 60 + seconds) * _NS["s"])
-        timestamp = datetime.fromisoformat(cell.upper().replace("/", "-").replace(" UTC", "Z"))
-        form = "a date with a time zone" if timestamp.tzinfo else "a date without a time zone"
-        return form, (timestamp.replace(tzinfo=timestamp.tzinfo or UTC) - _EPOCH) // timedelta(microseconds=1) * 1000
+            return CLOCK, round((((days * 24 + hours) * 60 + minutes) * 60 + seconds) * _NS["s"])
+        text = cell.upper().strip("[]")
+        if named := _NAMED_MONTH.match(text):
+            text = f"{named[3]}-{_MONTHS.index(named[2]) + 1:02}-{named[1]:0>2} {text[named.end() :]}"
+        text = re.sub(r"(?<=\d[ T])(?=\d:)", "0", text.replace("/", "-"))
+        return _dated(datetime.fromisoformat(_ZONE.sub(lambda zone: zone[1] or "Z", text)))
 
     def _infer_unit(self, first: Decimal) -> None:
         unix = [unit for unit in ("s", "ms", "us", "ns") if int(first) * _NS[unit] // _NS["s"] in _UNIX_SECONDS]
-        self._unit = unix[0] if unix else "s"
-        self.assumption = f"Unix time in {self._unit}" if unix else "seconds (name the column time_ms for milliseconds)"
+        self.is_timestamp, self.may_be_days = True, int(first) in _SERIAL_DAYS
+        if unix:
+            self.unit_ns, self.assumption = _NS[unix[0]], f"Unix time in {unix[0]}"
+        elif int(first) // 10**7 - _FILETIME_SECONDS in _UNIX_SECONDS:
+            self.unit_ns, self.assumption = 100, "Windows FILETIME"
+        elif self.may_be_days and self._has_whole_seconds_as_days():
+            self.unit_ns, self.assumption = _NS["days"], "a spreadsheet's days"
+        else:
+            self.is_timestamp = False
+            self.unit_ns, self.assumption = _NS["s"], "seconds (add --set workload.time_unit=ms for milliseconds)"
+
+    def _has_whole_seconds_as_days(self) -> bool:
+        """Whether the sample would fall on whole seconds if it were days, in a way that chance cannot explain."""
+        cells = {cell.replace(self._mark, ".") for cell in self._sample}
+        seconds = [float(cell) * 86_400 for cell in cells if re.fullmatch(r"\d{5}\.\d{5,}", cell)]
+        return len(seconds) >= 3 and all(abs(each - round(each)) < 0.005 for each in seconds)
+
+
+def _dated(timestamp: datetime) -> tuple[str, int]:
+    form = "a date with a time zone" if timestamp.tzinfo else "a date without a time zone"
+    return form, (timestamp.replace(tzinfo=timestamp.tzinfo or UTC) - _EPOCH) // timedelta(microseconds=1) * 1000

@@ -5,41 +5,54 @@ from __future__ import annotations
 import math
 import re
 from array import array
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from functools import lru_cache
 from hashlib import sha256
-from itertools import chain, islice
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config import trace_timeline as timeline
 from consensus_bench.experiments.config.trace_cells import (
+    CLOCK,
     DELETE,
-    SIZE_UNITS,
-    TIME_UNITS,
     TimeParser,
+    duration_ns,
+    is_listed_operation,
     is_operation,
     operation_code,
     size_bytes,
 )
+from consensus_bench.experiments.config.trace_columns import REQUIRED, Column, choose, loose_title
+from consensus_bench.experiments.config.trace_layout import (
+    KINDS,
+    NONE,
+    SKIP,
+    TraceLayout,
+    bytes_in,
+    flag,
+    listing,
+    pairs,
+)
+from consensus_bench.experiments.config.trace_table import TraceTable
 from consensus_bench.simulation.operations import KIND_CODES
+from consensus_bench.simulation.workload import MAX_SIZE
 from consensus_bench.simulation.workload_trace import ROW, ROW_FIELDS
-from consensus_bench.tabular import Row, Sheet, parse_sheets
-from consensus_bench.tabular.numbers import decimal_mark, split_number
-from consensus_bench.tabular.text import MAX_TITLE_ROWS, SAMPLE_LINES
+from consensus_bench.tabular import Row
+from consensus_bench.tabular.numbers import decimal_mark, is_number, split_number
+from consensus_bench.tabular.parquet import MAX_ROWS
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
-_NAMES: Final = {
-    "time": "timestamp arrivaltime arrival starttime start requesttime eventtime datetime ts time t due at offset "
-    "unixtime timeunix epoch createdat elapsed",
-    "site": "site clientsite clientregion region datacenter dc location city zone origin source",
-    "operation": "operation op optype operationtype opname command cmd verb method action requesttype kind type",
-    "key": "key keyid keyname keyhash anonymizedkey objectkey objectid objid object item path",
-    "size": "valuesize valuelen valuelength payloadsize size objectsize objsize length len",
-}
-"""The accepted names of each column, without separators or unit, in order of preference."""
-_REQUIRED: Final = ("time", "operation", "key")
+_INFERRED: Final = TraceLayout()
+_UNTIMED_GAP_NS: Final = 10**6
+_PLAUSIBLE_RATES: Final = (0.1, 1e6)
+"""Outside this range of operations per second, a unit that was only assumed gets a warning."""
+_MAX_LABELS: Final = 50
 NO_SIZE: Final = 2**32 - 1
 
 
@@ -58,6 +71,11 @@ class TraceFile:
     """The mean value size in bytes, if the file has sizes."""
     digest: str
     assumptions: tuple[str, ...]
+    warnings: tuple[str, ...] = ()
+    loose: dict[str, str] = field(default_factory=dict)
+    """The titles of the columns that may hold the size and the site, by role, if the evidence is only loose."""
+    labels: dict[str, frozenset[str]] = field(default_factory=dict)
+    """The distinct values in a sample of each unused text column that has few."""
 
     @property
     def seconds(self) -> float:
@@ -65,45 +83,31 @@ class TraceFile:
         return int(self.rows["time_ns"][-1]) / 1e9 * len(self.rows) / max(1, len(self.rows) - 1) or 1.0
 
 
-class _Column(NamedTuple):
-    number: int
-    unit: str = ""
-
-
-def parse_trace(data: bytes, file: str) -> TraceFile:
-    """Parse ``data``, the content of ``file``. To save memory, each row is packed into bytes as it is read."""
+def parse_trace(data: bytes, file: str, layout: TraceLayout = _INFERRED) -> TraceFile:
+    """Parse ``data``, the content of ``file``."""
     import numpy as np
 
-    sheet, header, columns = _find_table(data, file)
-    body = _body(sheet, header, columns)
-    sample = list(islice(body, SAMPLE_LINES))
-    if not sample:
-        raise ConfigError(f"{file}: the trace has no operations")
-    time = columns["time"]
-    numbers = {number[0]: row.where for row in sample if (number := split_number(row.cell(time.number)))}
-    times = TimeParser(time.unit, decimal_mark(numbers, sheet.delimiter.strip(), math.inf))
-    packed, site_of_row, sites = _pack(chain(sample, body), columns, times)
-    rows = np.frombuffer(packed, ROW_FIELDS)
-    order = np.argsort(rows["time_ns"], kind="stable")
-    rows = rows[order]
-    rows["time_ns"] -= rows["time_ns"][0]
+    reader = _Reader(TraceTable(data, file, layout), file, layout)
+    reader.read()
+    order, times = reader.arrivals()
+    rows = np.frombuffer(reader.packed, ROW_FIELDS)[order]
+    rows["time_ns"] = times
     _, first_use = np.unique(rows["key"], return_index=True)
     rows["key"] = first_use.argsort().argsort()[rows["key"]]  # key numbers must not depend on the file's row order
-    assumptions = [f"times are read as {times.assumption}"] if times.assumption else []
-    used = {column.number for column in columns.values()}
-    if unused := [name for number, name in enumerate(header.cells) if name and number not in used]:
-        assumptions.append(f"unused columns: {', '.join(unused)}")
-    if not sites:
-        assumptions.append("there is no site column, so rows go to the client sites in turn")
+    notes = list(reader.notes())
     mean_size = _mean_size(rows)
     if mean_size is None:
-        assumptions.append("there are no sizes, so --size applies")
+        notes.append("there are no sizes, so --size applies")
     elif missing := ((rows["size"] == NO_SIZE) & ~np.isin(rows["kind"], (KIND_CODES["get"], DELETE))).sum():
-        assumptions.append(f"writes without a size ({missing:,}) get the mean of {mean_size:,} bytes")
+        notes.append(f"writes without a size ({missing:,}) get the mean of {mean_size:,} bytes")
     if (deletes := rows["kind"] == DELETE).any():
         rows["kind"][deletes], rows["size"][deletes] = KIND_CODES["put"], 0
-        assumptions.append("deletes are replayed as empty writes")
-    return TraceFile(rows, np.array(site_of_row)[order], sites, mean_size, sha256(data).hexdigest(), (*assumptions,))
+        notes.append("deletes are replayed as empty writes")
+    sites = {name: where for name, (_, where) in reader.sites.items() if name}
+    texts = {each.label: frozenset(each.values) for each in reader.unused if not each.mostly(is_number)}
+    labels = {label: values for label, values in texts.items() if 0 < len(values) <= _MAX_LABELS}
+    site_of_row, digest = np.array(reader.site_of_row)[order], sha256(data).hexdigest()
+    return TraceFile(rows, site_of_row, sites, mean_size, digest, (*notes,), (*reader.warnings,), reader.loose, labels)
 
 
 def _mean_size(rows: NDArray[Any]) -> int | None:
@@ -113,81 +117,229 @@ def _mean_size(rows: NDArray[Any]) -> int | None:
     return round(float(known.mean())) if len(known) else None
 
 
-def _pack(
-    rows: Iterator[Row], columns: Mapping[str, _Column], times: TimeParser
-) -> tuple[bytearray, array[int], dict[str, str]]:
-    packed, site_of_row = bytearray(), array("I")
-    keys: dict[str, int] = {}
-    sites: dict[str, tuple[int, str]] = {}
-    time, operation, key = (columns[name].number for name in _REQUIRED)
-    site, size = columns.get("site"), columns.get("size")
-    for row in rows:
+def _text(row: Row, columns: Sequence[Column]) -> str:
+    return row.cell(columns[0].number) if len(columns) == 1 else " ".join(row.cell(c.number) for c in columns).strip()
+
+
+class _Reader:
+    """Reads the rows of a table. To save memory, each is packed into bytes as it is read."""
+
+    def __init__(self, table: TraceTable, file: str, layout: TraceLayout) -> None:
+        self._table, self._file, self._layout = table, file, layout
+        self._columns, self.warnings = choose(table.columns, layout, file)
+        if missing := [r for r in REQUIRED if r not in self._columns and getattr(layout, f"{r}_column") != NONE]:
+            flags = " ".join(flag(f"{role}_column", "COLUMN") for role in missing)
+            raise ConfigError(
+                f"{file}: no column for {', '.join(missing)}; {table.describe()}; add {flags}, with a title or a "
+                "number from 1, or none (docs/workloads.md)"
+            )
+        self.unused = [each for each in table.columns if not any(each in used for used in self._columns.values())]
+        self.loose = {
+            role: title
+            for role in ("size", "site")
+            if getattr(layout, f"{role}_column") in ("", NONE) and (title := loose_title(table.columns, role))
+        }
+        if not (table.header or layout.size_column) and any(each.mostly(is_number) for each in self.unused):
+            self.warnings.append(f"if a column holds the value sizes, add {flag('size_column', 'NUMBER')}")
+        operation = self._columns.get("operation")
+        self._kinds = operation[0].flag_meanings() if operation else {}
+        self._kinds |= {name.casefold(): kind.casefold() for name, kind in pairs(layout.operation_map).items()}
+        self._kind = lru_cache(maxsize=256)(self._find_kind)
+        self._times = self._time_parser()
+        size = self._columns.get("size")
+        self._size_unit = bytes_in(layout.size_unit or (size[0].unit("size") if size else "") or "b")
+        self._max_size = bytes_in(layout.max_size)
+        self.packed, self.site_of_row = bytearray(), array("I")
+        self.sites: dict[str, tuple[int, str]] = {}
+        self._lines, self._counts, self._origin = array("I"), array("I"), ""
+        self._skipped: Counter[str] = Counter()
+        self._inferred: dict[str, int] = {}
+        self._reduced = 0
+        self._timeline_notes: list[str] = []
+
+    def _time_parser(self) -> TimeParser:
+        time, layout = self._columns.get("time"), self._layout
+        if not time:
+            return TimeParser("ns", ".")
+        where = f"{self._file}: column {time[-1].label}"
+        numbers = {number[0]: where for cell in time[-1].values if (number := split_number(cell))}
+        mark = "." if layout.time_format else decimal_mark(numbers, self._table.delimiter, math.inf)
+        return TimeParser(layout.time_unit or time[-1].unit("time"), mark, layout.time_format, time[-1].values)
+
+    def _find_kind(self, cell: str) -> int | None:
+        """The user's mapping by name, last part of the name or pattern; then the known names; then ``*``."""
+        name, kinds = cell.casefold(), self._kinds
+        patterns = (kind for pattern, kind in kinds.items() if pattern != "*" and fnmatchcase(name, pattern))
+        if kind := kinds.get(name) or kinds.get(re.split(r"[./:]", name)[-1]) or next(patterns, None):
+            return KINDS[kind]
+        if not is_operation(cell):
+            return KINDS.get(kinds.get("*", ""))
+        if not (is_listed_operation(cell) or " " in cell):
+            self._inferred[cell] = operation_code(cell)
+        return operation_code(cell)
+
+    def read(self) -> None:
+        """Read all rows. Unsupported operations are collected, so that one error can list them all."""
+        keys: dict[str, int] = {}
+        unknown: Counter[str] = Counter()
+        first_unknown, width = "", len(self._table.columns)
+        operation, pattern = self._columns.get("operation"), re.compile(self._layout.key_pattern)
+        site_names = pairs(self._layout.site_map)
+        for row in self._table.rows:
+            name = _text(row, operation) if operation else ""
+            if row.is_comment:
+                if len(row.cells) == width and is_listed_operation(name):  # such as a first cell of "#N/A"
+                    raise ConfigError(
+                        f"{row.where}: this may be a comment or data; remove the line or quote its first cell"
+                    )
+            elif (kind := self._kind(name)) is None:
+                first_unknown = first_unknown or row.where
+                unknown[name] += 1
+            elif kind == SKIP:
+                self._skipped[name] += 1
+            else:
+                try:
+                    self._add(row, kind, keys.setdefault(self._key(row, pattern), len(keys)), site_names)
+                except ValueError as error:
+                    raise ConfigError(f"{row.where}: {error}") from None
+        if unknown:
+            raise ConfigError(f"{first_unknown}: {self._unsupported(unknown)}")
+        if not self.packed:
+            raise ConfigError(
+                f"{self._file}: the trace has no operations{' that are not skipped' * bool(self._skipped)}"
+            )
+
+    def _unsupported(self, names: Counter[str]) -> str:
+        first, operation = next(iter(names)), self._columns.get("operation")
+        if not operation:
+            return f"there is no operation column; give all rows one kind, as in {flag('operation_map', '*=get')}"
+        counted = listing(f"{name or 'empty'}: {count:,}" for name, count in names.most_common())
+        example = first if re.fullmatch(r"[\w./-]{1,40}", first) else "NAME"
+        return (
+            f"operation {first[:60]!r} in column {operation[0].label!r} is not supported (rows with {counted}); map "
+            f"names to get, put, swap, delete or skip, as in {flag('operation_map', f'{example}=get')}, or skip all "
+            "such rows with --set 'workload.operation_map=*=skip'"
+        )
+
+    def _key(self, row: Row, pattern: re.Pattern[str]) -> str:
+        key = _text(row, self._columns["key"])
+        if pattern.pattern and key:
+            if not (match := pattern.search(key)):
+                raise ValueError(f"the key {key[:60]!r} does not match workload.key_pattern")
+            key = match[min(1, pattern.groups)]
+        if not key:
+            raise ValueError("the key is empty")
+        return key
+
+    def _add(self, row: Row, kind: int, key: int, site_names: dict[str, str]) -> None:
+        time, site, count = (self._columns.get(role) for role in ("time", "site", "count"))
+        time_ns = self._times.ns(_text(row, time)) if time else len(self._lines) * _UNTIMED_GAP_NS
+        size, repeats = self._size(row), self._count(_text(row, count)) if count else 1
+        site_name = (_text(row, site) or "-" * ("site" in self.loose)) if site else ""
+        site_name = site_names.get(site_name) or site_names.get("*", site_name)
+        if site and not site_name:
+            raise ValueError(f"the site is empty; to ignore its column, add {flag('site_column', NONE)}")
+        if repeats:
+            if site_name not in self.sites:
+                self.sites[site_name] = len(self.sites), row.where
+            self.site_of_row.append(self.sites[site_name][0])
+            self._lines.append(row.number)
+            self._counts.append(repeats)
+            self._origin = row.origin
+            self.packed += ROW.pack(time_ns, key, size, kind)
+
+    @staticmethod
+    def _count(cell: str) -> int:
+        with suppress(ValueError):
+            if 0 <= (count := float(cell or 1)) <= MAX_ROWS and count.is_integer():
+                return int(count)
+        hint = flag("count_column", NONE)
+        raise ValueError(f"count {cell!r} is not a whole number from 0 to {MAX_ROWS}; to ignore its column, add {hint}")
+
+    def _size(self, row: Row) -> int:
+        if not (column := self._columns.get("size")):
+            return NO_SIZE
         try:
-            time_ns, kind = times.ns(row.cell(time)), operation_code(row.cell(operation))
-            length = size_bytes(row.cell(size.number), size.unit or "b") if size else None
+            size = size_bytes(cell := _text(row, column), self._size_unit, math.inf)
         except ValueError as error:
-            raise ConfigError(f"{row.where}: {error}") from None
-        name, site_name = row.cell(key), row.cell(site.number) if site else ""
-        if not name or (site and not site_name):
-            raise ConfigError(f"{row.where}: the {'site' if name else 'key'} is empty")
-        if site_name not in sites:
-            sites[site_name] = len(sites), row.where
-        site_of_row.append(sites[site_name][0])
-        packed += ROW.pack(time_ns, keys.setdefault(name, len(keys)), NO_SIZE if length is None else length, kind)
-    return packed, site_of_row, {name: where for name, (_, where) in sites.items() if name}
+            if "size" in self.loose and cell == "-1":
+                return NO_SIZE
+            raise ValueError(f"{error}; to ignore its column, add {flag('size_column', NONE)}") from None
+        if size is None:
+            return NO_SIZE
+        if size <= (self._max_size or MAX_SIZE):
+            return size
+        if not self._max_size:
+            raise ValueError(
+                f"size {cell!r} exceeds {MAX_SIZE} bytes; reduce such sizes with {flag('max_size', '16MB')}"
+            )
+        self._reduced += 1
+        return self._max_size
 
+    def arrivals(self) -> tuple[NDArray[Any], NDArray[Any]]:
+        """The index of each operation's row, and its arrival time from 0, in time order."""
+        import numpy as np
 
-def _body(sheet: Sheet, header: Row, columns: Mapping[str, _Column]) -> Iterator[Row]:
-    """The data rows, without comments and the repeated headers of concatenated files. A row that looks like both a
-    comment and an operation, such as one whose first cell is "#N/A", raises ``ConfigError``."""
-    width = len(header.cells)
-    for row in sheet.rows:
-        if row.cells == header.cells:
-            continue
-        if not row.is_comment:
-            if any(row.cells[width:]):
-                raise ConfigError(
-                    f"{row.where}: more cells than the header's {width}; quote any cell that contains the delimiter"
+        layout, parser, notes = self._layout, self._times, self._timeline_notes
+        times = np.frombuffer(self.packed, ROW_FIELDS)["time_ns"]
+        if parser.form == CLOCK and ((dated := timeline.across_midnight(times)) != times).any():
+            times = dated
+            notes.append("the times of day cross midnight")
+        order = np.argsort(times, kind="stable")
+        times, counts = times[order], np.array(self._counts, np.int64)[order]
+        if (total := int(counts.sum())) > max(MAX_ROWS, len(times)):
+            raise ConfigError(
+                f"{self._file}: its counts add up to {total:,}, but the limit is {MAX_ROWS:,}: shorten it"
+            )
+        if layout.time_resolution:
+            tick = duration_ns(layout.time_resolution)
+        elif "time" in self._columns:
+            tick = timeline.resolution(times, total, min(parser.unit_ns or 10**9, 10**9))
+        else:
+            tick = _UNTIMED_GAP_NS * (total > len(times))
+        if tick:
+            spread = f"rows with equal times are spread over the clock's resolution of {timeline.format_ns(tick)}"
+            notes.append(f"{spread} ({flag('time_resolution', '0')} keeps them together)")
+        if not layout.max_gap:
+            timeline.check_gaps(times, np.array(self._lines)[order], lambda line: f"{self._origin}{line}")
+        self._check_unit(int(times[-1] - times[0]), total)
+        rows, times = timeline.spread(times - times[0], counts, tick)
+        gaps = np.diff(times, prepend=0)
+        if layout.max_gap and (long := int((gaps > (limit := duration_ns(layout.max_gap))).sum())):
+            times = gaps.clip(max=limit).cumsum()
+            notes.append(f"pauses of more than {timeline.format_ns(limit)} ({long:,}) are shortened")
+        return order[rows], times
+
+    def _check_unit(self, span_ns: int, operations: int) -> None:
+        parser = self._times
+        if parser.assumption and not parser.is_timestamp and span_ns:
+            rate, (low, high) = (operations - 1) / span_ns * 1e9, _PLAUSIBLE_RATES
+            if (is_days := parser.may_be_days and span_ns < 10**9) or not low <= rate <= high:
+                self.warnings.append(
+                    f"the times have no unit, and as seconds they give an unusual {rate:,.3g} operations per second; "
+                    f"state the unit, as in {flag('time_unit', 'days' if is_days or rate > high else 'ms')}"
                 )
-            yield row
-        elif len(row.cells) == width and is_operation(row.cell(columns["operation"].number)):  # e.g. "#N/A"
-            raise ConfigError(f"{row.where}: this may be a comment or data; remove the line or quote its first cell")
 
-
-def _find_table(data: bytes, file: str) -> tuple[Sheet, Row, dict[str, _Column]]:
-    """Return the first sheet with the required columns, its header and the columns. The sheet's ``rows`` iterator is
-    left at the row after the header."""
-    closest: dict[str, _Column] = {}
-    for delimiter in ("", "comma"):  # keys such as "user|7" mislead the detection of the delimiter
-        for sheet in parse_sheets(data, file, delimiter):
-            for row in islice(sheet.rows, MAX_TITLE_ROWS):
-                columns = _columns(row)
-                if columns.keys() >= set(_REQUIRED):
-                    return sheet, row, columns
-                closest = max(closest, columns, key=len)
-        if closest:
-            break
-    missing = ", ".join(name for name in _REQUIRED if name not in closest)
-    raise ConfigError(
-        f"{file}: no column for {missing}; a trace needs a header such as time_ms,site,operation,key,size"
-    )
-
-
-def _columns(header: Row) -> dict[str, _Column]:
-    ranked: dict[str, dict[int, list[_Column]]] = {}
-    for number, title in enumerate(header.cells):
-        spaced = re.sub(r"(?<=[a-z]{2})(?=[A-Z])", " ", title).casefold()
-        words = [word for word in re.findall(r"[^\W_]+", spaced) if word not in ("in", "utc")]
-        for role, accepted in _NAMES.items():
-            units = TIME_UNITS if role == "time" else SIZE_UNITS if role == "size" else ()
-            unit = words[-1] if words and words[-1] in units else ""
-            name, names = "".join(words[:-1] if unit else words), accepted.split()
-            if unit:
-                names += ["value", "payload", ""] if role == "size" else [""]
-            if name in names:
-                ranked.setdefault(role, {}).setdefault(names.index(name), []).append(_Column(number, unit))
-    best = {role: found[min(found)] for role, found in ranked.items()}
-    for role, found in best.items():
-        if len(found) > 1 and best.keys() >= set(_REQUIRED):
-            raise ConfigError(f"{header.where}: there are {len(found)} columns for the {role}; keep one")
-    return {role: found[0] for role, found in best.items()}
+    def notes(self) -> Iterator[str]:
+        """Describe how the file was read."""
+        used = (f"{role} = {'+'.join(each.label for each in found)}" for role, found in self._columns.items())
+        yield f"columns: {', '.join(used)}"
+        if unused := [each.label for each in self.unused if each.title or not self._table.header]:
+            yield f"unused columns: {listing(unused, 30)}"
+        if "time" not in self._columns:
+            yield "there are no times, so rows are 1 ms apart unless --rate is given"
+        elif self._times.assumption:
+            yield f"times are read as {self._times.assumption}"
+        yield from self._timeline_notes
+        if self._inferred:
+            names = {code: name for name, code in reversed(KINDS.items())}
+            yield f"operations: {listing(f'{name} as {names[code]}' for name, code in self._inferred.items())}"
+        if self._table.filtered:
+            yield f"rows removed by the filter: {self._table.filtered:,}"
+        if self._skipped:
+            counted = listing(f"{name or 'empty'}: {count:,}" for name, count in self._skipped.most_common())
+            yield f"skipped rows: {self._skipped.total():,} ({counted})"
+        if self._reduced:
+            yield f"sizes above {self._max_size:,} bytes ({self._reduced:,}) are reduced to that"
+        if "" in self.sites:
+            yield "there is no site column, so rows go to the client sites in turn"

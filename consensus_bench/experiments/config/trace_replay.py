@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
@@ -11,10 +12,11 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.notices import note_reading, warn_once
+from consensus_bench.experiments.config.notices import warn_once
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.trace_file import NO_SIZE, TraceFile
-from consensus_bench.experiments.config.workloads import replay_seconds, trace_end_s, trace_of
+from consensus_bench.experiments.config.trace_layout import NONE, flag
+from consensus_bench.experiments.config.workloads import layout_of, replay_seconds, trace_end_s, trace_of, with_layout
 from consensus_bench.simulation.operations import KIND_CODES
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.workload_trace import WorkloadTrace
@@ -27,6 +29,8 @@ if TYPE_CHECKING:
 
 MIX_ROWS: Final = 50_000
 """The maximum number of rows per client site in ``Replay.mix``."""
+_PROVIDER: Final = re.compile(r"^(?:aws|gcp|azure)[:/_-]", re.I)
+_RENAME: Final = f"rename sites with {flag('site_map', 'NAME=SITE,...')}, or add {flag('site_column', NONE)}"
 
 
 class Replay(NamedTuple):
@@ -41,6 +45,9 @@ class Replay(NamedTuple):
     """The rows for sweeps and throughput searches, which cycle through them and generate their own arrival times."""
     file_rows: int
     file_digest: str
+    reading: tuple[str, ...] = ()
+    """How the file was read."""
+    warnings: tuple[str, ...] = ()
 
 
 def trace_sites(workload: Workload, topology: Topology) -> list[tuple[str, float]]:
@@ -51,27 +58,74 @@ def trace_sites(workload: Workload, topology: Topology) -> list[tuple[str, float
     import numpy as np
 
     trace = trace_of(workload)
+    if "site" in trace.loose and not any(_is_site(topology, name) for name in trace.sites):
+        return []
     weights: Counter[str] = Counter()
     for (name, where), count in zip(trace.sites.items(), np.bincount(trace.site_of_row).tolist(), strict=False):
         try:
-            is_exact = name in topology.sites or split_zone(name)[0] in topology.sites
-            weights[name if is_exact else topology.find(name)[0]] += count
+            weights[_site(topology, name)] += count
         except ConfigError as error:
-            raise ConfigError(f"{where}: {error}") from error
+            raise ConfigError(f"{where}: {error}; {_RENAME}") from error
     return [(site, float(count)) for site, count in sorted(weights.items())]
 
 
-def plan_replay(scenario: Scenario, topology: Topology, client_sites: Sequence[str]) -> Replay | None:
-    """The scenario's replay, or None if its workload is not a trace. ``topology`` must contain ``client_sites``."""
+def _site(topology: Topology, name: str) -> str:
+    """The site that a trace calls ``name``, perhaps with its provider, as in "aws:us-east-1"."""
+    if name in topology.sites or split_zone(name)[0] in topology.sites:
+        return name
+    try:
+        return topology.find(name)[0]
+    except ConfigError:
+        if not (bare := _PROVIDER.sub("", name)) or bare == name:
+            raise
+        return _site(topology, bare)
+
+
+def _is_site(topology: Topology, name: str) -> bool:
+    try:
+        return bool(_site(topology, name))
+    except ConfigError:
+        return False
+
+
+def default_client_sites(workload: Workload, replicas: tuple[str, ...]) -> tuple[str, ...]:
+    """The client sites if nothing names any: the replicas' sites, but no more than a trace has operations."""
+    return replicas[: len(trace_of(workload).rows)] if workload.from_trace else replicas
+
+
+def plan_replay(
+    scenario: Scenario, topology: Topology, client_sites: Sequence[str], whole: Topology | None = None
+) -> Replay | None:
+    """The scenario's replay, or None if its workload is not a trace.
+
+    ``topology`` must contain ``client_sites``. ``whole`` is the topology from which it was selected.
+    """
     workload = scenario.workload
     if not workload.from_trace:
         return None
     trace = trace_of(workload)
-    targets = []
-    for name, where in trace.sites.items():
-        if not (sites := matching_sites(topology, name, client_sites)):
+    targets = [
+        matching_sites(topology, name, client_sites) or matching_sites(topology, _PROVIDER.sub("", name), client_sites)
+        for name in trace.sites
+    ]
+    warnings = []
+    if (
+        trace.sites
+        and "site" in trace.loose
+        and not (all(targets) and {*client_sites} == {site for each in targets for site in each})
+    ):
+        warnings.append(f"column {trace.loose['site']!r} does not hold the client sites, so it is not used; {_RENAME}")
+        workload = with_layout(workload, site_column=NONE)
+        trace, targets = trace_of(workload), []
+    elif not (trace.sites or "site_column" in layout_of(workload)):
+        warnings += [
+            f"column {label!r} holds sites; if the clients are there, add {flag('site_column', 'COLUMN')}"
+            for label, names in trace.labels.items()
+            if all(_is_site(whole or topology, name) for name in names)
+        ]
+    for (name, where), sites in zip(trace.sites.items(), targets, strict=True):
+        if not sites:
             raise ConfigError(f"{where}: site '{name}' is not among the client sites; add it or omit --client-sites")
-        targets.append(sites)
     seconds = scenario.duration - scenario.warmup
     replay = _replay(trace, workload, (*client_sites,), (*targets,) or ((*client_sites,),), seconds)
     summary = f"{replay.file_rows:,} operations in {trace.seconds:,.6g} s"
@@ -79,8 +133,7 @@ def plan_replay(scenario: Scenario, topology: Topology, client_sites: Sequence[s
         summary += f", replaying {replay.main.rows:,}"
         if scenario.duration > (end_s := trace_end_s(workload, scenario.warmup)) + 0.02 * seconds:
             warn_once(f"{workload.name} ends at {end_s:g} s, but throughput is averaged until {scenario.duration:g} s")
-    note_reading(workload.name, "; ".join([summary, *trace.assumptions]))
-    return replay
+    return replay._replace(reading=(summary, *trace.assumptions), warnings=(*trace.warnings, *warnings))
 
 
 @lru_cache(maxsize=16)

@@ -12,15 +12,16 @@ from typing import Any, Final, get_args, get_type_hints
 import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean, readable_error
-from consensus_bench.experiments.config.notices import note_reading
 from consensus_bench.experiments.config.trace_file import TraceFile, parse_trace
+from consensus_bench.experiments.config.trace_layout import NONE, TRACE_KEYS, TraceLayout, as_text
 from consensus_bench.experiments.config.ycsb import is_ycsb, parse_ycsb
 from consensus_bench.simulation.workload import PRESETS, Workload, preset
 from consensus_bench.tabular import read_bytes
 from consensus_bench.tabular.files import decoded
 from consensus_bench.tabular.formats import is_binary
 
-WORKLOAD_KEYS: Final = ("preset", *(name for name in Workload.__struct_fields__ if name != "name"))
+_FIELDS: Final = tuple(name for name in Workload.__struct_fields__ if name not in ("name", "layout"))
+WORKLOAD_KEYS: Final = ("preset", *_FIELDS, *TRACE_KEYS)
 _KEY_DISTRIBUTIONS: Final = get_args(get_type_hints(Workload)["keys"])
 _MAX_PROPERTIES_BYTES: Final = 1 << 20
 
@@ -48,13 +49,16 @@ def parse_workload(given: Any) -> Workload:
     for key in table:
         if key not in WORKLOAD_KEYS:
             raise ConfigError(f"key 'workload.{key}' is unknown{did_you_mean(key, WORKLOAD_KEYS)}")
-    changes = {key: value for key, value in table.items() if key != "preset"}
+    changes = {key: value for key, value in table.items() if key in _FIELDS}
+    layout = {key: text for key in TRACE_KEYS if key in table and (text := as_text(key, table[key]))}
     if isinstance(changes.get("size"), str):
         changes["size"] = parse_size(changes["size"])
     if "keys" in changes and changes["keys"] not in _KEY_DISTRIBUTIONS:
         raise ConfigError(f"workload.keys = {changes['keys']!r}: choose from {', '.join(_KEY_DISTRIBUTIONS)}")
     name = str(table.get("preset", "conflict"))
-    base = _from_file(name) if is_workload_file(name) else preset(name)
+    base = _from_file(name, layout, "size" in changes) if is_workload_file(name) else preset(name)
+    for key in () if base.from_trace else layout:
+        raise ConfigError(f"workload.{key}: applies only to a trace; pass one with --workload FILE")
     try:
         workload = msgspec.convert({**msgspec.to_builtins(base), **changes}, Workload, strict=False)
     except msgspec.ValidationError as error:
@@ -64,7 +68,8 @@ def parse_workload(given: Any) -> Workload:
         raise ConfigError(f"workload.keys = {workload.keys!r}: {reason}")
     for key in changes:
         if key not in _settable(workload) and getattr(workload, key) != getattr(base, key):
-            raise ConfigError(f"workload.{key}: cannot be set, because the trace {name} determines it")
+            hint = f"; add --set workload.size_column={NONE}" * (key == "size")
+            raise ConfigError(f"workload.{key}: cannot be set, because the trace {name} determines it{hint}")
     if name in PRESETS and "swaps" not in changes and base.reads == base.swaps == 0:
         # A write-only history is always linearizable. Turn half of the writes into swaps, which return the old value,
         # so that the linearizability check can detect a bug.
@@ -74,12 +79,27 @@ def parse_workload(given: Any) -> Workload:
 
 def workload_table(workload: Workload) -> dict[str, Any]:
     """The inverse of ``parse_workload``."""
-    return {"preset": workload.name, **{key: getattr(workload, key) for key in _settable(workload)}}
+    return {
+        "preset": workload.name,
+        **{key: getattr(workload, key) for key in _settable(workload)},
+        **layout_of(workload),
+    }
+
+
+def layout_of(workload: Workload) -> dict[str, str]:
+    """The keys of ``workload`` that say how to read its trace."""
+    return {} if workload.layout is msgspec.UNSET else dict(workload.layout)
+
+
+def with_layout(workload: Workload, **changes: str) -> Workload:
+    """Set keys that say how to read the trace of ``workload``."""
+    pairs = tuple(sorted((layout_of(workload) | changes).items()))
+    return msgspec.structs.replace(workload, layout=pairs or msgspec.UNSET)
 
 
 def _settable(workload: Workload) -> tuple[str, ...]:
     if not workload.from_trace:
-        return WORKLOAD_KEYS[1:]
+        return _FIELDS
     closed_loop = ("clients", "think_ms") if workload.keys == "trace-mix" else ()
     return ("keys", "rate", *closed_loop, *(("size",) if trace_of(workload).mean_size is None else ()))
 
@@ -94,7 +114,7 @@ def parse_size(text: str) -> int:
 
 def trace_of(workload: Workload) -> TraceFile:
     """The trace file that ``workload`` names."""
-    trace = _read(workload.name)
+    trace = _read(workload)
     if not isinstance(trace, TraceFile):
         raise ConfigError(f"workload {workload.name}: is not a trace")
     return trace
@@ -111,30 +131,40 @@ def trace_end_s(workload: Workload, warmup_s: float) -> float:
     return math.ceil(round(1000 * (warmup_s + max(1.0, replay_seconds(workload))), 6)) / 1000
 
 
-def _from_file(name: str) -> Workload:
-    found = _read(name)
-    if isinstance(found, TraceFile):
-        return Workload(name=name, keys="trace", size=Workload().size if found.mean_size is None else found.mean_size)
-    workload, ignored = found
-    if ignored:
-        note_reading(name, f"ignored YCSB properties: {', '.join(ignored)}")
-    return workload
+def ycsb_of(workload: Workload) -> tuple[Workload, list[str]] | None:
+    """The result of ``parse_ycsb`` for the file that ``workload`` names, or None if it names no YCSB file."""
+    is_file = workload.name not in PRESETS and not workload.from_trace and Path(workload.name).is_file()
+    return found if is_file and isinstance(found := _read(workload), tuple) else None
 
 
-def _read(name: str) -> tuple[Workload, list[str]] | TraceFile:
+def _from_file(name: str, layout: Mapping[str, str], has_size: bool) -> Workload:
+    TraceLayout(**layout).validate()
+    workload = with_layout(Workload(name=name, keys="trace"), **layout)
+    if has_size and "size_column" not in layout:  # the user's size is better evidence than a word in a title
+        found = _read(without := with_layout(workload, size_column=NONE))
+        if isinstance(found, TraceFile) and "size" in found.loose:
+            return without
+    found = _read(workload)
+    if not isinstance(found, TraceFile):
+        return found[0]
+    return workload if found.mean_size is None else msgspec.structs.replace(workload, size=found.mean_size)
+
+
+def _read(workload: Workload) -> tuple[Workload, list[str]] | TraceFile:
     try:
-        status = Path(name).stat()
+        status = Path(workload.name).stat()
     except OSError as error:
-        raise ConfigError(f"workload {name}: cannot be read ({error.strerror})") from error
-    return _parse(name, (status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns))
+        raise ConfigError(f"workload {workload.name}: cannot be read ({error.strerror})") from error
+    version = (status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns)
+    return _parse(workload.name, TraceLayout(**layout_of(workload)), version)
 
 
 @lru_cache(maxsize=8)
-def _parse(name: str, _version: tuple[int, ...]) -> tuple[Workload, list[str]] | TraceFile:
+def _parse(name: str, layout: TraceLayout, _version: tuple[int, ...]) -> tuple[Workload, list[str]] | TraceFile:
     """Parse a workload file. ``_version`` is only part of the cache key, so that a changed file is parsed again."""
     data = read_bytes(Path(name))
     if len(data) <= _MAX_PROPERTIES_BYTES and not is_binary(data):
         text = decoded(data, name)
         if name.endswith(".properties") or is_ycsb(text):
             return parse_ycsb(text, name)
-    return parse_trace(data, name)
+    return parse_trace(data, name, layout)

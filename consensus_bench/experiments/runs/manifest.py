@@ -151,6 +151,7 @@ def manifest_settings(setup: Setup) -> dict[str, Any]:
         "fault_kinds": fault_meanings(),
         "workload": msgspec.to_builtins(setup.workload),
         **trace_manifest(setup),
+        **({"workload_reading": setup.reading} if setup.reading else {}),
         "load_levels": load_levels(setup) or None,
         "conflict_levels": conflict_levels(setup) or None,
     }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, Final
 
 from consensus_bench.report.common.formatting import plural
@@ -53,7 +54,12 @@ def settings(run: Run) -> Section:
     )
     tables = [variants(manifest), Table("", ["setting", "value"], rows, texts=2, collapsed="All settings")]
     figures = [("world", "Sites and round-trip times.")]
-    return Section("settings", "Configuration", tables=tables, figures=figures, notes=notes)
+    return Section("settings", "Configuration", workload_reading(manifest), tables, figures, notes=notes)
+
+
+def workload_reading(manifest: Mapping[str, Any]) -> list[str]:
+    """Paragraphs that say how the workload file was read. Presets and folders of earlier releases have none."""
+    return [f"{line}." for line in manifest.get("workload_reading", ())]
 
 
 def _between_zones(rtt_ms: dict[str, Any]) -> str:

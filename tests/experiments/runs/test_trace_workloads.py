@@ -7,6 +7,7 @@ import pandas as pd
 import pytest
 from small import SITES
 
+import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.run import run_prepared
 from consensus_bench.experiments.config.resolve import prepare
@@ -15,6 +16,7 @@ from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import run_trial, trials
 from consensus_bench.experiments.metrics.latency import column
+from consensus_bench.experiments.runs.manifest import manifest_settings
 from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.runs.run_folder import Interrupted
 from consensus_bench.experiments.study.run import run_study
@@ -88,7 +90,8 @@ def test_cities_and_regions_map_to_client_sites():
     ("row", "changes", "cause"),
     [
         ((0, "mars", "get", 1, 0), {}, "t.csv:42: .*mars"),
-        ((10**9, SITES[0], "get", 1, 0), {}, "more than a day"),
+        ((10**9, SITES[0], "get", 1, 0), {}, "t.csv:42: .*max_gap"),
+        ((), {"workload": {"preset": "t.csv", "time_unit": "h"}}, "more than a day"),
         ((), {"client_sites": SITES[:1]}, SITES[1]),
         ((), {"client_sites": SITES}, SITES[2]),
         ((), {"workload": "missing.csv"}, "missing.csv"),
@@ -141,3 +144,28 @@ def test_a_planned_study_does_not_need_the_trace_file():
     Path("t.csv").unlink()
     assert run_study(study, "out", 1).ok
     assert pd.read_parquet("out/results").query("site == 'ALL' and metric == 'execute'")["count"].tolist() == [40, 40]
+
+
+@pytest.mark.slow
+def test_the_reading_is_saved_in_the_manifest_and_the_report():
+    write([(*row, "x") for row in [*ROWS, (9, SITES[0], "scan", 1, 1)]], "when,site,operation,key,size,<b>tenant_id")
+    result = consensus_bench.compare(**DATA, time_unit="ms", operation_map={"scan": "skip"})
+    [reading] = load(result.folder).manifest["workload_reading"]
+    assert "<b>tenant_id" in reading and "scan: 1" in reading
+    result.write_report()
+    for name in ("report.md", "report.html"):
+        text = (result.folder / name).read_text()
+        assert "tenant_id" in text and "scan: 1" in text and "<b>tenant" not in text.replace("\\<", "")
+
+
+def test_the_reading_of_a_ycsb_file_gives_the_total_number_of_clients():
+    Path("load").write_text("recordcount=10\nthreadcount=8\noperationcount=5\n")
+    [reading] = manifest_settings(setup(workload="load"))["workload_reading"]
+    assert "24 closed-loop clients" in reading and "operationcount" in reading
+
+
+def test_a_ycsb_target_warns_that_the_threads_are_ignored(caplog):
+    Path("paced").write_text("recordcount=10\nthreadcount=1\ntarget=1000\n")
+    [warning] = setup(workload="paced").reading
+    assert "threadcount" in warning and "target=1000" in caplog.text
+    assert "Warning" not in setup(workload="paced", rate=0).reading[0]

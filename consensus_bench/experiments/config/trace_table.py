@@ -1,0 +1,128 @@
+"""Finds the table in a trace file, and samples its columns."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain, islice
+from typing import Any, Final
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.trace_cells import is_operation, time_of
+from consensus_bench.experiments.config.trace_columns import REQUIRED, Column, named, roles_in
+from consensus_bench.experiments.config.trace_layout import TraceLayout, listing, pairs
+from consensus_bench.tabular import Row, Sheet, parse_sheets
+from consensus_bench.tabular.nested import Tables, records
+from consensus_bench.tabular.text import MAX_TITLE_ROWS
+
+_SAMPLE_ROWS: Final = 1000
+_MAX_NESTING: Final = 3
+"""Fields of nested JSON objects become columns such as ``http.request.method``, down to this depth."""
+
+
+class TraceTable:
+    """The ``columns`` and data ``rows`` of a trace. ``header`` is None if the file has none.
+
+    ``rows`` can be consumed once. ``filtered`` counts the rows that ``row_filter`` has removed so far.
+    """
+
+    def __init__(self, data: bytes, file: str, layout: TraceLayout) -> None:
+        sheet, self.header, rows = _find(data, file, layout)
+        self.delimiter = sheet.delimiter.strip()
+        self.filtered = 0
+        head = list(islice(rows, _SAMPLE_ROWS))
+        wanted = {
+            named(self._columns(head), "row_filter", name, file)[0].number: value.casefold()
+            for name, value in pairs(layout.row_filter).items()
+        }
+        rows = self._body(chain(head, rows), wanted)
+        sample = list(islice(rows, _SAMPLE_ROWS))
+        self.columns = self._columns(sample)
+        self.rows = chain(sample, rows)
+        if self.header and not sample:
+            raise ConfigError(f"{file}: the trace has no operations{' that match workload.row_filter' * bool(wanted)}")
+
+    def _columns(self, rows: Sequence[Row]) -> list[Column]:
+        rows = [row for row in rows if not row.is_comment]
+        titles = self.header.cells if self.header else [""] * max((len(row.cells) for row in rows), default=0)
+        return [
+            Column(number, title, [cell for row in rows if (cell := row.cell(number))])
+            for number, title in enumerate(titles)
+        ]
+
+    def _body(self, rows: Iterator[Row], wanted: Mapping[int, str]) -> Iterator[Row]:
+        """The rows with the ``wanted`` cells, without the repeated headers of concatenated files. Comments remain."""
+        titles = self.header.cells if self.header else ()
+        for row in rows:
+            if row.cells == titles:
+                continue
+            if titles and not row.is_comment and any(row.cells[len(titles) :]):
+                raise ConfigError(
+                    f"{row.where}: more cells than the header's {len(titles)}; quote any cell that contains the "
+                    "delimiter"
+                )
+            if not wanted or row.is_comment or all(row.cell(n).casefold() == value for n, value in wanted.items()):
+                yield row
+            else:
+                self.filtered += 1
+
+    def describe(self) -> str:
+        """List the columns for an error message."""
+        if self.header:
+            return f"its columns are {listing((column.label for column in self.columns), 30)}"
+        first = (f"{column.number + 1} ({''.join(column.values[:1])})" for column in self.columns)
+        return f"it has no header, and its columns are {listing(first, 30)}" if self.columns else "it has no table"
+
+
+def _find(data: bytes, file: str, layout: TraceLayout) -> tuple[Sheet, Row | None, Iterator[Row]]:
+    """The sheet that most resembles a trace, its header and the rows after the header."""
+    found: list[tuple[tuple[int, bool], Sheet, Row | None, Iterator[Row]]] = []
+    for delimiter in dict.fromkeys([layout.delimiter, layout.delimiter or "comma"]):
+        for sheet in parse_sheets(data, file, delimiter, _flat_records):
+            head: list[Row] = []
+            for row in islice(sheet.rows, MAX_TITLE_ROWS):
+                if len(roles_in(row.cells, layout, exact=True)) == len(REQUIRED):
+                    return sheet, row, sheet.rows
+                head.append(row)
+            header, start = _header(head, layout)
+            has_operations = any(is_operation(cell) for row in head[start:] for cell in row.cells if " " not in cell)
+            score = len(roles_in(header.cells, layout)) if header else 0, has_operations
+            found.append((score, sheet, header, chain(head[start:], sheet.rows)))
+        # Keys such as "user|7" mislead the detection of the delimiter. They leave commas in the first cell.
+        if not (found and found[0][1].delimiter not in ("", ",") and any("," in row.cell(0) for row in head)):
+            break
+    return max(found, key=lambda each: each[0])[1:] if found else (Sheet(iter(())), None, iter(()))
+
+
+def _header(head: Sequence[Row], layout: TraceLayout) -> tuple[Row | None, int]:
+    """The header among the first rows, if there is one, and the index of the first data row."""
+    is_data = [any(time_of(cell) for cell in row.cells) for row in head]
+    scores = [0 if data else len(roles_in(row.cells, layout)) for row, data in zip(head, is_data, strict=True)]
+    if max(scores, default=0) > 1:
+        start = scores.index(max(scores))
+        return head[start], start + 1
+    widths = Counter(sum(map(bool, row.cells)) for row in head if not row.is_comment)
+    narrowest = min((width for width, count in widths.items() if 4 * count >= max(widths.values())), default=0)
+    for start, row in enumerate(head):  # rows with fewer cells are titles
+        if not row.is_comment and sum(map(bool, row.cells)) >= min(3, max(2, narrowest)):
+            has_data = is_data[start] or (not scores[start] and any(map(_is_plain_operation, row.cells)))
+            return (None, start) if has_data else (row, start + 1)
+    return None, 0
+
+
+def _is_plain_operation(cell: str) -> bool:
+    return re.fullmatch(r"get|put|set|delete", cell, re.I) is not None
+
+
+def _flat_records(data: Any) -> Tables:
+    is_records = isinstance(data, list) and all(isinstance(row, dict) for row in data)
+    return records([dict(_fields(row, "", _MAX_NESTING)) for row in data] if is_records else data)
+
+
+def _fields(record: dict[str, Any], prefix: str, depth: int) -> Iterator[tuple[str, Any]]:
+    for name, value in record.items():
+        if not isinstance(value, dict) or name.casefold() == "key":  # a key may have several parts
+            yield prefix + name, value
+        elif depth > 1:
+            yield from _fields(value, f"{prefix}{name}.", depth - 1)
