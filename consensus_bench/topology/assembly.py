@@ -37,7 +37,7 @@ def assemble(table: Table, file: str, zero: str, locate: Callable[[str], Locatio
     ``zero`` is the value of --table-zero, which says how to treat an RTT of 0: "keep", "missing", or "" to infer it.
     """
     base = next(table.columns.index(statistic) for statistic in BASE_STATISTICS if statistic in table.columns)
-    sites, pairs = _distinct(table.pairs, base)
+    sites, pairs = _distinct(table.pairs, base, table.merged)
     if len(sites) < 2:
         raise ConfigError(f"{file}: {len(sites)} sites: a matrix needs at least two")
     if len(sites) > MAX_SITES:
@@ -69,7 +69,7 @@ def assemble(table: Table, file: str, zero: str, locate: Callable[[str], Locatio
     return Matrices(places, values, "; ".join(reading), tuple(warnings))
 
 
-def _distinct(measured: Sequence[Pair], base: int) -> tuple[list[str], dict[tuple[str, str], Pair]]:
+def _distinct(measured: Sequence[Pair], base: int, merged: str) -> tuple[list[str], dict[tuple[str, str], Pair]]:
     """Return the distinct sites, as first spelled, and the pairs that have a value."""
     pairs: dict[tuple[str, str], Pair] = {}
     spelled: dict[str, str] = {}
@@ -81,9 +81,12 @@ def _distinct(measured: Sequence[Pair], base: int) -> tuple[list[str], dict[tupl
             raise ConfigError(f"{pair.where}: a site name is missing: add it or remove the row")
         first = pairs.setdefault((a, b), pair)
         if first.values != pair.values:
+            remedy = "add a column 'sample' to get their median"
+            if merged:
+                remedy = f"choose one of the tables ({merged}) with --table-sheet"
             raise ConfigError(
                 f"{pair.where}: {pair.source},{pair.destination} is a duplicate of {first.where}: "
-                "keep one of them, or add a column 'sample' to get their median"
+                f"keep one of them, or {remedy}"
             )
     used = {site for endpoints in pairs for site in endpoints}
     return [site for site in spelled.values() if site in used], pairs

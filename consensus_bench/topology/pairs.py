@@ -51,6 +51,8 @@ class Table(NamedTuple):
     statistic: str
     reading: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    merged: str = ""
+    """The names of the tables, if several were merged."""
 
 
 class _Number(NamedTuple):

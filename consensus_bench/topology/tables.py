@@ -43,7 +43,9 @@ def parse_table(data: bytes, file: str, given: TableFormat) -> Table:
     names = ", ".join(sheet.name for sheet, _ in found)
     reading = [f"table {names}"] * bool(names) + [part for table in tables for part in table.reading]
     return tables[0]._replace(
-        pairs=[pair for table in tables for pair in table.pairs], reading=tuple(dict.fromkeys(reading))
+        pairs=[pair for table in tables for pair in table.pairs],
+        reading=tuple(dict.fromkeys(reading)),
+        merged=names * (len(found) > 1),
     )
 
 

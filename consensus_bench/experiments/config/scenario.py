@@ -123,8 +123,8 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         end_s = trace_end_s(self.workload, self.warmup)
         if end_s > MAX_DURATION_S:
             raise ConfigError(
-                f"workload {self.workload.name}: the trace lasts {end_s:,.0f} s, more than a day; state its unit in "
-                "the header (time_ms), replay a part with --duration, or speed it up with --rate"
+                f"workload {self.workload.name}: the trace lasts {end_s:,.0f} s, more than a day; state its unit with "
+                "--set workload.time_unit=ms, replay a part with --duration, or speed it up with --rate"
             )
         return end_s
 

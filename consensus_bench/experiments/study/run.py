@@ -260,6 +260,7 @@ def _manifest(study: Study, started: float, result: ComparisonResult) -> dict[st
         "code": study.code,
         "versions": versions(),
         "scenario": study.identity(),
+        **({"workload_reading": study.reading} if study.reading else {}),
     }
 
 

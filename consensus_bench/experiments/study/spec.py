@@ -12,6 +12,7 @@ from consensus_bench.contract.registry import user_snapshots
 from consensus_bench.contract.user_code import Snapshot, pinned
 from consensus_bench.experiments.config.resolve import split_entry
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.config.workload_reading import collected_readings
 from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.metrics.intervals import more_seeds, runs_for
 from consensus_bench.experiments.runs.manifest import Violation
@@ -76,6 +77,8 @@ class Study(msgspec.Struct, frozen=True):
     points: list[tuple[Point, list[str]]]
     code: dict[str, Any]
     sources: dict[str, Snapshot] = {}
+    reading: tuple[str, ...] = ()
+    """How the workload files were read."""
 
     @property
     def name(self) -> str:
@@ -140,7 +143,7 @@ def prepare_study(given: Mapping[str, Any], where: str = "", announce: Callable[
     runs: dict[str, StudyRun] = {}
     points: list[tuple[Point, list[str]]] = []
     processes: dict[str, Snapshot] = {}
-    with pinned(sources):
+    with pinned(sources), collected_readings() as reading:
         for point, tasks in work_at(data, grid, where):
             if not points:
                 _check_size(len(grid), len(tasks), announce)
@@ -151,7 +154,8 @@ def prepare_study(given: Mapping[str, Any], where: str = "", announce: Callable[
             for key, work in by_key.items():
                 if key not in runs:
                     runs[key] = StudyRun(key, work, format_point(point), FIXED_OPERATIONS + work.weight)
-        return Study(data, design, measured, runs, points, code_state_of(sources_hash(specs)), sources | processes)
+        code = code_state_of(sources_hash(specs))
+        return Study(data, design, measured, runs, points, code, sources | processes, (*reading,))
 
 
 def _check_size(points: int, runs_each: int, announce: Callable[[str], None] | None) -> None:

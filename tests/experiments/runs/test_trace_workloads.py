@@ -16,6 +16,7 @@ from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import run_trial, trials
 from consensus_bench.experiments.metrics.latency import column
+from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.manifest import manifest_settings
 from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.runs.run_folder import Interrupted
@@ -143,6 +144,7 @@ def test_a_planned_study_does_not_need_the_trace_file():
     assert not study.runs.keys() & prepare_study(data).runs.keys()
     Path("t.csv").unlink()
     assert run_study(study, "out", 1).ok
+    assert "key = key" in read_manifest(Path("out"))["workload_reading"][0]
     assert pd.read_parquet("out/results").query("site == 'ALL' and metric == 'execute'")["count"].tolist() == [40, 40]
 
 
