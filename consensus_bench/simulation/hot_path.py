@@ -144,7 +144,7 @@ class SimulatorContext(Context):
         self._link_ps = machine.link_ps
         self.nic_rate, self.link_rate = round(profile.bandwidth_mbps * 125_000), round(profile.link_mbps * 125_000)
         self._transfers = machine.world.transfers
-        self._snapshot_fields = snapshot_fields(machine.world.protocol.handlers)
+        self._snapshot_fields: dict[type, list[str]] = {Snapshot: []}  # for the message types that can hold one
         self._disk_ps = ps_per_byte(profile.disk_mbps)
         if self._value_bytes * self._disk_ps // 1000 < machine.receive_ns // 100:
             # With this profile, writing a value takes under 1 % of the time to receive a message. Ignore the disk's
@@ -377,16 +377,18 @@ class SimulatorContext(Context):
                 self._fixed_sizes[kind] = size
                 return size
             measure = self._sizers[kind] = size
+            if fields := snapshot_fields(kind):
+                self._snapshot_fields[kind] = fields
         return measure(message)
 
     def send(self, to: int, message: Any) -> None:
         size = self._fixed_sizes.get(type(message))
         dependencies = 0
         if size is None:
+            size, dependencies = self._size_of(message), dependency_entries(message)
             if type(message) in self._snapshot_fields:
                 self._transmit((to,), message, self._durable, True)
                 return
-            size, dependencies = self._size_of(message), dependency_entries(message)
         if to == self._me:  # delivered once earlier writes are durable
             self._send_to_self(self._visible_ns(), message)
             return

@@ -8,7 +8,6 @@ lost.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.contract import Snapshot
@@ -22,15 +21,13 @@ _CHUNK_NS: Final = 1_000_000
 """The time for which a chunk occupies the slowest resource on its path."""
 
 
-def snapshot_fields(kinds: Iterable[Any]) -> dict[type, list[str]]:
-    """Return, by message type, the fields that can hold a ``Snapshot``. Types without such a field are omitted."""
-    found: dict[type, list[str]] = {Snapshot: []}
-    for kind in kinds:
-        hints = {name: hint for base in kind.__mro__ for name, hint in getattr(base, "__annotations__", {}).items()}
-        # Compiled classes have no annotations, so the field's name counts too.
-        if names := [name for name in kind.__struct_fields__ if "snapshot" in f"{name} {hints.get(name)}".lower()]:
-            found[kind] = names
-    return found
+def snapshot_fields(kind: Any) -> list[str]:
+    """Return the fields of a message type that may hold a ``Snapshot``, judging by their annotations and names.
+
+    Names count too, because compiled classes have no annotations.
+    """
+    hints = {name: hint for base in kind.__mro__ for name, hint in getattr(base, "__annotations__", {}).items()}
+    return [name for name in kind.__struct_fields__ if "snapshot" in f"{name} {hints.get(name)}".lower()]
 
 
 class _Transfer:

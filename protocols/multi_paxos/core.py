@@ -60,7 +60,13 @@ from consensus_bench.contract import (
     ns,
 )
 from consensus_bench.protocols.fifo import Fifo
-from consensus_bench.protocols.flow_control import chunk_bytes, command_bytes, count_fitting, urgent_chunk_bytes
+from consensus_bench.protocols.flow_control import (
+    CHUNK_BYTES,
+    chunk_bytes,
+    command_bytes,
+    count_fitting,
+    urgent_chunk_bytes,
+)
 from consensus_bench.protocols.quorums import majority
 from consensus_bench.protocols.sessions import Sessions
 from consensus_bench.protocols.slots import CHOSEN, FIRST_SLOT, Slots
@@ -389,12 +395,12 @@ class MultiPaxosCore(Replica):
         promise."""
         return self._exceeds_chunk(first, self.slot_out, MAX_BEHIND)
 
-    def _exceeds_chunk(self, first: int, end: int, max_slots: int) -> bool:
+    def _exceeds_chunk(self, first: int, end: int, max_slots: int, budget: int = CHUNK_BYTES) -> bool:
         """Return whether the slots in [``first``, ``end``) are too many or too large for one message."""
         if end - first > max_slots:
             return True
         values = self.log.values(first, end)
-        return count_fitting(values) < len(values)
+        return count_fitting(values, budget) < len(values)
 
     def _report(self, first: int) -> tuple[tuple[int, Ballot, Command], ...]:
         """Return the accepted proposals from slot ``first`` on."""

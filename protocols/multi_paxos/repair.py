@@ -56,6 +56,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.contract import CORRUPT, LOST, Ballot, Command, Context, Message, State
+from consensus_bench.protocols.flow_control import chunk_bytes
 from consensus_bench.protocols.leadership import NEVER
 from consensus_bench.protocols.multi_paxos.core import LEADER
 from consensus_bench.protocols.slots import CHOSEN, FIRST_SLOT
@@ -201,13 +202,14 @@ class Repair(State):
             paxos._send_chosen(ctx, source, first)
             return
         omitted_below = 0
-        if first < paxos.log.first or paxos._exceeds_chunk(first, committed, MAX_REPORTED):
+        if first < paxos.log.first or paxos._exceeds_chunk(first, committed, MAX_REPORTED, chunk_bytes(ctx)):
             paxos._send_chosen(ctx, source, first)
             first = omitted_below = committed
         if message.ballot > paxos.promised:
             paxos._follow(ctx, message.ballot, None)
         leads = paxos.role == LEADER
-        ctx.send(source, RepairReply(message.process, paxos.promised, leads, paxos._report(first), omitted_below))
+        reply = RepairReply(message.process, paxos.promised, leads, paxos._report(first), omitted_below)
+        ctx.send_catch_up(source, reply, synced=True)
 
     def on_repair_reply(self, paxos: MultiPaxos, ctx: Context, source: int, message: RepairReply) -> None:
         """Record a reply and learn the chosen values in it."""
