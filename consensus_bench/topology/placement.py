@@ -38,7 +38,8 @@ LEADERLESS: Final = ("epaxos",)
 MAX_SETS: Final = 5_000_000
 """The maximum number of region sets to search per cluster size. This many take a few minutes and several gigabytes."""
 NEAR_TIE: Final = 0.01
-"""A deployment with fewer replicas ranks first if its objective is within this fraction of the best."""
+"""Deployments whose objective is within this fraction of the best are tied. The one with the fewest replicas ranks
+first, and then the one with the lowest latency after a failure."""
 CHUNK: Final = 4_096
 """The number of region sets per batch, chosen so that the arrays fit in the CPU cache."""
 
@@ -180,24 +181,26 @@ class Placement:
         ranked = (healthy, each.after_ms) if self.survive is None else (each.after_ms, healthy)
         return tuple(round(ms, 6) for ms in (*ranked, each.mean_ms, each.worst_ms))
 
-    def _preferred(self, choices: Sequence[Deployment]) -> Deployment:
-        """Return the best of ``choices``.
+    def _preferred(self, choices: Sequence[Deployment], best: Deployment) -> Deployment:
+        """Break the near-tie between those of ``choices`` that are close to ``best``, the top-ranked deployment.
 
-        In a near-tie the smaller cluster wins, unless only the larger one survives the loss of a region.
+        The smaller cluster wins, unless only the larger one survives the loss of a region. Among equal sizes, the lower
+        latency after a failure wins.
         """
-        best = min(choices, key=self._rank)
         tied = [
             each
             for each in choices
             if self._rank(each)[0] <= (1 + NEAR_TIE) * self._rank(best)[0]
             and (math.isfinite(each.after_ms) or math.isinf(best.after_ms))
         ]
-        return min(tied, key=lambda each: (len(each.replicas), self._rank(each)))
+        return min(tied, key=lambda each: (len(each.replicas), round(each.after_ms, 6), self._rank(each)))
 
     def _merged(self, families: Sequence[list[Deployment]]) -> list[Deployment]:
         """Merge the rankings of the protocol families, preserving the order within each."""
         merged = list(heapq.merge(*families, key=self._rank))
-        return _starting_with(self._preferred([each[0] for each in families]), merged) if merged else []
+        if not merged:
+            return []
+        return _starting_with(self._preferred([each[0] for each in families], min(merged, key=self._rank)), merged)
 
     def search(
         self,
@@ -249,9 +252,12 @@ class Placement:
                 raise ConfigError(f"{near}: increase --outage or add candidates")
             found.sort(key=lambda each: each[0])
             undominated = _undominated(np.array([key[:-1] for key, _, _ in found]).T)
-            # Find the best deployment for each combination of cluster size and ability to survive a failure.
-            best_per_size = {(len(each[1]), math.inf in each[0]): each for each in reversed(found)}
-            first = self._preferred([self.evaluate(members, *each[1:]) for each in best_per_size.values()])
+            # For each cluster size, find the nearly tied deployment with the lowest latency after a failure.
+            tied = [each for each in found if each[0][0] <= (1 + NEAR_TIE) * found[0][0][0]]
+            tied.sort(key=lambda each: each[0][1 if self.survive is None else 0])
+            per_size = {len(each[1]): each for each in reversed(tied)}
+            top, *choices = (self.evaluate(members, *each[1:]) for each in (found[0], *per_size.values()))
+            first = self._preferred([*choices, top], top)
             best.append(_starting_with(first, [self.evaluate(members, *each[1:]) for each in found[:most]])[:most])
             front.append(_starting_with(first, [self.evaluate(members, *found[n][1:]) for n in undominated]))
         return Search(self._merged(best), self._merged(front), considered)

@@ -111,7 +111,7 @@ def test_each_choice_is_best_on_a_different_metric() -> None:
     found = Placement(AWS, Demand(users=USERS)).search(SITES, (3,), protocols=("raft",))
     choices = found.choices(5)
     assert choices[0] == found.best[0]
-    assert 2 < len(choices) <= 5
+    assert [each.leader for each in choices] == ["eu-central-2", "us-east-1"]
     for number, each in enumerate(choices):
         for earlier in choices[:number]:
             latencies = [(getattr(each, name), getattr(earlier, name)) for name in ("worst_ms", "p99_ms", "after_ms")]
@@ -191,3 +191,22 @@ def test_epaxos_takes_the_slow_path_if_a_majority_but_no_fast_quorum_survives(co
     found = Placement(AWS, demand, survive="region").evaluate(("epaxos",), replicas, None)
     rtt_ms = (AWS.rtt("us-east-2", "us-west-2") + AWS.rtt("us-west-2", "us-east-2")) / 2
     assert (found.lost, found.after_ms) == ("us-east-1", pytest.approx(2 * rtt_ms, abs=1))
+
+
+def test_a_near_tie_is_broken_by_the_latency_after_a_failure():
+    placement = Placement(AWS, Demand(users={"us-east-1": 5.0, "eu-central-1": 3.0, "ap-northeast-1": 1.0}))
+    found = placement.search(SITES, (3,), ("raft",))
+    first, fastest = found.best[:2]
+    assert first == found.choices(4)[0] and first.replicas == ("ca-central-1", "us-east-1", "us-east-2")
+    assert fastest.mean_ms < first.mean_ms < 1.01 * fastest.mean_ms and 2 * first.after_ms < fastest.after_ms
+
+
+@settings(max_examples=15, deadline=None, derandomize=True)
+@given(st.lists(st.sampled_from(SITES), min_size=8, max_size=8, unique=True), st.sampled_from(["mean", "p99", "worst"]))
+def test_no_nearly_tied_deployment_is_better_after_a_failure(sites, objective):
+    placement = Placement(AWS, Demand(users=dict.fromkeys(sites[:3], 1.0)), objective)
+    every = [placement.evaluate(("raft",), chosen, n) for chosen in combinations(sites[2:], 3) for n in range(3)]
+    limit_ms = 1.01 * min(getattr(each, f"{objective}_ms") for each in every)
+    tied = [each for each in every if getattr(each, f"{objective}_ms") <= limit_ms]
+    first = placement.search(sites[2:], (3,), ("raft",), most=1).best[0]
+    assert first in tied and first.after_ms == pytest.approx(min(each.after_ms for each in tied))
