@@ -17,6 +17,8 @@ from consensus_bench.topology.prices import Prices
 
 TRIALS: Final = 3
 """Trials per fault. A plan needs only the approximate downtime."""
+TOLERATED_RATE: Final = 0.05
+"""The fraction of leader crashes that may be followed by a spurious or failed election before timeouts are raised."""
 
 Flows = dict[tuple[str, str], float]
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import tempfile
 from collections.abc import Sequence
+from itertools import pairwise
 from pathlib import Path
 from statistics import fmean, median
 from typing import Any, Final
@@ -18,7 +19,7 @@ from consensus_bench.experiments.failover.scenario import Failover, prepare_fail
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, do_trial, trials
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.experiments.metrics.outage import Outage
-from consensus_bench.experiments.placement.results import TRIALS, Elections, Validation
+from consensus_bench.experiments.placement.results import TOLERATED_RATE, TRIALS, Elections, Validation
 from consensus_bench.experiments.placement.timeouts import DEFAULTS, Timeouts, timeouts_for
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.runner import Progress, execute, load_results
@@ -40,6 +41,8 @@ CRASHES: Final = 50
 CRASH_PERIOD: Final = 6
 """The time between leader crashes, as a multiple of the maximum election timeout."""
 MAX_DOUBLINGS: Final = 4
+_MORE_SEEDS: Final = (2, 3, 4)
+"""A few bad elections in ``CRASHES`` crashes do not determine their rate, so these seeds are simulated too."""
 
 
 def validate(
@@ -63,20 +66,32 @@ def validate(
 
 
 def tune_timeouts(topology: Topology, demand: Demand, deployment: Deployment) -> Elections:
-    """Simulate the recommended timeouts, and double them if there is a spurious election or no leader is elected.
+    """Simulate the recommended timeouts, and double them while spurious or failed elections exceed ``TOLERATED_RATE``.
 
     Tries at most ``MAX_DOUBLINGS`` settings, and returns the measurements for the last one tried.
     """
     timeouts = timeouts_for(topology, deployment.replicas)
     for _ in range(MAX_DOUBLINGS):
         found = measure_elections(topology, demand, deployment, timeouts)
-        if not found.needless and max(found.leaderless_ms) < CRASH_PERIOD * timeouts.election_timeout_ms[1]:
+        for seed in _MORE_SEEDS if 0 < _bad_rate(found) < 4 * TOLERATED_RATE else ():
+            more = measure_elections(topology, demand, deployment, timeouts, seed)
+            found = Elections(timeouts, found.needless + more.needless, found.leaderless_ms + more.leaderless_ms)
+        if _bad_rate(found) <= TOLERATED_RATE:
             break
         timeouts = timeouts.doubled()
     return found
 
 
-def measure_elections(topology: Topology, demand: Demand, deployment: Deployment, timeouts: Timeouts) -> Elections:
+def _bad_rate(seen: Elections) -> float:
+    """The number of spurious and failed elections per leader crash."""
+    period_ms = CRASH_PERIOD * seen.timeouts.election_timeout_ms[1]
+    failed = sum(ms > period_ms or math.isclose(ms, period_ms) for ms in seen.leaderless_ms)
+    return (seen.needless + failed) / len(seen.leaderless_ms)
+
+
+def measure_elections(
+    topology: Topology, demand: Demand, deployment: Deployment, timeouts: Timeouts, seed: int = 1
+) -> Elections:
     """Crash the leader repeatedly under light load. Uses the topology's measured jitter if it has any."""
     longest_s = timeouts.election_timeout_ms[1] / 1000
     period_s = CRASH_PERIOD * longest_s
@@ -91,7 +106,7 @@ def measure_elections(topology: Topology, demand: Demand, deployment: Deployment
             "workload": {"clients": 1, "think_ms": 10 * timeouts.heartbeat_ms},
             "faults": [f"crash:leader@{period_s}+{longest_s},every={period_s} s,times={CRASHES}"],
             "duration": (CRASHES + 1) * period_s,
-            "seeds": 1,
+            "seeds": [seed],
             **({"jitter": "empirical"} if has_jitter_data else {}),
         },
     )
@@ -102,10 +117,22 @@ def measure_elections(topology: Topology, demand: Demand, deployment: Deployment
     for start_ns in [0, *(fault.start_ns for fault in world.fault_log)]:
         elected = [at - start_ns for at, _ in world.elections if start_ns < at < start_ns + period_s * NS_PER_S]
         leaderless_ms.append((elected[0] if elected else period_s * NS_PER_S) / NS_PER_MS)
-        # One crash may lead to two elections in quick succession. An election counts as spurious only if it comes more
-        # than the maximum election timeout after the first.
-        spurious += sum(at > elected[0] + longest_s * NS_PER_S for at in elected)
+        spurious += _spurious(elected, [at - start_ns for at, _ in world.suspicions], timeouts)
     return Elections(timeouts, spurious, leaderless_ms[1:])
+
+
+def _spurious(elected_ns: Sequence[int], suspected_ns: Sequence[int], timeouts: Timeouts) -> int:
+    """Count the elections that depose an established leader.
+
+    A replica that has heard from a new leader waits at least the minimum election timeout. One that suspects it sooner
+    is a rival candidate from the same crash. That contest may take another timeout, so longer ones would not help.
+    """
+    shortest_ns, longest_ns = (ms * NS_PER_MS for ms in timeouts.election_timeout_ms)
+    count = 0
+    for earlier, later in pairwise(elected_ns):
+        has_rival = any(earlier < at < earlier + shortest_ns for at in suspected_ns)
+        count += later - earlier > shortest_ns + (longest_ns if has_rival else 0)
+    return count
 
 
 def scenario_of(

@@ -27,12 +27,15 @@ COCKROACH_MARGIN_TICKS: Final = 2
 """The election timeout exceeds the heartbeat interval by at least this many ticks, as in CockroachDB's defaults."""
 COCKROACH_LEASE_S: Final = 6
 COCKROACH_MAX_RTT_MS: Final = 400
+_COCKROACH_SUPPORT_MS: Final = 3000
+"""The default duration of store liveness support, whose expiry reveals a failure under leader leases."""
 
 
 class SystemSettings(msgspec.Struct, frozen=True):
     """The configuration ``lines`` for one system, and ``where`` to put them.
 
     ``heartbeat_ms`` and ``election_timeout_ms`` are the heartbeat interval and minimum election timeout that they set.
+    ``notes`` say to which versions they apply.
     """
 
     system: str
@@ -41,6 +44,7 @@ class SystemSettings(msgspec.Struct, frozen=True):
     heartbeat_ms: int
     election_timeout_ms: int
     warnings: list[str]
+    notes: list[str] = []
 
 
 def system_settings(timeouts: Timeouts, rtt_ms: float) -> list[SystemSettings]:
@@ -94,7 +98,16 @@ def _cockroach(heartbeat_ms: float, election_ms: float, rtt_ms: float) -> System
             f"CockroachDB's network timeouts assume an RTT of at most {COCKROACH_MAX_RTT_MS} ms; "
             f"the largest here is {rtt_ms:,.0f} ms."
         )
-    return SystemSettings("CockroachDB", "environment of every node", lines, heartbeat, timeout, warnings)
+    note = (
+        "This election timeout detects a failure under epoch and expiration leases, the default up to v25.1. Under "
+        "leader leases, the default from v25.2, a failure is detected when store liveness expires, after up to "
+        f"{_COCKROACH_SUPPORT_MS / 1000:g} s. "
+    )
+    if timeout > _COCKROACH_SUPPORT_MS:
+        note += f"There, also set COCKROACH_STORE_LIVENESS_SUPPORT_DURATION={timeout}ms."
+    else:
+        note += "That is long enough here, so keep the defaults of COCKROACH_STORE_LIVENESS_*."
+    return SystemSettings("CockroachDB", "environment of every node", lines, heartbeat, timeout, warnings, [note])
 
 
 def _capped(timeout_ms: int, recommended_ms: float) -> list[str]:

@@ -12,7 +12,7 @@ import msgspec
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.placement.results import TRIALS, Elections, Plan
+from consensus_bench.experiments.placement.results import TOLERATED_RATE, TRIALS, Elections, Plan
 from consensus_bench.experiments.placement.timeouts import DEFAULTS, Timeouts, farthest_pair, timeouts_for
 from consensus_bench.report.common.formatting import filled, joined, seconds
 from consensus_bench.report.common.page import Section, Table, print_lines, print_table
@@ -45,7 +45,7 @@ def print_plan(plan: Plan, console: Console) -> None:
         console.print(f"\n{each.system} ({each.where}; election timeout {each.election_timeout_ms:,} ms)")
         for line in each.lines:
             console.print(f"    {line}", soft_wrap=True)  # a wrapped line could not be pasted
-        print_lines((f"Warning: {warning}" for warning in each.warnings), console)
+        print_lines([*each.notes, *(f"Warning: {warning}" for warning in each.warnings)], console)
 
 
 def details(plan: Plan) -> list[Section]:
@@ -197,8 +197,9 @@ def timeouts_section(
     ]
     if (factor := timeouts.heartbeat_ms / timeouts_for(topology, deployment.replicas).heartbeat_ms) > 1:
         text.append(
-            f"That rule caused spurious or failed elections in the simulation, so these timeouts are {factor:g}× as "
-            "long. The downtime table applies the same factor to every leader-based deployment."
+            f"With that rule, spurious or failed elections followed more than {100 * TOLERATED_RATE:g} % of the "
+            f"simulated crashes, so these timeouts are {factor:g}× as long. The downtime table applies the same factor "
+            "to every leader-based deployment."
         )
     if seen is not None:
         times_ms = seen.leaderless_ms

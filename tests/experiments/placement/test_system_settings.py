@@ -47,3 +47,9 @@ def test_settings_are_always_valid(heartbeat_ms, ratio):
     tick, heartbeat_ticks, election_ticks, lease_s = [*numbers(cockroach), 6][:4]
     assert 0 < heartbeat_ticks < election_ticks and 2 * tick * election_ticks < 1000 * lease_s
     assert all(system.election_timeout_ms >= ratio * heartbeat_ms or system.warnings for system in found)
+
+
+def test_cockroachdb_advice_covers_leader_leases():
+    (near,), (far,) = (settings_for(rtt_ms)[2].notes for rtt_ms in (150, 310))
+    assert "v25.2" in near and "SUPPORT_DURATION" not in near
+    assert "COCKROACH_STORE_LIVENESS_SUPPORT_DURATION=3500ms" in far

@@ -8,6 +8,7 @@ from statistics import median
 import pytest
 
 from consensus_bench.api import planning
+from consensus_bench.experiments.placement import simulate
 from consensus_bench.experiments.placement.simulate import Elections, measure_elections, tune_timeouts
 from consensus_bench.experiments.placement.timeouts import DEFAULTS, Timeouts, timeouts_for
 from consensus_bench.report.placement.text import timeouts_section
@@ -48,8 +49,42 @@ def test_high_jitter_doubles_the_timeouts(tmp_path: Path) -> None:
     initial = timeouts_for(topology, deployment.replicas)
     assert measure_elections(topology, demand, deployment, initial).needless > 0
     elections = tune_timeouts(topology, demand, deployment)
-    assert elections.needless == 0
+    assert elections.needless <= 0.05 * len(elections.leaderless_ms)
     assert elections.timeouts.farthest_ms >= 2 * initial.farthest_ms
+
+
+@pytest.mark.parametrize(
+    ("spurious", "failed", "factor", "crashes"),
+    [
+        ([0], 0, 1, 50),
+        ([1, 0, 0, 0], 0, 1, 200),
+        ([0, 0, 0, 0], 1, 1, 200),
+        ([3, 1, 0, 1], 0, 1, 200),
+        ([1, 6, 5, 6], 0, 2, 50),
+        ([0, 0, 0, 0], 5, 2, 50),
+        ([20], 0, 2, 50),
+    ],
+)
+def test_timeouts_are_raised_on_a_rate(spurious, failed, factor, crashes, monkeypatch) -> None:
+    """``spurious`` is the count for each seed at the initial timeouts, and ``failed`` the count for every seed."""
+
+    def measured(_topology, _demand, _deployment, timeouts, seed=1):
+        if timeouts.heartbeat_ms > 94:
+            return Elections(timeouts, 0, [1.0] * 50)
+        return Elections(timeouts, spurious[seed - 1], [6 * 1880.0] * failed + [1.0] * (50 - failed))
+
+    monkeypatch.setattr(simulate, "measure_elections", measured)
+    found = tune_timeouts(load_topology("aws-2025"), DEMAND, deployed("us-east-1", "eu-central-1", "eu-west-1"))
+    assert (found.timeouts.heartbeat_ms, len(found.leaderless_ms)) == (94 * factor, crashes)
+
+
+@pytest.mark.parametrize(
+    ("elected_ms", "suspected_ms", "count"),
+    [([3564, 6747], [3618], 0), ([3564, 6747], [6400], 1), ([2000, 9000], [2050, 8700], 1), ([2000, 2400], [], 0)],
+)
+def test_rival_candidates_are_not_a_spurious_election(elected_ms, suspected_ms, count) -> None:
+    elected, suspected = ([ms * 10**6 for ms in times] for times in (elected_ms, suspected_ms))
+    assert simulate._spurious(elected, suspected, Timeouts(150, (1500, 3000))) == count
 
 
 def test_the_table_shows_the_defaults() -> None:
