@@ -128,7 +128,10 @@ def _shard(text: str | None, out: str | None) -> tuple[int, int]:
 
 
 class Plot(Curves):
-    """The result of ``plot``. A notebook shows the figure. ``crossings()`` returns the points where lines cross."""
+    """The result of ``plot``. A notebook shows the figure.
+
+    ``crossings()`` returns the crossovers of its lines, and ``bracket(crossing)`` the measured values around one.
+    """
 
     labels: Mapping[str, str] | None = None
     width = 3.3

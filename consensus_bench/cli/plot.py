@@ -31,8 +31,9 @@ from consensus_bench.experiments.config.flag_values import pairs
 def command(folder: str, where: tuple[str, ...], labels: tuple[str, ...], out: str | None, **flags: Any) -> None:
     """Plot a metric from a study against a varied setting, as PDF, SVG, PNG and a LaTeX table.
 
-    Error bars are 95% confidence intervals over the runs. If the lines of two protocols cross, the crossing point is
-    printed. Failover studies show medians, with confidence intervals if there are at least six runs.
+    Error bars are 95% confidence intervals over the runs. If the lines of two protocols cross, the two measured values
+    around the crossover are printed. Failover studies show medians, with confidence intervals if there are at least six
+    runs.
 
     \b
     consensus-bench study --vary conflict=0:50:10 --runs 10 --out results/runs/conflicts

@@ -18,7 +18,7 @@ from consensus_bench.experiments.metrics.intervals import (
     median_ratio,
     ratio,
 )
-from consensus_bench.report.common.estimates import NOT_SIGNIFICANT, plus_minus
+from consensus_bench.report.common.estimates import NOT_SIGNIFICANT
 from consensus_bench.report.common.formatting import filled, joined
 from consensus_bench.report.common.style import BOUND, RC, literal_text, look
 
@@ -75,7 +75,9 @@ Lines: TypeAlias = dict[str, dict[Any, dict[int, float]]]
 class Crossing(NamedTuple):
     """A crossover of two lines, estimated from ``runs`` seeds.
 
-    The line named ``lower`` is below the one named ``higher`` up to x = ``at``, and above it afterwards.
+    The line named ``lower`` is below the one named ``higher`` before the crossover, and above it afterwards.
+    ``at.mean`` is interpolated linearly. The shape of the lines between measurements is unknown, so ``at.low`` and
+    ``at.high`` are measured values of x: the nearest beyond which the lines differ significantly, or infinite.
     """
 
     lower: str
@@ -136,25 +138,47 @@ class Curves(NamedTuple):
                 if not {*one.split(", ")} & {*other.split(", ")} and self.spec.by:
                     continue  # the lines differ in both the protocol and the value of ``by``
                 a, b = self.values[one], self.values[other]
-                xs = [x for x in a if x in b and not isinstance(x, str) and _bounded(a[x]) and _bounded(b[x])]
+                xs = self._shared(one, other)
                 seeds = [seed for seed in a[xs[0]] if all(seed in a[x] and seed in b[x] for x in xs)] if xs else []
                 runs = [[a[x][seed] - b[x][seed] for x in xs] for seed in seeds]
                 if runs and self.outages:  # intersect the plotted lines, which gives no confidence interval
                     centre = median if self.medians else fmean
                     runs = [[centre(a[x].values()) - centre(b[x].values()) for x in xs]]
-                if runs and (at := crossing(xs, runs)):
-                    lower, higher = (one, other) if sum(run[0] for run in runs) < 0 else (other, one)
-                    found.append(Crossing(lower, higher, at, len(seeds)))
+                first, last = (sum(run[end] for run in runs) for end in (0, -1))
+                if first * last < 0 and (at := crossing(xs, runs)):  # lines that only touch do not cross
+                    lower, higher = (one, other) if first < 0 else (other, one)
+                    found.append(Crossing(lower, higher, Interval(at.mean, *_around(xs, at.low, at.high)), len(seeds)))
         return found
+
+    def bracket(self, found: Crossing) -> tuple[float, float]:
+        """Return the measured values of x just below and just above a crossover."""
+        return _around(self._shared(found.lower, found.higher), found.at.mean, found.at.mean)
+
+    def _shared(self, one: str, other: str) -> list[float]:
+        """The numeric values of x at which both lines have finite measurements."""
+        a, b = self.values[one], self.values[other]
+        return [x for x in a if x in b and not isinstance(x, str) and _bounded(a[x]) and _bounded(b[x])]
+
+    def _crossing_text(self, found: Crossing) -> str:
+        x, at, (before, after) = self.spec.x, found.at, self.bracket(found)
+        estimate = round(at.mean, 1 - math.floor(math.log10(after - before)))
+        text = (
+            f"{self.spec.y} is lower under {found.lower} at {x} = {before:g} and under {found.higher} at {after:g}: "
+            f"the lines cross between {x} = {before:g} and {after:g} (linear interpolation: {estimate:g})"
+        )
+        if self.outages or found.runs == 1:
+            return f"{text}; no confidence interval"
+        confidence = f"95 % confidence, {found.runs} seeds"
+        if (at.low, at.high) == (before, after):
+            return f"{text}; they differ significantly at both values ({confidence})"
+        low = f"{at.low:g}" if math.isfinite(at.low) else "below the measured range"
+        high = f"{at.high:g}" if math.isfinite(at.high) else "above the measured range"
+        return f"{text}; given the noise, the crossover may lie anywhere from {low} to {high} ({confidence})"
 
     def findings(self) -> list[str]:
         """Describe the crossovers, the ratios that do not differ significantly from 1, and any caveats."""
         x, y, baseline = self.spec.x, self.spec.y, self.spec.ratio_to
-        findings = [
-            f"{y} is lower under {lower} up to {x} = {plus_minus(at)}, and under {higher} above that "
-            f"({'95 %' if math.isfinite(at.half) else 'no'} confidence interval over {runs} seeds)"
-            for lower, higher, at, runs in self.crossings()
-        ]
+        findings = [self._crossing_text(each) for each in self.crossings()]
         for line, points in self.intervals().items() if baseline else ():
             if tied := [value_text(x_value) for x_value, value in points.items() if value.holds(1)]:
                 findings.append(f"{line} and {baseline} are {NOT_SIGNIFICANT} at {x} = {joined(tied)}")
@@ -213,6 +237,11 @@ def _legend(figure: Figure, font_size: float, may_be_math: Sequence[bool]) -> No
         figure.set_size_inches(max(figure.get_figwidth(), width + 0.1), figure.get_figheight() + height)
     for text, is_label in zip(legend.get_texts(), may_be_math, strict=True):
         text.set_parse_math(is_label)
+
+
+def _around(xs: Sequence[float], low: float, high: float) -> tuple[float, float]:
+    """Return the nearest of ``xs`` below ``low`` and above ``high``. Without one, that end is infinite."""
+    return max((x for x in xs if x < low), default=-math.inf), min((x for x in xs if x > high), default=math.inf)
 
 
 def _bounded(runs: Mapping[int, float]) -> bool:

@@ -50,9 +50,38 @@ def test_the_crossover_point_is_found(folder: Path) -> None:
     [shown] = found.findings()
     assert shown.index("epaxos") < shown.index("raft")
     assert [(each.lower, each.higher, each.runs) for each in found.crossings()] == [("epaxos", "raft", 5)]
-    crossover, error = (float(number) for number in shown.partition("= ")[2].partition(",")[0].split(" ± "))
-    assert abs(crossover - 20) <= error < 2
+    [each] = found.crossings()
+    assert each.at.mean == pytest.approx(20, abs=2) and (each.at.low, each.at.high) == (10, 30)
+    assert "between conflict = {:g} and {:g}".format(*found.bracket(each)) in shown
     assert curves(folder, PlotSpec("conflict", "throughput_ops", where={"clients": "1"})).findings() == []
+
+
+def against_zero(differences: dict[int, float], noise: float = 0.1, seeds: int = 5) -> Curves:
+    line = {x: {seed: y + noise * (seed - seeds // 2) for seed in range(seeds)} for x, y in differences.items()}
+    return Curves(PlotSpec("conflict"), {"a": line, "b": {x: dict.fromkeys(range(seeds), 0.0) for x in line}}, {})
+
+
+@pytest.mark.parametrize(
+    ("differences", "noise", "seeds", "bracket", "interval"),
+    [
+        ({0: -50, 50: 52}, 0.1, 5, (0, 50), (0, 50)),
+        ({0: -50, 8: -10, 12: 20, 50: 52}, 0.1, 5, (8, 12), (8, 12)),
+        ({0: -50, 8: -10, 12: 20, 50: 52}, 7, 5, (8, 12), (0, 12)),
+        ({0: -5, 10: 0, 20: 5}, 0, 5, (0, 20), (0, 20)),
+        ({0: -1, 50: 52}, 7, 5, (0, 50), (-np.inf, 50)),
+        ({0: -50, 50: 52}, 0, 1, (0, 50), (-np.inf, np.inf)),
+    ],
+)
+def test_a_crossover_is_bracketed_by_measured_values(differences, noise, seeds, bracket, interval) -> None:
+    found = against_zero(differences, noise, seeds)
+    [each] = found.crossings()
+    assert (each.lower, found.bracket(each), each.at[1:]) == ("a", bracket, interval)
+    assert "between conflict = {} and {}".format(*bracket) in found.findings()[0]
+
+
+@pytest.mark.parametrize("differences", [{0: 0, 10: -5}, {0: -5, 10: 0}])
+def test_lines_that_only_touch_do_not_cross(differences) -> None:
+    assert against_zero(differences, 0).crossings() == []
 
 
 @pytest.mark.slow
