@@ -51,6 +51,21 @@ _ALIASES = {
     "timers": "timer",
 }
 """Maps flag aliases to current names. The aliases come from earlier releases, the Python API and scenario files."""
+_INSTEAD = {
+    "replicas": (
+        "--vary replicas=COUNT,... or --sites",
+        "--sites to place the replicas",
+    ),
+    "sites": ("--candidates for the replicas, or --users for the clients",),
+    "users": ("--client-sites",),
+    "client-sites": ("--users",),
+    "election-timeout": ("--set election_timeout_ms=LOW,HIGH",),
+    "heartbeat": ("--set heartbeat_ms=MS",),
+    "read-by": ("--set reads=MODE",),
+    "reads": ("--read-percent",),
+    "slo": ("--limit",),
+}
+"""What to use for a flag that only other commands have. A hint applies if the command has the flag that starts it."""
 
 
 class Command(click.Command):
@@ -79,6 +94,19 @@ class Command(click.Command):
             if isinstance(flag, click.Option):
                 flag.hidden |= flag.name in hidden
                 flag.help = (helps or {}).get(str(flag.name), flag.help)
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        try:
+            return super().parse_args(ctx, args)
+        except click.NoSuchOption as error:
+            shown = {name for flag in self.params if not getattr(flag, "hidden", False) for name in flag.opts}
+            name = error.option_name.removeprefix("--")
+            for hint in _INSTEAD.get(_ALIASES.get(name, name), ()):
+                if hint.split()[0] in shown:
+                    message = f"{self.name} has no {error.option_name}; use {hint}"
+                    raise click.NoSuchOption(error.option_name, message, ctx=ctx) from None
+            similar = [name for name in error.possibilities or () if name in shown]
+            raise click.NoSuchOption(error.option_name, error.message, similar, ctx) from None
 
     def invoke(self, ctx: click.Context) -> Any:
         with table_notices(bool(ctx.params.get("as_json")), bool(ctx.params.get("quiet"))):
@@ -293,6 +321,8 @@ def changes_from_flags(flags: dict[str, Any]) -> dict[str, Any]:
 
     if flags.get("out") == "":
         raise ConfigError("--out '': the folder name is empty; omit it to use the default")
+    if (reads := flags.get("reads")) is not None and reads > 1:
+        raise ConfigError(f"--reads {reads:g}: expected a fraction; for a percentage, use --read-percent {reads:g}")
     settings = {"set" if name == "settings" else name: value for name, value in flags.items() if value not in ((), {})}
     changes = stored_form(settings, flag_of)
     for name in _LEVELS:

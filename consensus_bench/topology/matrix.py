@@ -151,21 +151,39 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True):
 
         Raises ``ConfigError`` if the name is unknown or matches several regions.
         """
+        found = self._matching(name)
+        regions = list(dict.fromkeys(split_zone(site)[0] for site in found))
+        if len(regions) > 1:
+            raise ConfigError(f"'{name}' may be {' or '.join(regions)} in topology {self.name}: choose one")
+        if not found:
+            hint = self._elsewhere(name) or self.did_you_mean(name, f": it has {format_sites(self.sites)}")
+            raise ConfigError(f"site '{name}' is not in topology {self.name}{hint}")
+        return tuple(found)
+
+    def _matching(self, name: str) -> list[str]:
         if name in self.sites:
-            return (name,)
+            return [name]
         wanted = folded(name)
         found = [site for site in self.sites if wanted in (folded(site), folded(split_zone(site)[0]))]
         found = found or [site for site in self.sites if wanted in map(folded, names_in(site))]
         if not found and wanted:
             places = zip(self.sites, self.locations, strict=True)
             found = [site for site, place in places if place and place_words(name) <= place_words(place.name)]
-        regions = list(dict.fromkeys(split_zone(site)[0] for site in found))
-        if len(regions) > 1:
-            raise ConfigError(f"'{name}' may be {' or '.join(regions)} in topology {self.name}: choose one")
-        if not found:
-            hint = self.did_you_mean(name, f": it has {format_sites(self.sites)}")
-            raise ConfigError(f"site '{name}' is not in topology {self.name}{hint}")
-        return tuple(found)
+        return found
+
+    def _elsewhere(self, name: str) -> str:
+        """Return the hint for a real region or city that this matrix lacks, or "" if ``name`` may be a typo.
+
+        A similar name would be a bad suggestion: us-central1 is in Iowa, and eu-central-1 in Frankfurt.
+        """
+        from consensus_bench.topology.loading import known_locations, load_topology, topology_names
+
+        if self.path in topology_names():
+            holders = [each for each in topology_names() if load_topology(each)._matching(name)]
+            if holders and self.path not in holders:
+                return f"; use --topology {' or '.join(holders)}"
+        place = known_locations().get(name)
+        return f": that region is in {place.name}; choose from {format_sites(self.sites)}" if place else ""
 
     def did_you_mean(self, name: str, otherwise: str) -> str:
         """Return the suggestion to append to an error about an unknown site or city."""
