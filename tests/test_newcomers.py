@@ -24,7 +24,7 @@ from consensus_bench.experiments.metrics.availability import SITE_METRICS, SiteM
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs import tables
 from consensus_bench.report.compare.sections import sections
-from consensus_bench.simulation.faults import parsing
+from consensus_bench.simulation.faults import Nemesis, parsing
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT
 from consensus_bench.simulation.faults.kinds import KINDS, MachineFault
 from consensus_bench.simulation.faults.machine import FaultyMachine
@@ -122,11 +122,12 @@ def test_a_registered_fault_is_parsed_and_injected(noisy_neighbour):
     assert [(fault.kind, fault.outcome) for fault in world.fault_log] == [("noisy-neighbour", TOOK_EFFECT)]
 
 
-def test_the_nemesis_draws_a_registered_fault_by_default(noisy_neighbour):
-    # The default kinds are derived at import, so execute a private copy of the module after the registration.
+def test_the_nemesis_draws_a_registered_fault_only_if_asked(noisy_neighbour):
+    # Execute a private copy of the module, as if the fault had been registered before the import.
     spec = importlib.util.find_spec("consensus_bench.simulation.faults.nemesis")
     nemesis = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(nemesis)
-    faults = nemesis.Nemesis(gap="100 ms", swarm=False).draw(1, ("us-east-1", "us-west-2", "eu-west-1"), 30.0)
-    assert any(isinstance(fault, NoisyNeighbour) for fault in faults)
-    assert set(nemesis.SAFE) == {*kinds_for(find_protocol("epaxos")), "noisy-neighbour"}  # the soak draws from SAFE too
+    run = (1, ("us-east-1", "us-west-2", "eu-west-1"), 30.0)
+    assert nemesis.Nemesis().draw(*run) == Nemesis().draw(*run) != ()
+    assert set(nemesis.SAFE) == set(kinds_for(find_protocol("epaxos")))  # the soak draws from SAFE too
+    assert {type(fault) for fault in nemesis.Nemesis(kinds=("noisy-neighbour",)).draw(*run)} == {NoisyNeighbour}

@@ -13,6 +13,7 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.setting_names import flag_of
 from consensus_bench.experiments.config.workloads import layout_of, parse_workload, with_default_clients
 from consensus_bench.simulation.faults import Nemesis
+from consensus_bench.simulation.faults.nemesis import SAFE
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.topology.deployment import abbreviate_zones
 
@@ -94,7 +95,7 @@ def _workload(scenario: Scenario, default_clients: int) -> list[str]:
 
 
 def _nemesis(nemesis: Nemesis) -> list[str]:
-    args = ["--nemesis", ",".join(nemesis.kinds) or "safe"]
+    args = ["--nemesis", "safe" if nemesis.kinds in ((), SAFE) else ",".join(nemesis.kinds)]
     for name, value in msgspec.to_builtins(nemesis).items():
         if name != "kinds":
             args += ["--set", f"nemesis.{name}={_text(value)}"]

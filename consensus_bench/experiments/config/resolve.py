@@ -136,7 +136,10 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
         find_process(process)
     first_leader, choice = _first_leader(scenario.leader, sites, geography, selected, shares)
     faults = resolve_site_names(scenario.faults, selected)
-    check_faults(faults, sites, client_sites, scenario.duration)
+    if scenario.separate_faults:
+        faults = tuple(dict.fromkeys(faults))  # a repeated fault would count each of its trials twice
+    for together in [(fault,) for fault in faults] if scenario.separate_faults else [faults]:
+        check_faults(together, sites, client_sites, scenario.duration)
     check_admin_commands(faults, entries)
     if scenario.nemesis is not None:
         scenario.nemesis.validate(len(sites), scenario.duration)

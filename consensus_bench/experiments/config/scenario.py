@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cache
 from pathlib import Path
-from typing import Any, Final, Literal, TypeAlias, TypeVar, get_type_hints
+from typing import Any, ClassVar, Final, Literal, TypeAlias, TypeVar, get_type_hints
 
 import msgspec
 
@@ -19,6 +19,7 @@ from consensus_bench.contract.registry import named_in
 from consensus_bench.experiments.config.profile_tables import inlined, overridden, parse_profile, resolved
 from consensus_bench.experiments.config.scenario_versions import (
     check_version,
+    lost_nemesis,
     print_note,
     recorded_options,
     upgraded,
@@ -30,7 +31,7 @@ from consensus_bench.experiments.config.workloads import WORKLOAD_KEYS as WORKLO
 from consensus_bench.experiments.config.workloads import is_workload_file, parse_workload, trace_end_s, workload_table
 from consensus_bench.experiments.config.workloads import parse_size as parse_size
 from consensus_bench.simulation.faults import AnyFault, Nemesis
-from consensus_bench.simulation.faults.nemesis import parse_nemesis
+from consensus_bench.simulation.faults.nemesis import parse_nemesis, with_nemesis_kinds
 from consensus_bench.simulation.faults.parsing import parse_faults
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.simulation.workload import PRESETS, Workload
@@ -57,6 +58,9 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     Durations are simulated seconds unless the name ends in ``_ms``. Empty ``sites`` select the topology's default
     sites, and empty sweep levels turn that sweep off.
     """
+
+    separate_faults: ClassVar[bool] = False
+    """Whether each of ``faults`` has its own runs."""
 
     name: str = "compare"
     topology: str = DEFAULT_TOPOLOGY
@@ -108,10 +112,10 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     def identity(self) -> dict[str, Any]:
         """Return the settings that determine the results, as data that TOML can represent."""
-        data: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(self))
+        data = with_nemesis_kinds(msgspec.json.decode(msgspec.json.encode(self)))
         del data["jobs"], data["out"]
         for name in ("faults", "nemesis", "processes", "precision", "table"):
-            if not data[name]:
+            if getattr(self, name) == getattr(_UNSET, name):
                 del data[name]
         if isinstance(self.profile, Profile):
             data["profile"] = resolved(self.profile)
@@ -165,6 +169,9 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
                 "omit the levels or choose the workload 'conflict'"
             )
         self.workload.validate()
+
+
+_UNSET: Final = Scenario()
 
 
 def _check_positive(scenario: Scenario, names: Iterable[str], maximum: float) -> None:
@@ -245,13 +252,14 @@ def scenario_toml(data: Mapping[str, Any]) -> str:
     varies = any("profile" in keys for keys in (data.get("vary", ()), *data.get("points", ())))
     if data.get("kind") != "elections" and not varies:
         data = {**data, "profile": resolved(data.get("profile", DEFAULT_PROFILE))}
-    return to_toml(versioned(data, data.get("protocols", Scenario().protocols)))
+    return to_toml(versioned(with_nemesis_kinds(data), data.get("protocols", Scenario().protocols)))
 
 
 def read_toml(path: Path, note: Callable[[str], None] = print_note) -> dict[str, Any]:
     """Read a scenario file and upgrade it to the current format. Relative paths are tried in its folder first.
 
-    ``note`` receives a message if the file has no version and its meaning depends on the release.
+    ``note`` receives a message if the file has no version and its meaning depends on the release, or if it lacks the
+    nemesis of the run that saved it.
     """
     if not path.exists():
         raise ConfigError(f"scenario {path}: there is no such file")
@@ -264,6 +272,7 @@ def read_toml(path: Path, note: Callable[[str], None] = print_note) -> dict[str,
             _require_tables(data.get(key, {}), key)
         data = stored_form(data)
         in_run_folder = path.name == "scenario.toml" and path.with_name("manifest.json").exists()
+        lost = in_run_folder and lost_nemesis(data, path.with_name("manifest.json"))
         data, assumption = upgraded(data, Scenario().protocols, in_run_folder)
         if "profile" in data:
             data["profile"] = inlined(data["profile"], path.parent)
@@ -271,6 +280,12 @@ def read_toml(path: Path, note: Callable[[str], None] = print_note) -> dict[str,
         raise ConfigError(f"scenario {path}: {error}") from error
     if assumption:
         note(f"{path} {assumption}")
+    if lost:
+        data = with_nemesis_kinds({**data, "nemesis": {}})
+        note(
+            f"{path} omits the `--nemesis safe` that its run had according to manifest.json, so it is added. "
+            "To run without it, copy the file to another folder"
+        )
     data.setdefault("name", re.sub(r"[^A-Za-z0-9._-]+", "-", path.stem))
     return resolve_paths(data, path)
 

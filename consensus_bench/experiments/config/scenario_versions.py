@@ -8,8 +8,11 @@ Files without a version are handwritten, or were saved by one of two early relea
 
 from __future__ import annotations
 
+import json
+import shlex
 import sys
 from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
 from typing import Any, Final
 
 from consensus_bench.contract import ConfigError, Replica
@@ -23,10 +26,12 @@ from consensus_bench.experiments.config.releases import (
     former_profile,
     inherited,
 )
+from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE
 
-VERSION: Final = 2
-"""Version 1 is the format without the key ``version``."""
+VERSION: Final = 3
+"""Version 1 is the format without the key ``version``. Version 2 records the defaults. Version 3 lists the kinds of a
+nemesis, and has the ``workload`` keys that say how to read a trace."""
 
 _ALWAYS_SAVED: Final = {
     "client_sites",
@@ -97,6 +102,39 @@ def _unset(table: Mapping[str, Any], label: str, options: OptionTables) -> dict[
     return {name: value for name, value in table.items() if name not in given}
 
 
+# Versions 1 and 2 omit a nemesis that has only default values.
+
+
+def recorded_scenario(manifest: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the scenario in ``manifest``, with the kinds of its nemesis listed even if the release omitted them."""
+    scenario = manifest.get("scenario", {})
+    return with_nemesis_kinds({**scenario, "nemesis": {}} if _omits_nemesis(manifest) else scenario)
+
+
+def lost_nemesis(data: Mapping[str, Any], manifest_file: Path) -> bool:
+    """Whether the saved scenario ``data`` lacks the default nemesis with which its folder was written."""
+    if "nemesis" in data or data.get("version") not in (None, 1, 2):
+        return False
+    try:
+        manifest = json.loads(manifest_file.read_bytes())
+    except (OSError, ValueError, RecursionError):
+        return False
+    return isinstance(manifest, dict) and _omits_nemesis(manifest)
+
+
+def _omits_nemesis(manifest: Mapping[str, Any]) -> bool:
+    """A study's manifest shows such a nemesis as an empty table. In a comparison's, only the command shows it."""
+    scenario = manifest.get("scenario")
+    if not isinstance(scenario, Mapping):
+        return False
+    if "nemesis" in scenario:
+        return bool(scenario["nemesis"] == {})
+    try:
+        return "--nemesis" in shlex.split(str(manifest.get("command")))
+    except ValueError:
+        return False
+
+
 # Files without a version.
 
 
@@ -112,7 +150,7 @@ def upgraded(
         return {}, "is empty, so every setting has its default"
     found = dict(data)
     check_version(version := found.pop("version", None))
-    if version == VERSION or "defaults" in data:
+    if version not in (None, 1) or "defaults" in data:
         return found, ""
     newer = data.keys() & _SINCE_SECOND or "*" in data.get("options", ()) or _has_fault(data, _DROPPING)
     releases = [SECOND] if newer else [FIRST, SECOND]

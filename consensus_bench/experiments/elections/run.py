@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import shlex
 from collections.abc import Callable
+from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final
 
@@ -262,7 +263,9 @@ def run_elections(
 
     ``jobs=0`` uses one process per core.
     """
-    code = {"sha256": sources_hash([prepared.trial.protocol])}
+    # The settings name a latency table, but do not show its contents.
+    inputs = f"{sources_hash([prepared.trial.protocol])} {prepared.trial.delay_ns}"
+    code = {"sha256": sha256(inputs.encode()).hexdigest()}
 
     def do(parts: Checkpoints[Times]) -> Done:
         starts = range(0, prepared.trials, CHUNK)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 import msgspec
 
@@ -35,6 +35,8 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
     ``election_timeout_ms`` and ``heartbeat_ms`` are defaults for all protocols. ``reroute`` maps a client site to the
     site of the replica that its clients fail over to. By default, they use the next nearest replica.
     """
+
+    separate_faults: ClassVar[bool] = True
 
     name: str = "failover"
     workload: Workload = Workload(swaps=0.5, clients=CLIENTS)

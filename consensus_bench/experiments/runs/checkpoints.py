@@ -244,6 +244,8 @@ def read_manifest(folder: Path) -> dict[str, Any] | None:
 
 def check_folder_matches(folder: Path, scenario: dict[str, Any]) -> None:
     """Raise ``ConfigError`` unless ``folder`` is unused or belongs to ``scenario``."""
+    from consensus_bench.experiments.config.scenario_versions import recorded_scenario
+
     try:
         if folder.exists() and not folder.is_dir():
             raise ConfigError(f"out '{folder}': is a file; expected a folder")
@@ -253,7 +255,9 @@ def check_folder_matches(folder: Path, scenario: dict[str, Any]) -> None:
     check_output(folder, MANIFEST, *(f"{FOLDER}/{name}" for name in _FILES if claim is None and name != "*.new"))
     if claim is None and manifest is None and (folder / "report.html").exists():  # another command's report
         raise ConfigError(f"out '{folder}': contains unrelated files; choose another folder or move report.html")
-    stored = claim.scenario if claim else manifest.get("scenario", {}) if manifest else scenario
+    if manifest:
+        manifest["scenario"] = recorded_scenario(manifest)
+    stored = claim.scenario if claim else manifest["scenario"] if manifest else scenario
     differs = different(stored, scenario)
     if differs and not (manifest and manifest.get("scenario") == stored and _is_upgraded(manifest, scenario)):
         raise ConfigError(

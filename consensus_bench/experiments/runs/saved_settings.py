@@ -11,7 +11,11 @@ from consensus_bench.experiments.config.profile_tables import resolved
 from consensus_bench.experiments.config.releases import FIRST, FORMER_DEFAULTS, SECOND, default_values
 from consensus_bench.experiments.config.resolve import split_entry
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.config.scenario_versions import with_current_faults, with_current_profile
+from consensus_bench.experiments.config.scenario_versions import (
+    recorded_scenario,
+    with_current_faults,
+    with_current_profile,
+)
 from consensus_bench.experiments.config.toml import load_toml
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 
@@ -29,7 +33,7 @@ def differences(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:
 
 def _settings(folder: Path) -> dict[str, Any]:
     manifest = read_manifest(folder) or {}
-    scenario, release = dict(manifest["scenario"]), _release(manifest)
+    scenario, release = recorded_scenario(manifest), _release(manifest)
     if release == FIRST:
         scenario = with_current_faults(scenario)
     scenario.pop("defaults", None)
@@ -79,7 +83,6 @@ def _options(folder: Path, manifest: Mapping[str, Any], release: str) -> dict[st
 def _flat(table: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
     found: dict[str, Any] = {}
     for key, value in table.items():
-        # Flattening would drop an empty nemesis table, which still injects faults.
         is_table = isinstance(value, Mapping) and key != "nemesis"
         found |= _flat(value, f"{prefix}{key}.") if is_table else {prefix + key: value}
     return found

@@ -9,6 +9,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import check_output, writing
 from consensus_bench.contract.user_code import pinned
@@ -69,7 +71,7 @@ def run_study(
     if shard[1] > 1 and study.data.get("precision"):
         raise ConfigError("precision: cannot be combined with --shard, because it needs the results of all runs")
     started = time.monotonic()
-    folder = Path(out) if out else _unfinished(study) or new_folder(study.name)
+    folder = Path(out) if out else _earlier_folder(study) or new_folder(study.name)
     store = StudyFolder(folder)
     with locked(folder, shared=shard[1] > 1), pinned(study.sources):
         study = _extended_for_precision(study, store)
@@ -87,9 +89,9 @@ def run_study(
                 processes = max(1, cluster.processes) if cluster else pool_size(jobs, len(runs))
                 announce(plan_text(study, runs, store, processes, result_bytes))
             _write_manifest(study, store, started)
-            if not keeps_scenario:
-                with writing(folder) as stage:
-                    (stage / SCENARIO_FILE).write_text(scenario_toml(study.identity()), encoding="utf-8")
+        if not keeps_scenario:  # also if all runs are cached, because other combinations may share them
+            with writing(folder) as stage:
+                (stage / SCENARIO_FILE).write_text(scenario_toml(study.identity()), encoding="utf-8")
         while not (interrupted or lost or failure) and not all(map(store.holds, runs)):
             try:
                 do = _run_locally if cluster is None else partial(_run_on_cluster, cluster)
@@ -170,13 +172,18 @@ def _outcome(store: StudyFolder, runs: list[StudyRun], lost: Sequence[StudyRun],
     return ComparisonResult(store.folder, violations, undecided, done, reused=reused)
 
 
-def _unfinished(study: Study) -> Path | None:
-    """Find the newest folder under ``results/runs`` that holds this study, is incomplete and is not locked."""
+def _earlier_folder(study: Study) -> Path | None:
+    """Find the newest folder under ``results/runs`` that holds this study, finished or not, and can be written."""
+    identity = msgspec.json.decode(msgspec.json.encode(study.identity()))  # tuples become lists, as in a manifest
     for folder in sorted(RUNS.glob(f"*-{study.name}"), reverse=True):
-        found = read_manifest(folder) or {"kind": ""}
-        same = found.get("kind") == KIND and found["scenario"] == study.identity() and found["code"] == study.code
-        if same and not found["complete"] and is_unlocked(folder):
-            return folder
+        found = read_manifest(folder) or {}
+        same = found.get("kind") == KIND and found["scenario"] == identity
+        if same and found["code"]["sha256"] == study.code["sha256"] and is_unlocked(folder):
+            store = StudyFolder(folder)
+            with suppress(ConfigError):  # an input file has changed, or the user has edited the folder
+                _check_folder(_extended_for_precision(study, store), store)
+                _has_users_scenario(folder, study)
+                return folder
     return None
 
 

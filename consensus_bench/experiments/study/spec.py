@@ -21,6 +21,7 @@ from consensus_bench.experiments.runs.tables import mean_over_sites_ms
 from consensus_bench.experiments.study.grid import Point, combinations, format_point, parse_points, parse_vary
 from consensus_bench.experiments.study.tasks import ELECTIONS, Simulation, Work, columns, shares_of, work_at
 from consensus_bench.experiments.throughput import run as throughput
+from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 
 KIND: Final = "study"
 KINDS: Final = (failover.KIND, throughput.KIND, ELECTIONS)
@@ -109,7 +110,7 @@ def identity_of(given: Mapping[str, Any]) -> dict[str, Any]:
 
 def _parse(given: Mapping[str, Any], where: str) -> tuple[dict[str, Any], dict[str, Any]]:
     """Split ``given`` into the ``data`` and ``design`` of a ``Study``."""
-    data = {key: value for key, value in given.items() if key not in (*_DESIGN, "jobs", "out")}
+    data = with_nemesis_kinds({key: value for key, value in given.items() if key not in (*_DESIGN, "jobs", "out")})
     prefix = f"{where}: " if where else ""
     if data.get("kind") == KIND:
         del data["kind"]

@@ -171,7 +171,7 @@ class FaultTrial(msgspec.Struct, frozen=True):
 
     def name(self) -> str:
         settings = _portable(self.trial.settings, self.protocol)
-        return _hash(self.trial.settings.protocol, settings)
+        return _hash(self.trial.settings.protocol, (settings, self.trial.fault))
 
     def do(self, stop: Callable[[], bool]) -> tuple[Rows, Sequence[Check]]:
         result, _ = run_trial(self.trial, stop)

@@ -20,8 +20,15 @@ from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.faults.times import parse_ns, time_text
 from consensus_bench.simulation.randomness import plain_stream
 
-SAFE: Final = tuple(name for name, kind in KINDS.items() if kind.survivable)
-"""The default fault kinds. They stay within the crash-recovery model and leave every disk readable."""
+SAFE: Final[tuple[str, ...]] = (
+    "crash", "torn-crash", "pause", "partition", "flapping", "swizzle", "slow-link", "dropping-link",
+    "duplicating-link", "reordering-link", "slow-cpu", "stalling-disk", "slow-fsync", "failing-fsync", "clock-skew",
+    "clock-drift",
+)  # fmt: skip
+"""The default fault kinds. They stay within the crash-recovery model and leave every disk readable.
+
+Do not extend or reorder this list: that would change the schedule of every seed.
+"""
 
 
 class Nemesis(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -103,9 +110,25 @@ class Nemesis(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
 
 def parse_nemesis(given: Any) -> Nemesis | None:
-    """Convert a scenario's table to a ``Nemesis``. Raises ``ConfigError`` naming the invalid key."""
-    if given is None or isinstance(given, Nemesis):
-        return given
+    """Convert a scenario's table to a ``Nemesis`` that lists its kinds.
+
+    Raises ``ConfigError`` naming the invalid key.
+    """
+    if given is None:
+        return None
+    nemesis = given if isinstance(given, Nemesis) else _from_table(given)
+    return msgspec.structs.replace(nemesis, kinds=nemesis.kinds or SAFE)
+
+
+def with_nemesis_kinds(data: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the scenario ``data`` with the kinds of its nemesis listed, so that the table is never empty."""
+    table = data.get("nemesis")
+    if isinstance(table, Mapping) and table.get("kinds", []) in ([], ()):
+        return {**data, "nemesis": {**table, "kinds": list(SAFE)}}
+    return dict(data)
+
+
+def _from_table(given: Any) -> Nemesis:
     if not isinstance(given, Mapping):
         raise ConfigError("nemesis: must be a table, as in [nemesis] with kinds = [...]")
     known = Nemesis.__struct_fields__

@@ -24,7 +24,7 @@ def test_a_saved_scenario_has_every_option_and_reads_back_equal(file, capsys):
     data = tomllib.loads(file.read_text())
     saved = [*data["options"]["Raft (a.b)"], *data["defaults"]["Raft (a.b)"]]
     assert sorted(saved) == sorted(find_protocol("raft").options_type.__struct_fields__)
-    assert (data["version"], load_scenario(file), capsys.readouterr().err) == (2, scenario, "")
+    assert (data["version"], load_scenario(file), capsys.readouterr().err) == (3, scenario, "")
 
 
 @pytest.mark.parametrize(
@@ -60,6 +60,17 @@ def test_a_handwritten_scenario_gets_current_defaults_and_one_note(file, capsys)
     assert (load_scenario(file), capsys.readouterr().err) == (scenario, "")
 
 
+def test_versions_2_and_3_have_the_same_meaning(file, capsys):
+    text = 'faults = ["lossy-link:all@1+4"]\nnemesis.gap = 2'
+    scenarios = []
+    for version in (2, 3):
+        file.write_text(f"version = {version}\n{text}")
+        scenarios.append(load_scenario(file))
+    assert capsys.readouterr().err == ""
+    file.write_text(f"version = 1\n{text}")
+    assert scenarios == [load_scenario(file)] * 2 == [make_scenario({"name": "mine", **tomllib.loads(text)})] * 2
+
+
 def test_an_empty_file_is_the_default_comparison(file, capsys):
     file.touch()
     assert load_scenario(file) == make_scenario({"name": "mine"})
@@ -83,7 +94,7 @@ def test_a_notice_is_printed_before_a_scenario_imports_code(file, capsys):
         ("a." * 100_000 + "a = 1", "nested"),
         ("[" + "a." * 100_000 + "a]", "nested"),
         ("seed = " + "1" * 5000, "not TOML"),
-        ("version = 3\nnew = 1", "version = 3"),
+        ("version = 4\nnew = 1", "version = 4"),
         ("version = true", "version"),
         ("defaults = 1", "a table"),
     ],

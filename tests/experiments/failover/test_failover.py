@@ -344,3 +344,10 @@ def test_a_run_that_ends_during_the_outage_has_a_lower_bound_and_no_latency(tmp_
     assert float(downtime.removeprefix("≥")) == pytest.approx(2, abs=0.2) and downtime.startswith("≥")
     assert after == rows_of(found, "crash-leader")[0][-1] == "run too short"
     assert "--duration" in summary_text(found)[1]
+
+
+def test_faults_on_one_site_have_separate_trials() -> None:
+    faults = ["crash:Virginia", "pause:Virginia", "crash-site:Virginia", "crash:us-east-1"]
+    planned = trials(prepare_failover({"protocols": ["raft"], "seeds": 1, "faults": faults}))
+    assert [trial.fault for trial in planned] == ["crash:us-east-1", "pause:us-east-1", "crash-site:us-east-1"]
+    assert {len(trial.settings.faults) for trial in planned} == {1}

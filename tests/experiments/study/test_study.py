@@ -15,6 +15,7 @@ from itertools import product
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pandas as pd
 import pytest
 from click.testing import CliRunner
@@ -30,7 +31,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.run import compare
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.config.scenario import make_scenario, read_toml
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.failover.scenario import prepare_failover
@@ -201,7 +202,7 @@ def test_without_a_folder_an_interrupted_study_is_found_again(tmp_path: Path, mo
     with pytest.raises(Interrupted) as stop:
         run_study(small, jobs=1, progress=interrupt)
     assert run_study(small, jobs=1).folder == stop.value.folder
-    assert run_study(small, jobs=1).folder != stop.value.folder
+    assert run_study(small, jobs=1).reused
 
 
 def test_ranges_and_lists() -> None:
@@ -413,3 +414,27 @@ def test_the_manifest_lists_the_violations_of_all_shards(tmp_path: Path) -> None
 def test_a_study_of_elections_starts_at_the_given_seed() -> None:
     found = prepare_study({"kind": "elections", "protocols": ["raft"], "seed": 7, "seeds": 2, "vary": {"down": [1]}})
     assert [run.work.seed for run in found.runs.values()] == [7, 8]
+
+
+def test_a_repeated_study_reuses_its_folder_until_an_input_changes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def run(rtt_ms: int) -> ComparisonResult:
+        Path("rtt.csv").write_text(f"source,destination,rtt_ms\na,b,{rtt_ms}\na,c,90\nb,c,90\n")
+        changes = {"topology": "rtt.csv", "sites": ("a", "b", "c"), "protocols": ["raft"], "seeds": 1}
+        return run_study(study(**changes, vary={"clients": [1]}), jobs=1)
+
+    monkeypatch.chdir(tmp_path)
+    first, again, edited = run(80), run(80), run(70)
+    assert (again.folder, again.reused) == (first.folder, True)
+    assert edited.folder != first.folder and not edited.reused
+
+
+def test_the_saved_study_follows_an_extension_that_needs_no_new_run(tmp_path: Path) -> None:
+    for sizes in ([1], [1, 8]):
+        vary = {"raft.batch_size": sizes}
+        planned = study(vary=vary, seeds=1)
+        primary = {key: run for key, run in planned.runs.items() if run.work.protocol == "primary"}
+        points = [(point, [key for key in keys if key in primary]) for point, keys in planned.points]
+        result = run_study(msgspec.structs.replace(planned, runs=primary, points=points), str(tmp_path), jobs=1)
+    assert result.reused and read_toml(tmp_path / "scenario.toml")["vary"] == vary

@@ -1,0 +1,178 @@
+"""A run's identity and its saved scenario include everything that affects it."""
+
+import tomllib
+from hashlib import sha256
+
+import msgspec
+import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+from small import SITES, small
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.comparison.run import run_prepared
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import Scenario, load_scenario, make_scenario, read_toml, scenario_toml
+from consensus_bench.experiments.elections import run as elections
+from consensus_bench.experiments.failover.scenario import Failover, prepare_failover
+from consensus_bench.experiments.runs.checkpoints import check_folder_matches, write_manifest
+from consensus_bench.experiments.runs.provenance import code_hash
+from consensus_bench.experiments.runs.saved_settings import differences
+from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.experiments.throughput.run import Throughput, make_throughput
+from consensus_bench.simulation.faults import Nemesis
+from consensus_bench.simulation.faults.kinds import KINDS
+from consensus_bench.simulation.faults.nemesis import SAFE
+from consensus_bench.simulation.faults.parsing import fault_line
+
+# Values that differ from the default and from each other, including empty, zero and false ones.
+COMMON = {
+    "name": ["other"],
+    "topology": ["aws-2020"],
+    "table": [{"zero": "keep"}],
+    "sites": [SITES, SITES[::-1]],
+    "client_sites": [["Dublin"], ["Dublin=2", "Oregon"], ["Dublin", "Oregon"]],
+    "leader": ["none", "Oregon"],
+    "protocols": [["raft"], ["raft", "epaxos"]],
+    "workload": [{"conflict": 0}, {"swaps": 0}, {"reads": 1}, {"size": 0}, {"think_ms": 5}, {"preset": "ycsb-a"}],
+    "profile": ["zero", {"fsync_ms": 0}],
+    "jitter": ["none"],
+    "seeds": [[0], [2, 1]],
+    "duration": [12],
+    "warmup": [0],
+    "client_timeout_ms": [500],
+    "local_rtt_ms": [1],
+    "zone_rtt_ms": [0],
+    "load_duration": [3],
+    "conflict_duration": [3],
+    "sweep_warmup": [0],
+    "sweep_seeds": [2],
+    "options": [{"raft": {"pre_vote": False}}, {"raft": {"pre_vote": True}}, {"*": {"batch_ms": 0}}],
+    "faults": [["pause:leader@1.5"], ["pause:leader@1.5+0.2"]],
+}
+VALUES = {
+    Scenario: COMMON | {
+        "precision": [5], "load_rates": [[], [10]], "conflict_levels": [[]],
+        "nemesis": [{}, {"swarm": False}, {"stopped_at_most": 0}, {"kinds": ["crash"]}],
+        "processes": [[f"{__name__}:idle"]],
+    },
+    Failover: COMMON | {
+        "background": [["slow-cpu:leader"]], "at": [4], "restart_after": [1], "heartbeat_ms": [50],
+        "election_timeout_ms": [[500, 900]], "reroute": [{"Dublin": "Oregon"}],
+    },
+    Throughput: COMMON | {"load_rates": [[], [10]], "slo": [{"p99_ms": 300}]},
+}  # fmt: skip
+PREPARE = {
+    Scenario: lambda data: prepare(make_scenario(data)),
+    Failover: prepare_failover,
+    Throughput: lambda data: prepare(make_throughput(data)),
+}
+
+
+def idle(world):
+    yield world.env.timeout(1)
+
+
+def saved_and_read(identity, folder):
+    (folder / "scenario.toml").write_text(scenario_toml(identity), encoding="utf-8")
+    return read_toml(folder / "scenario.toml")
+
+
+@pytest.mark.parametrize("kind", VALUES)
+def test_the_property_test_covers_every_setting(kind):
+    inherited = set() if kind is Scenario else set(VALUES[Scenario])
+    assert set(kind.__struct_fields__) - {"jobs", "out"} <= set(VALUES[kind]) | inherited
+
+
+@pytest.mark.parametrize("kind", VALUES)
+@pytest.mark.parametrize("examples", [10, pytest.param(300, marks=pytest.mark.slow)])
+def test_different_scenarios_have_different_identities_and_survive_saving(kind, examples, tmp_path):
+    values = VALUES[kind]
+
+    @settings(max_examples=examples, derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+    @given(
+        st.fixed_dictionaries({}, optional={key: st.sampled_from(each) for key, each in values.items()}),
+        st.sampled_from(list(values)),
+    )
+    def check(data, key):
+        data.pop(key, None)
+        if "reroute" in (*data, key):
+            data.pop("client_sites", None)
+        scenarios = [PREPARE[kind](each).scenario for each in (data, *(data | {key: one} for one in values[key]))]
+        identities = [scenario.identity() for scenario in scenarios]
+        for scenario, identity in zip(scenarios, identities, strict=True):
+            assert identities.count(identity) == scenarios.count(scenario)
+            assert PREPARE[kind](saved_and_read(identity, tmp_path)).scenario == scenario
+
+    check()
+
+
+@pytest.mark.parametrize("key", sorted(VALUES[Scenario].keys() - {"name", "table", "precision", "zone_rtt_ms"}))
+def test_a_study_caches_different_runs_under_different_keys_and_survives_saving(key, tmp_path):
+    seen = {}
+    for changes in ({}, *({key: value} for value in VALUES[Scenario][key])):
+        study = prepare_study({"protocols": ["raft"], "seeds": 1, "vary": {"clients": [1]}, **changes})
+        assert prepare_study(saved_and_read(study.identity(), tmp_path)).runs.keys() == study.runs.keys()
+        for name, run in study.runs.items():
+            inputs = msgspec.structs.replace(run.work.run.settings, topology=None)
+            assert seen.setdefault(name, inputs) == inputs
+
+
+def test_a_study_does_not_reuse_a_trial_under_another_fault_name():
+    data = {"kind": "failover", "protocols": ["raft"], "seeds": 1, "vary": {"clients": [1]}}
+    one, two = (prepare_study(data | {"faults": ["crash:leader@5", "crash:leader@6"][:count]}) for count in (1, 2))
+    assert not one.runs.keys() & two.runs.keys()
+
+
+def test_a_default_nemesis_is_saved_with_its_kinds_and_not_mistaken_for_a_fault_free_run(tmp_path):
+    folder = run_prepared(prepare(small(out=str(tmp_path / "calm")))).folder
+    with pytest.raises(ConfigError, match="differs in nemesis"):
+        run_prepared(prepare(small(out=str(folder), nemesis="safe")))
+    for scenario in (small(nemesis="safe"), Scenario(nemesis=Nemesis())):
+        assert tomllib.loads(scenario_toml(scenario.identity()))["nemesis"] == {"kinds": list(SAFE)}
+
+
+def test_default_schedules_are_those_of_the_releases():
+    lines = [fault_line(fault) for seed in range(20) for fault in Nemesis().draw(seed, list("abcde"), 16.0)]
+    assert sha256("\n".join(lines).encode()).hexdigest()[:16] == "c58183a43a4d51b8"
+    assert all(KINDS[kind].survivable for kind in SAFE)
+
+
+def released_folder(folder, command, **scenario):
+    """A folder as release 0.2.0 wrote it, whose files omit a default nemesis."""
+    folder.mkdir()
+    manifest = {"command": command, "code": {"version": "0.2.0"}, "scenario": Scenario().identity() | scenario}
+    write_manifest(folder, {"format": 1, "name": "compare", "complete": True, "versions": {}, **manifest})
+    (folder / "scenario.toml").write_text("version = 2")
+    return folder
+
+
+@pytest.mark.parametrize(
+    ("command", "scenario"),
+    [("consensus-bench compare --nemesis safe", {}), ("consensus-bench study", {"nemesis": {}})],
+)
+def test_a_nemesis_that_a_release_did_not_save_is_restored(command, scenario, tmp_path, capsys):
+    calm = released_folder(tmp_path / "calm", "consensus-bench compare")
+    faulty = released_folder(tmp_path / "faulty", command, **scenario)
+    assert (load_scenario(calm / "scenario.toml").nemesis, capsys.readouterr().err) == (None, "")
+    assert load_scenario(faulty / "scenario.toml").nemesis == Nemesis(kinds=SAFE)
+    assert "--nemesis safe" in capsys.readouterr().err
+    assert differences(calm, faulty) == {"nemesis": (None, {"kinds": list(SAFE)})}
+    check_folder_matches(faulty, Scenario(nemesis=Nemesis()).identity())
+    with pytest.raises(ConfigError, match="differs in nemesis"):
+        check_folder_matches(faulty, Scenario().identity())
+
+
+def test_a_nemesis_that_the_user_deleted_stays_deleted(tmp_path):
+    folder = released_folder(tmp_path / "run", "consensus-bench compare --nemesis crash", nemesis={"kinds": ["crash"]})
+    assert load_scenario(folder / "scenario.toml").nemesis is None
+
+
+def test_an_edited_latency_table_is_not_served_from_the_cache(tmp_path):
+    table, hashes, results = tmp_path / "rtt.csv", set(), []
+    for rtt_ms in (20, 60):
+        table.write_text(f"source,destination,rtt_ms\na,b,{rtt_ms}\na,c,{rtt_ms}\nb,c,{rtt_ms}\n")
+        hashes.add(code_hash(prepare(make_scenario({"topology": str(table)}))))
+        prepared = elections.prepare(elections.Elections(topology=str(table), sites=("a", "b", "c"), trials=3))
+        results.append(elections.run_elections(prepared, tmp_path / "out", jobs=1))
+    assert len(hashes) == 2 and not results[1].reused and results[0].elect_ms != results[1].elect_ms
