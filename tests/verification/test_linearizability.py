@@ -355,3 +355,21 @@ def test_violation_is_found_despite_many_indeterminate_operations() -> None:
     check = check_operations(operations, "cas-register", initial=0, budget=2000)
     assert check.verdict == "violated"
     assert check.operations[0].result == 0
+
+
+@pytest.mark.parametrize("initial", [None, 1])
+@pytest.mark.parametrize("answered", [None, 5])
+@pytest.mark.parametrize(
+    ("kind", "value", "result"),
+    [
+        ("put", 2, None),
+        ("get", None, None),
+        ("get", None, 1),
+        ("swap", 2, 1),
+        ("cas", (1, 2), True),
+        ("cas", (1, 2), False),
+    ],
+)
+def test_a_key_with_one_operation_matches_brute_force(kind, value, result, answered, initial):
+    operations = [Operation(1, "x", kind, value, result, 0, answered)]
+    assert (check_operations(operations, initial=initial).verdict == "holds") == by_brute_force(operations, initial)
