@@ -40,9 +40,9 @@ restart, so each edge is followed once, however long a hot key's backlog is.
 
 from __future__ import annotations
 
-from bisect import bisect_right, insort
+from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterable, Iterator, Sequence
-from typing import ClassVar, TypeAlias
+from typing import ClassVar, Final, TypeAlias
 
 from consensus_bench.contract import Command, Key, State
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, contains
@@ -51,14 +51,17 @@ from consensus_bench.protocols.epaxos.numbering import Numbering
 
 Span: TypeAlias = tuple[InstanceId, int, int, int]
 """(instance, row, above, last): the dependencies of ``instance`` in ``row`` with ``above < number <= last``."""
+_MIN_STRETCH: Final = 4
+"""The shortest stretch of instances that ``DependencyGraph._skip`` summarizes. It is a power of two."""
 
 
 class DependencyGraph(State):
     """Tracks a replica's unexecuted instances and returns their commands in execution order."""
 
     __slots__ = (
-        "blocked_on", "executed_ahead", "executed_upto", "known_ahead", "known_upto", "members", "merged", "nodes",
-        "numbering", "pairwise", "paused", "reads", "requests", "spans", "unknown", "waiters", "waits_for", "writes",
+        "blocked_on", "executed_ahead", "executed_upto", "floors", "known_ahead", "known_upto", "members", "merged",
+        "nodes", "numbering", "pairwise", "paused", "reads", "requests", "spans", "unknown", "waiters", "waits_for",
+        "writes",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("pairwise",)
 
@@ -80,6 +83,8 @@ class DependencyGraph(State):
         self.reads: list[dict[Key, list[int]]] = [{} for _ in range(size)]
         self.nodes: dict[InstanceId, Commit] = {}
         """The instances that are committed but not executed."""
+        self.floors: dict[InstanceId, tuple[int, int, Dependencies]] = {}
+        """A cache for ``_skip``: the first number, lowest ``seq`` and lowest ``deps`` of a stretch, by its end."""
         self.requests: set[tuple[int, int]] = set()
         """The (client, sequence) of each command in ``nodes``."""
         self.merged: dict[InstanceId, InstanceId] = {}
@@ -320,11 +325,35 @@ class DependencyGraph(State):
             index = bisect_right(numbers, last) - 1
             while index >= 0 and numbers[index] > latest:
                 number = numbers[index]
-                if self.pairwise and self._precedes(source, (row, number)):
+                if not (self.pairwise and self._precedes(source, (row, number))):
+                    latest = number
+                elif index + 1 == len(numbers) or number ^ numbers[index + 1] < _MIN_STRETCH:
                     index -= 1
                 else:
-                    latest = number
+                    index = self._skip(source, row, numbers, index)
         return latest
+
+    def _skip(self, source: InstanceId, row: int, numbers: list[int], index: int) -> int:
+        """Return the next index for ``_latest`` to examine, given that ``source`` precedes ``numbers[index]``.
+
+        As in a Fenwick tree, each of ``numbers`` ends a stretch: the largest aligned power-of-two range that excludes
+        its successor. The stretch is skipped if even its lowest attributes show that ``source`` precedes all of it.
+        All instances up to a dependency of ``source`` are known, so a stretch gains no members after it is cached.
+        """
+        end = numbers[index]
+        floor = self.floors.get((row, end))
+        if floor is None:
+            bits = (end ^ numbers[index + 1]).bit_length() - 1
+            stretch = numbers[bisect_left(numbers, end >> bits << bits) : index + 1]
+            if not all((row, number) in self.nodes for number in reversed(stretch)):
+                return index - 1
+            commits = [self.nodes[row, number] for number in stretch]
+            lowest = tuple(map(min, zip(*[commit.deps for commit in commits], strict=True)))
+            floor = self.floors[row, end] = (stretch[0], min([commit.seq for commit in commits]), lowest)
+        first, seq, deps = floor
+        if (seq, row) > (self.nodes[source].seq, source[0]) and contains(deps, source):
+            return bisect_left(numbers, first) - 1
+        return index - 1
 
     def _precedes(self, source: InstanceId, target: InstanceId) -> bool:
         """Whether the pairwise order removes the edge from ``source`` to ``target``.
@@ -404,6 +433,7 @@ class DependencyGraph(State):
     def _execute(self, component: list[InstanceId], queue: list[InstanceId], ready: list[Command]) -> None:
         for instance in self._ordered(component):
             command = self.nodes.pop(instance).command
+            self.floors.pop(instance, None)
             self._retire(instance[0], instance[1], command)
             self.requests.discard((command.client, command.sequence))
             ready.append(command)

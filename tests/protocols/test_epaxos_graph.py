@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from itertools import combinations, permutations
 from typing import Any
 
@@ -348,3 +349,53 @@ def test_an_instance_does_not_depend_on_itself() -> None:
     for number in (0, 1):
         index.add((0, number), Command(number, 1, "put", "k"), 0)
     assert index.extend(Attributes(index.no_deps, 0), Command(1, 1, "put", "k"), (0, 1)).deps == (0, -1, -1)
+
+
+class ComparingGraph(DependencyGraph):
+    __slots__ = ("comparisons",)
+
+    def __init__(self, size):
+        super().__init__(size)
+        self.comparisons = 0
+
+    def _precedes(self, source, target):
+        self.comparisons += 1
+        return super()._precedes(source, target)
+
+
+class ScanningGraph(ComparingGraph):
+    __slots__ = ()
+
+    def _skip(self, source, row, numbers, index):
+        return index - 1
+
+
+def hot_key_order(graph, in_flight, seed, disorder):
+    """Commit instances that each depend on about ``in_flight`` later ones per row. Return their execution order."""
+    rng, length, commits = random.Random(seed), 2 * in_flight, []
+    for number in range(length):
+        for row in range(ROWS):
+            command = Command(ROWS * number + row, 1, rng.choice(["put", "put", "get"]), "hot")
+            graph.add_command((row, number), command)
+            deps = [min(length - 1, number + in_flight - rng.randint(0, disorder)) for _ in range(ROWS)]
+            deps[row] = number - 1
+            commits.append(Commit((row, number), command, tuple(deps), number + rng.randint(0, disorder)))
+    commits.sort(key=lambda commit: rng.randint(0, disorder) - commit.instance[1])
+    done = [command.client for commit in commits for command in graph.commit(commit)]
+    assert len(done) == len(commits) and not graph.floors
+    return done
+
+
+@pytest.mark.parametrize("disorder", [0, 3, 20])
+@pytest.mark.parametrize("seed", range(3))
+def test_skipping_stretches_does_not_change_the_order(seed, disorder):
+    skipping, scanning = ComparingGraph(ROWS), ScanningGraph(ROWS)
+    assert hot_key_order(skipping, 24, seed, disorder) == hot_key_order(scanning, 24, seed, disorder)
+    assert skipping.comparisons <= scanning.comparisons
+
+
+def test_the_comparisons_per_commit_grow_slowly_with_the_commands_in_flight():
+    few, many = ComparingGraph(ROWS), ComparingGraph(ROWS)
+    hot_key_order(few, 32, 1, 0)
+    hot_key_order(many, 256, 1, 0)
+    assert many.comparisons / 256 < (8 / 5) ** 2 * few.comparisons / 32, "at most with the square of the logarithm"
