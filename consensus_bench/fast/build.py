@@ -19,8 +19,8 @@ MODULES: Final = tuple(
         "contract": "context replica state store values",
         "protocols": "batching fifo flow_control forwarded_reads leadership peers quorums sessions slots",
         "protocols.epaxos": (
-            "attributes batching catch_up core epaxos graph late_votes messages numbering payloads quorum_reads"
-            " recovery recovery_queue repair retransmission snapshots"
+            "attributes batching catch_up core epaxos graph isolation late_votes messages numbering payloads"
+            " quorum_reads recovery recovery_queue repair retransmission snapshots"
         ),
         "protocols.multi_paxos": "core elections epochs leases multi_paxos thrifty transfer",
         "protocols.raft": "core elections inflights log membership raft reads snapshots thrifty transfer",

@@ -129,5 +129,7 @@ class WorldState(ABC):
             self.elections.append((now_ns, replica))
         elif fact == "suspected":
             self.suspicions.append((now_ns, replica))
+        elif fact == "skipped":
+            self.noops.add(getattr(about, "instance", None))
         for listener in self.listeners:
             listener(replica, fact, about)

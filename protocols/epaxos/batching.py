@@ -206,6 +206,8 @@ class Batching(State):
         Handle the instances individually if one is already known, or if its PreAccept must be rejected because this or
         the proposing replica lost disk state (repair.py).
         """
+        if epaxos.isolation.peers >> source & 1:
+            return
         proposals, first = _proposals(message), message.first
         rejected = epaxos.filters_pre_accepts and any(map(epaxos.repair.rejects, proposals))
         if rejected or not _are_new(epaxos, first, len(proposals)):

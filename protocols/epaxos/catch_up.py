@@ -9,17 +9,22 @@ add to its backlog. Catch-up transfers only decisions and cannot affect safety.
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, State
 from consensus_bench.protocols.epaxos.messages import Committed, Fetch
-from consensus_bench.protocols.flow_control import chunk_bytes, count_fitting
+from consensus_bench.protocols.flow_control import CHUNK_BYTES, HEADER_BYTES, chunk_bytes, count_fitting
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.core import EPaxosCore
 
 MAX_FETCHED: Final = 256
-"""The number of instances that one ``Fetch`` covers."""
+"""The number of instances that a ``Fetch`` covers even if no peer has reported them as executed."""
+_CHUNK_INSTANCES: Final = CHUNK_BYTES // HEADER_BYTES
+"""The most instances that fit into a chunk."""
+_MAX_HELD: Final = 1024
+"""The most numbers that a ``Fetch`` lists as held."""
 
 
 def first_missing(epaxos: EPaxosCore, row: int, number: int) -> int:
@@ -96,13 +101,16 @@ class CatchUp(State):
 
     def send_fetch(self, epaxos: EPaxosCore, ctx: Context, source: int, row: int, number: int) -> None:
         """Request the missing decisions starting at ``number``. A peer that has none of them does not reply."""
-        held = tuple(n for n in range(number, number + MAX_FETCHED) if n in epaxos.log[row])
-        ctx.send_unsynced(source, Fetch((row, number), held))
+        stop = min(max(epaxos._highest_reported(row) + 1, number + MAX_FETCHED), number + _CHUNK_INSTANCES)
+        log = epaxos.log[row]
+        held = tuple(islice((n for n in range(number, stop) if n in log), _MAX_HELD))
+        ctx.send_unsynced(source, Fetch((row, number), held, held[-1] + 1 if len(held) == _MAX_HELD else stop))
 
     def on_fetch(self, epaxos: EPaxosCore, ctx: Context, source: int, message: Fetch) -> None:
         """Send one chunk of decisions. Compacted instances can be skipped, because every replica has executed them."""
         row, start = message.start
-        log, held, end = epaxos.log[row], set(message.held), start + MAX_FETCHED
+        end = message.stop or min(max(epaxos.graph.known_upto[row] + 1, start + MAX_FETCHED), start + _CHUNK_INSTANCES)
+        log, held = epaxos.log[row], set(message.held)
         found = [log[number] for number in range(start, end) if number in log and number not in held]
         if found:
             count = count_fitting([commit.command for commit in found], chunk_bytes(ctx))

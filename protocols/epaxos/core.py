@@ -42,6 +42,7 @@ The papers do not specify storage or message loss:
   that any majority can recover (slow path, or fast path with all n votes): it is announced at once and written later.
 - *Catch-up.* Heartbeats carry each replica's execution progress, and lagging replicas fetch the decisions that they
   missed (catch_up.py).
+- *Failure detection.* A replica is suspected if its heartbeats stop or say that it hears no majority (isolation.py).
 
 Two timers run periodically. A *tick* (every heartbeat interval) sends heartbeats and retransmissions. A *sweep* (every
 half election timeout) detects failed peers and starts recoveries.
@@ -69,9 +70,10 @@ from consensus_bench.contract import (
     View,
     ns,
 )
-from consensus_bench.protocols.epaxos.attributes import Attributes, ConflictIndex, InstanceId, union
+from consensus_bench.protocols.epaxos.attributes import Attributes, ConflictIndex, Dependencies, InstanceId, union
 from consensus_bench.protocols.epaxos.catch_up import CatchUp
 from consensus_bench.protocols.epaxos.graph import DependencyGraph
+from consensus_bench.protocols.epaxos.isolation import Isolation
 from consensus_bench.protocols.epaxos.messages import (
     ACCEPTED,
     INITIAL,
@@ -102,6 +104,9 @@ from consensus_bench.protocols.sessions import Sessions
 TIMEOUT_SWEEPS: Final = 2
 """The number of sweeps after which a silent peer is suspected, and the instances that it leads are recovered. A sweep
 runs every half election timeout."""
+BLOCKING_SWEEPS: Final = TIMEOUT_SWEEPS + 1
+"""The number of sweeps after which a slow leader's instance is recovered if it holds up this replica's clients. The
+first sweep can come at once, so this guarantees the leader the minimum election timeout."""
 LONG_TIMEOUT_SWEEPS: Final = 12
 """The number of sweeps after which an instance is recovered although its leader is not suspected. The timeout is long
 so that the leader can finish the instance by retransmitting before a recovery preempts it."""
@@ -134,6 +139,7 @@ class EPaxosCore(Replica):
         "fast",
         "graph",
         "index",
+        "isolation",
         "leading",
         "live",
         "log",
@@ -206,9 +212,10 @@ class EPaxosCore(Replica):
         self.missed_sweeps = [0] * size
         """The number of consecutive sweeps without a heartbeat, by replica."""
         self.suspected = 0
-        """Bit mask of the suspected peers: those without a heartbeat for an election timeout."""
+        """Bit mask of the suspected peers: those that are isolated or without a heartbeat for an election timeout."""
         self.overdue = 0
         """Bit mask of the peers that failed to vote on a PreAccept before its timeout and have not voted since."""
+        self.isolation = Isolation(self.majority, options)
         self.retransmission = Retransmission()
         self.recovery_queue = RecoveryQueue()
         self.catch_up = CatchUp()
@@ -384,6 +391,8 @@ class EPaxosCore(Replica):
 
     def on_pre_accept(self, ctx: Context, source: int, message: PreAccept) -> None:
         """Add the locally known conflicts to the dependencies and vote (Figure 3, lines 11-18)."""
+        if self.isolation.peers >> source & 1:
+            return
         instance_id = message.instance
         if instance_id in self.live or self._is_committed(instance_id):
             self._on_known_pre_accept(ctx, source, message)
@@ -647,7 +656,7 @@ class EPaxosCore(Replica):
 
     def on_recover(self, ctx: Context, source: int, message: Recover) -> None:
         """Join a higher ballot and report the last vote (Figure 5, lines 46-49)."""
-        if self._reply_if_committed(ctx, source, message.instance):
+        if self._reply_if_committed(ctx, source, message.instance) or self.isolation.peers >> source & 1:
             return
         instance = self._ensure_instance(message.instance)
         if self._may_join(instance, message.ballot):
@@ -766,6 +775,7 @@ class EPaxosCore(Replica):
     def on_timer(self, ctx: Context, name: TimerName) -> None:
         """Send heartbeats and retransmissions on "tick"; detect failures and start recoveries on "sweep"."""
         if name == "tick":
+            self.isolation.tick()
             self._send_heartbeat(ctx)
             self._retry(ctx)
             self.catch_up.tick(self, ctx)
@@ -796,8 +806,8 @@ class EPaxosCore(Replica):
         """Recover the instances that have timed out.
 
         The timeout is short in two cases: the command leader is suspected, or the instance is this replica's own and
-        has no proposal in flight. Otherwise it is long, and once the short timeout has passed, each sweep polls the
-        leader for the decision.
+        has no proposal in flight. It is one sweep longer if the instance holds up this replica's clients. Otherwise it
+        is long, and once the short timeout has passed, each sweep polls the leader for the decision.
         """
         for instance_id in self.graph.missing():
             if not self._is_committed(instance_id):
@@ -806,6 +816,7 @@ class EPaxosCore(Replica):
         late: dict[int, int] = {}
         fetching = {row: self._highest_reported(row) for row in self.catch_up.advancing}
         self.catch_up.advancing.clear()
+        awaited = self._awaited() if self._keeps_up() else self.no_deps
         for instance_id in sorted(self.live):
             leader, number = instance_id
             if number <= fetching.get(leader, -1):  # decided, and catch-up will fetch it
@@ -814,7 +825,10 @@ class EPaxosCore(Replica):
             instance.age += 1
             alive = self.missed_sweeps[leader] < TIMEOUT_SWEEPS and (leader != self.me or instance_id in self.leading)
             timeout = TIMEOUT_SWEEPS << max(0, instance.attempts - 1)
-            if instance.age >= (max(timeout, LONG_TIMEOUT_SWEEPS) if alive else timeout):
+            if alive:
+                blocking = leader != self.me and number <= awaited[leader]
+                timeout = max(timeout, BLOCKING_SWEEPS if blocking else LONG_TIMEOUT_SWEEPS)
+            if instance.age >= timeout:
                 due.append(instance_id)
             elif alive and leader != self.me and instance.age >= TIMEOUT_SWEEPS:
                 late.setdefault(leader, number)
@@ -822,6 +836,20 @@ class EPaxosCore(Replica):
             if row not in self.catch_up.in_flight:
                 self.catch_up.send_fetch(self, ctx, row, row, number)
         self.recovery_queue.start(self, ctx, due)
+
+    def _keeps_up(self) -> bool:
+        """Whether all of this replica's own instances commit within a sweep. If not, the whole cluster may be slow, and
+        recoveries would only add to its load."""
+        own = [stored for (row, _), stored in self.live.items() if row == self.me]
+        return not any(isinstance(stored, Instance) and stored.age for stored in own)
+
+    def _awaited(self) -> Dependencies:
+        """Return the dependencies of the committed, unexecuted commands, if a client of this replica waits for one."""
+        awaited = self.no_deps
+        if any(sequence in self.requests.get(client, ()) for client, sequence in self.graph.requests):
+            for commit in self.graph.nodes.values():
+                awaited = union(awaited, commit.deps)
+        return awaited
 
     # --- catch-up (not in the paper; catch_up.py) ---------------------------------------------------------------------
 
@@ -841,11 +869,16 @@ class EPaxosCore(Replica):
         """Broadcast the execution progress once the executed decisions are durable."""
         self._save_decisions(ctx)
         self.reported[self.me] = tuple(self.graph.executed_upto)
-        ctx.broadcast(self.others, Executed(self.reported[self.me]))
+        ctx.broadcast(self.others, Executed(self.reported[self.me], self.isolation.is_isolated()))
 
     def on_executed(self, ctx: Context, source: int, message: Executed) -> None:
         """Record a peer's heartbeat and execution progress."""
-        self.recently_active |= 1 << source
+        self.isolation.on_heartbeat(source, message.isolated)
+        if message.isolated:
+            self.recently_active &= ~(1 << source)
+            self.missed_sweeps[source] = TIMEOUT_SWEEPS
+        else:
+            self.recently_active |= 1 << source
         self.reported[source] = union(self.reported[source], message.upto)
 
     # --- checker interface --------------------------------------------------------------------------------------------

@@ -20,7 +20,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, Literal
 
 from consensus_bench.contract import Ballot, Cluster, Command, ConfigError, Context, Message, Snapshot, TimerName
-from consensus_bench.protocols.epaxos.attributes import InstanceId
+from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, union
 from consensus_bench.protocols.epaxos.batching import (
     AcceptBatch,
     AcceptBatchOk,
@@ -187,9 +187,12 @@ class EPaxos(EPaxosCore):
         """Dispatch a timer. A replica under repair sends only repair messages, so its peers treat it as crashed."""
         if name == "tick":
             self.repair.skip_gaps(self, ctx)
-        if name == "votes":
+        if name in ("votes", "common"):
             self.batching.merging = self.options.batch_size > 1
-            self.late_votes.stop_waiting(self, ctx)
+            if name == "votes":
+                self.late_votes.stop_waiting(self, ctx)
+            else:
+                self.late_votes.stop_waiting_for_common(self, ctx)
             self.batching.send_merged(self, ctx)
         elif name == "batch":
             self.batching.on_timer(self, ctx)
@@ -207,6 +210,13 @@ class EPaxos(EPaxosCore):
     def _detect_failures(self) -> None:
         super()._detect_failures()
         self._update_timing()
+
+    def _awaited(self) -> Dependencies:
+        awaited = super()._awaited()
+        for reads in self.quorum_reads.waiting.values():
+            for writes in reads.values():
+                awaited = union(awaited, writes)
+        return awaited
 
     def _send_heartbeat(self, ctx: Context) -> None:
         self.snapshots.report(self, ctx)
@@ -283,7 +293,9 @@ class EPaxos(EPaxosCore):
     def _leave_fast_path(self, ctx: Context, leading: Leading, late: bool = False) -> None:
         if not late and leading.proposal.instance in self.late_votes.awaiting_last_votes:  # has a fast quorum
             EPaxosCore._commit_fast(self, ctx, leading)
-        elif not self.late_votes.await_common(self, leading, late):
+        elif self.late_votes.await_common(self, leading, late):
+            self.late_votes.limit_wait(self, ctx, leading)
+        else:
             self._slow_path(ctx, leading)
 
     # --- commit and recovery ------------------------------------------------------------------------------------------

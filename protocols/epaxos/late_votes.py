@@ -10,11 +10,12 @@ of replicas nearest to it. The *common replica* is the one that appears in the l
 learns of more conflicts early than any other replica, so every leader waits for the common replica's vote before
 starting the slow path. A command's sequence number is its expected arrival time at the common replica. That
 approximates the order in which dependencies form, so a command rarely waits for a command that was submitted later.
+The wait ends once that vote is later than the round-trip times predict, so a slow common replica is not critical.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, Final
 
 from consensus_bench.contract import Cluster, Context, State
 from consensus_bench.protocols.epaxos.attributes import InstanceId
@@ -24,6 +25,9 @@ from consensus_bench.protocols.quorums import majority
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.epaxos import EPaxos, EPaxosOptions
+
+_MAX_MISSES: Final = 3
+"""After this many missed deadlines in a row, the leader waits for the common replica only once per sweep."""
 
 
 def most_common(cluster: Cluster) -> int:
@@ -35,11 +39,22 @@ def most_common(cluster: Cluster) -> int:
     )
 
 
+def _common_wait_ns(me: int, common: int, cluster: Cluster) -> int:
+    """Return the expected time from the votes of a majority to that of ``common``, plus a margin for jitter: a tenth of
+    the round trip and one disk write."""
+    round_trips = [cluster.delay_ns[me][r] + cluster.delay_ns[r][me] for r in range(cluster.size)]
+    behind = round_trips[common] - sorted(round_trips)[majority(cluster.size) - 1]
+    return max(0, behind) + round_trips[common] // 10 + cluster.write_ns
+
+
 class LateVotes(State):
     """Decides when a command leader waits for extra votes."""
 
-    __slots__ = ("awaiting_last_votes", "common", "common_delay_ns", "waits_for_last_votes")
-    constants: ClassVar[tuple[str, ...]] = ("common", "common_delay_ns")
+    __slots__ = (
+        "awaiting_common", "awaiting_last_votes", "common", "common_delay_ns", "common_wait_ns", "misses",
+        "waits_for_last_votes",
+    )  # fmt: skip
+    constants: ClassVar[tuple[str, ...]] = ("common", "common_delay_ns", "common_wait_ns")
 
     def __init__(self, me: int, cluster: Cluster, options: EPaxosOptions) -> None:
         pairwise = options.rules == "star" and options.execution_order == "pairwise"
@@ -47,6 +62,12 @@ class LateVotes(State):
         self.common = most_common(cluster) if uses_common else me
         self.common_delay_ns = cluster.delay_ns[me][self.common] if uses_common else 0
         """The one-way delay to the common replica."""
+        self.common_wait_ns = _common_wait_ns(me, self.common, cluster) if uses_common else 0
+        """How long the slow path waits for the common replica after a majority has voted."""
+        self.awaiting_common: dict[InstanceId, int] = {}
+        """The local time at which each of these waits ends, earliest first. Some may be over already."""
+        self.misses = 0
+        """How many of these waits in a row have ended without the vote."""
         self.waits_for_last_votes = False
         """Whether to wait for the last votes, which is done if they are expected before a disk write would finish."""
         self.awaiting_last_votes: list[InstanceId] = []
@@ -56,6 +77,7 @@ class LateVotes(State):
         """Decide whether to wait for the last votes. The leader never waits in thrifty mode, or while a peer's
         heartbeats are missing, because some votes would not arrive."""
         options, delays, me = epaxos.options, epaxos.cluster.delay_ns, epaxos.me
+        self.misses = min(self.misses, _MAX_MISSES - 1)
         self.waits_for_last_votes = False
         enabled = options.last_votes and options.rules == "star" and not options.thrifty
         if enabled and delays and not any(epaxos.missed_sweeps):
@@ -88,10 +110,38 @@ class LateVotes(State):
     def await_common(self, epaxos: EPaxos, leading: Leading, late: bool) -> bool:
         """Whether to delay phase 2 until the common replica has voted. ``late`` means that phase 1 has timed out."""
         common = self.common
-        if not leading.quorum or leading.voters >> common & 1:
+        if leading.voters >> common & 1:
+            self.misses = 0
+        if not leading.quorum or leading.voters >> common & 1 or self.misses >= _MAX_MISSES:
             return False
         if epaxos.overdue >> common & 1 or epaxos.missed_sweeps[common] or common not in epaxos.targets:
             return False
         if late:
             epaxos.overdue |= 1 << common  # stop waiting for it, even if its heartbeats still arrive
         return not late
+
+    def limit_wait(self, epaxos: EPaxos, ctx: Context, leading: Leading) -> None:
+        """Set the deadline for the common replica's vote once a majority has voted."""
+        if leading.voters.bit_count() >= epaxos.majority:
+            if not self.awaiting_common:
+                ctx.set_timer("common", self.common_wait_ns)
+            self.awaiting_common.setdefault(leading.proposal.instance, ctx.clock_ns + self.common_wait_ns)
+
+    def stop_waiting_for_common(self, epaxos: EPaxos, ctx: Context) -> None:
+        """Start the slow path of the proposals whose deadline has passed, and set the timer for the next one.
+
+        The timer was set for the first deadline, so that one has passed even if the clock has been set back.
+        """
+        waiting, self.awaiting_common = self.awaiting_common, {}
+        now = max(ctx.clock_ns, next(iter(waiting.values()), 0))
+        for instance_id, deadline in waiting.items():
+            leading = epaxos.leading.get(instance_id)
+            if leading is None or leading.accepting:
+                continue
+            if deadline <= now:
+                self.misses += 1
+                epaxos._slow_path(ctx, leading)
+                continue
+            if not self.awaiting_common:
+                ctx.set_timer("common", min(deadline - now, self.common_wait_ns))
+            self.awaiting_common[instance_id] = deadline

@@ -109,16 +109,24 @@ class Refused(Message, frozen=True):
 
 
 class Executed(Message, frozen=True):
-    """The heartbeat. The sender has executed each row up to ``upto``, and those decisions are durable."""
+    """The heartbeat. The sender has executed each row up to ``upto``, and those decisions are durable.
+
+    ``isolated`` is set if the sender does not hear a majority (isolation.py).
+    """
 
     upto: Dependencies
+    isolated: bool = False
 
 
 class Fetch(Message, frozen=True):
-    """Requests the decisions of one row from ``start`` onwards. ``held`` lists the numbers that the sender has."""
+    """Requests the decisions of one row from ``start`` onwards. ``held`` lists the numbers that the sender has.
+
+    The request ends before the number ``stop``. With 0, it covers as much as fits into a chunk.
+    """
 
     start: InstanceId
     held: tuple[int, ...] = ()
+    stop: int = 0
 
 
 class Committed(Message, frozen=True):

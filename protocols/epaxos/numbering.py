@@ -1,10 +1,10 @@
 """EPaxos instance numbers, which are never reused, even by a replica that has lost its disk.
 
 The numbers of a row are divided into *epochs* of ``EPOCH_SIZE``. A replica starts in epoch 0 and persists each number
-before a proposal or vote with it is sent. (The reply to a quorum read can name it earlier, which at worst delays that
-read.) After a disk loss it cannot know which numbers it has used: its peers may know some only as dependencies, in
-messages still in flight, or not at all. It therefore continues in a new epoch, that of the fence that all peers have
-confirmed (repair.py). The peers keep every confirmed fence and a new fence exceeds them all, so no epoch is used twice.
+before any message names it. After a disk loss it cannot know which numbers it has used: its peers may know some only as
+dependencies, in messages still in flight, or not at all. It therefore continues in a new epoch, that of the fence that
+all peers have confirmed (repair.py). The peers keep every confirmed fence and a new fence exceeds them all, so no epoch
+is used twice.
 
 This leaves a *gap* in the row, from the start of the fence to the base of the new epoch. All peers have promised the
 fence before seeing any of these instances, and their leader will not propose in them, so they can only be no-ops.

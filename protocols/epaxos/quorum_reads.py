@@ -81,10 +81,15 @@ class QuorumReads(State):
         return epaxos.no_deps if latest is None else latest[0]
 
     def on_read_query(self, epaxos: EPaxos, ctx: Context, source: int, message: ReadQuery) -> None:
-        """Reply with the latest writes, unless this replica has lost its disk state and is still repairing it."""
+        """Reply with the latest writes, unless this replica has lost its disk state and is still repairing it.
+
+        A reply that names an uncommitted write of this replica waits for the disk, like that write's PreAccept.
+        Otherwise, a slow disk would make the reader wait for an instance that no other replica can recover.
+        """
         if not epaxos.repair.lost_state:
             writes = self.latest_writes(epaxos, message.key)
-            ctx.send_unsynced(source, ReadReply(message.process, message.round, writes))
+            send = ctx.send if (epaxos.me, writes[epaxos.me]) in epaxos.live else ctx.send_unsynced
+            send(source, ReadReply(message.process, message.round, writes))
 
     def on_read_reply(self, epaxos: EPaxos, ctx: Context, source: int, message: ReadReply) -> None:
         """Count a reply to an open query of this incarnation."""

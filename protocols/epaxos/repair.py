@@ -42,7 +42,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
-from consensus_bench.contract import CORRUPT, LOST, Ballot, Command, Context, Message, State
+from consensus_bench.contract import CORRUPT, LOST, NOOP, Ballot, Command, Context, Message, State
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId
 from consensus_bench.protocols.epaxos.catch_up import first_missing
 from consensus_bench.protocols.epaxos.messages import Commit, PreAccept
@@ -173,7 +173,9 @@ class Repair(State):
         gaps, skipped = numbering.gaps(row, number), numbering.skipped.get(row)
         if gaps and (skipped is None or skipped[-1][1] < gaps[-1][1]):
             numbering.skipped[row] = gaps
-            epaxos.index.commit_noop((row, gaps[-1][1]))
+            last = (row, gaps[-1][1])
+            epaxos.index.commit_noop(last)
+            ctx.note("skipped", Commit(last, NOOP, epaxos.no_deps, 0))
             epaxos._execute(ctx, epaxos.graph.skip_gaps(row))
 
     def drop_skipped(self, epaxos: EPaxos) -> None:

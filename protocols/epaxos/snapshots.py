@@ -102,7 +102,7 @@ class Snapshots(State):
             self.checkpoints.append((epaxos.next_number, executed))
         while self.checkpoints and self.checkpoints[0][0] - 1 <= executed[me]:
             reported[me] = self.checkpoints.pop(0)[1]
-        ctx.broadcast(epaxos.others, Executed(reported[me]))
+        ctx.broadcast(epaxos.others, Executed(reported[me], epaxos.isolation.is_isolated()))
 
     def compact(self, epaxos: EPaxos) -> None:
         """Drop the instances that all replicas have reported as executed.

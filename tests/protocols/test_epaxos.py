@@ -223,7 +223,7 @@ def test_a_lagging_replica_sends_one_fetch_per_row() -> None:
     cluster.deliver(PreAccept, 0, 1)
     cluster.messages.clear()
     cluster.sweeps(1, 2, alive=(0, 2))
-    assert cluster.in_flight(Fetch) == [Fetch((0, 0))]
+    assert cluster.in_flight(Fetch) == [Fetch((0, 0), stop=MAX_FETCHED)]
 
 
 def test_a_lost_fetch_is_retried_at_the_next_sweep() -> None:
@@ -236,7 +236,7 @@ def test_a_lost_fetch_is_retried_at_the_next_sweep() -> None:
     cluster.sweeps(1, 2, alive=(0, 2))
     cluster.drop(Fetch)
     cluster.sweeps(1, 1, alive=(0, 2))
-    assert cluster.in_flight(Fetch) == [Fetch((0, 0))]
+    assert cluster.in_flight(Fetch) == [Fetch((0, 0), stop=MAX_FETCHED)]
 
 
 def test_retransmission_is_capped_until_a_later_instance_commits() -> None:
@@ -557,7 +557,7 @@ def test_catch_up_continues_until_a_chunk_has_no_new_decision(known: int) -> Non
         cluster.feed(1, Deliver(0, commit))
     cluster.feed(1, Deliver(0, Committed(commits, more=True)))
     assert len(cluster.executed[1]) == MAX_FETCHED
-    assert cluster.in_flight(Fetch) == ([] if known == MAX_FETCHED else [Fetch((0, MAX_FETCHED))])
+    assert [fetch.start for fetch in cluster.in_flight(Fetch)] == ([] if known == MAX_FETCHED else [(0, MAX_FETCHED)])
 
 
 # --- timestamp-ordered queueing ---------------------------------------------------------------------------------------
