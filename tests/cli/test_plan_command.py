@@ -106,8 +106,8 @@ def test_zone_rtt_is_applied(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_a_more_resilient_alternative_is_suggested(tmp_path: Path) -> None:
-    args = ["--users", "Frankfurt,Virginia,Tokyo", "--replicas", "3", "--protocols", "raft"]
-    best, second = json.loads(plan(tmp_path, *args, "--json"))["plans"][:2]
+    args = ["--users", "Virginia,Singapore,Sydney", "--replicas", "3", "--protocols", "raft"]
+    best, second = json.loads(plan(tmp_path, *args, "--json"))["front"][:2]
     assert best["mean_ms"] < second["mean_ms"] < 1.05 * best["mean_ms"]
     assert second["after_ms"] < 0.9 * best["after_ms"]
     advice, table, *_ = plan(tmp_path, *args).split("\n\n")

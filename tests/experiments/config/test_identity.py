@@ -176,3 +176,16 @@ def test_an_edited_latency_table_is_not_served_from_the_cache(tmp_path):
         prepared = elections.prepare(elections.Elections(topology=str(table), sites=("a", "b", "c"), trials=3))
         results.append(elections.run_elections(prepared, tmp_path / "out", jobs=1))
     assert len(hashes) == 2 and not results[1].reused and results[0].elect_ms != results[1].elect_ms
+
+
+def test_the_contents_of_a_trace_and_the_way_to_read_it_are_part_of_a_run(tmp_path):
+    trace, runs, study_keys = tmp_path / "trace.csv", set(), set()
+    for operation, layout in (("get", {}), ("put", {}), ("put", {"key_column": "owner"})):
+        rows = (f"{100 * n},{operation},k{n},u{n % 2}\n" for n in range(30))
+        trace.write_text("time_ms,op,key,owner\n" + "".join(rows))
+        data = {"protocols": ["raft"], "seeds": 1, "workload": {"preset": str(trace), **layout}}
+        setup = prepare(make_scenario(data))
+        assert prepare(make_scenario(saved_and_read(setup.scenario.identity(), tmp_path))).scenario == setup.scenario
+        runs.add((code_hash(setup), str(setup.scenario.identity())))
+        study_keys |= prepare_study(data | {"vary": {"leader": ["best"]}}).runs.keys()
+    assert len(runs) == len(study_keys) == 3
