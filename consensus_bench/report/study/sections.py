@@ -214,7 +214,8 @@ class StudyReport(Folder):
             *(part for part in parts.values() if part.tables),
             Section("checks", "Verification", [self._verdict(), *[*failed, *manifest["undecided"]][:MAX_PRINTED]]),
             Section(
-                "settings", "Configuration", workload_reading(manifest), tables=[Table("", ["setting", "value"], rows, 2)],
+                "settings", "Configuration", workload_reading(manifest),
+                tables=[Table("", ["setting", "value"], rows, 2)],
                 notes=["By default, epaxos is EPaxos* (OPODIS 2025), with the deviations listed in docs/epaxos.md."],
             ),
         ]  # fmt: skip
