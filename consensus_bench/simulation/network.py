@@ -16,8 +16,6 @@ from consensus_bench.simulation.randomness import stream
 if TYPE_CHECKING:
     import numpy as np
 
-    from consensus_bench.simulation.faults.impairments import Impairments
-
 TICK_BITS: Final = 28
 """The delay of a link can change once per tick of 2^28 ns (268 ms)."""
 TICKS: Final = 512
@@ -35,6 +33,14 @@ class Delays(Protocol):
     """
 
     def __getitem__(self, tick: int, /) -> int: ...
+
+
+class _Impairments(Protocol):
+    """The active faults of a link (faults/impairments.py)."""
+
+    def is_cut(self) -> bool: ...
+
+    def extra_delay_ns(self) -> int: ...
 
 
 Spread: TypeAlias = tuple[float, float, float, float]
@@ -148,7 +154,7 @@ class Link:
         self.delays = delays
         self.callback = callback
         self.busy_ns = 0  # total transmission time, if its bandwidth is limited
-        self.impairments: Impairments | None = None
+        self.impairments: _Impairments | None = None
         self.reconnect()
 
     def reconnect(self) -> None:

@@ -8,15 +8,14 @@ lost.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, TypeAlias
 
 from consensus_bench.contract import Snapshot
 from consensus_bench.simulation.clock import FOREVER_NS, Clock
 from consensus_bench.simulation.events import Alarm
 
-if TYPE_CHECKING:
-    from consensus_bench.simulation.machine import Machine
-
+_Machine: TypeAlias = Any
+"""A ``Machine``. Its module is in a higher layer."""
 _CHUNK_NS: Final = 1_000_000
 """The time for which a chunk occupies the slowest resource on its path."""
 
@@ -35,7 +34,7 @@ class _Transfer:
 
     __slots__ = ("ends_ns", "incarnations", "message", "receiver", "sender", "unsent")
 
-    def __init__(self, sender: Machine, receiver: Machine, message: Any, size: int) -> None:
+    def __init__(self, sender: _Machine, receiver: _Machine, message: Any, size: int) -> None:
         self.sender, self.receiver = sender, receiver
         self.incarnations = (sender.incarnation, receiver.incarnation)
         self.message = message
@@ -44,12 +43,12 @@ class _Transfer:
 
     def is_open(self, now_ns: int) -> bool:
         """Return whether both processes are still running, and the transfer has not ended."""
-        return now_ns < min(self.ends_ns, self.incarnations[0].died_ns, self.incarnations[1].died_ns)
+        return now_ns < self.ends_ns and all(now_ns < process.died_ns for process in self.incarnations)
 
     def chunk_bytes(self) -> int:
         """Return the size of the next chunk, which depends on the current costs."""
         sender = self.sender
-        slowest_ps = max(sender.byte_ps, sender.ps_per_byte, sender.link_ps, self.receiver.byte_ps)
+        slowest_ps: int = max(sender.byte_ps, sender.ps_per_byte, sender.link_ps, self.receiver.byte_ps)
         return min(self.unsent, max(1, _CHUNK_NS * 1000 // slowest_ps)) if slowest_ps else self.unsent
 
 
@@ -65,7 +64,7 @@ class Transfers:
         self._retry_ns = retry_ns
         self._value_bytes = value_bytes
         self._latest: dict[int, _Transfer] = {}  # by receiver
-        self.machines: dict[int, Machine] = {}
+        self.machines: dict[int, _Machine] = {}
         self.value_sizes: dict[int, int] = {}
         """The size of each written value that does not have the usual size."""
 
