@@ -86,8 +86,9 @@ def record_programs(sources, name):
     """Archive the ``PROGRAMS``, the test helpers that they import, and the code of the notebooks."""
     found = [file for folder in PROGRAMS for file in (sources / folder).rglob("*")]
     found += [*sources.glob("tests/**/*.py")]
+    data = {*sources.glob("tests/mutants/former_names.json")}  # the mutants read it on import
     with tarfile.open(HERE / f"{name}.programs.tar.xz", "w:xz") as archive:
-        for file in sorted({file for file in found if file.suffix in (".py", ".ipynb")}):
+        for file in sorted({file for file in found if file.suffix in (".py", ".ipynb")} | data):
             if file.name.startswith("test_"):
                 continue
             code = file.read_bytes()

@@ -81,6 +81,8 @@ ATTRIBUTES: Final = {
             "_voted_on": "_proposal_for_vote",
             "_first_ballot": "_initial_ballot",
             "_first_seq": "_initial_seq",
+            "_save_pre_accepted": "_save_vote",
+            "_fast_path": "_has_fast_quorum",
             "silence": "missed_sweeps",
             "heard": "recently_active",
         }
@@ -247,6 +249,8 @@ ATTRIBUTES: Final = {
             "_committed_here": "_follower_commit_index",
             "_held_by_quorum": "_quorum_index",
             "_already_held": "_count_matching",
+            "_solicit": "_request_votes",
+            "_count_own": "_acknowledge_own",
         },
         "AppendEntries": {"previous_index": "prev_log_index", "previous_term": "prev_log_term"},
         "Conflict": {"previous_index": "prev_log_index"},
@@ -270,6 +274,7 @@ ATTRIBUTES: Final = {
     "protocols.raft.raft": {
         "Raft": {
             "_knows_all_committed": "_has_committed_in_term",
+            "_in_lease": "_has_active_leader",
             "_hears_leader": "_has_active_leader",
             "_hear_leader": "_record_leader_contact",
         }

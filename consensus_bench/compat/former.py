@@ -1,0 +1,32 @@
+"""Definitions that the programs of an earlier release import, and that have no counterpart to serve as an alias."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from consensus_bench.contract import Command
+
+if TYPE_CHECKING:
+    from consensus_bench.checking.soak.campaign import Soak
+    from consensus_bench.checking.soak.run import Verdict
+
+
+class GivenUp(msgspec.Struct, frozen=True):
+    """EPaxos' disk record for an instance whose command ``begun`` was replaced by a no-op. It is no longer written."""
+
+    instance: tuple[int, int]
+    command: Command
+    deps: Any
+    seq: int
+    begun: Command
+
+
+def first_violation(soak: Soak) -> Verdict | None:
+    """Return the verdict of the lowest seed that fails, or None if all pass. Nothing is written."""
+    from consensus_bench.checking.soak.campaign import check, run_seed
+
+    check(soak)
+    verdicts = (run_seed(soak.protocol, seed, soak.fixed) for seed in range(soak.seed, soak.seed + soak.runs))
+    return next((verdict for verdict in verdicts if verdict.property), None)
