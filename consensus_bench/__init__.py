@@ -15,9 +15,6 @@ if not (Path(__file__).parent / "protocols").is_dir():
     # Git on Windows checks out the symbolic link to protocols/ as a text file, so search the repository root too.
     __path__.append(str(Path(__file__).parents[1]))
 
-IS_COMPILED = loader.activate()
-"""Whether the compiled engine is in use. It gives the same results as the SimPy engine."""
-
 if TYPE_CHECKING:
     from consensus_bench.api import *  # noqa: F403
 else:
@@ -33,4 +30,6 @@ def __dir__() -> list[str]:
     return sorted({*globals(), *api.__all__})
 
 
+IS_COMPILED = loader.activate()
+"""Whether the compiled engine is in use. It gives the same results as the SimPy engine."""
 compat.install()

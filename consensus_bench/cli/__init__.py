@@ -115,10 +115,10 @@ def _exit_with(status: int | None, **_: object) -> None:
         raise click.exceptions.Exit(status)
 
 
-def _uses_checkers(args: Sequence[str]) -> bool:
-    """Return whether the command line runs one of the ``CHECKING`` commands, or replays a trace with ``run``."""
-    name = args[0] if args else ""
-    return name in CHECKING or (name == "run" and any(arg.endswith(".json") for arg in args))
+def _needs_sources(args: Sequence[str]) -> bool:
+    """Return whether the command line runs ``live`` or a ``CHECKING`` command, or replays a trace with ``run``."""
+    name = next((arg for arg in args if arg != "--"), "")
+    return name in (*CHECKING, "live") or (name == "run" and any(arg.endswith(".json") for arg in args))
 
 
 def main() -> None:
@@ -127,8 +127,8 @@ def main() -> None:
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper):
             stream.reconfigure(errors="ascii_fallback")
-    if IS_COMPILED and _uses_checkers(sys.argv[1:]):
-        # The checkers cannot copy the state of compiled protocols. Restart Python with the compiled engine disabled.
+    if IS_COMPILED and _needs_sources(sys.argv[1:]):
+        # Compiled state cannot be copied by the checkers or encoded by `live`. Restart Python without the engine.
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], {**os.environ, "CONSENSUS_BENCH_PURE": "1"})
     try:
         status = group.main(sys.argv[1:] or ["--help"], prog_name="consensus-bench", standalone_mode=False)

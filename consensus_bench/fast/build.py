@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from consensus_bench.fast import translate
-from consensus_bench.fast.loader import NAME, PACKAGE, source_of, write_manifest
+from consensus_bench.fast.loader import NAME, PACKAGE, record_sizes, source_of, write_manifest
 
 MODULES: Final = tuple(
     f"consensus_bench.{package}.{module}"
@@ -71,6 +71,7 @@ def build(work: Path, optimize: int, jobs: int) -> None:
     _compile(_generate_c(work / "c", optimize), work, jobs)
     for file in (work / "lib").rglob("*.*"):
         shutil.copy(file, target / ".".join(file.relative_to(work / "lib").parts))
+    record_sizes(target)
 
 
 def _generate_c(folder: Path, optimize: int) -> list[Any]:

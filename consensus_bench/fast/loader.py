@@ -9,6 +9,7 @@ import json
 import os
 import sys
 from hashlib import sha256
+from importlib import import_module
 from importlib.machinery import EXTENSION_SUFFIXES, ExtensionFileLoader, ModuleSpec
 from importlib.util import find_spec, spec_from_file_location
 from pathlib import Path
@@ -54,17 +55,48 @@ def installed_build() -> Path | None:
 
 
 def activate() -> bool:
-    """Use the compiled engine if it is installed and current. A stale build is reported on standard error."""
+    """Use the compiled engine if it is installed, current and importable. Otherwise, say why on standard error."""
     if os.environ.get(DISABLE) or (folder := installed_build()) is None:
         return False
     if reason := staleness(folder):
-        sys.stderr.write(
-            f"note: the compiled engine is stale ({reason}); using SimPy until you run `consensus-bench compile`\n"
-        )
-        os.environ[DISABLE] = "1"  # worker processes use the same engine and do not repeat the note
-        return False
-    sys.meta_path.insert(0, _Finder(folder))
-    return True
+        problem = f"is stale ({reason})"
+    elif reason := _damage(folder) or _load(folder):
+        problem = f"cannot be loaded ({reason})"
+    else:
+        return True
+    sys.stderr.write(f"note: the compiled engine {problem}; using SimPy until you run `consensus-bench compile`\n")
+    os.environ[DISABLE] = "1"  # worker processes use the same engine and do not repeat the note
+    return False
+
+
+def _damage(folder: Path) -> str:
+    """Name a missing or truncated file of the build. Loading a truncated library would kill the process."""
+    found = _sizes(folder)
+    expected = json.loads((folder / MANIFEST).read_bytes()).get("sizes", {})
+    return next((f"{name} is missing or damaged" for name, size in expected.items() if found.get(name) != size), "")
+
+
+def _load(folder: Path) -> str:
+    """Import the whole build, or undo the attempt and return its error.
+
+    Compiled and interpreted modules cannot be mixed, so a failure must show before the program has imported either.
+    """
+    before, finder = {*sys.modules}, _Finder(folder)
+    sys.meta_path.insert(0, finder)
+    compat.install()  # its finder must come first
+    try:
+        for file in sorted(folder.glob(f"consensus_bench.*{EXTENSION_SUFFIXES[0]}")):
+            import_module(file.name.removesuffix(EXTENSION_SUFFIXES[0]))
+    except Exception as error:
+        sys.meta_path.remove(finder)
+        for name in sys.modules.keys() - before:
+            if name.startswith("consensus_bench"):
+                del sys.modules[name]
+                parent, _, child = name.rpartition(".")
+                if parent in before:
+                    vars(sys.modules[parent]).pop(child, None)
+        return " ".join(f"{type(error).__name__}: {error}".split())
+    return ""
 
 
 def engine_name() -> str:
@@ -76,6 +108,16 @@ def write_manifest(folder: Path, sources: list[str]) -> None:
     """Record the Python ABI of a build and the hashes of its ``sources``, which are paths inside the package."""
     manifest = {"abi": EXTENSION_SUFFIXES[0], "sources": {name: _hash(name) for name in sources}}
     (folder / MANIFEST).write_text(json.dumps(manifest, indent=1), encoding="utf-8")
+
+
+def record_sizes(folder: Path) -> None:
+    """Add the sizes of a finished build's files to its manifest."""
+    manifest = json.loads((folder / MANIFEST).read_bytes()) | {"sizes": _sizes(folder)}
+    (folder / MANIFEST).write_text(json.dumps(manifest, indent=1), encoding="utf-8")
+
+
+def _sizes(folder: Path) -> dict[str, int]:
+    return {file.name: file.stat().st_size for file in folder.glob("consensus_bench*") if file.is_file()}
 
 
 def staleness(folder: Path) -> str:

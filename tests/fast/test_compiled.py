@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 from heapq import heappop, heappush
@@ -12,8 +13,11 @@ from random import Random
 from sys import getrefcount
 
 import pytest
+from checking_helpers import raft_trace
 
+from consensus_bench.checking.harness.trace import write_trace
 from consensus_bench.checking.soak.campaign import Soak, run_soak
+from consensus_bench.cli import COMMANDS
 from consensus_bench.fast.loader import installed_build
 
 TESTS = Path(__file__).parents[1]
@@ -63,16 +67,52 @@ def meddle(sim):
     sim.crash(leader, restart_after=sim.seconds(0.3))
 """
 CLI = "from consensus_bench.cli import main; main()"
+SMALL = "--sites us-east-1,us-west-2,eu-west-1 --runs 1 --jobs 1"
+STUDY = f"study {SMALL} --protocols epaxos --clients 1 --duration 2 --vary conflict=0,50 --out study"
+COMPARE = f"compare {SMALL} --clients 1 --duration 2 --no-sweeps --out compare"
+SOAK = "soak raft --runs 1 --replicas 3 --jobs 1 --out soak"
+COMMAND_LINES = {
+    "plan": ["plan --users us-east-1 --candidates us-east-1,us-west-2,eu-west-1 --replicas 3 --protocols raft"],
+    "compare": [f"{COMPARE} --fault crash-leader@1.5+0.2"],
+    "throughput": [f"throughput {SMALL} --protocols raft --profile slow.toml --duration 2 --no-sweeps"],
+    "study": [STUDY],
+    "run": [f"run {ROOT}/results/plan/plan.toml --runs 1 --duration 2 --no-sweeps --jobs 1", "run trace.json"],
+    "report": [COMPARE, "report compare"],
+    "plot": [STUDY, "plot study --x conflict"],
+    "diff": [COMPARE, "diff compare compare"],
+    "failover": [f"failover {SMALL} --clients 1 --at 2 --duration 6"],
+    "elections": ["elections --trials 3 --jobs 1"],
+    "live": [
+        f"live {SMALL} --protocols raft --duration 2",
+        "live --calibrate host.toml --sites us-east-1:3 --duration 2",
+        *[f"live {SMALL} --protocols etcd --clients 1 --fault crash-leader --at 2 --duration 4 --out etcd"]
+        * bool(shutil.which("etcd")),
+    ],
+    "reproduce": [f"reproduce {ROOT}/docs/examples/experiment.toml --jobs 1"],
+    "soak": [SOAK],
+    "topology": ["topology paxi-wan --no-figures"],
+    "explore": ["explore basic-paxos --ballots 1 --jobs 1"],
+    "liveness": ["liveness --network fifo --window 3"],
+    "break": ["break own-value"],
+    "check-history": ["check-history history.edn"],
+    "list": ["list"],
+    "compile": ["compile --remove --out elsewhere"],
+    "completion": ["completion bash"],
+}
+INPUTS = {
+    "slow.toml": 'base = "zero"\nreceive_us = 2000\nsend_us = 500\n',
+    "history.edn": "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n",
+}
 
 pytestmark = pytest.mark.skipif(installed_build() is None, reason="the compiled engine is not installed")
 
 
-def python(*arguments: str, pure: bool = False) -> str:
+def python(*arguments: str, pure: bool = False, cwd: Path = ROOT) -> str:
     """Run Python under one of the engines and return its output."""
     path = os.pathsep.join((str(ROOT), str(TESTS / "simulation"), os.environ.get("PYTHONPATH", "")))
     environment = os.environ | {"PYTHONPATH": path, "CONSENSUS_BENCH_PURE": "1" if pure else ""}
-    done = subprocess.run([sys.executable, *arguments], env=environment, cwd=ROOT, capture_output=True, text=True)
-    assert done.returncode == 0 and "stale" not in done.stderr, done.stdout + done.stderr
+    done = subprocess.run([sys.executable, *arguments], env=environment, cwd=cwd, capture_output=True, text=True)
+    assert done.returncode == 0 and "using SimPy" not in done.stderr, done.stdout + done.stderr
     return done.stdout
 
 
@@ -83,6 +123,26 @@ def test_results_are_byte_identical(tmp_path: Path) -> None:
     simpy, compiled = (python("-c", RUNS, f"{tmp_path}/mine.py:meddle", pure=pure).split() for pure in (True, False))
     assert (simpy[0], compiled[0]) == ("Clock", "CompiledClock")
     assert simpy[1] == compiled[1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", COMMANDS)
+def test_every_command_succeeds(command: str, tmp_path: Path) -> None:
+    for name, text in INPUTS.items():
+        (tmp_path / name).write_text(text)
+    write_trace(tmp_path / "trace.json", raft_trace())
+    for line in COMMAND_LINES[command]:
+        assert python("-c", CLI, *line.split(), cwd=tmp_path)
+
+
+def test_a_build_whose_import_fails_halfway_is_replaced_by_simpy() -> None:
+    """The compiled modules import ``mypy_extensions``, which only the ``fast`` extra installs."""
+    script = f"import sys; sys.modules['mypy_extensions'] = None; {CLI}"
+    environment = os.environ | {"CONSENSUS_BENCH_PURE": ""}
+    done = subprocess.run([sys.executable, "-c", script, "list"], env=environment, capture_output=True, text=True)
+    [note] = done.stderr.splitlines()
+    assert "mypy_extensions" in note
+    assert (done.returncode, done.stdout) == (0, python("-c", CLI, "list", pure=True))
 
 
 def test_version_names_the_engine() -> None:

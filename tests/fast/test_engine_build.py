@@ -7,6 +7,7 @@ import subprocess
 import sys
 import tomllib
 from importlib import import_module
+from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 
 import pytest
@@ -45,6 +46,29 @@ def test_a_stale_build_is_reported_once_and_not_used(folder, monkeypatch, capsys
     assert [loader.activate(), loader.activate()] == [False, False]
     [line] = capsys.readouterr().err.splitlines()
     assert "stale" in line and cause in line
+
+
+@pytest.mark.parametrize("damage", ["not a library", "missing import", "error", "truncated", "deleted"])
+def test_a_broken_build_falls_back_to_simpy_with_one_note(folder, damage):
+    library = folder / f"consensus_bench.simulation.clock{EXTENSION_SUFFIXES[0]}"
+    library.write_bytes(b"0" * 100)
+    # This module is loaded from the build before the failure, and must not survive it.
+    source = {"missing import": "import absent_module", "error": "raise RuntimeError('two\\nlines')"}.get(damage, "")
+    (folder / "consensus_bench.simulation.py").write_text(f"__path__ = []\n{source}")
+    loader.record_sizes(folder)
+    if damage == "truncated":
+        library.write_bytes(b"0")
+    elif damage == "deleted":
+        library.unlink()
+    script = (
+        "import consensus_bench; from consensus_bench.simulation import clock; "
+        "print(consensus_bench.IS_COMPILED, consensus_bench.loader.engine_name(), clock.__file__)"
+    )
+    environment = os.environ | {loader.DISABLE: "", "PYTHONPATH": str(folder.parent)}
+    done = subprocess.run([sys.executable, "-c", script], env=environment, capture_output=True, text=True)
+    assert done.stdout.split() == ["False", "simpy", str(loader.PACKAGE / "simulation/clock.py")], done.stderr
+    [note] = done.stderr.splitlines()
+    assert {"missing import": "absent_module", "error": "RuntimeError"}.get(damage, library.name) in note
 
 
 def test_dependencies_cover_c_files_and_inlined_constants():
