@@ -67,6 +67,7 @@ class LiveCluster(ABC):
         """The most recently elected member, or None if it was killed. Until the first election, this is the initial
         leader, even if it was killed."""
         self.facts: Counter[str] = Counter()  # counts of protocol events, such as "elected"
+        self.errors: Counter[str] = Counter()  # counts of failed requests, by error message
         self.elections: list[tuple[int, int]] = []  # (time in ns, new leader)
         self.suspicions: list[tuple[int, int]] = []  # (time in ns, member that suspected a failure)
         self.paths: dict[tuple[int, int], int] = {}  # fast or slow path, by (client, sequence number)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import platform
+import shlex
 import tomllib
 from collections.abc import Callable
 from functools import partial
@@ -52,6 +53,7 @@ class _Work(msgspec.Struct):
         run = LiveRun(task.settings, self.etcd.get(task.protocol))
         result, table = run.measure(task.key, stop)
         load = {**msgspec.structs.asdict(run.host), "busy": run.host.is_busy}
+        load |= {"protocol": task.protocol, "errors": dict(run.cluster.errors)}
         write_atomically(parts.path / f"{task.key}{_LOAD_SUFFIX}", msgspec.msgpack.encode(load))
         if isinstance(task, Trial):
             parts.save(task.key, TrialResult(result, None if result.violated else cost(run, table, task.sites)), table)
@@ -63,7 +65,8 @@ def run_live(live: LiveSetup, progress: Progress = silent) -> ComparisonResult:
     """Run a live scenario and write its output folder. Finished runs survive an interruption, as in ``compare``."""
     scenario = live.simulated.scenario
     identity = {**scenario.identity(), "protocols": list(live.protocols), "live": True}
-    code = code_state_of(sha256(f"{code_hash(live.simulated)} {_etcd_version(live)}".encode()).hexdigest())
+    programs = f"{code_hash(live.simulated)} {_etcd_version(live)} {live.etcd_path}"
+    code = code_state_of(sha256(programs.encode()).hexdigest())
     kind, files = (TrialResult, FAILOVER_FILES) if isinstance(scenario, Failover) else (Result, comparison.FILES)
     outputs = [*files, DEVIATION_FILE, *(f"{SIMULATED}/{name}" for name in (*files, "manifest.json"))]
     run_all = partial(_run_all, live, progress)
@@ -86,7 +89,7 @@ def _run_all(live: LiveSetup, progress: Progress, parts: Checkpoints[Any]) -> Do
         path.name.removesuffix(_LOAD_SUFFIX): msgspec.msgpack.decode(path.read_bytes())
         for path in sorted(parts.path.glob(f"*{_LOAD_SUFFIX}"))
     }
-    command = _command(live)
+    command = _command(live) + (f" --etcd {shlex.quote(live.etcd_path)}" if live.etcd_path else "")
     done.manifest.update(
         command=command,
         violations=[msgspec.structs.replace(violation, replay=command) for violation in done.manifest["violations"]],

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
+from consensus_bench import IS_COMPILED
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.notices import warn_once
 from consensus_bench.experiments.config.resolve import Setup, prepare, split_entry
@@ -36,12 +37,16 @@ class LiveSetup(NamedTuple):
     etcd: dict[str, Binary]
     """The binary for each label that runs a real etcd."""
     limits: list[str]
+    etcd_path: str | None = None
+    """The binary as the user named it, if not the one on PATH."""
 
 
 def prepare_live(
     file: Mapping[str, Any], changes: Mapping[str, Any], where: str = "", etcd_path: str | None = None
 ) -> LiveSetup:
     """Apply ``changes`` (flags) to a scenario ``file``. Raise ``ConfigError`` for anything that cannot run live."""
+    if IS_COMPILED:  # the codec needs messages to be structs, and the replicas' processes must agree on their types
+        raise ConfigError("live runs need uncompiled protocols; set CONSENSUS_BENCH_PURE=1 before Python starts")
     data = merged(file, changes)
     _reject_unsupported(data)
     given = _protocols(data)
@@ -66,7 +71,7 @@ def prepare_live(
     for entry in setup.entries:
         if entry.label in etcd:
             option_flags(entry.options, len(setup.sites))
-    return LiveSetup(setup, tuple(given) or setup.scenario.protocols, etcd, data.get("limits", []))
+    return LiveSetup(setup, tuple(given) or setup.scenario.protocols, etcd, data.get("limits", []), etcd_path)
 
 
 def _reject_unsupported(data: Mapping[str, Any]) -> None:

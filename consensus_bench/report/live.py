@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -24,11 +25,22 @@ def live_sections(folder: Path, manifest: Mapping[str, Any]) -> list[Section]:
         _table(fault, [row for row in rows if row["fault"] == fault], places)
         for fault in dict.fromkeys(row["fault"] for row in rows)
     ]
+    if errors := _errors(manifest):
+        cells = [[protocol, message, f"{count:,}"] for (protocol, message), count in errors.most_common()]
+        tables.append(Table("Requests that failed, in all runs.", ["protocol", "error", "count"], cells, texts=2))
     notes = [
         "The deviation is (simulated − measured) / measured. The folder simulated/ holds the simulation "
         "of the same scenario. All other sections show measurements."
     ]
     return [Section("live", "Simulated and measured", _text(manifest), tables, notes=notes)]
+
+
+def _errors(manifest: Mapping[str, Any]) -> Counter[tuple[str, str]]:
+    """Count the failed requests by protocol and error message."""
+    found: Counter[tuple[str, str]] = Counter()
+    for run in manifest["live"]["load"].values():
+        found.update({(run["protocol"], message): count for message, count in run.get("errors", {}).items()})
+    return found
 
 
 def busy_warning(manifest: Mapping[str, Any]) -> str:

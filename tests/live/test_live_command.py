@@ -3,6 +3,8 @@
 import math
 import os
 import random
+import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -13,7 +15,7 @@ from pathlib import Path
 import psutil
 import pytest
 from click.testing import CliRunner
-from live_support import ZONES, needs_etcd, no_leaks, running  # noqa: F401
+from live_support import ZONES, live_run, needs_etcd, no_leaks, running  # noqa: F401
 
 import consensus_bench
 from consensus_bench.cli import group
@@ -25,6 +27,7 @@ from consensus_bench.live import run as run_module
 from consensus_bench.live.calibration import fit_costs
 from consensus_bench.live.deviation import COLUMNS, deviations
 from consensus_bench.live.etcd.binary import option_flags
+from consensus_bench.live.etcd.gateway import Gateway, RequestFailed
 from consensus_bench.live.experiment import _command, run_live
 from consensus_bench.live.scenario import prepare_live
 from consensus_bench.live.wire import Counters
@@ -78,6 +81,54 @@ def test_bad_input_is_rejected_before_any_work(flags, cause, tmp_path, failing_e
 def test_etcd_that_cannot_start_is_reported(tmp_path, failing_etcd):
     with pytest.raises(ConfigError, match="no space left"):
         invoke("live", *SMALL, "--protocols", "etcd", "--duration", "0.2", "--out", tmp_path / "out")
+
+
+@pytest.mark.parametrize(
+    ("log", "cause"),
+    [
+        (
+            '{"level":"panic","msg":"failed to create WAL","error":"no space left on device"}\npanic: failed',
+            "failed to create WAL: no space left on device; set TMPDIR",
+        ),
+        ('{"level":"warn","msg":"slow"}\n{"level":"fatal","msg":"listener failed"}', "status 2: listener failed$"),
+        ("panic: runtime error", "status 2: panic: runtime error$"),
+        ("flag provided but not defined: -logger", "-logger$"),
+    ],
+)
+def test_the_cause_of_etcds_exit_is_found_above_its_stack_trace(log, cause, tmp_path, failing_etcd):
+    (tmp_path / "log").write_text(log + "\n\tmain.go:28 +0x17" * 300 + "\n")
+    (tmp_path / "etcd").write_text(f'#!/bin/sh\necho "etcd Version: 3.6.1"\ncat {tmp_path}/log >&2\nexit 2\n')
+    with pytest.raises(ConfigError, match=cause):
+        live_run("etcd").measure()
+
+
+@pytest.mark.slow
+@needs_etcd
+def test_a_full_storage_quota_stops_the_run(tmp_path):
+    (etcd := tmp_path / "etcd").write_text('#!/bin/sh\nexec etcd "$@" --quota-backend-bytes=100000\n')
+    etcd.chmod(0o755)
+    with pytest.raises(ConfigError, match="database space exceeded"):
+        invoke("live", *SMALL, "--protocols", "etcd", "--etcd", etcd, "--size", "200KB", "--out", tmp_path / "out")
+
+
+@pytest.mark.slow
+@needs_etcd
+def test_the_folder_records_etcds_errors_and_its_binary(tmp_path, monkeypatch):
+    execute, failures = Gateway.execute, [RequestFailed("<b>leader changed", 14) for _ in range(3)]
+
+    async def fail_at_first(gateway, command):
+        if failures:
+            raise failures.pop()
+        return await execute(gateway, command)
+
+    monkeypatch.setattr(Gateway, "execute", fail_at_first)
+    (etcd := tmp_path / "my etcd").symlink_to(shutil.which("etcd"))
+    flags = ["--protocols", "etcd", "--etcd", etcd, "--read-percent", 100, "--duration", 1, "--out", tmp_path / "out"]
+    invoke("live", *SMALL, *flags)
+    run = consensus_bench.load(tmp_path / "out")
+    assert shlex.split(run.manifest["command"])[-2:] == ["--etcd", str(etcd)]
+    assert live_sections(run.folder, run.manifest)[0].tables[-1].rows == [["etcd", "<b>leader changed", "3"]]
+    assert "<b>leader" not in (run.folder / "report.html").read_text()
 
 
 @pytest.mark.parametrize(("flags", "heartbeat"), [({}, 70), ({"options": {"*": {"heartbeat_ms": 50}}}, 50)])

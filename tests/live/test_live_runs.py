@@ -2,12 +2,13 @@
 
 import asyncio
 import io
+import json
 import random
 import socket
 import sys
 import threading
 import time
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 from types import SimpleNamespace
 
 import pytest
@@ -20,6 +21,8 @@ from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.measure import ANSWERED, LINEARIZABILITY, NO_ERROR
 from consensus_bench.live import timing
 from consensus_bench.live.driver import Driver
+from consensus_bench.live.etcd.cluster import EtcdCluster
+from consensus_bench.live.etcd.gateway import Gateway
 from consensus_bench.live.etcd.timestamps import TimestampedSocket
 from consensus_bench.live.replicas import ReplicaCluster
 from consensus_bench.live.sandbox import Sandbox
@@ -75,6 +78,35 @@ def test_another_leader_takes_over(protocol, fault):
     assert run.cluster.sites[leader] not in run.fault_log[0].target
     assert (column(table, "given_up_ns") != NEVER).any() == (protocol == "etcd")
     assert len(set(column(table, "value"))) == len(table)
+
+
+@pytest.mark.parametrize(
+    ("kind", "code", "message", "outcome"),
+    [
+        ("get", 14, "etcdserver: leader changed", "answered"),
+        ("put", 14, "etcdserver: leader changed", "left to the client"),
+        ("swap", 14, "etcdserver: request timed out", "left to the client"),
+        ("get", 2, "raft proposal dropped", "left to the client"),
+        ("put", 8, "etcdserver: too many requests", "left to the client"),
+        ("put", 8, "etcdserver: mvcc: database space exceeded", "stops the run"),
+        ("put", 3, "etcdserver: request is too large", "stops the run"),
+    ],
+)
+def test_an_error_of_etcd_is_handled_by_its_cause(kind, code, message, outcome, monkeypatch):
+    replies, responses = [(503, json.dumps({"code": code, "message": message}).encode()), (200, b"{}")], []
+
+    async def exchange(_gateway, _request):
+        return replies.pop(0)
+
+    monkeypatch.setattr(Gateway, "_exchange", exchange)
+    with Sandbox() as sandbox:
+        cluster = EtcdCluster(live_run("raft-etcd").settings, sandbox, None)
+        cluster.serving.add(0)
+        cluster.on_response = lambda *response: responses.append(response)
+        with pytest.raises(ConfigError, match=message) if outcome == "stops the run" else nullcontext():
+            asyncio.run(cluster._request(0, Command(0, 1, kind, 1, 1)))
+    assert (len(responses), len(replies)) == ((1, 0) if outcome == "answered" else (0, 1))
+    assert cluster.errors == ({} if outcome == "stops the run" else {message: 1})
 
 
 def test_user_protocol_survives_a_crash_of_its_only_copy():

@@ -15,6 +15,8 @@ from subprocess import DEVNULL, Popen
 from time import monotonic_ns
 from typing import Final
 
+import msgspec
+
 from consensus_bench.contract import Command, ConfigError
 from consensus_bench.live.cluster import LiveCluster
 from consensus_bench.live.etcd.binary import Binary, environment, option_flags
@@ -33,6 +35,14 @@ _LOG_EVENTS: Final = {
     "stepped down to follower since quorum is not active": "suspected",
 }
 _RETRY_S: Final = 0.05
+_READ_BACKOFF_S: Final = 0.025
+"""``defaultBackoffWaitBetween`` in etcd's client/v3/options.go."""
+
+
+class _LogRecord(msgspec.Struct):
+    level: str
+    msg: str
+    error: str = ""
 
 
 class EtcdCluster(LiveCluster):
@@ -48,6 +58,7 @@ class EtcdCluster(LiveCluster):
         self._peer_ports = [sandbox.reserve_port() for _ in self.members]
         self._gateways = [Gateway(sandbox.reserve_port()) for _ in self.members]
         self._ids: dict[int, str] = {}
+        self._exit_causes: dict[int, str] = {}
         self._flags = {
             **option_flags(settings.options, len(self.members)),
             "initial-cluster": ",".join(f"member{member}={url}" for member, url in enumerate(self._urls)),
@@ -104,6 +115,7 @@ class EtcdCluster(LiveCluster):
             "listen-client-urls": _url(self._gateways[member].port),
             "advertise-client-urls": _url(self._gateways[member].port),
         }
+        self._exit_causes.pop(member, None)
         command = [self._binary.path, *(f"--{name}={value}" for name, value in flags.items())]
         process = self.processes[member] = self.sandbox.spawn(command, stdin=DEVNULL, env=environment())
         self.tasks.spawn(self._supervise(member, process))
@@ -127,19 +139,52 @@ class EtcdCluster(LiveCluster):
             self.tasks.spawn(self._request(member, command))
 
     async def _request(self, member: int, command: Command) -> None:
-        with suppress(RequestFailed, TimeoutError):
+        with suppress(RequestFailed, TimeoutError):  # the client retries when its own timer fires
             async with asyncio.timeout(self.settings.client_timeout_ms / 1000):
-                result = await self._gateways[member].execute(command)
+                result = await self._execute(member, command)
             now = self.clock.now()
             self.on_response(member, Response(command.client, command.sequence, result, now, now), now)
 
+    async def _execute(self, member: int, command: Command) -> int:
+        """Run a command and count its errors. Like etcd's client (client/v3/retry.go), repeat a read while the member
+        reports that it is unavailable, as it does when the leader changes."""
+        while True:
+            try:
+                return await self._gateways[member].execute(command)
+            except RequestFailed as error:
+                if error.is_permanent:
+                    hint = "; reduce --size, --duration or the load" if "space exceeded" in str(error) else ""
+                    raise ConfigError(f"etcd at {self.sites[member]} refuses requests: {error}{hint}") from error
+                if member in self.serving:  # a killed member's connections break without an error from etcd
+                    self.errors[str(error)] += 1
+                if command.kind != "get" or not error.is_unavailable:
+                    raise
+            await asyncio.sleep(_READ_BACKOFF_S)
+
     def _on_log(self, member: int, line: str) -> None:
+        if cause := _fatal_cause(line):
+            self._exit_causes.setdefault(member, cause)  # a stack trace follows, which can be longer than the kept log
         for text, event in _LOG_EVENTS.items():
             if text in line:
                 self._note(member, Note(self.clock.now(), event))
 
     def _exit_error(self, member: int, status: int, log: Sequence[str]) -> Exception:
-        return ConfigError(f"etcd at {self.sites[member]} exited with status {status}: {log[-1][:300]}")
+        cause = self._exit_causes.get(member) or next(filter(str.strip, reversed(log)), "no message")
+        text = f"etcd at {self.sites[member]} exited with status {status}: {' '.join(cause.split())[:300]}"
+        if "no space left" in cause or "disk quota exceeded" in cause:
+            text += f"; set TMPDIR to a folder with more space than {self.sandbox.directory.parent}"
+        return ConfigError(text)
+
+
+def _fatal_cause(line: str) -> str:
+    """Return the cause in a log line that announces the end of the process, or "" for any other line."""
+    if line.startswith(("panic: ", "fatal error: ", "flag provided but not defined", "invalid value ")):
+        return line
+    try:
+        record = msgspec.json.decode(line, type=_LogRecord)
+    except msgspec.MsgspecError:
+        return ""
+    return ": ".join(filter(None, (record.msg, record.error))) if record.level in ("panic", "fatal") else ""
 
 
 def _url(port: int) -> str:

@@ -14,10 +14,33 @@ from consensus_bench.simulation.operations import NEVER
 
 MAX_CONNECTIONS: Final = 1024
 _VALUE_BYTES: Final = 8
+# gRPC status codes; api/v3rpc/rpctypes/error.go assigns them to etcd's errors.
+_INVALID_ARGUMENT, _PERMISSION_DENIED, _RESOURCE_EXHAUSTED, _UNAVAILABLE, _DATA_LOSS = 3, 7, 8, 14, 15
 
 
 class RequestFailed(Exception):
     """etcd returned an error, or the connection broke. A write may still have taken effect."""
+
+    def __init__(self, message: str = "", code: int | None = None) -> None:
+        super().__init__(message)
+        self.code = code
+
+    @property
+    def is_unavailable(self) -> bool:
+        """Whether etcd's own client would repeat the request if it is a read."""
+        return self.code == _UNAVAILABLE
+
+    @property
+    def is_permanent(self) -> bool:
+        """Whether the error lasts until an operator intervenes."""
+        if self.code == _RESOURCE_EXHAUSTED:
+            return "too many requests" not in str(self)  # that one is backpressure
+        return self.code in (_INVALID_ARGUMENT, _PERMISSION_DENIED, _DATA_LOSS)
+
+
+class _ErrorBody(msgspec.Struct):
+    code: int
+    message: str
 
 
 class Gateway:
@@ -49,9 +72,9 @@ class Gateway:
             async with self._slots:
                 status, response = await self._exchange(head.encode() + body)
         except (ConnectionError, EOFError) as error:
-            raise RequestFailed(str(error)) from error
+            raise RequestFailed("the connection failed") from error
         if status != 200:
-            raise RequestFailed(response.decode(errors="replace"))
+            raise _failure(status, response)
         return msgspec.json.decode(response)
 
     async def _exchange(self, request: bytes) -> tuple[int, bytes]:
@@ -69,6 +92,14 @@ class Gateway:
         """Close the idle connections."""
         while self._idle:
             self._idle.pop()[1].close()
+
+
+def _failure(status: int, body: bytes) -> RequestFailed:
+    try:
+        error = msgspec.json.decode(body, type=_ErrorBody)
+    except (msgspec.MsgspecError, UnicodeError):
+        return RequestFailed(f"HTTP status {status}")
+    return RequestFailed(" ".join(error.message.split())[:200], error.code)
 
 
 async def _read_response(reader: asyncio.StreamReader) -> tuple[int, bytes]:
