@@ -65,7 +65,7 @@ def changes(before: str | Path, after: str | Path) -> tuple[list[Change], list[s
         raise ConfigError(f"diff: {before} and {after} have no protocol with the same seed in common")
     found: list[Change] = []
     p_values: list[float] = []
-    for key, rows in both.groupby(level=names[0][:-1], sort=False, observed=True):
+    for key, rows in both.groupby(names[0][:-1], sort=False, observed=True):
         where = dict(zip(names[0], key, strict=False))
         for column in tables[0].columns.intersection(tables[1].columns):  # an older release may lack some metrics
             pairs = rows[[column, f"{column} after"]].dropna().astype(float)

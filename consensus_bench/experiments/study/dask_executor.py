@@ -60,7 +60,7 @@ class Cluster:
     def processes(self) -> int:
         """The current number of workers, each of which executes one run at a time."""
         with self._connected():
-            return len(self._client.sync(self._client.scheduler.ncores, callback_timeout=RESPONSE_TIMEOUT_S))
+            return len(self._client.nthreads(callback_timeout=RESPONSE_TIMEOUT_S))
 
     def close(self) -> None:
         """Disconnect, leaving the cluster running."""
