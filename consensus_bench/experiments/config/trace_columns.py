@@ -44,8 +44,8 @@ _LOOSE: Final = {
     ),
     "operation": (r"\b(op|operation|command|cmd|verb|method|action)( (name|type|code))?$|^(io ?type|rw)$", r"$^"),
     "key": (
-        r"\b(key|uri|url|path|lbn|lba|filename)$|\b(key|obj|object|blob|block|file|item) (id|name|hash)$",
-        r"\b(size|len|length|count|api|idempotency|referr?er)\b",
+        r"\b(key|uri|url|path|uri stem|lbn|lba|filename)$|\b(key|obj|object|blob|block|file|item) (id|name|hash)$",
+        r"\b(size|len|length|count|headers?|api|idempotency|referr?er)\b",
     ),
     "size": (r"\b(size|bytes|len|length)\b", r"\b(key|id|headers?|batch|queue|category|total)\b"),
     "site": (r"\b(region|site|datacenter|dc|location|city|zone|az|pop|colo)\b", r"\btime zone\b"),
@@ -53,7 +53,7 @@ _LOOSE: Final = {
 }
 """For each role, a pattern that the words of a loose title match, and one that they must not match."""
 _NOT_CONCLUSIVE: Final = {
-    "size": r"\b(response|resp|return|sent|out|disk)\b",
+    "size": r"\b(response|resp|return|sent|out|sc|disk)\b",
     "site": r"\b(dest|destination|dst|to|target|server|bucket|storage|replica|leader)\b",
     "count": r"^(?!(n |num ?)?((op|operation|req|request)s? ?)?(count|cnt)?$)",
 }
@@ -227,7 +227,7 @@ def _best(columns: Sequence[Column], role: str, untitled: bool = False) -> list[
 def _fits(column: Column, role: str) -> bool:
     if role == "count":
         return all(cell.isdecimal() and cell != "0" for cell in column.values) and bool({*column.values} - {"1"})
-    return column.mostly(lambda cell: is_missing(cell) or is_number(cell)) if role == "size" else bool(column.values)
+    return column.mostly(lambda cell: role != "size" or is_missing(cell) or cell[0].isdigit())
 
 
 def _operation(columns: Sequence[Column]) -> list[Column]:
@@ -249,6 +249,8 @@ def _time(columns: Sequence[Column]) -> list[Column]:
         each for each in columns if each.is_exact("time") or (each.rank("time") < _UNTITLED and _may_be_time(each))
     ]
     titled = _best([each for each in plausible if each.time_form or each.is_exact("time")] or plausible, "time")
+    if not stamps and len(titled) == 1 and titled[0].time_form == NUMBER and not titled[0].is_ordered:
+        return [*titled, *filter(_may_be_clock, columns)]  # the title may stand for a duration
     if not (stamps and titled) or any(each in stamps for each in titled):
         return [each for each in titled if each in stamps] or stamps or titled
     rival, stamp = titled[0], stamps[0]
@@ -263,6 +265,12 @@ def _time(columns: Sequence[Column]) -> list[Column]:
 def _may_be_time(column: Column) -> bool:
     """Whether the values of a loosely titled column may be arrival times, if perhaps in an unknown format."""
     return column.is_ordered and column.time_form != DAY if column.time_form else bool(column.values)
+
+
+def _may_be_clock(column: Column) -> bool:
+    text = " ".join(column.words)
+    is_titled = column.rank("time") < _UNTITLED or (column.unit("time") and not re.search(_LOOSE["time"][1], text))
+    return bool(is_titled) and len(column.values) >= 5 and column.is_ordered and column.varies and text != "offset"
 
 
 def _holds_timestamps(column: Column) -> bool:

@@ -32,6 +32,8 @@ class TraceTable:
         self.delimiter = sheet.delimiter.strip()
         self.filtered = 0
         head = list(islice(rows, _SAMPLE_ROWS))
+        if not (head or self.header):
+            raise ConfigError(f"{file}: no column for time, operation, key, because the file holds no table")
         wanted = {
             named(self._columns(head), "row_filter", name, file)[0].number: value.casefold()
             for name, value in pairs(layout.row_filter).items()
@@ -40,7 +42,7 @@ class TraceTable:
         sample = list(islice(rows, _SAMPLE_ROWS))
         self.columns = self._columns(sample)
         self.rows = chain(sample, rows)
-        if self.header and not sample:
+        if not sample:
             raise ConfigError(f"{file}: the trace has no operations{' that match workload.row_filter' * bool(wanted)}")
 
     def _columns(self, rows: Sequence[Row]) -> list[Column]:
@@ -72,7 +74,7 @@ class TraceTable:
         if self.header:
             return f"its columns are {listing((column.label for column in self.columns), 30)}"
         first = (f"{column.number + 1} ({''.join(column.values[:1])})" for column in self.columns)
-        return f"it has no header, and its columns are {listing(first, 30)}" if self.columns else "it has no table"
+        return f"it has no header, and its columns are {listing(first, 30)}"
 
 
 def _find(data: bytes, file: str, layout: TraceLayout) -> tuple[Sheet, Row | None, Iterator[Row]]:
@@ -81,18 +83,24 @@ def _find(data: bytes, file: str, layout: TraceLayout) -> tuple[Sheet, Row | Non
     for delimiter in dict.fromkeys([layout.delimiter, layout.delimiter or "comma"]):
         for sheet in parse_sheets(data, file, delimiter, _flat_records):
             head: list[Row] = []
-            for row in islice(sheet.rows, MAX_TITLE_ROWS):
+            for row in map(_without_directive, islice(sheet.rows, MAX_TITLE_ROWS)):
                 if len(roles_in(row.cells, layout, exact=True)) == len(REQUIRED):
                     return sheet, row, sheet.rows
                 head.append(row)
             header, start = _header(head, layout)
             has_operations = any(is_operation(cell) for row in head[start:] for cell in row.cells if " " not in cell)
             score = len(roles_in(header.cells, layout)) if header else 0, has_operations
-            found.append((score, sheet, header, chain(head[start:], sheet.rows)))
+            comments = [] if header else [row for row in head[:start] if row.is_comment]  # "#N/A" may start a data row
+            found.append((score, sheet, header, chain(comments, head[start:], sheet.rows)))
         # Keys such as "user|7" mislead the detection of the delimiter. They leave commas in the first cell.
         if not (found and found[0][1].delimiter not in ("", ",") and any("," in row.cell(0) for row in head)):
             break
     return max(found, key=lambda each: each[0])[1:] if found else (Sheet(iter(())), None, iter(()))
+
+
+def _without_directive(row: Row) -> Row:
+    """The W3C extended log format writes its header as "#Fields: date time ...", always with spaces."""
+    return row.with_cells(" ".join(row.cells).split()[1:]) if row.is_comment and row.cell(0)[:7] == "Fields:" else row
 
 
 def _header(head: Sequence[Row], layout: TraceLayout) -> tuple[Row | None, int]:

@@ -70,9 +70,10 @@ def resolution(times: NDArray[Any], operations: int, unit_ns: int) -> int:
     elif tick < _MS <= steps.min():  # a tick such as 1/64 s, rounded to fewer digits
         multiples = steps / np.median(steps[steps < 1.5 * steps.min()])
         tick = int(steps.min()) if np.abs(multiples - multiples.round()).max() < 0.1 else tick
-    # On a fine clock, a few equal times are more likely to be intended.
-    shared = operations > (1 if tick >= _SECOND else 2) * (len(steps) + 1)
-    return tick if shared and tick >= _MS else 0
+    if operations > 2 * (len(steps) + 1):
+        return tick if tick >= _MS else 0
+    # A few equal times are likely to be intended, unless the clock has only whole seconds.
+    return _SECOND if operations > len(steps) + 1 and tick % _SECOND == 0 else 0
 
 
 def spread(times: NDArray[Any], counts: NDArray[Any], tick: int) -> tuple[NDArray[Any], NDArray[Any]]:

@@ -88,6 +88,7 @@ def test_the_arrival_time_is_found_by_title_and_values(header, template):
     [
         ("request_time", "{took}", "no column for time.*request_time, op, key.*workload.time_column"),
         ("time,logged", "{took},{iso}", "'time'.*'logged'.*workload.time_column"),
+        ("time,sent_ms", "{took},{n}00", "'time'.*'sent_ms'.*workload.time_column"),
         ("a,b", "{iso},{iso}.5", "'a'.*'b'.*workload.time_column"),
         ("time", "04/03/2025 05:06:{n:02}", "t:2: .*workload.time_format"),
         ("time,size", "{n},{n}0MB", "t:4: .*workload.max_size"),
@@ -142,6 +143,11 @@ LAYOUTS = {
               ("POST", "GET")),
         {"key_column": "6", "key_pattern": r" (\S+)", "size_column": "8"},
     ),
+    "fields directive": (
+        table("#Version: 1.0\n#Fields: date time cs-method cs-uri-stem cs-bytes time-taken",
+              "2025-03-04 05:06:{n:02} {op} /{key} 64 {took}"),
+        {},
+    ),
     "day first": (
         table("day;clock;op;key;bytes", "04.03.2025;05:06:{n:02};{op};{key};64"),
         {"time_column": "day+clock", "time_format": "%d.%m.%Y %H:%M:%S"},
@@ -159,6 +165,11 @@ def test_layouts(name):
 def test_a_file_without_a_header_is_described():
     with pytest.raises(ConfigError, match=r"1 \(0\), 2 \(ns:k0\), 3 \(5\).*time_column.*key_column"):
         parse(LAYOUTS["no header"][0])
+
+
+def test_a_first_row_that_looks_like_a_comment_is_not_dropped():
+    with pytest.raises(ConfigError, match=r"t:1: .*comment"):
+        parse("#N/A,a,put\n1,b,get\n", time_column="1", key_column="2")
 
 
 def test_an_audit_log_is_filtered_and_its_skipped_rows_are_counted():
@@ -227,9 +238,10 @@ def test_rows_are_spread_over_a_coarse_clock(title, clock):
     assert len({ms for ms, _, _ in rows(parse(text, time_resolution="0"))}) == len({*map(clock, range(3000))})
 
 
-def test_equal_times_on_a_fine_clock_stay_together():
-    trace = parse("time_ms,op,key\n" + "".join(f"{ms},put,a\n" for ms in (0, 0, 100, 100, 200)))
-    assert [ms for ms, _, _ in rows(trace)] == [0, 0, 100, 100, 200]
+@pytest.mark.parametrize(("unit", "expected"), [("ms", [0, 0, 10, 10, 20]), ("s", [0, 500, 10_000, 10_500, 20_000])])
+def test_a_few_equal_times_are_spread_only_over_a_whole_second(unit, expected):
+    trace = parse(f"time_{unit},op,key\n" + "".join(f"{time},put,a\n" for time in (0, 0, 10, 10, 20)))
+    assert [ms for ms, _, _ in rows(trace)] == expected
 
 
 @settings(max_examples=30, deadline=None)
@@ -274,6 +286,7 @@ def test_loosely_titled_columns_set_the_site_and_the_size():
     assert (prepared.client_sites, prepared.workload.size) == (("ap-northeast-1",), 65536)
     assert prepare(prepared.scenario).replay == prepared.replay
     assert setup(LOOSE, site_map={"aws:ap-northeast-1": "Dublin"}).client_sites == ("eu-west-1",)
+    assert parse(LOOSE.replace("65536", "65 536")).mean_size == 65536
     assert (parse(LOOSE, size_column="none").rows["size"] == NO_SIZE).all()
 
 
