@@ -372,4 +372,5 @@ def test_violation_is_found_despite_many_indeterminate_operations() -> None:
 )
 def test_a_key_with_one_operation_matches_brute_force(kind, value, result, answered, initial):
     operations = [Operation(1, "x", kind, value, result, 0, answered)]
-    assert (check_operations(operations, initial=initial).verdict == "holds") == by_brute_force(operations, initial)
+    check = check_operations(operations, *["cas-register"] * (kind == "cas"), initial=initial)
+    assert (check.verdict == "holds") == by_brute_force(operations, initial)
