@@ -136,14 +136,14 @@ found.figure(width=6, font_size=10, labels=names)
 
 # %% [markdown]
 # The break-even point depends on the site and the load. Clients near the leader gain nothing from EPaxos, and distant
-# clients gain the most. More clients cause more contention on the hot key. The table shows the break-even conflict rate
-# in percent.
+# clients gain the most. More clients cause more contention on the hot key. The table shows the measured conflict rates,
+# in percent, between which the lines cross.
 
 
 # %%
 def break_even(clients: int, site: str) -> str:
-    crossings = consensus_bench.plot(study, "conflict", where={"clients": clients}, site=site).crossings()
-    return ", ".join(f"{at.mean:.1f} ± {at.half:.1f}" for _, _, at, _ in crossings) or "no crossing"
+    plot = consensus_bench.plot(study, "conflict", where={"clients": clients}, site=site)
+    return ", ".join("{:g} to {:g}".format(*plot.bracket(each)) for each in plot.crossings()) or "no crossing"
 
 
 loads = sorted(table["clients"].unique())

@@ -30,9 +30,9 @@ class Fault(
 ):
     """Base class of faults. ``target`` selects replicas, sites or links (targets.py).
 
-    ``survivable`` marks the kinds that random fault schedules use by default. They stay within the crash-recovery model
-    and leave disks readable. ``stops`` marks the kinds that stop a process; by default, random schedules apply them to
-    at most a minority of the replicas at a time.
+    ``survivable`` marks the kinds that stay within the crash-recovery model and leave disks readable. ``stops`` marks
+    the kinds that stop a process; by default, random schedules apply them to at most a minority of the replicas at a
+    time.
     """
 
     survivable: ClassVar[bool] = False
