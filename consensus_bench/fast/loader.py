@@ -72,7 +72,7 @@ def activate() -> bool:
 def _damage(folder: Path) -> str:
     """Name a missing or truncated file of the build. Loading a truncated library would kill the process."""
     found = _sizes(folder)
-    expected = json.loads((folder / MANIFEST).read_bytes()).get("sizes", {})
+    expected = dict(json.loads((folder / MANIFEST).read_bytes()).get("sizes", {}))
     return next((f"{name} is missing or damaged" for name, size in expected.items() if found.get(name) != size), "")
 
 
@@ -125,6 +125,7 @@ def staleness(folder: Path) -> str:
     try:
         manifest = json.loads((folder / MANIFEST).read_bytes())
         abi, sources = manifest["abi"], dict(manifest["sources"])
+        dict(manifest.get("sizes", {}))  # only validated here
     except (OSError, ValueError, KeyError, TypeError):
         return "built by another version"
     if abi != EXTENSION_SUFFIXES[0]:

@@ -35,6 +35,7 @@ def folder(tmp_path):
         ({"sources": {"deleted.py": "0"}}, "deleted.py"),
         ({"abi": ".cpython-27.so"}, "Python"),
         ({"sources": None}, "version"),
+        ({"sizes": None}, "version"),
     ],
 )
 def test_a_stale_build_is_reported_once_and_not_used(folder, monkeypatch, capsys, change, cause):
