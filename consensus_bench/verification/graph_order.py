@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right, insort
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from typing import Any, NoReturn
 
 from consensus_bench.contract import (
@@ -28,14 +28,14 @@ from consensus_bench.verification.order import (
 )
 
 
-def _highest_dependencies(deps: Any, replicas: int) -> Sequence[int]:
-    """Return the highest instance number in ``deps`` for each replica, or -1 if there is none."""
-    if isinstance(deps, tuple) and deps and type(deps[0]) is int:
-        return deps
-    last = [-1] * replicas
-    for replica, number in deps:
-        last[replica] = max(last[replica], number)
-    return last
+def is_vector(deps: Any) -> bool:
+    """Whether ``deps`` holds the highest instance number of each replica, rather than a set of instances."""
+    return isinstance(deps, tuple) and len(deps) > 0 and type(deps[0]) is int
+
+
+def depends_on(deps: Any, leader: int, number: int) -> bool:
+    """Whether ``deps``, in either format of ``Context.commit``, includes the instance (``leader``, ``number``)."""
+    return bool(number <= deps[leader] if is_vector(deps) else (leader, number) in deps)
 
 
 class _Key:
@@ -124,7 +124,7 @@ class GraphOrder:
             if known is None:
                 decisions[number] = decision
                 if hasattr(decision, "deps"):
-                    self._check_dependencies(leader, number, _highest_dependencies(decision.deps, replicas))
+                    self._check_dependencies(leader, number, decision.deps)
             elif known != decision:
                 raise_different_decision(replica, position, known, decision)
 
@@ -157,22 +157,26 @@ class GraphOrder:
 
         return committed, decided, executed
 
-    def _check_dependencies(self, leader: int, number: int, upto: Sequence[int]) -> None:
+    def _check_dependencies(self, leader: int, number: int, deps: Any) -> None:
         """Check that a newly committed instance depends on each interfering committed instance, or vice versa.
 
-        ``upto`` is the new instance's highest dependency for each replica. A dependency on an instance counts as a
-        dependency on all lower-numbered instances of the same replica, even if ``deps`` is a set.
+        A vector ``deps`` includes all lower-numbered instances of each replica. A set includes only its members.
         """
         chosen = self._chosen[leader][number]
         if chosen.command.kind == "noop":
             return
         command, instances = chosen.command, chosen.key.instances
+        vector = is_vector(deps)
         for row, numbers in instances.items():
-            if numbers[-1] > upto[row]:
-                for other in numbers[bisect_right(numbers, upto[row]) :]:
+            upto: int = deps[row] if vector else -1
+            if numbers[-1] > upto:
+                for other in numbers[bisect_right(numbers, upto) :]:
                     known = self._chosen[row][other]
-                    other_upto = _highest_dependencies(self._decisions[row][other].deps, self._replicas)
-                    if other_upto[leader] < number and interferes(known.command, command):
+                    if (
+                        (vector or (row, other) not in deps)
+                        and not depends_on(self._decisions[row][other].deps, leader, number)
+                        and interferes(known.command, command)
+                    ):
                         raise PropertyViolated(
                             AGREEMENT,
                             f"neither {command} of instance {(leader, number)} nor {known.command} of instance "

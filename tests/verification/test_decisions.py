@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -78,6 +79,21 @@ def test_dependency_check_is_independent_of_commit_order(in_order: bool) -> None
     for position, command, deps in decisions if in_order else reversed(decisions):
         commit(verifier, 2, position, command, deps)
     assert verifier.finish()[0].checked == 3
+
+
+@pytest.mark.parametrize("in_order", [True, False], ids=["in order", "reversed"])
+@pytest.mark.parametrize(
+    ("deps", "holds"),
+    [({(0, 1)}, False), (((0, 1),), False), ({(0, 0)}, True), (((0, 0), (0, 1)), True), ((1, -1, -1), True)],
+)
+def test_a_set_of_dependencies_includes_only_its_members(deps: Any, holds: bool, in_order: bool) -> None:
+    """Instance (0, 1) has another key, so a dependency on it does not order (1, 0) after (0, 0)."""
+    decisions = [((0, 0), A, set()), ((0, 1), Command(9, 1, "put", "other key", 1), set()), ((1, 0), B, deps)]
+    verifier = Verifier(3, "graph")
+    with nullcontext() if holds else pytest.raises(PropertyViolated, match="agreement: neither"):
+        for position, command, given in decisions if in_order else reversed(decisions):
+            commit(verifier, 2, position, command, given)
+        assert verifier.finish()[0].checked == 3
 
 
 def spec_of(protocol: type) -> str:
