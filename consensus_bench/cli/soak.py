@@ -16,7 +16,10 @@ from consensus_bench.contract.errors import ConfigError
 if TYPE_CHECKING:
     from consensus_bench.api.fault_injection import SoakResult
 
-SHOWN = ["runs", "violations", "not_decided", "operations", "faults", "elections", "schedules", "unanswered"]
+SHOWN = [
+    "runs", "violations", "not_decided", "operations", "faults", "elections", "schedules", "unanswered", "pairs",
+    "pairs_reached",
+]  # fmt: skip
 """The counters of the summary that are printed."""
 
 
@@ -71,7 +74,7 @@ def command(ctx: click.Context, /, protocol: str, strict: bool, as_json: bool, q
 
 def _print_summary(result: SoakResult, as_json: bool, quiet: bool) -> None:
     from consensus_bench.checking.soak.campaign import summary_sentence
-    from consensus_bench.checking.soak.tables import statistic_label
+    from consensus_bench.checking.soak.tables import statistic_label, untested
 
     if as_json:
         data = {
@@ -87,6 +90,8 @@ def _print_summary(result: SoakResult, as_json: bool, quiet: bool) -> None:
         width = max(len(statistic_label(name)) for name in SHOWN)
         for name in SHOWN:
             click.echo(f"{statistic_label(name):<{width}}{result.summary.get(name, 0):>14,}")
+        for line in untested(result.summary):
+            click.echo(line)
         click.echo(f"{result.folder / 'summary.md'}{CACHED if result.reused else ''}")
 
 

@@ -131,17 +131,22 @@ def display_name(spec: str) -> str:
     return (find_protocol(spec).name or spec.rpartition(":")[2]) if ".py:" in spec else spec
 
 
-def make_options(protocol: type[Replica], settings: dict[str, Any], size: int) -> Options:
-    """Build and validate a protocol's options. Values in ``settings`` may be strings, as given with ``--set``."""
+def parse_options(protocol: type[Replica], settings: dict[str, Any]) -> Options:
+    """Build a protocol's options, checking only the names and types. Values may be strings, as given with ``--set``."""
     known = protocol.options_type.__struct_fields__
     for name in settings:
         if name not in known:
             raise ConfigError(f"option '{protocol.name}.{name}' is unknown{did_you_mean(name, sorted(known))}")
     try:
         values = {name: _parsed(value) for name, value in settings.items()}
-        options = msgspec.convert(values, protocol.options_type, strict=False)
+        return msgspec.convert(values, protocol.options_type, strict=False)
     except msgspec.ValidationError as error:
         raise ConfigError(f"option of {protocol.name}: {error}") from error
+
+
+def make_options(protocol: type[Replica], settings: dict[str, Any], size: int) -> Options:
+    """Build and validate a protocol's options. Values in ``settings`` may be strings, as given with ``--set``."""
+    options = parse_options(protocol, settings)
     try:
         options.validate(size)
     except ConfigError as error:

@@ -15,6 +15,11 @@ from consensus_bench.contract.storage import CORRUPT
 from consensus_bench.contract.values import Ballot, Command, Message, Position, ReplicaId, TimerName, handler_name
 
 NS_PER_MS: Final = 1_000_000
+INVARIANTS: Final = (
+    "durable decisions", "durable no-ops", "durable state", "votes", "elections", "safe proposals", "reads",
+    "conflicts", "fresh instances", "steady state", "healthy sites",
+)  # fmt: skip
+"""The checks of ``soak`` that assume a particular design, and that a protocol may list in ``Replica.exempt_from``."""
 
 
 def ns(milliseconds: float) -> int:
@@ -137,14 +142,24 @@ class Replica(State, metaclass=ABCMeta):
     With "entry" or "log", randomized runs check stricter invariants. They also expect a leader to step down when it
     learns of a decision at a higher ballot.
     """
+    exempt_from: ClassVar[Mapping[str, str]] = {}
+    """The invariants of ``soak`` that do not apply to this protocol, each with the reason (docs/soak.md#exemptions).
+    Agreement, linearizability and the other properties that clients can observe are always checked."""
 
     @classmethod
     def prepare(cls) -> None:
-        """Build the handler table. Raises ``TypeError`` if a message type has no handler."""
+        """Build the handler table. Raises ``TypeError`` if a message type has no handler or an exemption is invalid."""
         cls.handlers = {m: handler_name(m) for m in cls.messages}
         missing = [name for name in cls.handlers.values() if not callable(getattr(cls, name, None))]
         if missing:
             raise TypeError(f"{cls.__name__} has no handler {', '.join(missing)}")
+        if not isinstance(cls.exempt_from, Mapping):
+            raise TypeError(f"{cls.__name__}.exempt_from must map the name of each invariant to a reason")
+        for name, reason in cls.exempt_from.items():
+            if name not in INVARIANTS:
+                raise TypeError(f"{cls.__name__}.exempt_from: {name!r} is not one of {', '.join(INVARIANTS)}")
+            if not (isinstance(reason, str) and reason.strip()):
+                raise TypeError(f"{cls.__name__}.exempt_from: {name!r} needs a reason")
 
     def __init__(self, me: ReplicaId, cluster: Cluster, options: Any) -> None:
         self.me = me
@@ -182,6 +197,11 @@ class Replica(State, metaclass=ABCMeta):
     def check(self) -> None:
         """Assert local invariants. The model checker and the test harness (checking/harness) call this after each step
         that has an effect. Benchmark runs do not call it."""
+
+
+def exemption_hint(invariant: str) -> str:
+    """Return the end of a violation's message, which names the invariant and the way to declare an exemption."""
+    return f" (invariant '{invariant}'; a protocol to which it does not apply lists it in exempt_from)"
 
 
 def checked_view(replica: Replica) -> View:

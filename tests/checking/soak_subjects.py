@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, ClassVar
 
-from consensus_bench.contract import Command, Context, Replica, View
+from consensus_bench.contract import NOOP, Command, Context, Entry, Message, Replica, View
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.raft import Raft
 
@@ -79,3 +79,71 @@ class EntriesAreText(ViewIsADict):
     def view(self) -> Any:
         entries: Any = {0: "accepted"}
         return View(entries, (0, 0))
+
+
+class DropsEntriesAfterSnapshot(Raft):
+    """Discards the entries that follow an installed snapshot even if its log matches the snapshot."""
+
+    __slots__ = ()
+
+    def on_install_snapshot(self, ctx: Context, source: int, message: Any) -> None:
+        position, log = message.snapshot.position, self.log
+        is_inside = message.term >= self.current_term and self.commit_index < position < log.last_index
+        if is_inside and log.holds(position, message.last_term):
+            for index in log.begin_after(position, message.last_term):
+                ctx.forget(index)
+        super().on_install_snapshot(ctx, source, message)
+
+
+class RejectsStaleReplies(EPaxos):
+    """Fails when a reply to an earlier recovery of its own arrives while it waits for replies of that type."""
+
+    __slots__ = ()
+
+    def on_validate_ok(self, ctx: Context, source: int, message: Any) -> None:
+        recovery = self.recovering.get(message.instance)
+        assert not (recovery and recovery.stage == recovery.VALIDATING and message.ballot < recovery.ballot), "stale"
+        super().on_validate_ok(ctx, source, message)
+
+
+class Decision(Message, frozen=True):
+    deps: frozenset[tuple[int, int]]
+
+
+class DependsOnTheFuture(ViewIsADict):
+    """Commits each request alone, with dependencies on all its earlier instances and on the next one."""
+
+    __slots__ = ("next",)
+    decides = "graph"
+    exempt_from: ClassVar[Mapping[str, str]] = {"durable decisions": "there is one replica"}
+
+    def on_start(self, ctx: Context) -> None:
+        self.next = 0
+
+    def on_request(self, ctx: Context, command: Command) -> None:
+        ctx.commit((0, self.next), command, Decision(frozenset((0, number) for number in range(self.next + 2))))
+        self.next += 1
+
+    def view(self) -> Any:
+        return View({}, (0, 0))
+
+
+class SkipsAlone(ViewIsADict):
+    """Decides a no-op at the start, and then each request, without a quorum."""
+
+    __slots__ = ("log",)
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.log: list[Command] = []
+
+    def on_start(self, ctx: Context) -> None:
+        self.on_request(ctx, NOOP)
+
+    def on_request(self, ctx: Context, command: Command) -> None:
+        if self.me == 0:
+            ctx.commit(len(self.log), command)
+            self.log.append(command)
+
+    def view(self) -> Any:
+        return View({slot: Entry("committed", command) for slot, command in enumerate(self.log)}, (0, 0))

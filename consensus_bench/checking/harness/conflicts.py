@@ -65,7 +65,7 @@ class ConflictMonitor:
         return ""
 
     def _missing_dependency(self, me: ReplicaId, probe: Command) -> str:
-        deps = self._dependencies(me, probe)
+        _, deps = proposal_of(self._world, me, probe)
         if not isinstance(deps, tuple) or [type(last) for last in deps] != [int] * len(self._votes):
             return ""
         for position, command in self._votes[me].items():
@@ -77,13 +77,16 @@ class ConflictMonitor:
                     )
         return ""
 
-    def _dependencies(self, me: ReplicaId, probe: Command) -> Any:
-        """Return the dependencies that ``me`` would vote for as command leader of ``probe``, or None without a vote."""
-        server = self._world.servers[me]
-        assert server.replica is not None
-        clone, context = server.replica.clone(), Context()
-        context.clock_ns, context.incarnation = self._world.clock(me), server.incarnation
-        clone.on_request(context, probe)
-        for name in [name for tag, name, _ in context.effects if tag == SET_TIMER]:  # a batch timer may delay the vote
-            clone.on_timer(context, name)
-        return next((entry.extra for entry in clone.view().entries.values() if entry.command == probe), None)
+
+def proposal_of(world: World, me: ReplicaId, probe: Command) -> tuple[Any, Any]:
+    """Return the position and dependencies that ``me`` would vote for as command leader of ``probe``. Both are None if
+    it would not vote."""
+    server = world.servers[me]
+    assert server.replica is not None
+    clone, context = server.replica.clone(), Context()
+    context.clock_ns, context.incarnation = world.clock(me), server.incarnation
+    clone.on_request(context, probe)
+    for name in [name for tag, name, _ in context.effects if tag == SET_TIMER]:  # a batch timer may delay the vote
+        clone.on_timer(context, name)
+    entries = clone.view().entries.items()
+    return next(((position, entry.extra) for position, entry in entries if entry.command == probe), (None, None))

@@ -209,9 +209,15 @@ def _overruling_raft_quorum(
 
 
 def is_covered(world: World, me: ReplicaId, view: View, position: Any, command: Command) -> bool:
-    """Whether a snapshot of ``me`` covers ``position``. This is assumed for an empty log if snapshots are enabled."""
+    """Whether a snapshot of ``me`` covers ``position``.
+
+    For an empty log, this is assumed if snapshots are enabled, unless an idle replica has not executed the command.
+    """
     if not view.entries:
-        return bool(getattr(world.options, "snapshot_every", 0))
+        server = world.servers[me]
+        idle = server.replica is not None and not server.pending
+        lacks = idle and command.kind != "noop" and not world.verifier.has_executed(me, command)
+        return bool(getattr(world.options, "snapshot_every", 0)) and not (lacks and world.protocol.adopts)
     first: Any = min(view.entries)  # type: ignore[type-var]
     return position < first or (command.kind != "noop" and world.verifier.has_executed(me, command))
 

@@ -10,9 +10,11 @@ decides a different value. Random runs rarely get that far. These invariants fai
   lower ballot. A vote counts here even if its replica has since lost its disk.
 - *Reads*: a deposed leader does not serve reads from its local state.
 - *Conflicts*: after voting for a command, a replica reports it as a dependency of interfering ones (conflicts.py).
+- *Fresh instances*: no new command is proposed in an instance on which a committed command depends (instances.py).
 
 The durability of each decision is also checked at its first commit (durability.py). The checks inspect replicas through
-``Replica.view()``, so they apply to any protocol. Those about ballots or leaders are skipped if the protocol has none.
+``Replica.view()``, so they apply to any protocol. Those about ballots or leaders are skipped if the protocol has none,
+and so are those that it lists in ``Replica.exempt_from``.
 """
 
 from __future__ import annotations
@@ -31,13 +33,17 @@ from consensus_bench.checking.harness.durability import (
     missing_quorum,
     overruling_quorum,
 )
+from consensus_bench.checking.harness.instances import InstanceMonitor
 from consensus_bench.checking.harness.world import World
 from consensus_bench.contract import Ballot, Command, Entry, PropertyViolated, Replica, ReplicaId, View
+from consensus_bench.contract.replica import exemption_hint
 
 NEVER: Final = (-1, -1)
 """Lower than every ballot."""
 NEVER_REACHED: Final = (1 << 62, 0)
 """Higher than every ballot."""
+_DURABLE: Final = "durable decisions"
+_DURABLE_NOOPS: Final = "durable no-ops"
 
 
 class _Votes:
@@ -57,6 +63,8 @@ class InvariantChecker:
     __slots__ = (
         "_committed",
         "_conflicts",
+        "_decided",
+        "_instances",
         "_known",
         "decided",
         "elected",
@@ -75,9 +83,11 @@ class InvariantChecker:
     def __init__(self, world: World) -> None:
         self.world = world
         self._conflicts = ConflictMonitor(world)
+        self._instances = InstanceMonitor(world)
         self._known: set[Any] = set()
         """Positions that some replica has committed."""
         self._committed, world.verifier.committed = world.verifier.committed, self._on_commit
+        self._decided, world.verifier.decided = world.verifier.decided, self._on_decision
         self.seen: dict[ReplicaId, tuple[View, bool]] = {}
         """Each replica's view at the last check, and whether its disk was intact with no write pending."""
         self.restarted = False
@@ -102,20 +112,37 @@ class InvariantChecker:
         self.reads_at_deposed: dict[Command, tuple[ReplicaId, Ballot] | None] = {}
         """For each read, the leader and ballot that first received it, if that leader was already deposed."""
 
+    def _require(self, invariant: str, violation: str) -> None:
+        """Raise ``violation`` unless it is empty or the protocol is exempt from ``invariant``."""
+        if violation and invariant not in self.world.protocol.exempt_from:
+            raise PropertyViolated(DURABILITY, violation + exemption_hint(invariant))
+
     def _on_commit(self, me: ReplicaId, position: Any, command: Command, decision: Any = None) -> None:
         """Forward a commit to the verifier, and check the durability of a new decision."""
         self._committed(me, position, command, decision)
         if position not in self._known:
             self._known.add(position)
-            _raise_if(missing_quorum(self.world, me, position, command) or overruling_quorum(self.world, (position,)))
+            self._require("fresh instances", self._instances.committed(position, command))
+            if _DURABLE not in self.world.protocol.exempt_from:
+                invariant = _DURABLE_NOOPS if command.kind == "noop" else _DURABLE
+                self._require(invariant, missing_quorum(self.world, me, position, command))
+                self._require(_DURABLE, overruling_quorum(self.world, (position,)))
+
+    def _on_decision(self, me: ReplicaId, position: Any, decision: Any) -> None:
+        """Forward a decision to the verifier, and record its dependencies."""
+        self._decided(me, position, decision)
+        self._instances.decided(position, decision)
 
     # --- periodic check -----------------------------------------------------------------------------------------------
 
     def check(self, elected: bool = False) -> None:
         """Check all replicas. Call this every few steps, and with ``elected`` right after an election."""
-        _raise_if((self._check_election() if elected else "") or self._check_views())
+        if elected:
+            self._require("elections", self._check_election())
+        self._require("fresh instances", self._instances.check())
+        self._check_views()
 
-    def _check_views(self) -> str:
+    def _check_views(self) -> None:
         protocol, servers = self.world.protocol, self.world.servers
         views = self.world.views()
         changed = {}
@@ -125,30 +152,32 @@ class InvariantChecker:
                 self.seen[me] = now
                 changed[me] = view
         if not changed:
-            return ""
+            return
         # If no replica was seen to accept a leader's entry, that leader has just proposed it. If several leaders hold
         # the entry, attribute it to the one with the lowest ballot.
         for view in sorted((view for me, view in changed.items() if view.leader == me), key=lambda view: view.ballot):
             for position, entry in view.entries.items():
                 self.lowest.setdefault((position, entry.command), view.ballot)
         for me, view in changed.items():
-            if found := self._check_entries(me, view):
-                return found
-            if protocol.decides == "graph" and self.seen[me][1] and (found := self._conflicts.check(me, view)):
-                return found
+            self._check_entries(me, view)
+            if protocol.decides == "graph" and self.seen[me][1] and "conflicts" not in protocol.exempt_from:
+                self._require("conflicts", self._conflicts.check(me, view))
         if not protocol.adopts:
-            if not self.restarted or any(server.waiting for server in servers):
-                return ""
-            self.restarted = False
-            return lost_decision(self.world)
+            if self.restarted and not any(server.waiting for server in servers):
+                self.restarted = False
+                self._require(_DURABLE, lost_decision(self.world))
+            return
         everyone = ((1 << len(servers)) - 1,)
         self.members_changed |= any(view.members not in ((), everyone) for view in changed.values())
         for me, view in changed.items():
-            if found := self._two_leaders(me, view) or self._stale_leader(me, view) or self._config_mismatch(me, view):
-                return found
-        return overruling_quorum(self.world) or self._forgotten_election(views) or self._leader_missing_value(views)
+            self._require("elections", self._two_leaders(me, view))
+            self._require("safe proposals", self._stale_leader(me, view))
+            self._require("elections", self._config_mismatch(me, view))
+        self._require(_DURABLE, overruling_quorum(self.world))
+        self._require("elections", self._forgotten_election(views))
+        self._require("safe proposals", self._leader_missing_value(views))
 
-    def _check_entries(self, me: ReplicaId, view: View) -> str:
+    def _check_entries(self, me: ReplicaId, view: View) -> None:
         """Check the entries of one replica.
 
         A decision counts only once it is durable: until then it is invisible to others, and a crash may undo it.
@@ -158,14 +187,14 @@ class InvariantChecker:
             if entry.is_decided and is_durable:
                 first = self.decided.setdefault(position, (entry.command, entry.extra))
                 if first != (entry.command, entry.extra):
-                    return f"replica {me} decided {entry.command} at position {position}, but {first[0]} was chosen"
-            if entry.ballot is not None and (found := self._check_vote(me, view, position, entry)):
-                return found
-        return ""
+                    decided = f"replica {me} decided {entry.command} at position {position}"
+                    raise PropertyViolated(DURABILITY, f"{decided}, but {first[0]} was chosen")
+            if entry.ballot is not None:
+                self._check_vote(me, view, position, entry)
 
     # --- votes --------------------------------------------------------------------------------------------------------
 
-    def _check_vote(self, me: ReplicaId, view: View, position: Any, entry: Entry) -> str:
+    def _check_vote(self, me: ReplicaId, view: View, position: Any, entry: Entry) -> None:
         """Check one replica's vote at one position.
 
         A vote must not be replaced by one at a lower ballot. Raft is exempt, because it may truncate the log.
@@ -176,25 +205,27 @@ class InvariantChecker:
         if is_durable and adopts != "log":
             before = self.votes.get((me, position), (ballot, is_accept))
             if (ballot, is_accept) < before:
-                return f"replica {me} had voted at ballot {before[0]} in position {position}, but reverted to {entry}"
+                voted = f"replica {me} had voted at ballot {before[0]} in position {position}"
+                self._require("votes", f"{voted}, but reverted to {entry}")
             self.votes[me, position] = ballot, is_accept
         if not is_accept:
-            return ""
+            return
         proposals = self.proposals.setdefault(position, {})
         proposal = proposals.get(ballot)
         if proposal is None:
-            if entry.promised is not None and (found := self._check_proposal(position, ballot, entry)):
-                return found
+            if entry.promised is not None:
+                self._require("safe proposals", self._check_proposal(position, ballot, entry))
             proposal = proposals[ballot] = _Votes(entry)
         if (proposal.command, proposal.extra) != (entry.command, entry.extra):
-            return f"at position {position}, {proposal.command} and {entry.command} were both accepted at {ballot}"
+            both = f"{proposal.command} and {entry.command} were both accepted at {ballot}"
+            self._require("votes", f"at position {position}, {both}")
         if adopts and ballot > view.ballot and not self.world.servers[me].damaged:
-            return f"replica {me} accepted {entry.command} at {ballot}, but has promised only {view.ballot}"
+            accepted = f"replica {me} accepted {entry.command} at {ballot}"
+            self._require("votes", f"{accepted}, but has promised only {view.ballot}")
         if is_durable and entry.status == "accepted" and ballot == (entry.promised or view.ballot):
             proposal.voters.add(me)
         if ballot < self.lowest.get((position, entry.command), NEVER_REACHED):
             self.lowest[position, entry.command] = ballot
-        return ""
 
     def _check_proposal(self, position: Any, ballot: Ballot, entry: Entry) -> str:
         """Check that ``entry`` is safe to propose at a new ballot, in protocols with per-position ballots."""
@@ -315,11 +346,12 @@ class InvariantChecker:
     # --- reads --------------------------------------------------------------------------------------------------------
 
     def on_request(self, me: ReplicaId, command: Command) -> None:
-        """Record whether a ReadIndex read is being sent to a deposed leader.
+        """Record a request, and whether it is a ReadIndex read that is being sent to a deposed leader.
 
         Retries are ignored: the leader may have confirmed its leadership after the first attempt, and may then serve
         the read.
         """
+        self._instances.requested(command)
         if (
             command.kind != "get"
             or getattr(self.world.options, "reads", "") != "index"
@@ -340,7 +372,8 @@ class InvariantChecker:
         """Check that a leader that was deposed before a read arrived does not serve it from local state."""
         view, deposed = self.world.view(me), self.reads_at_deposed.get(command)
         if command in self.world.looked_up and view is not None and deposed == (me, view.ballot):
-            _raise_if(f"replica {me} serves {command}, sent after a quorum had left its ballot {deposed[1]}")
+            served = f"replica {me} serves {command}"
+            self._require("reads", f"{served}, sent after a quorum had left its ballot {deposed[1]}")
 
     # --- crashes ------------------------------------------------------------------------------------------------------
 
@@ -362,9 +395,4 @@ class InvariantChecker:
             self._conflicts.disk_damaged(me)
             self.votes = {vote: held for vote, held in self.votes.items() if vote[0] != me}
         if before is not None and server.replica is not None and not server.pending and not server.damaged:
-            _raise_if(forgotten(before, server.replica))
-
-
-def _raise_if(violation: str) -> None:
-    if violation:
-        raise PropertyViolated(DURABILITY, violation)
+            self._require("durable state", forgotten(before, server.replica))

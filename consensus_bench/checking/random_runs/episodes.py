@@ -8,7 +8,7 @@ In an *episode*, a request, admin command or timeout triggers one replica, the *
 within a *group* of replicas that includes the initiator, until no message is left or the episode is cut short. The next
 leader and its voters are usually replicas outside the previous group. In leaderless protocols two replicas often
 recover commands concurrently. Any message may be delivered again in a later episode. Between episodes, replicas crash
-and disks stall.
+and disks stall. Some runs also have longer episodes (see ``storylines``).
 
 A run can *branch* from another run: it repeats the first episodes, then continues with a new seed (see ``coverage``).
 Some events, such as a crash right after a disk repair, are generated only in branches, because they seldom find a bug
@@ -18,11 +18,13 @@ in a fresh run. Each run ends with a fault-free *stabilization phase*, in which 
 from __future__ import annotations
 
 from collections.abc import Callable
+from random import Random
 from typing import Any, Final, TypeAlias
 
 from consensus_bench.checking.random_runs.faults import EpisodeFaults, Load
-from consensus_bench.checking.random_runs.group_run import JUMP_NS, GroupRun
+from consensus_bench.checking.random_runs.group_run import JUMP_NS
 from consensus_bench.checking.random_runs.random_run import STEP_NS
+from consensus_bench.checking.random_runs.storylines import Storylines
 from consensus_bench.contract import Cluster, HandOver, ReplicaId, TimerName, ns
 
 Turns: TypeAlias = tuple[tuple[int, int], ...]
@@ -71,9 +73,13 @@ TIMER_WEIGHTS: Final = (0.1, 0.3, 5)
 """Each run draws one weight per timer type, so that some types fire far more often than others."""
 TIMERS_EVERY: Final = 64
 """The number of steps between timer checks in the stabilization phase while messages are in flight."""
+_STORYLINES: Final = 0.35
+"""The fraction of runs with storylines, and with late messages from earlier ballots in the middle of an exchange."""
+_SEVERAL_KEYS: Final = 0.3
+"""The fraction of leaderless runs with more than one key. Only they have commands that commute without being reads."""
 
 
-class Episodes(GroupRun):
+class Episodes(Storylines):
     """A random run made of episodes.
 
     ``turns`` lists branch points as (episodes, seed). The run switches to ``seed`` that many episodes after the
@@ -90,17 +96,25 @@ class Episodes(GroupRun):
         self._more = {"turns": turns}
         self.watch: Callable[[int], None] | None = None
         """Called after each episode beyond the last branch point, with the number of episodes since that point."""
+        self._has_storylines = self.size > 2 and Random(f"storylines {self.seed}").random() < _STORYLINES
+        self._archive.indexes_subjects = self._has_storylines
         self._draw_biases()
 
     def _draw_biases(self) -> None:
         """Draw the event weights and network behaviour that apply until the next branch point."""
         faults, random = self.faults, self.random
+        storylines = self._has_storylines
+        self._echoes = random.choice((0.2, 0.8)) if storylines else 0.0
+        compacts = not self._is_leaderless and getattr(self.options, "snapshot_every", 0) > 0
         triggers: tuple[tuple[Callable[[], bool], float], ...] = (
             (self._request, faults.request),
             (self._retry, faults.retry),
             (self._start_election, faults.take_over),
             (self._timer, faults.timer),
             (self._admin_command, faults.order if HandOver in self.protocol.messages else 0),
+            (self._repeated_recovery, faults.take_over / 2 if storylines and self._is_leaderless else 0),
+            (self._forgotten_proposal, faults.request * faults.crash if storylines and self._is_leaderless else 0),
+            (self._snapshot_behind_log, faults.request if storylines and compacts else 0),
         )
         self._triggers = [trigger for trigger, weight in triggers if weight]
         self._weights = [weight for _, weight in triggers if weight]
@@ -114,9 +128,10 @@ class Episodes(GroupRun):
         return EpisodeFaults.drawn(self.random)
 
     def _draw_load(self) -> Load:
-        """Draw a few commands on one key, with more reads if reads bypass the log."""
+        """Draw a few commands, usually on one key, with more reads if reads bypass the log."""
+        keys = 2 if self._is_leaderless and Random(f"keys {self.seed}").random() < _SEVERAL_KEYS else 1
         reads = 0.2 if getattr(self.options, "reads", "log") == "log" else 0.5
-        return Load(commands=self.random.choice((8, 16, 32)), clients=8, keys=1, reads=reads)
+        return Load(commands=self.random.choice((8, 16, 32)), clients=8, keys=keys, reads=reads)
 
     def _draw_cluster(self) -> Cluster:
         """Draw the cluster description. Its link delays are unknown or zero, because episodes do not model latency."""
@@ -139,6 +154,9 @@ class Episodes(GroupRun):
             self._flush(me)
         self._form_group(0, self.size if self.random.random() < FULL_START else self.size // 2 + 1)
         self._exchange()
+        if self._has_storylines and self._is_leaderless and self.faults.damage:  # it works best while no replica lags
+            self._forgotten_proposal()
+            self._exchange()
         for episodes, seed in self.turns:
             self._run_episodes(episodes)
             self.random.seed(seed)
@@ -146,6 +164,8 @@ class Episodes(GroupRun):
             self.faults = self._given[0] or self._draw_faults()
             self._draw_biases()
         episodes = self.faults.episodes // BRANCH_DIVISOR if self.turns else self.faults.episodes
+        if self._has_storylines and self._is_leaderless:
+            episodes = 2 * episodes // 3  # a storyline is as long as several episodes
         self._run_episodes(episodes if length is None else length, self.watch)
 
     def _run_episodes(self, episodes: int, watch: Callable[[int], None] | None = None) -> None:

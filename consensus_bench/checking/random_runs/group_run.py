@@ -54,6 +54,8 @@ REPLIES_DELIVERED: Final = 0.7
 switched seeds."""
 MAX_OUTDATED: Final = 40
 """The maximum number of messages from earlier ballots in one redelivery."""
+_MAX_ECHOES: Final = 6
+"""The maximum number of messages from earlier attempts that accompany one message."""
 
 
 class GroupRun(RandomRun[EpisodeFaults]):
@@ -78,6 +80,8 @@ class GroupRun(RandomRun[EpisodeFaults]):
         """The replicas that can communicate in the current episode."""
         self._snapshots_take_time = False
         """If false, snapshots complete immediately."""
+        self._echoes = 0.0
+        """The probability that a message is accompanied by late ones from earlier ballots (see ``_echo``)."""
 
     def _draw_network_biases(self) -> None:
         faults, random = self.faults, self.random
@@ -141,7 +145,10 @@ class GroupRun(RandomRun[EpisodeFaults]):
             if to not in self._group:
                 world.lose(packet)
                 continue
-            self._deliver(packet)
+            if self._echoes and source >= 0 and random.random() < self._echoes:
+                self._echo(packet)
+            else:
+                self._deliver(packet)
             if to == elected and self._leads(to):
                 break
             if left == crashes_at:
@@ -204,6 +211,19 @@ class GroupRun(RandomRun[EpisodeFaults]):
             self._group = previous
         return to
 
+    def _echo(self, packet: Packet) -> None:
+        """Deliver ``packet`` together with messages from earlier attempts to decide the same thing.
+
+        A stale reply matters only while its receiver waits for replies of that type, so stale messages of the packet's
+        own type arrive just before it. Those of other types arrive just after it, when they could undo its effect.
+        """
+        _, to, message = packet
+        stale = self._archive.of_earlier_attempts(to, message)
+        stale = self.random.sample(stale, min(len(stale), _MAX_ECHOES))
+        self._deliver_archived([each for each in stale if type(each[2]) is type(message)])
+        self._deliver(packet)
+        self._deliver_archived([each for each in stale if type(each[2]) is not type(message)])
+
     def _deliver_archived(self, arriving: list[Packet]) -> set[ReplicaId]:
         """Deliver archived messages and return their senders."""
         self.world.summary.duplicated += len(arriving)
@@ -260,16 +280,16 @@ class GroupRun(RandomRun[EpisodeFaults]):
         view = self.world.view(me)
         return view is not None and view.leader == me
 
-    def _crash(self, me: ReplicaId) -> None:
+    def _crash(self, me: ReplicaId, erases: bool = False) -> None:
         """Crash ``me`` and restart it immediately. A longer outage is modelled by leaving the replica out of later
-        groups."""
+        groups. With ``erases``, any disk damage is the loss of the whole disk."""
         random = self.random
         pending, before_crash = len(self.world.servers[me].pending), self.invariants.before_crash(me)
         self.world.crash(me, 0 if random.random() < UNSYNCED else random.randint(0, pending))
         self._stalled.discard(me)
         self._snapshots = [packet for packet in self._snapshots if packet[0] != me]
         if random.random() < self.faults.damage and self._may_be_damaged(me):
-            self._damage(me)
+            self._damage(me, erases)
         self.world.restart(me)
         self._archive.restarted(me)
         self.invariants.check_recovery(me, before_crash)

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Any, Final
 
 from consensus_bench.checking.harness.world import Packet
 from consensus_bench.contract import Ballot, Message, ReplicaId, View
+
+_NO_BALLOT: Final = (0, 0)
 
 
 class MessageArchive:
@@ -15,12 +18,17 @@ class MessageArchive:
         self.episode = 0
         self.sent: list[dict[type, dict[int, list[Packet]]]] = [{} for _ in range(size)]
         """Messages by receiver, type and episode."""
+        self._by_subject: list[dict[Any, dict[Packet, None]]] = [{} for _ in range(size)]
         self._last_restart = [-1] * size
+        self.indexes_subjects = False
+        """Whether ``add`` maintains the index for ``of_earlier_attempts``."""
 
     def add(self, packet: Packet) -> None:
         """Store a message of the current episode."""
         _, to, message = packet
         self.sent[to].setdefault(type(message), {}).setdefault(self.episode, []).append(packet)
+        if self.indexes_subjects and ballot_of(message) != _NO_BALLOT:
+            self._by_subject[to].setdefault(_subject(message), {})[packet] = None
 
     def restarted(self, me: ReplicaId) -> None:
         """Record that ``me`` restarted in the current episode."""
@@ -34,6 +42,12 @@ class MessageArchive:
         """Return the distinct messages that were sent to replica ``to`` with a ballot below ``ballot``."""
         packets = (packet for episodes in self.sent[to].values() for packets in episodes.values() for packet in packets)
         return list(dict.fromkeys(packet for packet in packets if ballot_of(packet[2]) < ballot))
+
+    def of_earlier_attempts(self, to: ReplicaId, message: Message) -> list[Packet]:
+        """Return the distinct messages that were sent to replica ``to`` about the same instance as ``message``, at a
+        lower ballot. If it names no instance, return those of its type."""
+        subject, ballot = _subject(message), ballot_of(message)
+        return [packet for packet in self._by_subject[to].get(subject, ()) if ballot_of(packet[2]) < ballot]
 
     def before_restart(self, to: ReplicaId) -> dict[type, list[Packet]]:
         """Return, by type, the messages sent to replica ``to`` up to and including the episode in which it or the
@@ -56,6 +70,11 @@ class MessageArchive:
                 if old := [packet for packets in episodes.values() for packet in packets if packet[0] in deposed]:
                     found[to, kind] = old
         return found
+
+
+def _subject(message: Message) -> Any:
+    """Return the instance that ``message`` is about or, if it names none, the type of the message."""
+    return getattr(message, "instance", None) or type(message)
 
 
 def ballot_of(message: Message) -> Ballot:

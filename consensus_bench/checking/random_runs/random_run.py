@@ -299,10 +299,10 @@ class RandomRun(ABC, Generic[F]):
         """Count the disks that await repair."""
         return sum(server.damaged for server in self.world.servers)
 
-    def _damage(self, me: ReplicaId) -> None:
-        """Erase the disk of ``me`` or corrupt a few of its records."""
+    def _damage(self, me: ReplicaId, erases: bool = False) -> None:
+        """Erase the disk of ``me`` or, unless ``erases`` is set, possibly corrupt a few of its records."""
         disk, random = self.world.servers[me].disk, self.random
-        if random.random() < LOST_DISKS:
+        if erases or random.random() < LOST_DISKS:
             self.world.damage(me, LOST)
         elif disk:
             keys = sorted((key for key in disk if key is not LOST), key=repr)

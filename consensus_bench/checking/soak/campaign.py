@@ -3,8 +3,8 @@
 Each seed runs a *scenario* (a simulation with random settings and faults) and several *schedules* (random event orders
 without a timing model). Some seeds also run a *liveness scenario*, such as a permanent partial partition.
 
-The output folder holds ``runs.csv`` (one row per run), ``summary.csv``, ``summary.md``, ``manifest.json`` and the
-minimized ``failures/``. docs/soak.md describes the faults and checks.
+The output folder holds ``runs.csv`` (one row per run), ``pairs.csv``, ``summary.csv``, ``summary.md``,
+``manifest.json`` and the minimized ``failures/``. docs/soak.md describes the faults and checks.
 """
 
 from __future__ import annotations
@@ -22,13 +22,14 @@ import msgspec
 from consensus_bench.checking.random_runs.random_run import ScheduleViolated
 from consensus_bench.checking.soak.failures import Failure, describe
 from consensus_bench.checking.soak.liveness_scenarios import draw_liveness
+from consensus_bench.checking.soak.pairs import count_pairs, never_reached
 from consensus_bench.checking.soak.run import Verdict, run_scenario
-from consensus_bench.checking.soak.scenarios import Fixed, check_fixed, draw
+from consensus_bench.checking.soak.scenarios import Fixed, check_fixed, draw, possible_pairs
 from consensus_bench.checking.soak.schedules import schedules, with_schedules
-from consensus_bench.checking.soak.tables import write_runs, write_summary
+from consensus_bench.checking.soak.tables import write_pairs, write_runs, write_summary
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.errors import at_least
-from consensus_bench.contract.registry import display_name
+from consensus_bench.contract.registry import display_name, find_protocol
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import MAX_SEED, Scenario, load_scenario
 from consensus_bench.experiments.metrics.latency import rounded
@@ -40,6 +41,7 @@ from consensus_bench.simulation.faults.parsing import fault_line
 
 DEFAULT_RUNS: Final = 200
 MAX_RUNS: Final = 1_000_000
+_CHECKED_SEEDS: Final = 30
 
 
 class Soak(msgspec.Struct, frozen=True, kw_only=True):
@@ -73,7 +75,8 @@ class Soak(msgspec.Struct, frozen=True, kw_only=True):
         arguments = ["consensus-bench", "soak", self.protocol, "--runs", str(runs), "--seed", str(first)]
         arguments += [] if self.replicas is None else ["--replicas", str(self.replicas)]
         for name, value in self.options.items():
-            text = ",".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
+            parts = value if isinstance(value, list | tuple) else [value]
+            text = ",".join(part if isinstance(part, str) else msgspec.json.encode(part).decode() for part in parts)
             arguments += ["--set", f"{name}={text}"]
         return shlex.join(arguments)
 
@@ -130,6 +133,7 @@ def run_seed(protocol: str, seed: int, fixed: Fixed, stop: Callable[[], bool] = 
         faults=dict(Counter(first.faults) + Counter(second.faults)),
         longest_wait_ms=max(first.longest_wait_ms, second.longest_wait_ms),
         simulated_s=first.simulated_s + second.simulated_s,
+        exercised=first.exercised + second.exercised,
     )
 
 
@@ -145,6 +149,9 @@ def check(soak: Soak) -> None:
     check_fixed(soak.protocol, soak.fixed)
     scenario = draw(soak.protocol, soak.seed, soak.fixed)
     prepare(scenario)
+    if soak.options:  # they may suit only some of the cluster sizes
+        for seed in range(soak.seed + 1, soak.seed + min(soak.runs, _CHECKED_SEEDS)):
+            prepare(draw(soak.protocol, seed, soak.fixed))
     for run in islice(schedules(scenario, soak.fixed), 1):
         # Run one schedule to check that the protocol's Replica.view() is well-formed.
         # The soak itself will find and report any violation.
@@ -158,6 +165,7 @@ def run_soak(soak: Soak, out: Path | None = None, jobs: int = 0, progress: Progr
     Ctrl-C raises ``Interrupted``; finished runs are kept and reused by the next call.
     """
     check(soak)
+    soak = msgspec.structs.replace(soak, options=soak.fixed.parsed(find_protocol(soak.protocol)).options)
     code = code_state(prepare(draw(soak.protocol, soak.seed, soak.fixed)))
 
     def run_all(parts: Checkpoints[Verdict]) -> Done:
@@ -169,7 +177,15 @@ def run_soak(soak: Soak, out: Path | None = None, jobs: int = 0, progress: Progr
             failures = describe(verdicts, soak.protocol, soak.fixed, soak.command, parts.folder, soak.shrink)
         except KeyboardInterrupt:
             raise Interrupted(parts.folder, len(load_results(tasks, parts)), len(tasks)) from None
-        summary = summarised(soak.protocol, verdicts)
+        exercised = (each for verdict in verdicts for each in verdict.exercised)
+        pairs = count_pairs(possible_pairs(soak.protocol, soak.fixed), exercised)
+        summary = summarised(soak.protocol, verdicts) | {
+            "pairs": len(pairs),
+            "pairs_reached": sum(count > 0 for count in pairs.values()),
+            "never_reached": never_reached(pairs),
+            "exempt_from": dict(find_protocol(soak.protocol).exempt_from),
+        }
+        write_pairs(parts.folder, pairs)
         write_runs(parts.folder, soak.protocol, verdicts)
         write_summary(parts.folder, soak.command(), summary_sentence(summary), summary, failures)
         manifest = {
@@ -181,8 +197,8 @@ def run_soak(soak: Soak, out: Path | None = None, jobs: int = 0, progress: Progr
         }
         return Done(len(tasks), len(tasks), manifest)
 
-    name = f"soak-{display_name(soak.protocol)}"
-    folder, manifest, reused = run_in_folder(name, soak.identity(), code, Verdict, run_all, out, SOAK_FILES)
+    name, files = f"soak-{display_name(soak.protocol)}", (*SOAK_FILES, "pairs.csv")
+    folder, manifest, reused = run_in_folder(name, soak.identity(), code, Verdict, run_all, out, files)
     failures = msgspec.convert(manifest["violations"], list[Failure])
     return SoakResult(folder, manifest["runs"], failures, manifest["undecided"], manifest["summary"], reused)
 

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final
 
 from consensus_bench.checking.soak.world import BOUND_S, SoakWorld
 from consensus_bench.contract import ns
+from consensus_bench.contract.replica import exemption_hint
 from consensus_bench.experiments.metrics.latency import column, rounded
 from consensus_bench.simulation.faults.kinds import Crash
 from consensus_bench.simulation.operations import NEVER
@@ -89,12 +90,13 @@ def check_steady_state(world: SoakWorld, table: Table) -> Check:
     after = latency[due >= world.heal_ns() + SETTLE_TIMEOUTS * ns(world.options.election_timeout_ms[1])]
     only_crashes = all(isinstance(fault, Crash) for fault in world.settings.faults)
     applies = only_crashes and not world.workload.rate and retry >= SLOW_RETRY_RTTS * world.rtt_ns()
+    applies = applies and STEADY_STATE not in world.protocol.exempt_from
     if applies and len(before) and len(after) >= MIN_STEADY and 2 * before.mean() < retry <= after.min():
         detail = (
             f"with {len(world.live())} of {len(world.machines)} replicas up, every operation waits for the retry timer "
             f"({rounded(retry / 1e6)} ms): the lowest latency is {rounded(after.min() / 1e6)} ms"
         )
-        return Check(STEADY_STATE, "violated", len(after), detail)
+        return Check(STEADY_STATE, "violated", len(after), detail + exemption_hint(STEADY_STATE))
     return Check(STEADY_STATE, "holds", len(after), "no dependence on the retry timer was found")
 
 

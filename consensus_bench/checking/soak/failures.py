@@ -89,7 +89,8 @@ def _minimize_scenario(failure: Failure, scenario: Scenario, folder: Path) -> Fa
     file = folder / FAILURES / f"seed-{failure.seed}.toml"
     violation = f"{failure.property}: {run_scenario(small).detail}".replace("\n", " ")
     text = f"# {violation}\n# Shrunk from `{failure.replay}`; reproduce with: consensus-bench soak FILE\n"
-    file.write_text(text + scenario_toml(small.identity()), encoding="utf-8")
+    # The name selects the additional checks of a liveness scenario.
+    file.write_text(text + scenario_toml({"name": small.name, **small.identity()}), encoding="utf-8")
     return msgspec.structs.replace(failure, file=str(file.relative_to(folder)), faults=len(small.faults))
 
 

@@ -15,6 +15,7 @@ import msgspec
 
 from consensus_bench import contract
 from consensus_bench.checking.random_runs.faults import survivable
+from consensus_bench.checking.soak.pairs import DISK_LOSS
 from consensus_bench.contract import HandOver, Replica
 from consensus_bench.simulation.faults import AnyFault, Fault, Nemesis
 from consensus_bench.simulation.faults.kinds import (
@@ -82,6 +83,12 @@ def kinds_for(protocol: type[Replica]) -> tuple[str, ...]:
     return tuple(kind for _, applies, kinds in FAULT_MODEL if applies(protocol) for kind in kinds)
 
 
+def possible_kinds(protocol: type[Replica]) -> tuple[str, ...]:
+    """Return every kind of fault that a random scenario of ``protocol`` can have."""
+    damage = ("corrupt-record", DISK_LOSS, "misdirected-write") if protocol.repairs_disks else ()
+    return (*kinds_for(protocol), *damage, *(("change-members",) if changes_members(protocol) else ()))
+
+
 def changes_members(protocol: type[Replica]) -> bool:
     """Whether the protocol supports membership changes."""
     return contract.ChangeMembers in protocol.messages
@@ -93,9 +100,15 @@ def turbulent(seed: int) -> bool:
 
 
 def draw_faults(
-    protocol: type[Replica], seed: int, sites: tuple[str, ...], options: Mapping[str, Any], timing: Timing, rough: bool
+    protocol: type[Replica],
+    seed: int,
+    sites: tuple[str, ...],
+    options: Mapping[str, Any],
+    timing: Timing,
+    rough: bool,
+    variant: int = 0,
 ) -> tuple[AnyFault, ...]:
-    """Draw the faults of one run; ``rough`` adds turbulence.
+    """Draw the faults of one run; ``rough`` adds turbulence. Each ``variant`` draws the disk damage anew.
 
     Faults are scheduled within the fault phase, but a crash that is triggered by an event, such as an election, may
     occur later. In some runs a minority, possibly including the leader, crashes permanently when the phase ends.
@@ -127,7 +140,7 @@ def draw_faults(
     all_restart = all(fault.duration for fault in faults if isinstance(fault, Crash))
     damage: list[Fault] = []
     if protocol.repairs_disks and all_restart and survivable(options, len(sites)):  # repair needs redundancy
-        damage = _damage(plain_stream(seed, "soak", "damage"), sites, timing, faults)
+        damage = _damage(plain_stream(seed, "soak", f"damage{variant or ''}"), sites, timing, faults)
     if changes_members(protocol) and all_restart and not damage:
         faults += _membership_changes(plain_stream(seed, "soak", "members"), sites, timing)
     return (*faults, *damage)

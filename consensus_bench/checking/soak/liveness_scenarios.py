@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from itertools import combinations
 from random import Random
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 import msgspec
 
@@ -29,7 +29,10 @@ from consensus_bench.simulation.faults.kinds import (
     CorruptRecord,
     Crash,
     Partition,
+    SlowFsync,
+    SlowLink,
 )
+from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.randomness import plain_stream
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology import load_topology
@@ -48,24 +51,39 @@ TIMEOUT_RTTS: Final = (3, 6)
 """The election timeout range, in round trips."""
 FAULT_RTTS: Final = 8
 """The time of the first fault, in round trips. The initial leader is serving by then."""
+_GUARDS: Final[dict[str, Any]] = {"pre_vote": True, "check_quorum": True}
+"""The options without which a leader-based protocol need not survive a partial partition."""
+_MESSAGE_BYTES: Final = 150
+"""The approximate size of a message with one empty command."""
+_PERIOD_RTTS: Final = 15
+"""The minimum election timeout of the scenarios that check the healthy sites, in round trips. It is long, so that a
+wait for a timer or for a faulty replica stands out from ordinary latency."""
 
 
 class _ScenarioBuilder:
     """Builds scenarios on a random cluster, starting from the protocol options that ``draw`` picks for the seed. Times
     are given in multiples of the longest RTT between its sites."""
 
-    def __init__(self, protocol: str, seed: int, fixed: Fixed, random: Random) -> None:
+    def __init__(self, protocol: str, seed: int, fixed: Fixed, random: Random, sizes: Sequence[int]) -> None:
         self.random = random
         self.protocol = find_protocol(protocol)
         self.label = display_name(protocol)
-        self.fixed = fixed
+        self.fixed = fixed.parsed(self.protocol)
         self.base = draw(protocol, seed, fixed)
         topology = load_topology(self.base.topology)
-        size = fixed.replicas or random.choice([n for n in (3, 5, 5, 7, 7) if n <= len(topology.sites)])
+        size = fixed.replicas or random.choice([n for n in sizes if n <= len(topology.sites)])
         self.sites = tuple(random.sample(topology.sites, size))
         """The first site is the initial leader."""
         self.minority = (size - 1) // 2
         self.rtt_ms = round(max(MIN_RTT_MS, *(topology.rtt(a, b) for a, b in combinations(self.sites, 2))))
+        self.central = min(self.sites, key=lambda a: sum(topology.rtt(a, b) for b in self.sites if b != a))
+        self.period = max(_PERIOD_RTTS, 1000 / self.rtt_ms)
+        """The minimum election timeout of ``at_healthy_sites``, in round trips. It is never below the default."""
+
+    @property
+    def tolerates_gray_failures(self) -> bool:
+        """Whether the protocol is leaderless, or supports PreVote and CheckQuorum."""
+        return self.protocol.decides == "graph" or _GUARDS.keys() <= set(self.protocol.options_type.__struct_fields__)
 
     def time(self, rtts: float) -> str:
         return f"{round(rtts * self.rtt_ms)} ms"
@@ -103,7 +121,7 @@ class _ScenarioBuilder:
         elif options["reads"] == "lease" and "reads" not in self.fixed.options:
             return None
         if options["reads"] == "lease":
-            options.setdefault("lease_ms", low)
+            options.setdefault("lease_ms", options["election_timeout_ms"][0])
         known = self.protocol.options_type.__struct_fields__
         return msgspec.structs.replace(
             self.base,
@@ -118,6 +136,22 @@ class _ScenarioBuilder:
             options={self.label: {name: value for name, value in options.items() if name in known}},
             faults=tuple(faults),
         )
+
+    def writes(self, per_period: float, size: int = 16, conflict: float = 0.0) -> Workload:
+        rate = round(1000 * per_period / (self.period * self.rtt_ms), 2)
+        return Workload(rate=rate, reads=0.0, size=size, conflict=conflict)
+
+    def at_healthy_sites(
+        self, fault: AnyFault, workload: Workload, clients: Sequence[str], periods: float, **required: Any
+    ) -> Scenario | None:
+        """Build a scenario for healthy_sites.py. Its load continues for ``periods`` minimum election timeouts."""
+        if not self.tolerates_gray_failures:
+            return None
+        low = float(round(self.period * self.rtt_ms))
+        timing = {"election_timeout_ms": (low, 2 * low), "heartbeat_ms": low / 5, "retry_ms": 0.8 * low}
+        required = _GUARDS | timing | {"resubmit_requests": True} | required
+        client_timeout_ms = max(12, 2 * periods) * low  # a retry must not help an operation to meet its limit
+        return self.scenario([fault], workload, clients, periods * self.period, client_timeout_ms, **required)
 
 
 def _reads_at_failover(builder: _ScenarioBuilder) -> Scenario | None:
@@ -176,10 +210,7 @@ def _partial_partition(builder: _ScenarioBuilder) -> Scenario | None:
     The majority stays connected and clients can reach every replica. The scenario applies to a leader-based protocol
     only if it supports PreVote and CheckQuorum.
     """
-    guards: dict[str, Any] = {"pre_vote": True, "check_quorum": True}
-    if builder.protocol.decides != "graph" and not guards.keys() <= set(
-        builder.protocol.options_type.__struct_fields__
-    ):
+    if not builder.tolerates_gray_failures:
         return None
     random, at = builder.random, builder.time(FAULT_RTTS)
     minority, (hub, *others) = builder.sites[: builder.minority], builder.sites[builder.minority :]
@@ -188,7 +219,7 @@ def _partial_partition(builder: _ScenarioBuilder) -> Scenario | None:
     faults: list[AnyFault] = [Partition(target=link, at=at) for link in links]
     if len(minority) > 1 and builder.protocol.repairs_disks and random.random() < 0.7:
         faults.append(builder.lose_disk(minority[-1], at=at))
-    return builder.scenario(faults, builder.open_loop(2, 0.3), [hub], 30, **guards)
+    return builder.scenario(faults, builder.open_loop(2, 0.3), [hub], 30, **_GUARDS)
 
 
 def _repair_under_load(builder: _ScenarioBuilder) -> Scenario | None:
@@ -233,6 +264,90 @@ def _repair_after_membership_change(builder: _ScenarioBuilder) -> Scenario | Non
     return builder.scenario(faults, builder.open_loop(3, 0.3), members[-1:], 20, first_members=random.choice((0, 1, 3)))
 
 
+def _deaf_replica(builder: _ScenarioBuilder) -> Scenario | None:
+    """One replica, often the leader, can send but receives nothing from its peers. It has clients until the end."""
+    site = builder.random.choice(builder.sites[:2])
+    fault = Partition(target=f"replicas>{site}", at=builder.time(FAULT_RTTS), duration=builder.time(8 * builder.period))
+    workload = builder.writes(25, conflict=builder.random.choice((25.0, 50.0)))
+    return builder.at_healthy_sites(fault, workload, builder.sites[:4], 7)
+
+
+def _slow_replica(builder: _ScenarioBuilder) -> Scenario | None:
+    """A replica without clients has a disk or links so slow that it barely avoids being suspected. It is often the one
+    that is closest to the others."""
+    random = builder.random
+    site = builder.central if random.random() < 0.7 else random.choice(builder.sites)
+    when: dict[str, Any] = {"at": builder.time(FAULT_RTTS), "duration": builder.time(8 * builder.period)}
+    delay = builder.time(random.uniform(0.4, 0.7) * builder.period)
+    disk = SlowFsync(target=site, factor=1.0, delay=delay, **when)
+    faults: list[AnyFault] = [disk, disk, SlowLink(target=f"replicas>{site}", delay=delay, **when)]
+    fault = random.choice(faults)
+    clients = [other for other in builder.sites if other != site]
+    return builder.at_healthy_sites(fault, builder.writes(40, conflict=25.0), clients[:3], 7)
+
+
+def _catch_up_on_slow_link(builder: _ScenarioBuilder) -> Scenario | None:
+    """A follower returns, and its backlog fills its link for longer than an election timeout."""
+    fault = Crash(target=builder.sites[-1], at=builder.time(FAULT_RTTS), duration=builder.time(8 * builder.period))
+    workload = builder.writes(20, size=10_000)
+    scenario = builder.at_healthy_sites(fault, workload, builder.sites[:1], 12, snapshot_every=0)
+    return _with_bandwidth(scenario, "link_mbps", 5)
+
+
+def _large_snapshot(builder: _ScenarioBuilder) -> Scenario | None:
+    """A follower returns and needs a snapshot that fills the sender's NIC for longer than an election timeout.
+
+    The snapshot is large because of either its values or its keys. A leaderless protocol keeps the log for a replica
+    that is down, so there the replica also loses its disk.
+    """
+    if "snapshot_every" not in builder.protocol.options_type.__struct_fields__:
+        return None
+    peers, leaderless = len(builder.sites) - 1, builder.protocol.decides == "graph"
+    size = 10_000 if leaderless else builder.random.choice((0, 10_000))
+    disk: Literal["lose", "keep"] = "lose" if leaderless and builder.protocol.repairs_disks else "keep"
+    periods = (8 if size else 40) * peers
+    fault = Crash(
+        target=builder.sites[-1], at=builder.time(FAULT_RTTS + (periods - 2) * builder.period),
+        duration=builder.time(2 * builder.period), disk=disk,
+    )  # fmt: skip
+    scenario = builder.at_healthy_sites(
+        fault, builder.writes(12, size), builder.sites[:1], periods + 8, snapshot_every=5, thrifty=False
+    )
+    return _with_bandwidth(scenario, "bandwidth_mbps", (3 if size else 2.2) * peers)
+
+
+def _backlog_after_outage(builder: _ScenarioBuilder) -> Scenario | None:
+    """A majority is down while large requests queue at the leader. They would fill its NIC for many timeouts.
+
+    A leaderless protocol has no such queue, because each request is proposed when it arrives.
+    """
+    if builder.protocol.decides == "graph":
+        return None
+    down = ",".join(builder.sites[-builder.minority - 1 :])
+    fault = Crash(target=down, at=builder.time(FAULT_RTTS), duration=builder.time(24 * builder.period))
+    scenario = builder.at_healthy_sites(fault, builder.writes(8, 100_000), builder.sites[:1], 24, snapshot_every=0)
+    return _with_bandwidth(scenario, "bandwidth_mbps", 2.5 * (len(builder.sites) - 1))
+
+
+def _catch_up_of_small_commands(builder: _ScenarioBuilder) -> Scenario | None:
+    """A follower misses thousands of commands that together fit into one chunk, and returns when the load ends."""
+    if not builder.tolerates_gray_failures:
+        return None
+    fault = Crash(target=builder.sites[-1], at="1 ms", duration=builder.time(FAULT_RTTS + 8))
+    return builder.scenario(
+        [fault], Workload(rate=round(250_000 / builder.rtt_ms), conflict=0.0), builder.sites[:1], 8,
+        snapshot_every=0, batch_size=8, batch_ms=2.0, thrifty=False, toq=False, **_GUARDS,
+    )  # fmt: skip
+
+
+def _with_bandwidth(scenario: Scenario | None, field: str, copies: float) -> Scenario | None:
+    """Set a bandwidth of the machine profile to ``copies`` times the rate at which clients submit data."""
+    if scenario is None:
+        return None
+    mbps = round(8e-6 * copies * scenario.workload.rate * (scenario.workload.size + _MESSAGE_BYTES), 4)
+    return msgspec.structs.replace(scenario, profile=msgspec.structs.replace(find_profile("m5-large"), **{field: mbps}))
+
+
 KINDS: Final[dict[str, Callable[[_ScenarioBuilder], Scenario | None]]] = {
     "reads-at-failover": _reads_at_failover,
     "leases": _leases,
@@ -241,8 +356,17 @@ KINDS: Final[dict[str, Callable[[_ScenarioBuilder], Scenario | None]]] = {
     "repair-under-load": _repair_under_load,
     "unreadable-records": _unreadable_records,
     "repair-after-membership-change": _repair_after_membership_change,
+    "deaf-replica": _deaf_replica,
+    "slow-replica": _slow_replica,
+    "catch-up-on-slow-link": _catch_up_on_slow_link,
+    "large-snapshot": _large_snapshot,
+    "backlog-after-outage": _backlog_after_outage,
+    "catch-up-of-small-commands": _catch_up_of_small_commands,
 }
 """The scenario builders. Each returns None if its scenario does not apply to the protocol."""
+_SIZES: Final = (3, 5, 5, 7, 7)
+_SMALL_SIZES: Final = {"large-snapshot": (3,), "backlog-after-outage": (3, 5), "catch-up-of-small-commands": (3,)}
+"""The cluster sizes of the scenarios that have many operations."""
 
 
 def draw_liveness(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario | None:
@@ -250,5 +374,6 @@ def draw_liveness(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Sce
     if seed % EVERY or LIMITS & fixed.options.keys():
         return None
     kind = list(KINDS)[seed // EVERY % len(KINDS)]
-    scenario = KINDS[kind](_ScenarioBuilder(protocol, seed, fixed, plain_stream(seed, "soak", "liveness")))
+    random = plain_stream(seed, "soak", "liveness")
+    scenario = KINDS[kind](_ScenarioBuilder(protocol, seed, fixed, random, _SMALL_SIZES.get(kind, _SIZES)))
     return None if scenario is None else msgspec.structs.replace(scenario, name=kind)

@@ -10,14 +10,17 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from consensus_bench.checking.soak.checks import check_convergence, check_liveness, check_repair, check_steady_state
+from consensus_bench.checking.soak.healthy_sites import check_healthy_sites, patience_ns
+from consensus_bench.checking.soak.pairs import Combination, combination
 from consensus_bench.checking.soak.world import SoakWorld
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.measure import ANSWERED, Result, run_and_check
 from consensus_bench.simulation.faults.effects import NO_EFFECT
+from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.recorder import Recorded, Recorder
-from consensus_bench.simulation.world import SECOND_NS
+from consensus_bench.simulation.world import SECOND_NS, Settings
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
@@ -39,6 +42,7 @@ class Verdict(msgspec.Struct, frozen=True, omit_defaults=True):
     - ``liveness_scenario``: the name of the additional liveness scenario, if one ran. It runs only after all other
       checks have passed, so if this field is set, any violation comes from that scenario.
     - ``unanswered``: the number of operations that never completed.
+    - ``exercised``: for each simulated scenario, its settings and the faults that had an effect.
     """
 
     seed: int
@@ -58,14 +62,15 @@ class Verdict(msgspec.Struct, frozen=True, omit_defaults=True):
     schedule: int = 0
     liveness_scenario: str = ""
     unanswered: int = 0
+    exercised: tuple[Combination, ...] = ()
 
 
 def run_scenario(scenario: Scenario, stop: Callable[[], bool] = lambda: False) -> Verdict:
     """Run and check a scenario with one protocol and one seed."""
     [run] = plan(prepare(scenario))
-    world = SoakWorld(msgspec.structs.replace(run.settings, drain_s=DRAIN_S))
+    world = _world(scenario, run.settings)
     result, table = run_and_check(run.key, world, stop)
-    return _verdict(run.seed, world, result, table)
+    return _verdict(scenario, world, result, table)
 
 
 class Recording(msgspec.Struct, frozen=True):
@@ -87,18 +92,26 @@ def record(scenario: Scenario) -> Recording:
     """Like ``run_scenario``, but also record every message."""
     setup = prepare(scenario)
     [run] = plan(setup)
-    world = SoakWorld(msgspec.structs.replace(run.settings, drain_s=DRAIN_S))
+    world = _world(scenario, run.settings)
     recorder = Recorder(world)
     result, table = run_and_check(run.key, world, lambda: False)
-    verdict = _verdict(run.seed, world, result, table)
+    verdict = _verdict(scenario, world, result, table)
     faults = [(fault.start_ns, fault.end_ns, fault.kind, fault.target) for fault in world.fault_log]
     return Recording(setup.sites, recorder.messages, faults, world.elections, world.env.now, verdict)
 
 
-def _verdict(seed: int, world: SoakWorld, result: Result, table: Table) -> Verdict:
+def _world(scenario: Scenario, settings: Settings) -> SoakWorld:
+    world = SoakWorld(msgspec.structs.replace(settings, drain_s=DRAIN_S))
+    world.patience_ns = patience_ns(scenario, world.options)
+    return world
+
+
+def _verdict(scenario: Scenario, world: SoakWorld, result: Result, table: Table) -> Verdict:
+    effective = {fault.line for fault in world.fault_log if fault.outcome != NO_EFFECT}
+    faults = [fault for fault in world.settings.faults if fault_line(fault) in effective]
     verdict_with = partial(
         Verdict,
-        seed=seed,
+        seed=scenario.seeds[0],
         error=result.error,
         replicas=len(world.machines),
         operations=len(table),
@@ -106,6 +119,7 @@ def _verdict(seed: int, world: SoakWorld, result: Result, table: Table) -> Verdi
         faults=dict(sorted(Counter(fault.kind for fault in world.fault_log if fault.outcome != NO_EFFECT).items())),
         down=len(world.machines) - len(world.live()),
         simulated_s=world.env.now / SECOND_NS,
+        exercised=(combination(msgspec.structs.asdict(world.options), faults),),
     )
     violated = next((check for check in result.checks if check.verdict == "violated"), None)
     if violated is not None:
@@ -113,6 +127,8 @@ def _verdict(seed: int, world: SoakWorld, result: Result, table: Table) -> Verdi
     liveness, longest_ns = check_liveness(world, table)
     checks = (liveness, check_repair(world), check_steady_state(world, table), check_convergence(world))
     violated = next((check for check in checks if check.verdict == "violated"), None)
+    if violated is None and (sites := check_healthy_sites(scenario, world, table)).verdict == "violated":
+        violated = sites
     undecided = [c for c in result.checks if c.verdict == "not decided" and c.property != ANSWERED]
     return verdict_with(
         property=violated.property if violated else "",

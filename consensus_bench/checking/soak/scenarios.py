@@ -4,13 +4,18 @@ The result is an ordinary ``Scenario`` with an explicit fault list, so it can be
 has its own random stream, so a setting that the user fixes does not shift the random numbers of the other aspects.
 Timeouts scale with the round trip between the sites, as liveness requires (Ongaro and Ousterhout, USENIX ATC 2014,
 section 5.6: broadcast time << election timeout).
+
+The options and the disk damage favour pairs of a setting and a fault that the preceding seeds have rarely drawn. This
+history restarts every ``_BLOCK`` seeds and is recomputed from the seeds alone, so a run does not depend on which others
+were executed.
 """
 
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Mapping
-from functools import cache
+from functools import cache, lru_cache
 from itertools import combinations
 from random import Random
 from typing import Any, Final, get_args, get_type_hints
@@ -18,11 +23,13 @@ from typing import Any, Final, get_args, get_type_hints
 import msgspec
 
 from consensus_bench.checking.random_runs.faults import survivable
-from consensus_bench.checking.soak.faults import START_S, Timing, draw_faults, turbulent
+from consensus_bench.checking.soak.faults import START_S, Timing, draw_faults, possible_kinds, turbulent
+from consensus_bench.checking.soak.pairs import Combination, combination, rarity
 from consensus_bench.checking.soak.world import BOUND_S
 from consensus_bench.contract import ConfigError, Replica
-from consensus_bench.contract.registry import display_name, find_protocol
+from consensus_bench.contract.registry import display_name, find_protocol, parse_options
 from consensus_bench.experiments.config.scenario import MAX_SEED, MIN_REPLICAS, Scenario
+from consensus_bench.simulation.faults import AnyFault
 from consensus_bench.simulation.faults.kinds import Crash, Partition
 from consensus_bench.simulation.faults.targets import parse_selector, size_of
 from consensus_bench.simulation.randomness import plain_stream
@@ -41,6 +48,12 @@ MAX_REPLICAS: Final = 9
 MEMBERS_CHANGED: Final = "change-members ends"
 MAX_OPERATIONS: Final = 600
 """The approximate limit on the operations of a closed-loop run. The clients' think time is chosen to meet it."""
+_BLOCK: Final = 100
+"""The number of consecutive seeds that share a history of pairs."""
+_CANDIDATES: Final = 8
+"""The number of option sets among which a seed chooses the one with the rarest pairs."""
+_VARIANTS: Final = 4
+"""The number of draws of disk damage, the rarest kind of fault, that a seed combines with those option sets."""
 
 
 AT_DEFAULT: Final = {
@@ -64,6 +77,11 @@ class Fixed(msgspec.Struct, frozen=True):
     replicas: int | None = None
     options: dict[str, Any] = {}
 
+    def parsed(self, protocol: type[Replica]) -> Fixed:
+        """Convert the options, which may be text from ``--set``, to their types. Raises ``ConfigError``."""
+        options = parse_options(protocol, self.options)
+        return Fixed(self.replicas, {name: msgspec.to_builtins(getattr(options, name)) for name in self.options})
+
 
 NOTHING_FIXED: Final = Fixed()
 
@@ -84,12 +102,10 @@ def draw(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario:
     found = find_protocol(protocol)
     label = display_name(protocol)
     rough = turbulent(seed)
-    topology, sites, client_sites = _sites(plain_stream(seed, "soak", "places"), fixed.replicas, rough)
-    sites, client_sites = _share_regions(plain_stream(seed, "soak", "regions"), topology, sites, client_sites)
-    timing = _timing(plain_stream(seed, "soak", "timing"), topology, sites, client_sites, rough)
+    topology, sites, client_sites, timing = _deployment(seed, fixed.replicas)
     duration = round(START_S + timing.faults_s + timing.calm_s, 3)
-    drawn = _options(found, plain_stream(seed, "soak", "options"), len(sites), timing)
-    options = _with_fixed(drawn, fixed.options, len(sites))
+    drawn, variant = _history(found, fixed.replicas, (seed - 1) // _BLOCK).choice(seed)
+    options = _with_fixed(drawn, fixed.parsed(found).options, len(sites))
     random = plain_stream(seed, "soak", "setting")
     return Scenario(
         name=f"soak-{label}-{seed}",
@@ -109,11 +125,69 @@ def draw(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario:
         load_rates=(),
         conflict_levels=(),
         options={label: options} if options else {},
-        faults=draw_faults(found, seed, sites, options, timing, rough),
+        faults=draw_faults(found, seed, sites, options, timing, rough, variant),
     )
 
 
+def draw_options(protocol: type[Replica], seed: int, size: int, settings: dict[str, Any]) -> dict[str, Any]:
+    """Return random options that include ``settings``, without regard to faults."""
+    drawn = _options(protocol, plain_stream(seed, "soak", "options"), size, _deployment(seed, size)[3])
+    return _with_fixed(drawn, Fixed(size, settings).parsed(protocol).options, size)
+
+
+def possible_pairs(protocol: str, fixed: Fixed) -> Combination:
+    """Return all settings and kinds of fault that random scenarios draw from."""
+    found = find_protocol(protocol)
+    sample = (draw_options(found, seed, fixed.replicas or max(REPLICAS), fixed.options) for seed in range(_BLOCK))
+    settings = {setting for options in sample for setting in combination(options, ()).settings}
+    return Combination(tuple(sorted(settings)), tuple(sorted(possible_kinds(found))))
+
+
+class _History:
+    """The choices of the seeds of one block. They do not depend on fixed options."""
+
+    def __init__(self, protocol: type[Replica], replicas: int | None, block: int) -> None:
+        self._protocol = protocol
+        self._replicas = replicas
+        self._first = max(0, block * _BLOCK + 1)
+        self._chosen: list[tuple[dict[str, Any], int]] = []
+        self._counts: Counter[tuple[str, str]] = Counter()
+
+    def choice(self, seed: int) -> tuple[dict[str, Any], int]:
+        """Return the options and the fault variant of ``seed``, after choosing those of the earlier seeds."""
+        while self._first + len(self._chosen) <= seed:
+            self._choose(self._first + len(self._chosen))
+        return self._chosen[seed - self._first]
+
+    def _choose(self, seed: int) -> None:
+        _, sites, _, timing = _deployment(seed, self._replicas)
+        random = plain_stream(seed, "soak", "options")
+        faults: dict[tuple[int, int], tuple[AnyFault, ...]] = {}
+        candidates = []
+        for number in range(_CANDIDATES):
+            options, variant = _options(self._protocol, random, len(sites), timing), number % _VARIANTS
+            # Options affect the faults only through the number of crashes that they tolerate.
+            if (key := (survivable(options, len(sites)), variant)) not in faults:
+                faults[key] = draw_faults(self._protocol, seed, sites, options, timing, turbulent(seed), variant)
+            candidates.append((combination(_with_fixed(options, {}, len(sites)), faults[key]), options, variant))
+        chosen, options, variant = max(candidates, key=lambda candidate: rarity(candidate[0], self._counts))
+        self._counts.update(chosen.pairs())
+        self._chosen.append((options, variant))
+
+
+_history: Final = lru_cache(maxsize=32)(_History)
+
+
 # Sites and timing.
+
+
+def _deployment(seed: int, replicas: int | None) -> tuple[Topology, tuple[str, ...], tuple[str, ...], Timing]:
+    """Draw the topology, the replica sites, the client sites and the timing."""
+    rough = turbulent(seed)
+    topology, sites, client_sites = _sites(plain_stream(seed, "soak", "places"), replicas, rough)
+    sites, client_sites = _share_regions(plain_stream(seed, "soak", "regions"), topology, sites, client_sites)
+    timing = _timing(plain_stream(seed, "soak", "timing"), topology, sites, client_sites, rough)
+    return topology, sites, client_sites, timing
 
 
 @cache
@@ -259,6 +333,7 @@ def _with_fixed(drawn: dict[str, Any], fixed: dict[str, Any], size: int) -> dict
     return options
 
 
+@cache
 def read_modes(protocol: type[Replica]) -> tuple[str, ...]:
     """Return the allowed values of the protocol's ``reads`` option."""
     return get_args(get_type_hints(protocol.options_type).get("reads")) or ("log",)

@@ -19,7 +19,7 @@ from consensus_bench.checking.random_runs.coverage import SEED_BITS, guided
 from consensus_bench.checking.random_runs.episodes import Episodes
 from consensus_bench.checking.random_runs.random_run import ScheduleViolated
 from consensus_bench.checking.soak.run import Verdict
-from consensus_bench.checking.soak.scenarios import Fixed, draw
+from consensus_bench.checking.soak.scenarios import Fixed, draw_options
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.experiments.config.scenario import MAX_SEED, Scenario
 from consensus_bench.experiments.runs.runner import Stopped
@@ -65,8 +65,7 @@ def campaign(spec: str, sizes: Sequence[int], settings: dict[str, Any], runs: in
         size = random.choice(sizes)
         options = dict(settings)
         if random.random() < VARIED:
-            drawn = draw(spec, random.randint(0, MAX_SEED), Fixed(size, settings))
-            options = dict(next(iter(drawn.options.values()), {}))
+            options = draw_options(protocol, random.randint(0, MAX_SEED), size, settings)
         if "snapshot_every" in protocol.options_type.__struct_fields__ and "snapshot_every" not in settings:
             options["snapshot_every"] = random.choice(SNAPSHOTS) if random.random() < TAKES_SNAPSHOTS else 0
         return Episodes(protocol, make_options(protocol, options, size), size, random.getrandbits(SEED_BITS))

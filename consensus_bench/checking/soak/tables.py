@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -23,6 +23,7 @@ _LABELS: Final = {
     "runs_with_replicas_down_for_good": "runs with permanently failed replicas",
     "longest_wait_ms": "highest latency after the faults ended (ms)",
     "simulated_s": "simulated time (s)",
+    "pairs": "pairs of setting and fault",
     "faults_hand-over": "leadership transfers",
     "faults_change-members": "membership changes",
 }
@@ -45,6 +46,20 @@ def write_runs(folder: Path, protocol: str, verdicts: Sequence[Verdict]) -> None
     write_csv(folder / "runs.csv", RUNS_CSV, rows)
 
 
+def write_pairs(folder: Path, pairs: Mapping[tuple[str, str], int]) -> None:
+    """Write ``pairs.csv``."""
+    write_csv(folder / "pairs.csv", ("setting", "fault", "scenarios"), [(*pair, n) for pair, n in pairs.items()])
+
+
+def untested(summary: Mapping[str, Any]) -> list[str]:
+    """Return a line for each fault that never met some setting, and for each invariant that was not checked."""
+    missed, exempt = summary.get("never_reached", {}), summary.get("exempt_from", {})
+    return [
+        *(f"never reached: {fault} with {', '.join(settings)}" for fault, settings in missed.items()),
+        *(f"not checked: {invariant}: {' '.join(reason.split())}" for invariant, reason in exempt.items()),
+    ]
+
+
 def write_summary(
     folder: Path, command: str, headline: str, summary: dict[str, Any], failures: Sequence[Failure]
 ) -> None:
@@ -53,10 +68,12 @@ def write_summary(
     flat |= {f"runs_with_{size}_replicas": count for size, count in summary["replicas"].items()}
     flat |= {f"faults_{kind}": count for kind, count in summary["faults_by_kind"].items()}
     write_csv(folder / "summary.csv", ("statistic", "value"), list(flat.items()))
-    (folder / "summary.md").write_text(_markdown(command, headline, flat, failures), encoding="utf-8")
+    (folder / "summary.md").write_text(
+        _markdown(command, headline, flat, untested(summary), failures), encoding="utf-8"
+    )
 
 
-def _markdown(command: str, headline: str, flat: dict[str, Any], failures: Sequence[Failure]) -> str:
+def _markdown(command: str, headline: str, flat: dict[str, Any], gaps: list[str], failures: Sequence[Failure]) -> str:
     lines = [
         f"# Randomized fault injection: {flat['protocol']}",
         "",
@@ -71,6 +88,8 @@ def _markdown(command: str, headline: str, flat: dict[str, Any], failures: Seque
         "|---|--:|",
     ]
     lines += [f"| {statistic_label(name)} | {value:,} |" for name, value in flat.items() if name != "protocol"]
+    if gaps:
+        lines += ["", "## Not tested", "", *(f"    {line}" for line in gaps)]
     for failure in failures:
         lines += ["", f"## Seed {failure.seed}: {failure.property}", "", f"    {failure.detail}", ""]
         lines += [f"Reproduce with `{failure.replay}`."]

@@ -26,9 +26,13 @@ class SoakWorld(World):
 
     converged_ns: int | None = None
     """The time of convergence, if it was reached."""
+    resolution_ns: Final = DRAIN_STEP_NS
+    """How much later than the real time of convergence ``converged_ns`` can be."""
 
     def __init__(self, settings: Settings) -> None:
         super().__init__(settings)
+        self.patience_ns = 0
+        """Extends the liveness and convergence deadlines."""
         self.unrepaired: list[int] = []
         """Replicas whose repair missed its deadline."""
         self._damaged: set[int] = set()
@@ -83,7 +87,7 @@ class SoakWorld(World):
         while not self._has_converged():
             slowest = min(self.verifier.executions(replica) for replica in self.live())
             if slowest > slowest_before:
-                slowest_before, deadline = slowest, max(self.heal_ns(), self.env.now) + _BOUND_NS
+                slowest_before, deadline = slowest, max(self.heal_ns(), self.env.now) + _BOUND_NS + self.patience_ns
             elif self.env.now >= deadline:
                 return
             self.env.run(until=self.env.now + DRAIN_STEP_NS)
@@ -92,7 +96,7 @@ class SoakWorld(World):
 
     def bound_ns(self) -> int:
         """Return the latency limit that applies once the faults have ended."""
-        return _BOUND_NS + self._catch_up_ns()
+        return _BOUND_NS + self.patience_ns + self._catch_up_ns()
 
     def _catch_up_ns(self) -> int:
         """Return the time to replicate all operations so far at one ``window`` of entries per round trip."""

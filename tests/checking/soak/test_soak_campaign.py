@@ -166,6 +166,8 @@ def test_an_interrupted_soak_resumes(tmp_path: Path, monkeypatch: pytest.MonkeyP
         (["raft", "--replicas", "2"], "--replicas 2"),
         (["raft", "--set", "windo=3"], "did you mean 'window'"),
         (["raft", "--set", "window=0"], "window = 0"),
+        (["epaxos", "--set", "batch_size=many"], "batch_size"),
+        (["multi-paxos", "--set", "phase1_quorum=4"], "from 3 replicas"),
         (["nowhere.toml"], "no such file"),
         (["nowhere.json"], "No such file"),
         (["nowhere.json", "--runs", "3"], "--runs"),

@@ -20,6 +20,7 @@ from consensus_bench.checking.soak.liveness_scenarios import EVERY, KINDS, draw_
 from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed, within_fault_model
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 
@@ -115,7 +116,7 @@ def test_liveness_scenarios_are_valid_and_respect_fixed_settings(protocol: str, 
     for each in drawn:
         prepare(each)
         assert within_fault_model(each)
-        assert each.options[protocol].items() >= fixed.options.items()
+        assert each.options[protocol].items() >= fixed.parsed(find_protocol(protocol)).options.items()
         assert fixed.replicas in (None, len(each.sites))
 
 

@@ -152,3 +152,17 @@ def test_fixed_options_that_conflict_are_not_overridden():
     (options,) = scenarios.draw("epaxos", 1, Fixed(5, {"toq": True, "batch_size": 4})).options.values()
     with pytest.raises(ConfigError, match="toq"):
         make_options(find_protocol("epaxos"), options, 5)
+
+
+@pytest.mark.parametrize(
+    ("protocol", "text", "value"),
+    [
+        ("epaxos", {"batch_size": "8"}, {"batch_size": 8}),
+        ("epaxos", {"toq": "false"}, {"toq": False}),
+        ("multi-paxos", {"phase1_quorum": "3"}, {"phase1_quorum": 3}),
+        ("raft", {"election_timeout_ms": "5000,9000"}, {"election_timeout_ms": (5000.0, 9000.0)}),
+    ],
+)
+def test_fixed_options_may_be_text(protocol: str, text: dict[str, Any], value: dict[str, Any]) -> None:
+    for seed in range(1, 9):
+        assert scenarios.draw(protocol, seed, Fixed(3, text)) == scenarios.draw(protocol, seed, Fixed(3, value))

@@ -1,0 +1,228 @@
+"""Episodes in several acts, for situations that independent episodes almost never produce.
+
+- *Repeated recovery*: a recovery is cut short after a few messages, and the same instances are recovered again with
+  other groups. The messages of the abandoned attempts arrive during the later ones.
+- *Snapshot behind the log*: a follower has entries that the leader does not know of, and then receives a snapshot that
+  covers only some of them. The entries either match the leader's or come from a deposed leader.
+- *Forgotten proposal*: other replicas know of a proposal only as a dependency, and then its proposer restarts, possibly
+  without its disk.
+
+None depends on a protocol's message types or timers.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from consensus_bench.checking.harness.world import Packet
+from consensus_bench.checking.random_runs.group_run import GroupRun
+from consensus_bench.checking.random_runs.message_archive import ballot_of
+from consensus_bench.contract import HandOver, ReplicaId, Snapshot
+
+_MAX_TIMEOUTS: Final = 16
+"""How often a replica's timers may fire before it must react. A recovery can take a dozen timeouts to start."""
+_SAME_RECOVERER: Final = 0.7
+"""The probability that the replica which abandoned a recovery also starts the next one."""
+_MAX_ROUNDS: Final = 6
+"""An abandoned recovery lasts for fewer message delays than this."""
+_ERASED: Final = 0.7
+"""The probability that damage to the disk of a forgetful proposer is forced to erase it."""
+_TAIL_RECONFIGURES: Final = 0.7
+"""The probability that the entries beyond the snapshot include an admin command."""
+_DEPOSED: Final = 0.3
+"""The probability that the follower with the longer log is a deposed leader."""
+
+
+class Storylines(GroupRun):
+    """Adds the triggers of multi-act episodes. Like all triggers, they return False if they are impossible."""
+
+    def _repeated_recovery(self) -> bool:
+        """Leave two requests unfinished. Abandon up to two recoveries, and start a last one."""
+        random = self.random
+        for _ in range(2):
+            self._form_group(random.randrange(self.size), random.randint(1, self.size - 1))
+            self._propose(self._initiator)
+            self._relay(random.randint(1, 2))
+            self._defer_all()
+        recoverer = random.randrange(self.size)
+        for attempts_left in reversed(range(random.randint(2, 3))):
+            self._form_group(recoverer, random.randint(self.size // 2 + 1, self.size))
+            if not self._start_higher_ballot(recoverer):
+                return False
+            if attempts_left:
+                self._relay(random.randrange(1, _MAX_ROUNDS))
+                self._defer_all()
+            if random.random() >= _SAME_RECOVERER:
+                recoverer = random.choice(sorted(self._group))
+        return True
+
+    def _start_higher_ballot(self, me: ReplicaId) -> bool:
+        """Expire the timers of ``me`` until it sends a message at a higher ballot than it knows."""
+        view = self.world.view(me)
+        assert view is not None
+        if all(entry.is_decided for entry in view.entries.values()):
+            return False
+        for _ in range(_MAX_TIMEOUTS):
+            self._expire_timers(me)
+            if any(ballot_of(message) > view.ballot for _, _, message in self.world.in_flight):
+                return True
+            self._defer_all()
+        return False
+
+    def _forgotten_proposal(self) -> bool:
+        """Lose a replica's proposal, let it vote on other requests, restart it, and hand it a new request."""
+        if not self.clients.may_submit():
+            return False
+        random = self.random
+        proposer, other = random.sample(range(self.size), 2)
+        self._form_group(proposer, random.choice((1, 1, 2)))
+        self._propose(proposer)
+        self._relay(1)
+        self._defer_all()
+        self._form_group(other, self.size // 2 + 1, set(range(self.size)) - {proposer})
+        self._propose(other)
+        self._relay(_MAX_ROUNDS)
+        self._defer_all()
+        self._crash(proposer, erases=random.random() < _ERASED)
+        self._form_group(proposer, self.size)
+        server = self.world.servers[proposer]
+        for _ in range(_MAX_TIMEOUTS):  # the repair runs on time, before long timeouts can help it
+            if server.damaged and server.timers:
+                name = min(server.timers, key=server.timers.__getitem__)
+                self.world.now_ns = max(self.world.now_ns, server.timers[name])
+                self.world.fire(proposer, name)
+                self._flush(proposer)
+                self._relay(_MAX_ROUNDS)
+        self.invariants.check()
+        self._propose(proposer)
+        return True
+
+    def _snapshot_behind_log(self) -> bool:
+        """Give one replica a long uncommitted log, let the others take a snapshot, and send it to that replica."""
+        random, leaders = self.random, self.world.leaders()
+        if not leaders or not self.clients.may_submit():
+            return False
+        leader = max(leaders, key=lambda me: self.world.views()[me].ballot)
+        follower = random.choice([me for me in range(self.size) if me != leader])
+        self._form_group(leader, self.size)
+        self._hand_request(leader)  # reveals which followers lag, so that they catch up first
+        self._relay(2 * _MAX_ROUNDS)
+        self._defer_all()
+        commands = 2 * min(getattr(self.options, "snapshot_every", 1), 3) + 1
+        head = self._burst(leader, commands)
+        tail = self._burst(leader, random.randint(1, 2), orders=random.random() < _TAIL_RECONFIGURES)
+        if random.random() < _DEPOSED:
+            self._archive_all([*head, *tail])
+            return self._overtake(leader, commands)
+        self._group = {follower}
+        self.world.in_flight += [*head, *tail]
+        self._relay(1, sender=leader)
+        acknowledgements = self._hold()
+        self._group = set(range(self.size)) - {follower}
+        self.world.in_flight += head
+        self._relay(2, sender=leader)
+        self._finish_snapshots()
+        self._send_snapshot(leader, follower)
+        self._archive_all(self._hold())
+        self.world.in_flight += acknowledgements
+        self._relay(1)
+        self.invariants.check()
+        return True
+
+    def _overtake(self, deposed: ReplicaId, commands: int) -> bool:
+        """Elect a leader without ``deposed``, commit ``commands`` requests, and then let it contact ``deposed``."""
+        others = [me for me in range(self.size) if me != deposed]
+        self._group = set(others)
+        for leader in self.random.sample(others, len(others)):
+            self._expire_timers(leader)
+            self._relay(2 * _MAX_ROUNDS)
+            if self._leads(leader):
+                for _ in range(self.random.randint(commands - 2, commands)):
+                    self._hand_request(leader)
+                    self._relay(_MAX_ROUNDS)
+                self._finish_snapshots()
+                self._send_snapshot(leader, deposed)
+                return True
+        return False
+
+    def _send_snapshot(self, leader: ReplicaId, follower: ReplicaId) -> None:
+        """Fire the leader's timers until it sends ``follower`` a snapshot, and deliver nothing but that.
+
+        A heartbeat before it would advance the follower's commit index. The clock stands still, so that a leader which
+        hears from no quorum is less likely to step down.
+        """
+        timers, sent = self.world.servers[leader].timers, self._hold()
+        for name in self.random.sample(list(timers), len(timers)):
+            for _ in range(2):  # a retry timer may only take note of a silent follower the first time
+                if name in timers and not any(_is_snapshot_for(follower, packet) for packet in sent):
+                    self.world.fire(leader, name)
+                    self._flush(leader)
+                    sent += self._hold()
+        self._archive_all(sent)
+        self._deliver_archived([packet for packet in sent if _is_snapshot_for(follower, packet)])
+        self._initiator, self._group = follower, {leader, follower}
+        self.invariants.check()
+
+    # --- acts ---------------------------------------------------------------------------------------------------------
+
+    def _hand_request(self, me: ReplicaId) -> None:
+        """Deliver a new request to ``me``, if the workload has one left."""
+        if self.clients.may_submit():
+            request = self.clients.new_request(self.step)
+            request.replica = me
+            self._send(request)
+            self._deliver(self.world.in_flight.pop())
+
+    def _propose(self, me: ReplicaId) -> None:
+        """Hand ``me`` a request. If a timer holds it back, as for a batch, add a second request and fire that timer."""
+        timers = self.world.servers[me].timers
+        armed = set(timers)
+        self._hand_request(me)
+        if not self.world.in_flight and (new := [name for name in timers if name not in armed]):
+            self._hand_request(me)
+            if new[0] in timers:
+                self.world.fire(me, new[0])
+                self._flush(me)
+
+    def _burst(self, leader: ReplicaId, requests: int, orders: bool = False) -> list[Packet]:
+        """Hand the leader requests, and with ``orders`` an admin command. Withhold and return what it sends."""
+        for _ in range(requests):
+            self._hand_request(leader)
+        sent = self._hold()
+        if orders and HandOver in self.protocol.messages:
+            self._order(leader)
+            for packet in self._hold():
+                self._deliver(packet)
+        return sent + self._hold()
+
+    def _relay(self, rounds: int, sender: ReplicaId | None = None) -> None:
+        """Deliver the messages to the group for ``rounds`` message delays. Other messages are archived and lost."""
+
+        def reaches(packet: Packet) -> bool:
+            return packet[1] in self._group and (packet[0] == sender or packet[0] in self._group)
+
+        for _ in range(rounds):
+            packets = self._hold()
+            self._archive_all([packet for packet in packets if not reaches(packet)])
+            for packet in filter(reaches, packets):
+                self.step += 1
+                self._type_counts[type(packet[2])] += 1
+                self._archive.add(packet)
+                self._deliver(packet)
+
+    def _hold(self) -> list[Packet]:
+        """Remove and return all messages in flight."""
+        packets = self.world.in_flight.copy()
+        self.world.in_flight.clear()
+        return packets
+
+    def _archive_all(self, packets: list[Packet]) -> None:
+        """Lose ``packets`` for now. No other message may be in flight."""
+        self.world.in_flight += packets
+        self._defer_all()
+
+
+def _is_snapshot_for(receiver: ReplicaId, packet: Packet) -> bool:
+    return packet[1] == receiver and any(isinstance(field, Snapshot) for field in msgspec.structs.astuple(packet[2]))

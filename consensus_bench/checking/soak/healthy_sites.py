@@ -1,0 +1,126 @@
+"""Checks that one faulty replica does not stop the others from serving their clients.
+
+The checks apply to the liveness scenarios named in ``REQUIREMENTS``, which keep a majority healthy and far below its
+capacity. Each site is judged on its own, so a response at one site cannot hide a stall at another.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from consensus_bench.checking.soak.world import SoakWorld
+from consensus_bench.contract import Options, ns
+from consensus_bench.contract.replica import exemption_hint
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.metrics.latency import column, rounded
+from consensus_bench.simulation.faults.kinds import Crash, Partition
+from consensus_bench.verification import Check
+
+if TYPE_CHECKING:
+    from consensus_bench.experiments.metrics.latency import Table
+
+HEALTHY_SITES: Final = "healthy sites"
+_FAILOVER_RTTS: Final = 10
+"""The round trips that an election or recovery, and then the operation itself, may add to the timeouts."""
+_MAX_SPLIT_VOTES: Final = 3
+"""Each election without a winner extends the limit by one timeout, but only this often."""
+_PATIENCE_TIMEOUTS: Final = 20
+_CATCH_UP_RTTS: Final = 4
+"""The round trips in which a replica must fetch a backlog that fits into one chunk, once the backlog is noticed."""
+
+
+class _Requirement(msgspec.Struct, frozen=True):
+    """What a scenario requires besides a failover within the limit.
+
+    - ``undisturbed``: afterwards, operations take less than half of the minimum election timeout, unless a slow replica
+      leads or has a fixed place in the fast quorum.
+    - ``no_election``: the leader stays in office.
+    - ``backlog``: requests have piled up, so the limit applies to the gaps between responses instead of their latency.
+    - ``catches_up``: the replica that returns is up to date within a few round trips.
+    """
+
+    undisturbed: bool = False
+    no_election: bool = False
+    backlog: bool = False
+    catches_up: bool = False
+
+
+REQUIREMENTS: Final = {
+    "deaf-replica": _Requirement(undisturbed=True),
+    "slow-replica": _Requirement(undisturbed=True),
+    "catch-up-on-slow-link": _Requirement(undisturbed=True, no_election=True),
+    "large-snapshot": _Requirement(no_election=True),
+    "backlog-after-outage": _Requirement(backlog=True),
+    "catch-up-of-small-commands": _Requirement(catches_up=True, no_election=True),
+}
+"""By scenario name."""
+
+
+def patience_ns(scenario: Scenario, options: Options) -> int:
+    """Return the time to add to the general liveness deadlines, which are too short for these scenarios' timeouts."""
+    return _PATIENCE_TIMEOUTS * ns(options.election_timeout_ms[0]) if scenario.name in REQUIREMENTS else 0
+
+
+def check_healthy_sites(scenario: Scenario, world: SoakWorld, table: Table) -> Check:
+    """Check the requirements of the scenario, if its name has any. All operations must have completed."""
+    required = REQUIREMENTS.get(scenario.name)
+    if required is None or not scenario.faults or HEALTHY_SITES in world.protocol.exempt_from:
+        return Check(HEALTHY_SITES, "holds", 0, "not required")
+    detail = (
+        (required.no_election and _election(world))
+        or (required.catches_up and _slow_catch_up(world))
+        or _slow_site(scenario, required, world, table)
+    )
+    if detail:
+        return Check(HEALTHY_SITES, "violated", len(table), detail + exemption_hint(HEALTHY_SITES))
+    return Check(HEALTHY_SITES, "holds", len(table), "every healthy site was served in time")
+
+
+def _election(world: SoakWorld) -> str:
+    start = min((fault.end_ns for fault in world.fault_log), default=world.env.now)
+    times = [at for at, _ in world.elections if at > start]
+    return f"a follower's return causes an election at {rounded(times[0] / 1e9)} s" if times else ""
+
+
+def _slow_catch_up(world: SoakWorld) -> str:
+    limit = 2 * ns(world.options.retry_ms) + _CATCH_UP_RTTS * world.rtt_ns() + world.resolution_ns
+    took = (world.converged_ns or 0) - max(world.heal_ns(), world.stop_ns)
+    return f"catch-up takes {rounded(took / 1e6)} ms (limit: {rounded(limit / 1e6)} ms)" if took > limit else ""
+
+
+def _slow_site(scenario: Scenario, required: _Requirement, world: SoakWorld, table: Table) -> str:
+    """Describe a healthy site whose clients waited too long, or return ""."""
+    import numpy as np
+
+    fault, options = scenario.faults[0], world.options
+    faulty = fault.target.rpartition(">")[2].split(",")
+    low, high = map(ns, options.election_timeout_ms)
+    batching = 2 * ns(getattr(options, "batch_ms", 0.0))
+    failover = (2 + _split_votes(world)) * high + _FAILOVER_RTTS * world.rtt_ns() + batching
+    limits = [(0, failover)]
+    leads = scenario.leader in faulty and world.protocol.decides != "graph"
+    is_needed = leads or getattr(options, "rules", "") == "sosp13"  # these rules fix the fast quorum in advance
+    if required.undisturbed and (isinstance(fault, Crash | Partition) or not is_needed):
+        settled = fault.time_ns("at") + (fault.time_ns("duration") if isinstance(fault, Crash) else failover)
+        limits.append((settled, low // 2 + batching))
+    for number, site in enumerate(scenario.client_sites):
+        here = column(table, "site") == number
+        due, answered = column(table, "due_ns")[here], column(table, "answered_ns")[here]
+        if required.backlog:  # the table is in order of completion
+            due = np.maximum(np.maximum(due, world.heal_ns()), np.concatenate(([0], answered[:-1])))
+        for since, limit in () if site in faulty else limits:
+            longest = int((answered - due)[due >= since].max(initial=0))
+            if longest > limit:
+                waited = f"clients at the healthy site {site} wait {rounded(longest / 1e6)} ms for a response"
+                return f"{waited}{' in the steady state' if since else ''} (limit: {rounded(limit / 1e6)} ms)"
+    return ""
+
+
+def _split_votes(world: SoakWorld) -> int:
+    """Return the number of ballots that have had no leader, up to ``_MAX_SPLIT_VOTES``."""
+    if world.protocol.decides == "graph":
+        return 0
+    ballots = max(world.machines[me].replica.view().ballot[0] for me in world.live())
+    return min(_MAX_SPLIT_VOTES, max(0, ballots - len(world.elections)))

@@ -1,0 +1,60 @@
+"""Schedules reach situations that need several steps in a particular order, within a few runs."""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import Any
+
+import pytest
+from checking_helpers import ROOT, mutant, slow, violation_in
+from stored_seeds import first_hit
+
+from consensus_bench.checking.random_runs import Episodes, ScheduleViolated, episodes
+from consensus_bench.checking.random_runs.recorder import execution_of
+from consensus_bench.checking.soak.run import Verdict
+from consensus_bench.checking.soak.scenarios import Fixed, draw
+from consensus_bench.checking.soak.schedules import with_schedules
+
+SUBJECTS = ROOT / "tests" / "checking" / "soak_subjects.py"
+REUSES = mutant("ReusesNumbersOfDependencies", "epaxos")
+
+
+@pytest.mark.parametrize(
+    ("spec", "settings", "size", "cause", "runs"),
+    [
+        (f"{SUBJECTS}:DropsEntriesAfterSnapshot", {"snapshot_every": 2}, 3, "durable decisions", 60),
+        (f"{SUBJECTS}:RejectsStaleReplies", {}, 5, "stale", 60),
+        (REUSES, {}, 3, "fresh instances", 60),
+        slow(mutant("IgnoresConfigurationAfterSnapshot", "raft"), {"snapshot_every": 2}, 5, "has members", 600),
+    ],
+    ids=["snapshot behind the log", "reply to an earlier recovery", "forgotten proposal", "configuration in the tail"],
+)
+def test_a_storyline_exposes_its_kind_of_bug(
+    spec: str, settings: dict[str, Any], size: int, cause: str, runs: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(episodes, "_STORYLINES", 1.0)
+
+    def attempt(seed: int) -> ScheduleViolated | None:
+        found = violation_in(spec, seed, size=size, settings=settings, style=Episodes)
+        return found if found and cause in found.detail else None
+
+    found = first_hit(f"storyline {spec.rpartition(':')[2]}", attempt, range(runs))
+    correct = "raft" if settings else "epaxos"
+    assert violation_in(correct, found.run.seed, size=size, settings=settings, style=Episodes) is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("first", [1, 201])
+def test_a_default_soak_finds_a_reused_instance_number(first: int) -> None:
+    verdicts = (with_schedules(Verdict(seed), draw(REUSES, seed), Fixed()) for seed in range(first, first + 60))
+    assert any("fresh instances" in verdict.detail for verdict in verdicts)
+
+
+@pytest.mark.slow
+def test_a_reused_instance_number_is_minimized_to_a_trace() -> None:
+    found = (violation_in(REUSES, seed, style=Episodes) for seed in range(300))
+    [violated] = islice((each for each in found if each and "fresh instances" in each.detail), 1)
+    small = execution_of(violated)
+    assert small is not None
+    trace = small.trace(REUSES)
+    assert trace.length < 40 and trace.violation is not None and "fresh instances" in trace.violation.detail
