@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 
+from consensus_bench.compat.overrides import warn_of_unused_overrides
 from consensus_bench.contract import user_code
 from consensus_bench.contract.errors import ConfigError, did_you_mean
 from consensus_bench.contract.replica import Options, Replica
@@ -97,6 +98,7 @@ def _load(spec: str) -> type[Replica]:
     found = getattr(_import(spec, target), class_name, None)
     if not (isinstance(found, type) and issubclass(found, Replica)):
         raise ConfigError(f"protocol '{spec}': {Path(target).name} has no subclass of Replica named {class_name}")
+    warn_of_unused_overrides(found)
     return found
 
 

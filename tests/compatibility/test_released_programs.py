@@ -104,8 +104,9 @@ def test_the_model_checker_finds_the_bug_of_a_released_mutant(release, mutant, f
 
 @pytest.mark.parametrize(("mutant", "hook"), [("HandsOverTooEarly", "_caught_up"), ("VotesTwice", None)])
 def test_an_override_that_is_no_longer_called_is_reported_once(mutant, hook, sources, capsys):
+    warn_of_unused_overrides.cache_clear()
     for _ in range(2):
-        warn_of_unused_overrides(find_protocol(f"{sources}/e1476ae/tests/mutants/raft_mutants.py:{mutant}"))
+        find_protocol(f"{sources}/e1476ae/tests/mutants/raft_mutants.py:{mutant}")
     assert [hook in line for line in capsys.readouterr().err.splitlines()] == ([True] if hook else [])
 
 

@@ -36,7 +36,7 @@ _LOG_EVENTS: Final = {
 }
 _RETRY_S: Final = 0.05
 _READ_BACKOFF_S: Final = 0.025
-"""``defaultBackoffWaitBetween`` in etcd's client/v3/options.go."""
+"""The default wait between retries in etcd's client/v3/options.go."""
 
 
 class _LogRecord(msgspec.Struct):
