@@ -12,7 +12,7 @@ from typing import Final
 
 from consensus_bench.simulation.operations import KIND_CODES
 from consensus_bench.simulation.workload import MAX_SIZE
-from consensus_bench.tabular.numbers import is_missing, split_number
+from consensus_bench.tabular.numbers import is_missing, is_number, split_number
 
 _NS: Final = {
     "days": 86_400 * 10**9, "h": 3600 * 10**9, "min": 60 * 10**9, "s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1
@@ -25,7 +25,11 @@ TIME_UNITS: Final = {
     )
     for spelling in names.split()
 }  # fmt: skip
-SIZE_UNITS: Final = {"b": 1, "byte": 1, "bytes": 1, "kb": 1 << 10, "kib": 1 << 10, "mb": 1 << 20, "mib": 1 << 20}
+SIZE_UNITS: Final = {
+    spelling: 1 << 10 * power
+    for power, names in enumerate(("b byte bytes", "kb kib kbytes kilobytes", "mb mib mbytes megabytes"))
+    for spelling in names.split()
+}
 DELETE: Final = len(KIND_CODES)
 _OPERATIONS: Final = {
     name: code
@@ -39,8 +43,12 @@ _OPERATIONS: Final = {
     for name in names.split()
 }
 _VERBS: Final = {"get", "head", "read", "put", "set", "write", "delete"}
-"""These determine the kind of a longer name, such as "REST.GET.OBJECT", unless it has a word of ``_SEVERAL_KEYS``."""
-_SEVERAL_KEYS: Final = {"all", "batch", "bucket", "bulk", "list", "many", "multi", "prefix", "range", "scan", "txn"}
+"""These determine the kind of a longer name, such as "REST.GET.OBJECT", unless it has a word of ``_COMPOUND``."""
+_COMPOUND: Final = {
+    "all", "and", "batch", "bucket", "bulk", "items", "keys", "list", "many", "multi", "objects", "prefix", "range",
+    "scan", "txn",
+}  # fmt: skip
+_REQUEST_LINE: Final = re.compile(r"([A-Za-z]+) (\S+) HTTP/[\d.]+")
 NUMBER: Final = "a number"
 CLOCK: Final = "a time of day"
 DAY: Final = "a date"
@@ -78,12 +86,17 @@ def words_of(name: str) -> list[str]:
 
 @lru_cache(maxsize=256)
 def _operation(cell: str) -> int | None:
-    words = words_of(re.sub(r" \S+ HTTP/[\d.]+$", "", cell))
+    words = words_of(line[1] if (line := _REQUEST_LINE.fullmatch(cell)) else cell)
     if (code := _OPERATIONS.get("".join(words))) is not None:
         return code
     codes = {_OPERATIONS[word] for word in words if word in _VERBS}
-    is_name = not re.search(r"[\d\s:]", cell) and _SEVERAL_KEYS.isdisjoint(words)
+    is_name = not re.search(r"[\d\s:]", cell) and _COMPOUND.isdisjoint(words)
     return codes.pop() if len(codes) == 1 and is_name else None
+
+
+def key_of(cell: str) -> str:
+    """The key in ``cell``. In a request line such as "GET /a HTTP/1.1", it is the path, which all methods share."""
+    return line[2] if " HTTP/" in cell and (line := _REQUEST_LINE.fullmatch(cell)) else cell
 
 
 def operation_code(cell: str) -> int:
@@ -140,7 +153,7 @@ class TimeParser:
     """
 
     def __init__(self, unit: str, mark: str, pattern: str = "", sample: Sequence[str] = ()) -> None:
-        self._mark, self._pattern, self._sample = mark, pattern, sample
+        self._unit, self._mark, self._pattern, self._sample = unit, mark, pattern, sample
         self.unit_ns = duration_ns(unit) if unit else 0
         self.origin = 0
         """Subtracted from times that would not fit in 64 bits."""
@@ -162,6 +175,11 @@ class TimeParser:
         except (ValueError, ArithmeticError, KeyError, re.error):
             if self._pattern:
                 raise ValueError(f"time {cell!r} does not match workload.time_format {self._pattern!r}") from None
+            if self._unit and is_number(cell) and re.search(r"\d{10}", cell):
+                raise ValueError(
+                    f"time {cell!r} is out of range in the unit {self._unit}; correct the row, or state the unit, as "
+                    "in --set workload.time_unit=us"
+                ) from None
             raise ValueError(
                 f"time {cell!r} is invalid or out of range; use ISO 8601 (2025-01-31T12:00:00.250Z) or numbers, or "
                 "describe it as in --set 'workload.time_format=%d/%m/%Y %H:%M:%S'"
@@ -173,7 +191,9 @@ class TimeParser:
 
     def _parse(self, cell: str) -> tuple[str, int]:
         if self._pattern:
-            return _dated(datetime.strptime(cell, self._pattern))
+            form, ns = _dated(parsed := datetime.strptime(cell, self._pattern))
+            has_date = parsed.tzinfo or re.search("%[djcx]", self._pattern)
+            return (form, ns) if has_date else (CLOCK, ns - _dated(datetime(1900, 1, 1))[1])
         if not self.unit_ns and (compact := _COMPACT.fullmatch(cell)):
             return _dated(datetime.fromisoformat(f"{compact[1]}T{compact[2]}.{compact[3] or compact[4] or 0}"))
         if number := split_number(cell):

@@ -40,7 +40,8 @@ _EXACT: Final = {
 _LOOSE: Final = {
     "time": (
         r"\b(time|timestamp|ts|date|datetime|unix|epoch|at|when)\b|^(offset|elapsed|)$",
-        r"\b(response|latency|duration|spent|taken|service|wait|firstbyte|ttl|expir\w*|deadline|timeout|modified)\b",
+        r"\b(response|latency|duration|spent|taken|service|wait|firstbyte|ttl|expir\w*|deadline|timeout|modified"
+        r"|inter|interarrival|gap|think)\b",
     ),
     "operation": (r"\b(op|operation|command|cmd|verb|method|action)( (name|type|code))?$|^(io ?type|rw)$", r"$^"),
     "key": (
@@ -53,13 +54,14 @@ _LOOSE: Final = {
 }
 """For each role, a pattern that the words of a loose title match, and one that they must not match."""
 _NOT_CONCLUSIVE: Final = {
-    "size": r"\b(response|resp|return|sent|out|sc|disk)\b",
+    "size": r"\b(response|resp|return|sent|out|sc|disk|[kmg]?bits?|gi?b|sectors|blocks|pages|words)\b",
     "site": r"\b(dest|destination|dst|to|target|server|bucket|storage|replica|leader)\b",
     "count": r"^(?!(n |num ?)?((op|operation|req|request)s? ?)?(count|cnt)?$)",
 }
-"""Loose titles that may describe something else than the client's request. They only cause a warning."""
+"""Loose titles that may not describe the client's request, or have another unit. They only cause a warning."""
 _ARRIVAL: Final = re.compile(r"\b(arriv\w*|request|req|received?|start\w*|begin|issued?|op|submit\w*)\b")
 _NOT_A_TIME: Final = re.compile(r"\b(id|key|offset|size|hash|seq|sequence|version|revision)\b")
+_ALSO_WORDS: Final = {"b", "byte", "bytes", "days", "h", "min", "s", "us"}
 _LOOSE_RANK: Final = 100
 _UNTITLED: Final = 200
 _FLAGS: Final = {"true": True, "1": True, "yes": True, "false": False, "0": False, "no": False}
@@ -78,18 +80,20 @@ class Column:
         return self.title or str(self.number + 1)
 
     def unit(self, role: str) -> str:
-        """The unit at the end of the title, if any."""
+        """The unit in the title, if any. One that may be an ordinary word counts only at the end."""
         units = TIME_UNITS if role == "time" else SIZE_UNITS if role == "size" else ()
-        return self.words[-1] if self.words and self.words[-1] in units else ""
+        words = [*self.words[-1:], *(word for word in self.words if word not in _ALSO_WORDS)]
+        return next((word for word in words if word in units), "")
 
     def rank(self, role: str) -> int:
         """How well the title fits ``role``. Lower is better."""
         unit, exact = self.unit(role), _EXACT[role].split()
-        name = "".join(self.words[:-1] if unit else self.words)
+        bare = [word for word in self.words if word != unit]
+        name = "".join(bare)
         exact += ["value", "payload", ""] if unit and role == "size" else []
         if name in exact:
             return exact.index(name)
-        text = " ".join(self.words[:-1] if unit and role == "time" else self.words)
+        text = " ".join(bare if role == "time" else self.words)
         wanted, unwanted = _LOOSE[role]
         if not self.words or not re.search(wanted, text) or (text and re.search(unwanted, text)):
             return _UNTITLED
@@ -193,12 +197,21 @@ def choose(columns: Sequence[Column], layout: TraceLayout, file: str) -> Choice:
                     f"{flag(f'{role}_column', 'COLUMN')}, or to confirm this, {flag(f'{role}_column', NONE)}"
                 )
             found = certain if len(certain) == 1 else []
+        if role in REQUIRED:  # every row has one, unlike a field of a request's body
+            fullest = max((len(each.values) for each in found), default=0)
+            found = [each for each in found if len(each.values) >= 0.9 * fullest]
         if len(found) > 1:
             names = listing(f"{each.title!r} (column {each.number + 1})" for each in found)
             hint = flag(f"{role}_column", "COLUMN")
             raise ConfigError(f"{file}: there are {len(found)} columns for the {role}: {names}; choose with {hint}")
         if found:
             chosen[role] = [*_date_of(found[0], free), *found] if role == "time" else found
+        if role == "time" and found and _may_be_durations(found[0]):
+            doubts.append(
+                f"the times in column {found[0].label!r} are in no order, so they may be durations; if they are "
+                f"arrival times, confirm this with {flag('time_column', str(found[0].number + 1))}, and otherwise add "
+                f"{flag('time_column', NONE)} and --rate"
+            )
     return Choice({role: chosen[role] for role in _EXACT if role in chosen}, doubts)
 
 
@@ -214,7 +227,8 @@ def loose_title(columns: Sequence[Column], role: str) -> str:
 
 
 def _is_conclusive(column: Column, role: str) -> bool:
-    return not re.search(_NOT_CONCLUSIVE[role], " ".join(column.words))
+    has_zeros = role == "count" and "0" in column.values  # it may count something else, such as results
+    return not (has_zeros or re.search(_NOT_CONCLUSIVE[role], " ".join(column.words)))
 
 
 def _best(columns: Sequence[Column], role: str, untitled: bool = False) -> list[Column]:
@@ -225,8 +239,11 @@ def _best(columns: Sequence[Column], role: str, untitled: bool = False) -> list[
 
 
 def _fits(column: Column, role: str) -> bool:
+    """Whether the values suit ``role``. If the sample shows only defaults, later rows may not, so the title decides."""
+    if role != "site" and {*column.values} <= ({"1"} if role == "count" else set()):
+        return _is_conclusive(column, role)
     if role == "count":
-        return all(cell.isdecimal() and cell != "0" for cell in column.values) and bool({*column.values} - {"1"})
+        return all(map(str.isdecimal, column.values))
     return column.mostly(lambda cell: role != "size" or is_missing(cell) or cell[0].isdigit())
 
 
@@ -265,6 +282,10 @@ def _time(columns: Sequence[Column]) -> list[Column]:
 def _may_be_time(column: Column) -> bool:
     """Whether the values of a loosely titled column may be arrival times, if perhaps in an unknown format."""
     return column.is_ordered and column.time_form != DAY if column.time_form else bool(column.values)
+
+
+def _may_be_durations(column: Column) -> bool:
+    return column.time_form == NUMBER and len(column.values) >= 10 and not column.is_ordered
 
 
 def _may_be_clock(column: Column) -> bool:

@@ -19,10 +19,12 @@ from consensus_bench.experiments.config import trace_timeline as timeline
 from consensus_bench.experiments.config.trace_cells import (
     CLOCK,
     DELETE,
+    NUMBER,
     TimeParser,
     duration_ns,
     is_listed_operation,
     is_operation,
+    key_of,
     operation_code,
     size_bytes,
 )
@@ -90,6 +92,7 @@ def parse_trace(data: bytes, file: str, layout: TraceLayout = _INFERRED) -> Trac
     reader = _Reader(TraceTable(data, file, layout), file, layout)
     reader.read()
     order, times = reader.arrivals()
+    warnings = (*reader.warnings, *reader.idle_settings())
     rows = np.frombuffer(reader.packed, ROW_FIELDS)[order]
     rows["time_ns"] = times
     _, first_use = np.unique(rows["key"], return_index=True)
@@ -107,7 +110,7 @@ def parse_trace(data: bytes, file: str, layout: TraceLayout = _INFERRED) -> Trac
     texts = {each.label: frozenset(each.values) for each in reader.unused if not each.mostly(is_number)}
     labels = {label: values for label, values in texts.items() if 0 < len(values) <= _MAX_LABELS}
     site_of_row, digest = np.array(reader.site_of_row)[order], sha256(data).hexdigest()
-    return TraceFile(rows, site_of_row, sites, mean_size, digest, (*notes,), (*reader.warnings,), reader.loose, labels)
+    return TraceFile(rows, site_of_row, sites, mean_size, digest, (*notes,), warnings, reader.loose, labels)
 
 
 def _mean_size(rows: NDArray[Any]) -> int | None:
@@ -229,7 +232,7 @@ class _Reader:
             key = match[min(1, pattern.groups)]
         if not key:
             raise ValueError("the key is empty")
-        return key
+        return key if pattern.pattern else key_of(key)
 
     def _add(self, row: Row, kind: int, key: int, site_names: dict[str, str]) -> None:
         time, site, count = (self._columns.get(role) for role in ("time", "site", "count"))
@@ -319,6 +322,17 @@ class _Reader:
                     f"the times have no unit, and as seconds they give an unusual {rate:,.3g} operations per second; "
                     f"state the unit, as in {flag('time_unit', 'days' if is_days or rate > high else 'ms')}"
                 )
+
+    def idle_settings(self) -> Iterator[str]:
+        """Warn of settings for a column that the trace does not have."""
+        has_numbers = "time" in self._columns and self._times.form == NUMBER
+        for key, applies, reason in (
+            ("time_unit", has_numbers, "the times are not read as numbers"),
+            ("size_unit", "size" in self._columns, f"there is no size column; add {flag('size_column', 'COLUMN')}"),
+            ("site_map", "" not in self.sites, f"there is no site column; add {flag('site_column', 'COLUMN')}"),
+        ):
+            if getattr(self._layout, key) and not applies:
+                yield f"workload.{key} has no effect, because {reason}"
 
     def notes(self) -> Iterator[str]:
         """Describe how the file was read."""

@@ -83,11 +83,12 @@ def as_text(key: str, value: Any) -> str:
 
 
 def pairs(text: str) -> dict[str, str]:
-    """Parse ``NAME=VALUE,...``. A value may contain a comma."""
+    """Parse ``NAME=VALUE,...``. A value may contain a comma, and each name may occur once."""
     found = [item.partition("=") for item in re.split(r",(?=[^,]*=)", text) if item]
-    if not all(name.strip() and equals for name, equals, _ in found):
+    table = {name.strip(): value.strip() for name, equals, value in found if name.strip() and equals}
+    if len(table) < len(found):
         raise ValueError(text)
-    return {name.strip(): value.strip() for name, _, value in found}
+    return table
 
 
 def bytes_in(text: str) -> int:
@@ -116,10 +117,10 @@ _CHECKS: Final[dict[str, tuple[Callable[[str], object], str]]] = {
     "max_size": (bytes_in, "a size from 1 byte to 16MB"),
     "operation_map": (
         lambda text: all(kind.casefold() in KINDS for kind in pairs(text).values()),
-        "NAME=KIND,... with the kinds get, put, swap, delete and skip",
+        "NAME=KIND,... with each name once and the kinds get, put, swap, delete and skip",
     ),
-    "site_map": (lambda text: all(pairs(text).values()), "NAME=SITE,..."),
+    "site_map": (lambda text: all(pairs(text).values()), "NAME=SITE,... with each name once"),
     "key_pattern": (re.compile, "a regular expression"),
-    "row_filter": (pairs, "COLUMN=VALUE,..."),
+    "row_filter": (pairs, "COLUMN=VALUE,... with each column once"),
     "delimiter": (DELIMITERS.__contains__, f"one of {', '.join(DELIMITERS)}"),
 }

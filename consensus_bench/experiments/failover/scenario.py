@@ -76,9 +76,11 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
         if not self.faults:
             raise ConfigError("faults: name at least one, as in crash-leader")
         if not self.warmup < self.at < self.duration - 1:
+            is_short = self.workload.keys == "trace" and self.at > self.warmup
+            hint = "; if the trace is too short, repeat it with --set workload.keys=trace-mix" * is_short
             raise ConfigError(
                 f"at = {self.at:g}: must lie between the end of the warm-up ({self.warmup:g} s) and a second before "
-                f"the end ({self.duration:g} s)"
+                f"the end ({self.duration:g} s){hint}"
             )
         for fault in (fault for fault in self.faults if fault.at):
             if not self.warmup < fault.time_ns("at") / NS_PER_S < self.duration - 1:

@@ -15,6 +15,7 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, scenario_toml
 from consensus_bench.experiments.config.trace_file import NO_SIZE, parse_trace
 from consensus_bench.experiments.config.trace_layout import TRACE_KEYS, TraceLayout
+from consensus_bench.experiments.failover.scenario import make_failover
 from consensus_bench.simulation.operations import KINDS
 
 UNIX = 1_750_000_000
@@ -334,3 +335,83 @@ def test_an_invalid_setting_is_named(line):
 def test_trace_settings_need_a_trace():
     with pytest.raises(ConfigError, match=r"workload\.time_unit"):
         make_scenario({"time_unit": "ms"})
+
+
+def test_fields_of_a_request_body_do_not_compete_with_those_of_every_row():
+    events = [
+        {"verb": op, "requestURI": f"/k{key}", "requestReceivedTimestamp": f"2025-03-04T05:06:0{ms // 1000}Z"}
+        for ms, op, key in EXPECTED
+    ]
+    for event in events[::2]:
+        event["requestObject"] = {"spec": {"renewTime": event["requestReceivedTimestamp"], "hostPath": "/var"}}
+    assert rows(parse("\n".join(map(json.dumps, events)))) == EXPECTED
+
+
+def test_reads_and_writes_in_request_lines_share_their_keys():
+    text = table("time,request", "{n},{op} /{key} HTTP/1.1", ("PUT", "GET"))
+    assert rows(parse(text, key_column="request")) == EXPECTED
+
+
+def test_numbers_in_no_order_may_be_durations():
+    text = table("time,op,key", "{took},{op},{key}", count=30)
+    assert ["time_column=1" in warning for warning in parse(text).warnings] == [True]
+    assert parse(text, time_column="1").warnings == ()
+
+
+def test_times_between_arrivals_are_not_arrival_times():
+    with pytest.raises(ConfigError, match="no column for time"):
+        parse(table("inter_arrival_time_ms,op,key", "10,{op},{key}"))
+
+
+def test_a_unit_may_stand_anywhere_in_a_title():
+    trace = parse(table("time_ms_rel,op,key,size_kbytes", "{n}000,{op},{key},2"))
+    assert (rows(trace), trace.mean_size) == (EXPECTED, 2048)
+
+
+@pytest.mark.parametrize(
+    ("title", "cell"), [("size_bits", "8"), ("size_gb", "2"), ("size_sectors", "8"), ("count", "{n}")]
+)
+def test_a_column_in_an_unknown_unit_is_not_used_and_gets_a_warning(title, cell):
+    trace = parse(table(f"time,op,key,{title}", "{n},{op},{key}," + cell))
+    assert (rows(trace), trace.mean_size) == (EXPECTED, None)
+    assert [title in warning for warning in trace.warnings] == [True]
+
+
+def test_counts_and_sizes_that_appear_only_after_the_sample_are_used():
+    trace = parse(table("time,op,key,count,request_size", "{n},get,{key},1,", count=1000) + "1000,put,k,50,900\n")
+    assert (len(trace.rows), trace.mean_size) == (1050, 900)
+
+
+def test_times_of_day_in_a_given_format_cross_midnight():
+    text = "time,op,key\n23h59m58,put,a\n23h59m59,get,b\n00h00m00,put,c\n00h00m01,get,a\n"
+    assert rows(parse(text, time_format="%Hh%Mm%S")) == EXPECTED[:4]
+
+
+def test_a_time_that_contradicts_its_unit_points_to_the_unit():
+    with pytest.raises(ConfigError, match=r"t:2: .*workload\.time_unit"):
+        parse(table("time_s,op,key", "{unix}000,{op},{key}"))
+
+
+@pytest.mark.parametrize("name", ["GetAndIncrement", "getKeys", "DeleteObjects"])
+def test_a_compound_operation_is_not_inferred_from_its_verb(name):
+    with pytest.raises(ConfigError, match=name):
+        parse(table("time,op,key", "{n},{op},{key}", ("put", name)))
+
+
+@pytest.mark.parametrize("key", ["row_filter", "operation_map", "site_map"])
+def test_a_name_that_a_setting_repeats_is_rejected(key):
+    with pytest.raises(ConfigError, match=rf"workload\.{key} .* once"):
+        TraceLayout(**{key: "op=get,op=put"}).validate()
+
+
+@pytest.mark.parametrize(("key", "value"), [("time_unit", "ms"), ("size_unit", "KB"), ("site_map", "a=Tokyo")])
+def test_a_setting_without_its_column_gets_a_warning(key, value):
+    trace = parse(table("time,op,key", "{iso},{op},{key}"), **{key: value})
+    assert [f"workload.{key}" in warning for warning in trace.warnings] == [True]
+
+
+def test_failover_says_how_to_use_a_trace_that_ends_before_the_fault():
+    Path("t.csv").write_text(table("time,op,key", "{n},{op},{key}", count=3))
+    with pytest.raises(ConfigError, match="keys=trace-mix"):
+        make_failover({"workload": "t.csv"})
+    assert make_failover({"workload": {"preset": "t.csv", "keys": "trace-mix"}}).workload.from_trace
