@@ -336,7 +336,7 @@ def _catch_up_of_small_commands(builder: _ScenarioBuilder) -> Scenario | None:
     fault = Crash(target=builder.sites[-1], at="1 ms", duration=builder.time(FAULT_RTTS + 8))
     return builder.scenario(
         [fault], Workload(rate=round(250_000 / builder.rtt_ms), conflict=0.0), builder.sites[:1], 8,
-        snapshot_every=0, batch_size=8, batch_ms=2.0, thrifty=False, toq=False, **_GUARDS,
+        snapshot_every=0, batch_size=8, batch_ms=2.0, thrifty=False, toq=False, toq_slack_ms=4.0, **_GUARDS,
     )  # fmt: skip
 
 

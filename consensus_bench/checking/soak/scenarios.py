@@ -326,6 +326,8 @@ def _with_fixed(drawn: dict[str, Any], fixed: dict[str, Any], size: int) -> dict
         adjust(rules="sosp13")
     if options.get("rules") != "sosp13" or fixed.get("batch_size", 1) > 1:
         adjust(toq=False)
+    if not options.get("toq"):
+        adjust(toq_slack_ms=4.0)
     if options.get("toq") and options.get("batch_size", 1) > 1:
         adjust(batch_size=1, batch_ms=0.0)
     if options.get("reads") == "lease":
