@@ -80,6 +80,10 @@ def pairs(name: str, lines: str | Iterable[str], form: str) -> dict[str, str]:
     return found
 
 
+_LISTS = ("workload.operation_map", "workload.site_map", "workload.row_filter")
+"""Repeating one of these settings adds to it. Any other keeps its last value."""
+
+
 def option_tables(lines: str | Iterable[str]) -> dict[str, dict[str, str]]:
     """Group ``[PROTOCOL.]OPTION=VALUE`` lines by protocol. Options without a protocol go into the table "*"."""
     tables: dict[str, dict[str, str]] = {}
@@ -90,7 +94,8 @@ def option_tables(lines: str | Iterable[str]) -> dict[str, dict[str, str]]:
             raise ConfigError(
                 f"--set {line}: expected OPTION=VALUE or PROTOCOL.OPTION=VALUE, such as raft.pre_vote=true"
             )
-        tables.setdefault(protocol or "*", {})[option] = value
+        table = tables.setdefault(protocol or "*", {})
+        table[option] = f"{table[option]},{value}" if target in _LISTS and table.get(option) and value else value
     return tables
 
 

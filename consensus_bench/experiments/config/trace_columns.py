@@ -190,6 +190,7 @@ def choose(columns: Sequence[Column], layout: TraceLayout, file: str) -> Choice:
         found = _operation(free) if role == "operation" else _time(free) if role == "time" else _best(free, role)
         if role not in REQUIRED and not any(each.is_exact(role) for each in found):
             found = [each for each in found if _fits(each, role)]
+            found = [each for each in found if not _has_only_defaults(each, role)] or found
             certain = [each for each in found if _is_conclusive(each, role)]
             if found and len(certain) != 1:
                 doubts.append(
@@ -238,9 +239,13 @@ def _best(columns: Sequence[Column], role: str, untitled: bool = False) -> list[
     return [each for each, rank in zip(columns, ranks, strict=True) if rank == best and (untitled or rank < _UNTITLED)]
 
 
+def _has_only_defaults(column: Column, role: str) -> bool:
+    return {*column.values} <= {"1"} if role == "count" else role == "size" and not column.values
+
+
 def _fits(column: Column, role: str) -> bool:
     """Whether the values suit ``role``. If the sample shows only defaults, later rows may not, so the title decides."""
-    if role != "site" and {*column.values} <= ({"1"} if role == "count" else set()):
+    if _has_only_defaults(column, role):
         return _is_conclusive(column, role)
     if role == "count":
         return all(map(str.isdecimal, column.values))

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.flag_values import option_tables
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, scenario_toml
 from consensus_bench.experiments.config.trace_file import NO_SIZE, parse_trace
@@ -415,3 +416,15 @@ def test_failover_says_how_to_use_a_trace_that_ends_before_the_fault():
     with pytest.raises(ConfigError, match="keys=trace-mix"):
         make_failover({"workload": "t.csv"})
     assert make_failover({"workload": {"preset": "t.csv", "keys": "trace-mix"}}).workload.from_trace
+
+
+def test_a_column_with_values_wins_over_one_with_only_defaults():
+    trace = parse(table("time,op,key,n,count,body_bytes,request_size", "{n},{op},{key},1,2,,900"))
+    assert (len(trace.rows), trace.mean_size, trace.warnings) == (12, 900, ())
+
+
+def test_repeating_a_filter_adds_to_it():
+    lines = ["row_filter=op=put", "time_unit=ms", "row_filter=key=k0", "time_unit=s"]
+    layout = option_tables(f"workload.{line}" for line in lines)["workload"]
+    assert layout["time_unit"] == "s"
+    assert rows(parse(table("time,op,key", "{n},{op},{key}"), **layout)) == EXPECTED[:1]
