@@ -112,7 +112,8 @@ class Context:
         """Return whether ``to``, which may be this replica, is receiving a large snapshot or has just received one.
 
         A message with a large ``Snapshot`` in one of its fields is streamed in the background, so later messages
-        overtake it. Other snapshots for the same replica are dropped meanwhile.
+        overtake it. Other snapshots for the same replica are dropped meanwhile. Another sender's transfer does not
+        count once it has stalled, and a new snapshot replaces it.
         """
         return False
 

@@ -476,7 +476,7 @@ class SimulatorContext(Context):
         """Stream or drop a message with a snapshot, or return False if it is to be sent like any other."""
         if to == self._me:
             return False
-        if self._transfers.in_flight(to):
+        if self._transfers.in_flight(self._me, to):
             return True
         if not self._transfers.start(self._me, to, message, size, max(self._cpu_free, durable_ns)):
             return False
@@ -503,7 +503,7 @@ class SimulatorContext(Context):
         return self._cpu_free
 
     def snapshot_in_flight(self, to: int) -> bool:
-        return self._transfers.in_flight(to)
+        return self._transfers.in_flight(self._me, to)
 
     def cancel_snapshot(self, to: int) -> None:
         self._transfers.cancel(self._me, to)

@@ -18,6 +18,8 @@ _Machine: TypeAlias = Any
 """A ``Machine``. Its module is in a higher layer."""
 _CHUNK_NS: Final = 1_000_000
 """The time for which a chunk occupies the slowest resource on its path."""
+_STALL_NS: Final = 1_000_000_000
+"""How long a receiver waits for the next chunk before it accepts another sender's snapshot instead."""
 
 
 def snapshot_fields(kind: Any) -> list[str]:
@@ -32,14 +34,14 @@ def snapshot_fields(kind: Any) -> list[str]:
 class _Transfer:
     """A message on its way. ``unsent`` is in bytes."""
 
-    __slots__ = ("ends_ns", "incarnations", "message", "receiver", "sender", "unsent")
+    __slots__ = ("ends_ns", "incarnations", "message", "receiver", "sender", "stalls_ns", "unsent")
 
     def __init__(self, sender: _Machine, receiver: _Machine, message: Any, size: int) -> None:
         self.sender, self.receiver = sender, receiver
         self.incarnations = (sender.incarnation, receiver.incarnation)
         self.message = message
         self.unsent = size
-        self.ends_ns = FOREVER_NS
+        self.ends_ns = self.stalls_ns = FOREVER_NS
 
     def is_open(self, now_ns: int) -> bool:
         """Return whether both processes are still running, and the transfer has not ended."""
@@ -54,6 +56,8 @@ class _Transfer:
 
 class Transfers:
     """The snapshot transfers of a run. A replica receives one at a time, and refuses other snapshots meanwhile.
+
+    Another sender may replace a stalled transfer. Otherwise a paused or slow replica could block the receiver for good.
 
     A completed transfer stays open for a round trip plus ``retry_ns``, so that requests and retransmissions that cross
     its last chunk do not start another. ``value_bytes`` is the usual size of a value.
@@ -78,9 +82,12 @@ class Transfers:
         values += [value for snapshot in snapshots for _, value in snapshot.items]
         return sum(self.value_sizes.get(value, self._value_bytes) for value in values if value is not None)
 
-    def in_flight(self, to: int) -> bool:
-        """Return whether a transfer to replica ``to`` is open."""
-        return to in self._latest and self._latest[to].is_open(self._env.now)
+    def in_flight(self, me: int, to: int) -> bool:
+        """Return whether a transfer to replica ``to`` is open, and ``me`` may not replace it."""
+        transfer, now = self._latest.get(to), self._env.now
+        if transfer is None or not transfer.is_open(now):
+            return False
+        return now < transfer.stalls_ns or me in (to, transfer.sender.me)
 
     def cancel(self, me: int, to: int) -> None:
         """Abort an incomplete transfer to replica ``to``, if ``me`` is its sender or its receiver."""
@@ -93,7 +100,10 @@ class Transfers:
         transfer = _Transfer(self.machines[me], self.machines[to], message, size)
         if transfer.chunk_bytes() == size:
             return False
+        if to in self._latest:
+            self._latest[to].ends_ns = 0
         self._latest[to] = transfer
+        transfer.stalls_ns = self._env.now + _STALL_NS
         self._env.push(at_ns, Alarm(self._send_chunk, transfer))
         return True
 
@@ -105,11 +115,15 @@ class Transfers:
             transfer.ends_ns = 0
             return
         if sender.is_paused() or receiver.is_paused():
+            if not sender.is_paused():
+                transfer.stalls_ns = now + _STALL_NS
             self._env.push(now + 10 * _CHUNK_NS, alarm)
             return
         size = transfer.chunk_bytes()
         transfer.unsent -= size
-        done_ns = max(sender.context.send_chunk(now, link, size), receiver.context.receive_chunk(now, size))
+        received_ns = receiver.context.receive_chunk(now, size)
+        transfer.stalls_ns = received_ns + _STALL_NS  # another sender would not help a slow receiver
+        done_ns = max(sender.context.send_chunk(now, link, size), received_ns)
         if transfer.unsent:
             self._env.push(done_ns, alarm)
         else:

@@ -163,6 +163,27 @@ def test_a_former_raft_leader_stops_its_transfer(monkeypatch: pytest.MonkeyPatch
     assert (snapshots, len(world.elections)) == (1, 2)
 
 
+@pytest.mark.parametrize(
+    ("protocol", "fault"),
+    [
+        ("raft", "pause:p0@9+60"),
+        ("raft-etcd", "pause:p0@9+60"),
+        ("multi-paxos", "pause:p0@9+60"),
+        ("multi-paxos", "slow-cpu:p0@9+60,factor=1,delay=300 ms"),
+    ],
+)
+def test_another_replica_replaces_the_transfer_of_a_stalled_sender(protocol: str, fault: str) -> None:
+    world = loaded(
+        protocol, ["crash:p4@5+3", fault],
+        geography=geography(MATRIX, (2,)), workload=Workload(rate=10, size=15_000, conflict=0),
+        profile=msgspec.structs.replace(find_profile("m5-large"), link_mbps=4.0), options={"snapshot_every": 5},
+        duration_s=25.0, drain_s=0.0,
+    )  # fmt: skip
+    world.run()
+    keys = [len(machine.context._store) for machine in world.machines]
+    assert keys[4] >= keys[2] - 5 > 200
+
+
 class Streaming(Context):
     streaming = True
 
