@@ -170,11 +170,15 @@ class GraphOrder:
         for row, numbers in instances.items():
             upto: int = deps[row] if vector else -1
             if numbers[-1] > upto:
+                decisions = self._decisions[row]
                 for other in numbers[bisect_right(numbers, upto) :]:
+                    other_deps = decisions[other].deps
+                    if vector and is_vector(other_deps) and other_deps[leader] >= number:
+                        continue  # on a hot key, this loop visits every command in flight
                     known = self._chosen[row][other]
                     if (
                         (vector or (row, other) not in deps)
-                        and not depends_on(self._decisions[row][other].deps, leader, number)
+                        and not depends_on(other_deps, leader, number)
                         and interferes(known.command, command)
                     ):
                         raise PropertyViolated(

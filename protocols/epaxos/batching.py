@@ -209,6 +209,8 @@ class Batching(State):
         if epaxos.isolation.peers >> source & 1:
             return
         proposals, first = _proposals(message), message.first
+        if epaxos.filters_pre_accepts:
+            epaxos.repair.skip_gaps_below(epaxos, ctx, first)
         rejected = epaxos.filters_pre_accepts and any(map(epaxos.repair.rejects, proposals))
         if rejected or not _are_new(epaxos, first, len(proposals)):
             for proposal in proposals:

@@ -136,6 +136,7 @@ class EPaxosCore(Replica):
 
     __slots__ = (
         "catch_up",
+        "cautious_sweeps",
         "fast",
         "graph",
         "index",
@@ -215,6 +216,8 @@ class EPaxosCore(Replica):
         """Bit mask of the suspected peers: those that are isolated or without a heartbeat for an election timeout."""
         self.overdue = 0
         """Bit mask of the peers that failed to vote on a PreAccept before its timeout and have not voted since."""
+        self.cautious_sweeps = 0
+        """The number of sweeps for which this replica preempts no slow leader, because it was slow itself."""
         self.isolation = Isolation(self.majority, options)
         self.retransmission = Retransmission()
         self.recovery_queue = RecoveryQueue()
@@ -838,10 +841,19 @@ class EPaxosCore(Replica):
         self.recovery_queue.start(self, ctx, due)
 
     def _keeps_up(self) -> bool:
-        """Whether all of this replica's own instances commit within a sweep. If not, the whole cluster may be slow, and
-        recoveries would only add to its load."""
+        """Whether this replica's own requests have been finishing within a sweep. If not, the whole cluster may be
+        slow, and recoveries would only add to its load. Called once per sweep."""
+        lagging = self._is_lagging()
+        if lagging and self.missed_sweeps.count(0) >= self.majority:  # an outage says nothing about speed
+            self.cautious_sweeps = LONG_TIMEOUT_SWEEPS
+        elif self.cautious_sweeps:
+            self.cautious_sweeps -= 1
+        return not (lagging or self.cautious_sweeps)
+
+    def _is_lagging(self) -> bool:
+        """Whether one of this replica's own instances was already uncommitted at the last sweep."""
         own = [stored for (row, _), stored in self.live.items() if row == self.me]
-        return not any(isinstance(stored, Instance) and stored.age for stored in own)
+        return any(isinstance(stored, Instance) and stored.age for stored in own)
 
     def _awaited(self) -> Dependencies:
         """Return the dependencies of the committed, unexecuted commands, if a client of this replica waits for one."""

@@ -211,6 +211,9 @@ class EPaxos(EPaxosCore):
         super()._detect_failures()
         self._update_timing()
 
+    def _is_lagging(self) -> bool:
+        return self.quorum_reads.is_lagging() or super()._is_lagging()
+
     def _awaited(self) -> Dependencies:
         awaited = super()._awaited()
         for reads in self.quorum_reads.waiting.values():

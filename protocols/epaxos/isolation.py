@@ -2,9 +2,10 @@
 
 A replica that can send but not receive still proposes commands and starts recoveries, and can finish neither. Other
 commands would depend on its instances, and its ballots would preempt their recovery. Its heartbeats therefore say that
-it is *isolated* once it has not heard from a majority for the minimum election timeout. Its peers then suspect it and
+it is *isolated* once it has not heard from a majority for the maximum election timeout. Its peers then suspect it and
 ignore its PreAccept and Recover messages until a heartbeat says otherwise. That is equivalent to message loss, so it
 cannot affect safety. Isolated replicas still hear each other's heartbeats, so a healed partition ends the isolation.
+Heartbeats wait for the disk, so a shorter timeout would mistake slow disks for isolation.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ class Isolation(State):
 
     def __init__(self, majority: int, options: Options) -> None:
         self.majority = majority
-        self.timeout_ticks = ceil(options.election_timeout_ms[0] / options.heartbeat_ms) + 1
+        self.timeout_ticks = ceil(options.election_timeout_ms[1] / options.heartbeat_ms) + 1
         self.quiet_ticks = 0
         """Heartbeat intervals since this replica last heard from a majority."""
         self.heard = 0
@@ -32,7 +33,7 @@ class Isolation(State):
         """Bit mask of the peers whose last heartbeat said that they are isolated."""
 
     def is_isolated(self) -> bool:
-        """Whether this replica has not heard from a majority for the minimum election timeout."""
+        """Whether this replica has not heard from a majority for the maximum election timeout."""
         return self.quiet_ticks >= self.timeout_ticks
 
     def tick(self) -> None:

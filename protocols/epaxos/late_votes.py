@@ -133,13 +133,14 @@ class LateVotes(State):
         The timer was set for the first deadline, so that one has passed even if the clock has been set back.
         """
         waiting, self.awaiting_common = self.awaiting_common, {}
+        misses = self.misses + 1  # a batch counts once
         now = max(ctx.clock_ns, next(iter(waiting.values()), 0))
         for instance_id, deadline in waiting.items():
             leading = epaxos.leading.get(instance_id)
             if leading is None or leading.accepting:
                 continue
             if deadline <= now:
-                self.misses += 1
+                self.misses = misses
                 epaxos._slow_path(ctx, leading)
                 continue
             if not self.awaiting_common:

@@ -42,13 +42,15 @@ class ReadReply(Message, frozen=True):
 class QuorumReads(State):
     """Tracks a replica's pending quorum reads."""
 
-    __slots__ = ("in_flight", "queries", "query_ticks", "round", "waiting")
+    __slots__ = ("in_flight", "queries", "query_ticks", "round", "swept_round", "waiting")
 
     def __init__(self) -> None:
         self.in_flight: set[tuple[int, int]] = set()
         """The (client, sequence) of every pending read."""
         self.round = 0
         """The round number of the latest query."""
+        self.swept_round = 0
+        """The latest round that was open at the last sweep, or 0."""
         self.queries: dict[int, tuple[tuple[Command, ...], int, Dependencies]] = {}
         """Open queries by round: the reads, a bit mask of the replicas that replied, and the union of their replies."""
         self.query_ticks = 0
@@ -146,6 +148,11 @@ class QuorumReads(State):
             for read in waiting:
                 if read not in blocked:
                     self.respond(ctx, read)
+
+    def is_lagging(self) -> bool:
+        """Whether a query was already open at the last sweep. Called once per sweep."""
+        earlier, self.swept_round = self.swept_round, max(self.queries, default=0)
+        return any(number <= earlier for number in self.queries)
 
     def tick(self, epaxos: EPaxos, ctx: Context) -> None:
         """Recheck the waiting reads, and retry after ``retry_ms``. Called once per heartbeat interval.

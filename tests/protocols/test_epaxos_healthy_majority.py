@@ -38,7 +38,7 @@ def tick(cluster, times, deaf=()):
 @pytest.mark.parametrize("batch_size", [1, 2])
 def test_peers_ignore_a_deaf_replica_until_it_hears_again(batch_size):
     cluster = EPaxosCluster(3, batch_size=batch_size)
-    tick(cluster, 10, deaf=[0])
+    tick(cluster, 20, deaf=[0])
     assert cluster.replicas[1].isolation.peers == 0
     tick(cluster, 1, deaf=[0])
     cluster.timer(1, "sweep")
@@ -55,7 +55,7 @@ def test_peers_ignore_a_deaf_replica_until_it_hears_again(batch_size):
 
 def test_replicas_that_are_all_isolated_resume_when_the_partition_heals():
     cluster = EPaxosCluster(5)
-    tick(cluster, 12, deaf=range(5))
+    tick(cluster, 22, deaf=range(5))
     tick(cluster, 1)
     assert cluster.replicas[0].isolation.peers == 0b11110
     tick(cluster, 1)
@@ -84,6 +84,19 @@ def test_a_slow_leader_is_preempted_only_by_a_prompt_replica_that_it_blocks(opti
     assert not cluster.in_flight(Recover)
     cluster.sweeps(1, 1, alive=(0, 2))
     assert [message.instance for message in cluster.in_flight(Recover, to=2)] == [(0, 0)] * recovered
+
+
+@pytest.mark.parametrize("slow", [put(3, "third"), get(3, "third")])
+def test_a_replica_that_was_slow_itself_preempts_nobody_for_a_while(slow):
+    cluster = EPaxosCluster(3, reads="quorum")
+    cluster.request(1, slow)
+    cluster.sweeps(1, 2, alive=(0, 2))
+    cluster.settle()
+    cluster.request(0, put(1))
+    cluster.request(1, put(2))
+    cluster.settle(keep=lambda source, to, message: to == 0)
+    cluster.sweeps(1, 2 * BLOCKING_SWEEPS, alive=(0, 2))
+    assert cluster.in_flight(Recover) == []
 
 
 @pytest.mark.parametrize(("leader", "effect"), [(0, SEND), (2, SEND_UNSYNCED)])
