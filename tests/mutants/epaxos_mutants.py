@@ -489,7 +489,8 @@ class ReusesNumbersOfDependencies(Mutant):
 
 @with_part(Mutant, killed_by=NUMBERING + "test_an_abandoned_fence_leaves_no_gap")
 class SkipsGapsOfAbandonedFences(Repair):
-    """Skips the gap of a fence without proof that all peers have confirmed it."""
+    """Skips the gap of a fence without proof that all peers have confirmed it. This is not in ``MUTANTS``: random
+    schedules can make it enumerate a whole epoch."""
 
     __slots__ = ()
 
@@ -827,7 +828,7 @@ MUTANTS: tuple[type[Mutant], ...] = (
     TryPreAcceptRaisesVoteBallot, TryPreAcceptOverwritesAccept, CountsStaleRecoverOk, ExecutesTwice,
     IgnoresUnknownDependencies, IgnoresHigherSeqDependencies, OrdersSameLeaderBySeq, IgnoresUncommittedDependencies,
     OmitsQueuedDependencies, ReportsProgressBeforeFsync, ReportsFenceAsVote, RejoinsBeforeFsync, InstallsStaleSnapshot,
-    IgnoresDependenciesOfConflicts, SkipsGapsOfAbandonedFences,
+    IgnoresDependenciesOfConflicts,
 )  # fmt: skip
 
 # Traces and results of earlier releases refer to some mutants by a former name.
