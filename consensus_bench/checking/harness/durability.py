@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from consensus_bench.checking.harness.world import World
-from consensus_bench.contract import Ballot, Command, Context, Entry, Replica, ReplicaId, State, View
+from consensus_bench.contract import Ballot, Command, Context, Entry, Replica, ReplicaId, Snapshot, State, View
 from consensus_bench.contract.state import freeze
 
 DURABILITY: Final = "durability"
@@ -199,13 +199,20 @@ def _overruling_raft_quorum(
         last[me] = (NEVER, 0) if end is None else (view.entries[end].ballot or NEVER, end)
         if entry is None or entry.command != command:
             lacking.append(me)
+    compacted = {me for me in last if not disks[me].entries and _has_snapshot(world, me)}  # their last term is unknown
     for candidate in lacking:
-        voters = {me for me in last if last[me] <= last[candidate]}
+        voters = {me for me in last if last[me] <= last[candidate] and (me == candidate or me not in compacted)}
         members = disks[candidate].members
         eligible = not members or any(each >> candidate & 1 for each in members)
         if eligible and is_quorum(world, voters, members, "phase1_quorum"):
             return voters
     return set()
+
+
+def _has_snapshot(world: World, me: ReplicaId) -> bool:
+    """Whether a record on the disk of ``me`` is a snapshot, or a tuple with one."""
+    records = world.servers[me].disk.values()
+    return any(isinstance(part, Snapshot) for each in records for part in (each if type(each) is tuple else (each,)))
 
 
 def is_covered(world: World, me: ReplicaId, view: View, position: Any, command: Command) -> bool:

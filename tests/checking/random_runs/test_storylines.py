@@ -58,3 +58,11 @@ def test_a_reused_instance_number_is_minimized_to_a_trace() -> None:
     assert small is not None
     trace = small.trace(REUSES)
     assert trace.length < 40 and trace.violation is not None and "fresh instances" in trace.violation.detail
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [126, 129])
+def test_a_replica_with_only_a_snapshot_is_not_taken_for_one_with_an_empty_log(seed: int) -> None:
+    """In these schedules, a removed server holds only a snapshot. It would not vote for a server with a stale log."""
+    verdict = with_schedules(Verdict(seed), draw("raft", seed), Fixed())
+    assert (verdict.property, verdict.schedules) == ("", 10)
