@@ -25,8 +25,8 @@ from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.output import check_trace_output
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.config.flag_values import make_folder, repeated, settings_of
-from consensus_bench.experiments.config.scenario_versions import print_note
 from consensus_bench.experiments.runs.user_protocols import spec_of
+from consensus_bench.experiments.upgrades.scenarios import print_note
 
 SET_BY_TRACE = ("replicas", "commands", "reads", "first_leader")
 """If a search continues from a stored trace (``after=FILE``), the trace determines these bounds."""

@@ -12,9 +12,9 @@ from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.run import as_data
 from consensus_bench.experiments.config.flag_values import options_by_protocol
 from consensus_bench.experiments.config.scenario import Scenario, merged, read_toml
-from consensus_bench.experiments.config.scenario_versions import print_note
 from consensus_bench.experiments.failover.scenario import is_failover
 from consensus_bench.experiments.study.spec import is_study
+from consensus_bench.experiments.upgrades.scenarios import print_note
 
 
 class Source(NamedTuple):

@@ -20,13 +20,13 @@ from consensus_bench.api.scenarios import ScenarioLike, read_scenario
 from consensus_bench.api.settings import StudySettings
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.config.flag_values import check_choice
-from consensus_bench.experiments.config.scenario_versions import print_note
 from consensus_bench.experiments.failover.scenario import is_failover
 from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.experiments.study.dask_executor import Cluster
 from consensus_bench.experiments.study.run import run_study
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.study.store import unfinished_runs
+from consensus_bench.experiments.upgrades.scenarios import print_note
 from consensus_bench.report.common.style import svg
 from consensus_bench.report.study.curves import Curves, PlotSpec
 from consensus_bench.report.study.export import write

@@ -11,9 +11,9 @@ from typing import Final
 
 from consensus_bench.contract import ConfigError, PropertyViolated
 from consensus_bench.contract.output import check_output, writing
-from consensus_bench.experiments.config.notices import warn_once
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.toml import to_toml
+from consensus_bench.experiments.notices import warn_once
 from consensus_bench.live.experiment import describe_host
 from consensus_bench.live.run import LiveRun
 from consensus_bench.live.scenario import LiveSetup

@@ -7,11 +7,11 @@ from typing import Any, Final, NamedTuple
 
 from consensus_bench import IS_COMPILED
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.notices import warn_once
 from consensus_bench.experiments.config.resolve import Setup, prepare, split_entry
 from consensus_bench.experiments.config.scenario import make_scenario, merged
-from consensus_bench.experiments.config.workloads import with_default_clients
 from consensus_bench.experiments.failover.scenario import KIND, Failover, is_failover, prepare_failover
+from consensus_bench.experiments.notices import warn_once
+from consensus_bench.experiments.workloads.sources import with_default_clients
 from consensus_bench.live.etcd.binary import ETCD, MODEL, Binary, find_etcd, option_flags
 from consensus_bench.live.faults import check_supported
 

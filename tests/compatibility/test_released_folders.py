@@ -16,11 +16,11 @@ from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.config.profile_tables import parse_profile
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import load_scenario, read_toml
-from consensus_bench.experiments.config.scenario_versions import VERSION
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.experiments.upgrades.scenarios import VERSION
 from consensus_bench.reproduce.experiment import read_experiment
 
 TABLES = {

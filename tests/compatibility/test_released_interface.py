@@ -16,7 +16,7 @@ import consensus_bench
 from consensus_bench import compat
 from consensus_bench.contract import Context, Snapshot
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.config.releases import FORMER_DEFAULTS
+from consensus_bench.experiments.upgrades.releases import FORMER_DEFAULTS
 
 each_release = pytest.mark.parametrize("release", SNAPSHOTS)
 

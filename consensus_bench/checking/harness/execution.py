@@ -42,7 +42,7 @@ from consensus_bench.contract import (
     Replica,
 )
 from consensus_bench.contract.context import COMMIT, EXECUTE, FORGET, NOTE, PERSIST
-from consensus_bench.experiments.config.releases import storable
+from consensus_bench.experiments.upgrades.releases import storable
 from consensus_bench.verification.linearizability import LINEARIZABILITY, History
 from consensus_bench.verification.online import VALIDITY
 

@@ -39,7 +39,7 @@ from consensus_bench.contract.documents import check_nesting, read_document, too
 from consensus_bench.contract.output import check_trace_output
 from consensus_bench.contract.registry import find_protocol, named_in, protocol_names
 from consensus_bench.contract.storage import Lost
-from consensus_bench.experiments.config.releases import FIRST, FORMER_DEFAULTS, SECOND, inherited
+from consensus_bench.experiments.upgrades.releases import FIRST, FORMER_DEFAULTS, SECOND, inherited
 
 VERSION: Final = 2
 """Version 1 records only the options that were set, so its meaning depends on the release that wrote it."""

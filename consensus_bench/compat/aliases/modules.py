@@ -38,6 +38,14 @@ MODULES: Final = {
         operation_files="parquet",
         own_classes="user_protocols",
     ),
+    "experiments.config.notices": "experiments.notices",
+    "experiments.config.releases": "experiments.upgrades.releases",
+    "experiments.config.scenario_versions": "experiments.upgrades.scenarios",
+    "experiments.config.workloads": "experiments.workloads.sources",
+    **{
+        f"experiments.config.{m}": f"experiments.workloads.{m}"
+        for m in ("trace_cells", "trace_file", "trace_replay", "ycsb")
+    },
     **_grouped("experiments.comparison", "limits"),
     **_grouped("experiments.elections", "backoff", election_world="trial"),
     **_grouped("experiments.failover", failover_folder="run"),

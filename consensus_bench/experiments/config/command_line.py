@@ -11,7 +11,7 @@ from consensus_bench.experiments.config.profile_tables import profile_flags
 from consensus_bench.experiments.config.run_list import Run
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.setting_names import flag_of
-from consensus_bench.experiments.config.workloads import layout_of, parse_workload, with_default_clients
+from consensus_bench.experiments.workloads.sources import layout_of, parse_workload, with_default_clients
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.nemesis import SAFE
 from consensus_bench.simulation.faults.parsing import fault_line

@@ -13,13 +13,13 @@ from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.contract import ConfigError, Options, Replica, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol, make_options, protocol_names
 from consensus_bench.experiments.config.memory_limit import check_size
-from consensus_bench.experiments.config.notices import warn_once
 from consensus_bench.experiments.config.profile_tables import COST_KEYS
-from consensus_bench.experiments.config.releases import default_values
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, MIN_REPLICAS, Scenario, type_hints
-from consensus_bench.experiments.config.trace_replay import Replay, default_client_sites, plan_replay, trace_sites
-from consensus_bench.experiments.config.workload_reading import announce_reading
 from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.experiments.notices import warn_once
+from consensus_bench.experiments.upgrades.releases import default_values
+from consensus_bench.experiments.workloads.reading import announce_reading
+from consensus_bench.experiments.workloads.trace_replay import Replay, default_client_sites, plan_replay, trace_sites
 from consensus_bench.simulation.faults.kinds import Fault
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.faults.replicas import ADMIN_MESSAGES

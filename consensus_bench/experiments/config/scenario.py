@@ -17,19 +17,18 @@ import msgspec
 from consensus_bench.contract import ConfigError, did_you_mean, readable_error
 from consensus_bench.contract.registry import named_in
 from consensus_bench.experiments.config.profile_tables import inlined, overridden, parse_profile, resolved
-from consensus_bench.experiments.config.scenario_versions import (
-    check_version,
-    lost_nemesis,
-    print_note,
-    recorded_options,
-    upgraded,
-    versioned,
-)
 from consensus_bench.experiments.config.setting_names import SHORTHANDS, STORED_NAMES, stored_form
 from consensus_bench.experiments.config.toml import load_toml, to_toml
-from consensus_bench.experiments.config.workloads import WORKLOAD_KEYS as WORKLOAD_KEYS
-from consensus_bench.experiments.config.workloads import is_workload_file, parse_workload, trace_end_s, workload_table
-from consensus_bench.experiments.config.workloads import parse_size as parse_size
+from consensus_bench.experiments.upgrades.scenarios import (
+    check_version,
+    print_note,
+    recorded_options,
+    upgrade_scenario,
+    versioned,
+)
+from consensus_bench.experiments.workloads.sources import WORKLOAD_KEYS as WORKLOAD_KEYS
+from consensus_bench.experiments.workloads.sources import is_workload_file, parse_workload, trace_end_s, workload_table
+from consensus_bench.experiments.workloads.sources import parse_size as parse_size
 from consensus_bench.simulation.faults import AnyFault, Nemesis
 from consensus_bench.simulation.faults.nemesis import parse_nemesis, with_nemesis_kinds
 from consensus_bench.simulation.faults.parsing import parse_faults
@@ -270,22 +269,13 @@ def read_toml(path: Path, note: Callable[[str], None] = print_note) -> dict[str,
     try:
         for key in ("options", "defaults"):
             _require_tables(data.get(key, {}), key)
-        data = stored_form(data)
-        in_run_folder = path.name == "scenario.toml" and path.with_name("manifest.json").exists()
-        lost = in_run_folder and lost_nemesis(data, path.with_name("manifest.json"))
-        data, assumption = upgraded(data, Scenario().protocols, in_run_folder)
+        data, notes = upgrade_scenario(stored_form(data), path, Scenario().protocols)
         if "profile" in data:
             data["profile"] = inlined(data["profile"], path.parent)
     except ConfigError as error:
         raise ConfigError(f"scenario {path}: {error}") from error
-    if assumption:
-        note(f"{path} {assumption}")
-    if lost:
-        data = with_nemesis_kinds({**data, "nemesis": {}})
-        note(
-            f"{path} omits the `--nemesis safe` that its run had according to manifest.json, so it is added. "
-            "To run without it, copy the file to another folder"
-        )
+    for text in notes:
+        note(text)
     data.setdefault("name", re.sub(r"[^A-Za-z0-9._-]+", "-", path.stem))
     return resolve_paths(data, path)
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.config import flag_values
-from consensus_bench.experiments.config.workloads import WORKLOAD_KEYS, parse_size
+from consensus_bench.experiments.workloads.sources import WORKLOAD_KEYS, parse_size
 
 STORED_NAMES: Final = {
     "runs": "seeds",

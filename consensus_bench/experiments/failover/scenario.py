@@ -10,8 +10,8 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.resolve import Setup, check_admin_commands, prepare
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario_of
-from consensus_bench.experiments.config.workloads import trace_end_s, with_default_clients
 from consensus_bench.experiments.metrics.latency import NS_PER_S
+from consensus_bench.experiments.workloads.sources import trace_end_s, with_default_clients
 from consensus_bench.simulation.faults import AnyFault, Fault
 from consensus_bench.simulation.faults.kinds import Crash, InstantaneousFault
 from consensus_bench.simulation.faults.parsing import fault_line, parse_faults

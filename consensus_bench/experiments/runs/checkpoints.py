@@ -244,7 +244,7 @@ def read_manifest(folder: Path) -> dict[str, Any] | None:
 
 def check_folder_matches(folder: Path, scenario: dict[str, Any]) -> None:
     """Raise ``ConfigError`` unless ``folder`` is unused or belongs to ``scenario``."""
-    from consensus_bench.experiments.config.scenario_versions import recorded_scenario
+    from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
 
     try:
         if folder.exists() and not folder.is_dir():
@@ -269,7 +269,7 @@ def check_folder_matches(folder: Path, scenario: dict[str, Any]) -> None:
 def _is_upgraded(manifest: dict[str, Any], scenario: dict[str, Any]) -> bool:
     """Whether ``scenario`` is the upgraded form of the scenario in a release 0.1.0 ``manifest``."""
     from consensus_bench.experiments.config.profile_tables import resolved
-    from consensus_bench.experiments.config.scenario_versions import recorded_options, upgraded
+    from consensus_bench.experiments.upgrades.scenarios import recorded_options, upgraded
 
     stored, code = manifest["scenario"], manifest["code"]
     is_old = isinstance(code, dict) and code.get("version") == "0.1.0"

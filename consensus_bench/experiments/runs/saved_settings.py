@@ -8,16 +8,12 @@ from typing import Any
 
 from consensus_bench.contract.registry import find_protocol, protocol_names
 from consensus_bench.experiments.config.profile_tables import resolved
-from consensus_bench.experiments.config.releases import FIRST, FORMER_DEFAULTS, SECOND, default_values
 from consensus_bench.experiments.config.resolve import split_entry
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.config.scenario_versions import (
-    recorded_scenario,
-    with_current_faults,
-    with_current_profile,
-)
 from consensus_bench.experiments.config.toml import load_toml
 from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.upgrades.manifests import upgrade_manifest
+from consensus_bench.experiments.upgrades.releases import FIRST, FORMER_DEFAULTS, default_values
 
 
 def differences(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:
@@ -33,26 +29,13 @@ def differences(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:
 
 def _settings(folder: Path) -> dict[str, Any]:
     manifest = read_manifest(folder) or {}
-    scenario, release = recorded_scenario(manifest), _release(manifest)
-    if release == FIRST:
-        scenario = with_current_faults(scenario)
+    scenario, release = upgrade_manifest(manifest)
     scenario.pop("defaults", None)
     if manifest.get("kind") != "elections":
-        scenario = with_current_profile(scenario) if release else scenario
         profile = resolved(scenario.get("profile", Scenario().profile))
         profile |= {} if release else manifest.get("profile", {})
         scenario["profile"] = {key: value for key, value in profile.items() if key != "source"}
     return _flat({**scenario, "options": _options(folder, manifest, release), "release": release})
-
-
-def _release(manifest: Mapping[str, Any]) -> str:
-    """Return which of the two early releases wrote ``manifest`` (``FIRST`` or ``SECOND``), or "" for a later one."""
-    code, kind = manifest.get("code"), manifest.get("kind")
-    if not isinstance(code, dict):
-        return FIRST
-    if code.get("version", "0.1.0") != "0.1.0":
-        return ""
-    return SECOND if kind in ("study", "elections") or "zone_rtt_ms" in manifest["scenario"] else FIRST
 
 
 def _options(folder: Path, manifest: Mapping[str, Any], release: str) -> dict[str, dict[str, Any]]:

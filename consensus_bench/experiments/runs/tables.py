@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from consensus_bench.experiments.config.notices import warn_once
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run
 from consensus_bench.experiments.metrics.availability import SITE_METRICS, Values, over_runs, site_metrics
@@ -34,6 +33,7 @@ from consensus_bench.experiments.metrics.latency import (
     summarise,
     throughput,
 )
+from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.runs.bounds import bounds
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import Numbers, Result, window_of

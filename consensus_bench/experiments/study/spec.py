@@ -12,7 +12,6 @@ from consensus_bench.contract.registry import user_snapshots
 from consensus_bench.contract.user_code import Snapshot, pinned
 from consensus_bench.experiments.config.resolve import split_entry
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.config.workload_reading import collected_readings
 from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.metrics.intervals import more_seeds, runs_for
 from consensus_bench.experiments.runs.manifest import Violation
@@ -21,6 +20,7 @@ from consensus_bench.experiments.runs.tables import mean_over_sites_ms
 from consensus_bench.experiments.study.grid import Point, combinations, format_point, parse_points, parse_vary
 from consensus_bench.experiments.study.tasks import ELECTIONS, Simulation, Work, columns, shares_of, work_at
 from consensus_bench.experiments.throughput import run as throughput
+from consensus_bench.experiments.workloads.reading import collected_readings
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 
 KIND: Final = "study"

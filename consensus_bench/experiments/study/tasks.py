@@ -14,17 +14,16 @@ import msgspec
 from consensus_bench.contract import ConfigError, did_you_mean, readable_error
 from consensus_bench.contract.registry import display_name, find_protocol, user_digest
 from consensus_bench.experiments.config.command_line import replay_command
-from consensus_bench.experiments.config.notices import warn_once
 from consensus_bench.experiments.config.resolve import split_entry
 from consensus_bench.experiments.config.run_list import Run, plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
-from consensus_bench.experiments.config.scenario_versions import recorded_options
 from consensus_bench.experiments.elections import run as elections
 from consensus_bench.experiments.elections import tables as election_tables
 from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.failover.run import trial_command
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
 from consensus_bench.experiments.failover.trial import Trial, run_trial, trials
+from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.runs.manifest import single_run_scenario
 from consensus_bench.experiments.runs.measure import NO_ERROR, measure
 from consensus_bench.experiments.runs.provenance import package_hash, process_digest
@@ -33,6 +32,7 @@ from consensus_bench.experiments.study.grid import Point, format_point, setups
 from consensus_bench.experiments.throughput import run as throughput
 from consensus_bench.experiments.throughput.tables import Maximum, maximum
 from consensus_bench.experiments.throughput.tasks import PILOT_RATE, Findings, Search
+from consensus_bench.experiments.upgrades.scenarios import recorded_options
 from consensus_bench.simulation.world import Settings
 from consensus_bench.verification import Check
 

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, merged, scenario_toml
-from consensus_bench.experiments.config.trace_file import parse_trace
-from consensus_bench.experiments.config.workloads import parse_workload, trace_of
-from consensus_bench.experiments.config.ycsb import parse_ycsb
+from consensus_bench.experiments.workloads.sources import parse_workload, trace_of
+from consensus_bench.experiments.workloads.trace_file import parse_trace
+from consensus_bench.experiments.workloads.ycsb import parse_ycsb
 from consensus_bench.simulation.operations import KINDS
 from consensus_bench.simulation.workload import operations, preset
 

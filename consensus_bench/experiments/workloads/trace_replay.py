@@ -7,16 +7,15 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.notices import warn_once
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.config.trace_file import NO_SIZE, TraceFile
-from consensus_bench.experiments.config.trace_layout import NONE, flag
-from consensus_bench.experiments.config.workloads import layout_of, replay_seconds, trace_end_s, trace_of, with_layout
+from consensus_bench.experiments.notices import warn_once
+from consensus_bench.experiments.workloads.sources import layout_of, replay_seconds, trace_end_s, trace_of, with_layout
+from consensus_bench.experiments.workloads.trace_file import NO_SIZE, TraceFile
+from consensus_bench.experiments.workloads.trace_layout import NONE, flag
 from consensus_bench.simulation.operations import KIND_CODES
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.workload_trace import WorkloadTrace
@@ -31,6 +30,17 @@ MIX_ROWS: Final = 50_000
 """The maximum number of rows per client site in ``Replay.mix``."""
 _PROVIDER: Final = re.compile(r"^(?:aws|gcp|azure)[:/_-]", re.I)
 _RENAME: Final = f"rename sites with {flag('site_map', 'NAME=SITE,...')}, or add {flag('site_column', NONE)}"
+
+
+class _Timed(Protocol):
+    """The settings of a scenario that a replay depends on."""
+
+    @property
+    def workload(self) -> Workload: ...
+    @property
+    def duration(self) -> float: ...
+    @property
+    def warmup(self) -> float: ...
 
 
 class Replay(NamedTuple):
@@ -94,7 +104,7 @@ def default_client_sites(workload: Workload, replicas: tuple[str, ...]) -> tuple
 
 
 def plan_replay(
-    scenario: Scenario, topology: Topology, client_sites: Sequence[str], whole: Topology | None = None
+    scenario: _Timed, topology: Topology, client_sites: Sequence[str], whole: Topology | None = None
 ) -> Replay | None:
     """The scenario's replay, or None if its workload is not a trace.
 

@@ -15,8 +15,8 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config import trace_timeline as timeline
-from consensus_bench.experiments.config.trace_cells import (
+from consensus_bench.experiments.workloads import trace_timeline as timeline
+from consensus_bench.experiments.workloads.trace_cells import (
     CLOCK,
     DELETE,
     NUMBER,
@@ -28,8 +28,8 @@ from consensus_bench.experiments.config.trace_cells import (
     operation_code,
     size_bytes,
 )
-from consensus_bench.experiments.config.trace_columns import REQUIRED, Column, choose, loose_title
-from consensus_bench.experiments.config.trace_layout import (
+from consensus_bench.experiments.workloads.trace_columns import REQUIRED, Column, choose, loose_title
+from consensus_bench.experiments.workloads.trace_layout import (
     KINDS,
     NONE,
     SKIP,
@@ -39,7 +39,7 @@ from consensus_bench.experiments.config.trace_layout import (
     listing,
     pairs,
 )
-from consensus_bench.experiments.config.trace_table import TraceTable
+from consensus_bench.experiments.workloads.trace_table import TraceTable
 from consensus_bench.simulation.operations import KIND_CODES
 from consensus_bench.simulation.workload import MAX_SIZE
 from consensus_bench.simulation.workload_trace import ROW, ROW_FIELDS

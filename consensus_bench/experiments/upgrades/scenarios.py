@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.registry import display_name, find_protocol
-from consensus_bench.experiments.config.releases import (
+from consensus_bench.experiments.upgrades.releases import (
     FIRST,
     FORMER_DEFAULTS,
     SECOND,
@@ -102,6 +102,23 @@ def _unset(table: Mapping[str, Any], label: str, options: OptionTables) -> dict[
     return {name: value for name, value in table.items() if name not in given}
 
 
+def upgrade_scenario(
+    data: Mapping[str, Any], path: Path, default_protocols: Iterable[str]
+) -> tuple[dict[str, Any], list[str]]:
+    """Convert the ``data`` of the scenario file ``path`` to the current format. Also return the notes for the user."""
+    manifest_file = path.with_name("manifest.json")
+    in_run_folder = path.name == "scenario.toml" and manifest_file.exists()
+    found, assumption = upgraded(data, default_protocols, in_run_folder)
+    notes = [f"{path} {assumption}"] if assumption else []
+    if in_run_folder and _lost_nemesis(data, manifest_file):
+        found = with_nemesis_kinds({**found, "nemesis": {}})
+        notes.append(
+            f"{path} omits the `--nemesis safe` that its run had according to manifest.json, so it is added. "
+            "To run without it, copy the file to another folder"
+        )
+    return found, notes
+
+
 # Versions 1 and 2 omit a nemesis that has only default values.
 
 
@@ -111,7 +128,7 @@ def recorded_scenario(manifest: Mapping[str, Any]) -> dict[str, Any]:
     return with_nemesis_kinds({**scenario, "nemesis": {}} if _omits_nemesis(manifest) else scenario)
 
 
-def lost_nemesis(data: Mapping[str, Any], manifest_file: Path) -> bool:
+def _lost_nemesis(data: Mapping[str, Any], manifest_file: Path) -> bool:
     """Whether the saved scenario ``data`` lacks the default nemesis with which its folder was written."""
     if "nemesis" in data or data.get("version") not in (None, 1, 2):
         return False

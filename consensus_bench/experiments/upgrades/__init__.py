@@ -1,0 +1,1 @@
+"""Upgrades the scenario files and manifests of earlier releases."""

@@ -1,0 +1,1 @@
+"""Reads workloads: presets, YCSB properties files and traces."""
