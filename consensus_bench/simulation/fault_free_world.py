@@ -43,6 +43,8 @@ class Usage(msgspec.Struct, frozen=True):
     """
     message_cpu: float = 0.0
     """The part of ``cpu`` spent on messages, including their per-byte and per-dependency costs."""
+    tcp_window: float = 0.0
+    """The share of the TCP window that is in flight, on the outgoing link where it is highest."""
 
 
 class FaultFreeWorld(WorldState):
@@ -201,7 +203,8 @@ class FaultFreeWorld(WorldState):
         rows = []
         for m in self.machines:
             times = [m.cpu_ns(), m.context.message_ns, m.disk.busy_ns, m.disk.transfer_ns]
-            rows.append([*m.counters()[:3], m.disk.fsyncs, *times, *[link.busy_ns for link in m.links]])
+            times += [busy_ns for link in m.links for busy_ns in (link.busy_ns, link.window_ns)]
+            rows.append([*m.counters()[:3], m.disk.fsyncs, *times])
         return rows
 
     def usage(self) -> list[Usage]:
@@ -214,5 +217,6 @@ class FaultFreeWorld(WorldState):
             received, sent, sent_bytes, fsyncs = used[:4]
             cpu, messages, disk, transfer, *links = [busy / SECOND_NS / seconds for busy in used[4:]]
             nic = sent_bytes * m.ps_per_byte / 1000 / SECOND_NS / seconds
-            out.append(Usage(cpu, nic, disk, sent, received, sent_bytes, fsyncs, max(links), transfer, messages))
+            link, window = max(links[::2]), max(links[1::2])
+            out.append(Usage(cpu, nic, disk, sent, received, sent_bytes, fsyncs, link, transfer, messages, window))
         return out

@@ -69,6 +69,7 @@ class Hardware(metaclass=ABCMeta):
 
     __slots__ = (
         "alive",
+        "batch_ns",
         "byte_ps",
         "conflict_ns",
         "dependency_ns",
@@ -82,11 +83,13 @@ class Hardware(metaclass=ABCMeta):
         "ps_per_byte",
         "receive_ns",
         "replica",
+        "request_ns",
         "response_links",
         "results",
         "send_ns",
         "timer_stream",
         "timers",
+        "window_bytes",
         "world",
     )  # fmt: skip
     replica: Replica
@@ -100,6 +103,7 @@ class Hardware(metaclass=ABCMeta):
         self.set_cpu_costs(profile)
         self.ps_per_byte = ps_per_byte(profile.bandwidth_mbps)
         self.link_ps = ps_per_byte(profile.link_mbps)
+        self.window_bytes = profile.window_bytes()
         self.links: list[Link] = []  # to each replica
         self.response_links: list[Link] = []  # by client number, to that client's site
         self.alive = True
@@ -112,6 +116,8 @@ class Hardware(metaclass=ABCMeta):
         """Take the CPU costs from ``profile``."""
         self.receive_ns: int = round(profile.receive_us * 1000)
         self.send_ns: int = round(profile.send_us * 1000)
+        self.request_ns: int = round(profile.request_us * 1000)
+        self.batch_ns: int = round(profile.batch_us * 1000)
         self.execute_ns: int = round(profile.execute_us * 1000)
         self.byte_ps: int = round(profile.byte_ns * 1000)
         self.dependency_ns: int = round(profile.dependency_us * 1000)

@@ -36,6 +36,7 @@ It is well below an election timeout, so that heartbeats delayed by this backlog
 """
 _MAX_CATCH_UP_NS: Final = 500_000_000
 """The send buffer for catch-up: more is dropped while it lengthens a link's queue by more than this time."""
+_UNLIMITED_BYTES: Final = 1 << 60
 ADMIT: Final = object()
 """Name of the machine's internal timer that admits queued client requests."""
 
@@ -68,6 +69,8 @@ class SimulatorContext(Context):
         "_applied_ns",
         "_applied_result",
         "_backlog_ns",
+        "_batch_input",
+        "_batch_ns",
         "_byte_ps",
         "_clock",
         "_commit_times",
@@ -98,10 +101,12 @@ class SimulatorContext(Context):
         "_nic_free",
         "_noops",
         "_now",
+        "_preloaded",
         "_ps_per_byte",
         "_queued_requests",
         "_receive_ns",
         "_received",
+        "_request_ns",
         "_request_types",
         "_reserved",
         "_response_links",
@@ -117,6 +122,8 @@ class SimulatorContext(Context):
         "_transfers",
         "_value_bytes",
         "_verifier",
+        "_window_bytes",
+        "_window_ps",
         "_writes",
         "execution_ns",
         "machine",
@@ -138,11 +145,20 @@ class SimulatorContext(Context):
         self._verifier = verifier
         self._committed, self._executed = verifier.committed, verifier.executed
         self._value_bytes = machine.world.workload.size
+        self._preloaded = machine.world.workload.preloaded
         self.take_costs()
         self._ps_per_byte = machine.ps_per_byte
         profile = machine.world.profile_of(machine.me)
         self._link_ps = machine.link_ps
         self.nic_rate, self.link_rate = round(profile.bandwidth_mbps * 125_000), round(profile.link_mbps * 125_000)
+        self._window_bytes = machine.window_bytes
+        self._window_ps = 0  # the time per byte that the TCP window allows on the longest link
+        delays = machine.world.settings.geography.replica_delays()
+        longest_rtt_ns = max([delays[self._me][to] + delays[to][self._me] for to in range(len(delays))])
+        if self._window_bytes and longest_rtt_ns:
+            self._window_ps = longest_rtt_ns * 1000 // self._window_bytes
+            window_rate = max(1, self._window_bytes * 1_000_000_000 // longest_rtt_ns)
+            self.link_rate = min(self.link_rate or window_rate, window_rate)
         self._transfers = machine.world.transfers
         self._snapshot_fields: dict[type, list[str]] = {Snapshot: []}  # for the message types that can hold one
         self._disk_ps = ps_per_byte(profile.disk_mbps)
@@ -177,6 +193,7 @@ class SimulatorContext(Context):
         self._logged: dict[Any, list[Command]] = {}  # by key, the commands last written
         self._conflicts: list[Any] = []  # the dependencies that _charge_conflicts last charged CPU time for
         self._conflicts_at = -1
+        self._batch_input = (-1, -1)  # the time and the message count of the input that last paid for a batch
         self._incarnation = self.machine.incarnation
         self._writes: list[Effect] | None = None  # the current handler's log record; None until it writes
         self._last_committed: Command | None = None  # None once it has been executed
@@ -193,6 +210,7 @@ class SimulatorContext(Context):
         self._receive_ns, self._send_ns, self._execute_ns = machine.receive_ns, machine.send_ns, machine.execute_ns
         self._byte_ps, self._dependency_ns = machine.byte_ps, machine.dependency_ns
         self._conflict_ns = machine.conflict_ns
+        self._request_ns, self._batch_ns = machine.request_ns, machine.batch_ns
 
     def counters(self) -> Counters:
         """Return the machine's cumulative counters."""
@@ -281,7 +299,7 @@ class SimulatorContext(Context):
 
     def _replicate_ps(self) -> int:
         """Return the time for which replicating one byte occupies the slowest resource."""
-        return max((len(self._links) - 1) * self._ps_per_byte, self._link_ps, self._disk_ps)
+        return max((len(self._links) - 1) * self._ps_per_byte, self._link_ps, self._window_ps, self._disk_ps)
 
     def throttle(self, requests: list[Command]) -> list[Command]:
         if not self._backlog_ns:
@@ -321,7 +339,7 @@ class SimulatorContext(Context):
 
     def _handle_request(self, now: int, command: Command) -> None:
         self.enter(now)
-        cost = self._receive_ns + (REQUEST_BYTES + command.size) * self._byte_ps // 1000
+        cost = self._request_ns + self._receive_ns + (REQUEST_BYTES + command.size) * self._byte_ps // 1000
         self._cpu_free += cost
         self.message_ns += cost
         self._received += 1
@@ -403,6 +421,9 @@ class SimulatorContext(Context):
         link = self._links[to]
         if self._link_ps:
             leave = self._occupy(link, leave, size)
+        link.credit -= size
+        if link.credit < 0:
+            leave = max(leave, self._await_window(to, self._nic_free, 0))
         link.synced.send(
             self._incarnation, leave if leave > self._durable else self._durable, message, size, dependencies
         )
@@ -419,6 +440,18 @@ class SimulatorContext(Context):
         self._drained = max(self._drained, link.foreground_ns)
         return max(sent_ns, end)
 
+    def _await_window(self, to: int, sent_ns: int, catch_up_bytes: int) -> int:
+        """Return when the TCP window to replica ``to`` has room for a message that leaves the NIC at ``sent_ns``."""
+        link = self._links[to]
+        if not self._window_bytes:
+            link.credit = _UNLIMITED_BYTES
+            return sent_ns
+        rtt_ns = self._transfers.round_trip_ns(self._me, to)
+        open_ns = link.await_window(sent_ns, self._window_bytes, rtt_ns, catch_up_bytes)
+        if link.foreground_drained_ns() > sent_ns:
+            self._drained = max(self._drained, link.foreground_drained_ns())
+        return open_ns
+
     def broadcast(self, targets: Sequence[int], message: Any) -> None:
         self._transmit(targets, message, self._durable, True)
 
@@ -430,7 +463,7 @@ class SimulatorContext(Context):
 
     def send_catch_up(self, to: int, message: Any, synced: bool = False) -> None:
         link = self._links[to]
-        if link.free_ns - max(link.foreground_ns, self._nic_free, self._now) <= _MAX_CATCH_UP_NS:
+        if link.drained_ns() - max(link.foreground_drained_ns(), self._nic_free, self._now) <= _MAX_CATCH_UP_NS:
             self._transmit((to,), message, self._durable if synced else 0, synced, True)
 
     def _transmit(
@@ -463,6 +496,9 @@ class SimulatorContext(Context):
             link = links[to]
             if self._link_ps:
                 leave = self._occupy(link, leave, size, catch_up)
+            link.credit -= size
+            if link.credit < 0:
+                leave = max(leave, self._await_window(to, nic_free, size if catch_up else 0))
             if durable_ns > leave:
                 leave = durable_ns
             lane = link.synced if synced else link.unsynced
@@ -520,6 +556,10 @@ class SimulatorContext(Context):
     def commit(self, position: Any, command: Command, decision: Any = None) -> None:
         committed = self._committed  # a stored function is faster to call through a local
         committed(self._me, position, command, decision)
+        if self._batch_ns and self._batch_input != (self._now, self._received):
+            self._batch_input = (self._now, self._received)
+            self._cpu_free += self._batch_ns
+            self.execution_ns += self._batch_ns
         previous = self._last_committed
         if previous is not None and previous.client >= 0:
             self._commit_times[previous.client, previous.sequence] = self._last_commit_ns
@@ -572,7 +612,8 @@ class SimulatorContext(Context):
             result, committed_ns = earlier.get(command.sequence), self._visible_ns()
             executed_ns = committed_ns
         link = self._response_links[command.client]
-        size = RESPONSE_BYTES if result is None else RESPONSE_BYTES + self._value_bytes
+        has_value = result is not None or (self._preloaded and command.kind != "put")
+        size = RESPONSE_BYTES + self._value_bytes if has_value else RESPONSE_BYTES
         self._sent += 1
         self._sent_bytes += size
         cost = self._send_ns + size * self._byte_ps // 1000

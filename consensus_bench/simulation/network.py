@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
@@ -23,6 +24,8 @@ TICKS: Final = 512
 LAST_TICK: Final = TICKS - 1
 PERSISTENCE_S: Final = 1.0
 """Mean time for which a link keeps its delay. The autocorrelation at lag t is exp(-t / PERSISTENCE_S)."""
+_CREDITS_PER_WINDOW: Final = 64
+"""Small messages are entered into a TCP window together, once they add up to this fraction of it."""
 
 
 class Delays(Protocol):
@@ -130,23 +133,60 @@ class Lane:
         return arrive_ns
 
 
+class TcpWindow:
+    """The sliding window of a connection: a byte is in flight for one round trip, and at most a window of them are.
+
+    ``open_ns`` is when the window had room for the last byte so far.
+    """
+
+    __slots__ = ("_in_flight", "in_flight_bytes", "open_ns")
+
+    def __init__(self) -> None:
+        self._in_flight: deque[tuple[int, int]] = deque()  # (time of the acknowledgement, bytes)
+        self.in_flight_bytes = 0
+        self.open_ns = 0
+
+    def send(self, at_ns: int, size: int, window: int, rtt_ns: int) -> int:
+        """Queue ``size`` bytes at ``at_ns``, and return when the last of them fits into ``window`` bytes."""
+        in_flight, at_ns = self._in_flight, max(at_ns, self.open_ns)
+        while size:
+            while in_flight and (in_flight[0][0] <= at_ns or self.in_flight_bytes == window):
+                acknowledged_ns, acknowledged = in_flight.popleft()
+                at_ns = max(at_ns, acknowledged_ns)
+                self.in_flight_bytes -= acknowledged
+            part = min(size, window - self.in_flight_bytes)
+            in_flight.append((at_ns + rtt_ns, part))
+            self.in_flight_bytes += part
+            size -= part
+        self.open_ns = at_ns
+        return at_ns
+
+
 class Link:
     """One direction between two endpoints. ``callback`` receives each arriving event.
 
     A link has two FIFO lanes. ``synced`` carries the messages that wait for the sender's fsync, and ``unsynced`` those
     that do not. An unsynced message may overtake a synced one. ``impairments`` is set if faults can affect the link.
+
+    Both lanes share one TCP window. To keep small messages cheap, the sender only subtracts their size from ``credit``,
+    and calls ``await_window`` once that is negative.
     """
 
     __slots__ = (
         "_clock",
+        "_foreground_window",
+        "_granted",
+        "_window",
         "busy_ns",
         "callback",
+        "credit",
         "delays",
         "foreground_ns",
         "free_ns",
         "impairments",
         "synced",
         "unsynced",
+        "window_ns",
     )
 
     def __init__(self, clock: Clock, delays: Delays, callback: Callable[[Any], None]) -> None:
@@ -154,6 +194,7 @@ class Link:
         self.delays = delays
         self.callback = callback
         self.busy_ns = 0  # total transmission time, if its bandwidth is limited
+        self.window_ns = 0  # total round trips' worth of the TCP window that has been used
         self.impairments: _Impairments | None = None
         self.reconnect()
 
@@ -163,6 +204,9 @@ class Link:
         self.unsynced = Lane(self._clock, self)
         self.free_ns = 0
         self.foreground_ns = 0  # when the link would be free if it carried no catch-up traffic
+        self._window = TcpWindow()
+        self._foreground_window = TcpWindow()  # as it would be without catch-up traffic
+        self.credit = self._granted = 0
 
     def is_cut(self) -> bool:
         """Return whether the link is partitioned."""
@@ -178,6 +222,24 @@ class Link:
         self.busy_ns += duration_ns
         self.free_ns = max(self.free_ns, at_ns) + duration_ns
         return self.free_ns
+
+    def await_window(self, at_ns: int, window: int, rtt_ns: int, catch_up_bytes: int) -> int:
+        """Pass the bytes taken from ``credit`` through the TCP window, and return when the last one may leave."""
+        size = self._granted - self.credit
+        self.window_ns += size * rtt_ns // window
+        self._foreground_window.send(at_ns, size - catch_up_bytes, window, rtt_ns)
+        open_ns = self._window.send(at_ns, size, window, rtt_ns)
+        room = 0 if open_ns > at_ns else window - self._window.in_flight_bytes
+        self.credit = self._granted = min(room, window // _CREDITS_PER_WINDOW)
+        return open_ns
+
+    def drained_ns(self) -> int:
+        """Return when the link will have sent all queued messages."""
+        return max(self.free_ns, self._window.open_ns)
+
+    def foreground_drained_ns(self) -> int:
+        """Return what ``drained_ns`` would be without catch-up traffic."""
+        return max(self.foreground_ns, self._foreground_window.open_ns)
 
 
 def constant_delay(delay_ns: int) -> Delays:

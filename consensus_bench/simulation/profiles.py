@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Final
 
 import msgspec
@@ -9,8 +10,12 @@ import msgspec
 from consensus_bench.contract import ConfigError, did_you_mean
 
 DEFAULT_PROFILE: Final = "m5-large"
-_CPU_COSTS: Final = ("receive_us", "send_us", "execute_us", "byte_ns", "dependency_us", "conflict_us")
-_BANDWIDTHS: Final = ("bandwidth_mbps", "link_mbps", "disk_mbps")
+_CPU_COSTS: Final = (
+    "receive_us", "send_us", "request_us", "batch_us", "execute_us", "byte_ns", "dependency_us", "conflict_us",
+)  # fmt: skip
+_BANDWIDTHS: Final = ("bandwidth_mbps", "link_mbps", "disk_mbps", "tcp_window_kb")
+_LINUX_WINDOW_KB: Final = 3370.0
+"""The payload that fits into Linux's default send buffer of 4 MiB (``tcp_wmem``); the rest is the kernel's overhead."""
 _MAX_SCALED_BACKLOG_MS: Final = 50.0
 """``Profile.scaled`` raises ``backlog_ms`` no higher than this, so that queueing stays well below the timeouts."""
 
@@ -47,6 +52,16 @@ class Profile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Bandwidth from one replica to each of its peers, per link."""
     backlog_ms: float = 0.0
     """Client requests wait while the CPU, network or disk has more work queued than this. 0 disables the limit."""
+    tcp_window_kb: float = 0.0
+    """TCP window: the most that a replica sends to one peer per round trip, in units of 1,024 bytes. 0 is unlimited."""
+    request_us: float = 0.0
+    """CPU per client request, in addition to its message, at the replica that receives it from the client."""
+    batch_us: float = 0.0
+    """CPU per batch, at every replica: the commands that it commits in one step. Without batching, per command."""
+
+    def window_bytes(self) -> int:
+        """Return the TCP window in bytes, or 0 if it is unlimited."""
+        return math.ceil(self.tcp_window_kb * 1024)
 
     def scaled(self, factor: float) -> Profile:
         """Return a profile with 1/``factor`` of the capacity, so that saturation is cheaper to simulate.
@@ -65,7 +80,8 @@ _PROFILES: Final = (
         name="m5-large",
         source="CPU per message and NIC: the Paxi authors' model of an m5.large (acharapko/ppm, sim_graph_local.py); "
         "CPU per dependency: fitted to EPaxos' lead in 'Scalable but Wasteful' (HotStorage 2021); fsync: an SSD in "
-        "the etcd v3.5 documentation; CPU per byte and per conflict, and disk bandwidth: assumed",
+        "the etcd v3.5 documentation; CPU per byte and per conflict, and disk bandwidth: assumed; TCP window: Linux's "
+        "default",
         receive_us=12.5,
         send_us=0.5,
         byte_ns=1.0,
@@ -75,6 +91,7 @@ _PROFILES: Final = (
         fsync_ms=1.0,
         fsync_cv=0.5,
         disk_mbps=2000.0,
+        tcp_window_kb=_LINUX_WINDOW_KB,
         backlog_ms=20.0,
     ),
     Profile(

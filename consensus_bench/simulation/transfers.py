@@ -1,9 +1,9 @@
 """Streams large snapshots in chunks, on a connection of their own, as etcd does.
 
 A chunk joins the sender's CPU, NIC and link queues only when the previous chunk has left them. Other messages therefore
-wait for at most one chunk, and a transfer gets the capacity that they leave. The receiver handles the protocol's
-message when the last chunk arrives. To a protocol, a transfer is thus a message that is slow, and may be overtaken or
-lost.
+wait for at most one chunk, and a transfer gets the capacity that they leave, up to its own TCP window per round
+trip. The receiver handles the protocol's message when the last chunk arrives. To a protocol, a transfer is thus a
+message that is slow, and may be overtaken or lost.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from typing import Any, Final, TypeAlias
 from consensus_bench.contract import Snapshot
 from consensus_bench.simulation.clock import FOREVER_NS, Clock
 from consensus_bench.simulation.events import Alarm
+from consensus_bench.simulation.network import TcpWindow
 
 _Machine: TypeAlias = Any
 """A ``Machine``. Its module is in a higher layer."""
@@ -32,15 +33,17 @@ def snapshot_fields(kind: Any) -> list[str]:
 
 
 class _Transfer:
-    """A message on its way. ``unsent`` is in bytes."""
+    """A message on its way. ``unsent`` is in bytes, as is the chunk that is ``waiting`` for the TCP window."""
 
-    __slots__ = ("ends_ns", "incarnations", "message", "receiver", "sender", "stalls_ns", "unsent")
+    __slots__ = ("ends_ns", "incarnations", "message", "receiver", "sender", "stalls_ns", "unsent", "waiting", "window")
 
     def __init__(self, sender: _Machine, receiver: _Machine, message: Any, size: int) -> None:
         self.sender, self.receiver = sender, receiver
         self.incarnations = (sender.incarnation, receiver.incarnation)
         self.message = message
         self.unsent = size
+        self.waiting = 0
+        self.window = TcpWindow()
         self.ends_ns = self.stalls_ns = FOREVER_NS
 
     def is_open(self, now_ns: int) -> bool:
@@ -51,7 +54,8 @@ class _Transfer:
         """Return the size of the next chunk, which depends on the current costs."""
         sender = self.sender
         slowest_ps: int = max(sender.byte_ps, sender.ps_per_byte, sender.link_ps, self.receiver.byte_ps)
-        return min(self.unsent, max(1, _CHUNK_NS * 1000 // slowest_ps)) if slowest_ps else self.unsent
+        size: int = min(self.unsent, sender.window_bytes or self.unsent)
+        return min(size, max(1, _CHUNK_NS * 1000 // slowest_ps)) if slowest_ps else size
 
 
 class Transfers:
@@ -71,6 +75,11 @@ class Transfers:
         self.machines: dict[int, _Machine] = {}
         self.value_sizes: dict[int, int] = {}
         """The size of each written value that does not have the usual size."""
+
+    def round_trip_ns(self, me: int, to: int) -> int:
+        """Return the current RTT between two replicas, including the delays of faults."""
+        rtt_ns: int = self.machines[me].links[to].one_way_ns() + self.machines[to].links[me].one_way_ns()
+        return rtt_ns
 
     def payload_bytes(self, message: Any, fields: list[str]) -> int | None:
         """Return the size of the values in the snapshots among ``fields``, or None if there is no snapshot."""
@@ -119,7 +128,14 @@ class Transfers:
                 transfer.stalls_ns = now + _STALL_NS
             self._env.push(now + 10 * _CHUNK_NS, alarm)
             return
-        size = transfer.chunk_bytes()
+        size, rtt_ns = transfer.waiting or transfer.chunk_bytes(), self.round_trip_ns(sender.me, receiver.me)
+        if sender.window_bytes and not transfer.waiting:
+            open_ns = transfer.window.send(now, size, sender.window_bytes, rtt_ns)
+            if open_ns > now:
+                transfer.waiting, transfer.stalls_ns = size, open_ns + _STALL_NS
+                self._env.push(open_ns, alarm)
+                return
+        transfer.waiting = 0
         transfer.unsent -= size
         received_ns = receiver.context.receive_chunk(now, size)
         transfer.stalls_ns = received_ns + _STALL_NS  # another sender would not help a slow receiver
@@ -128,4 +144,4 @@ class Transfers:
             self._env.push(done_ns, alarm)
         else:
             link.unsynced.send(sender.incarnation, done_ns, transfer.message)
-            transfer.ends_ns = done_ns + link.one_way_ns() + receiver.links[sender.me].one_way_ns() + self._retry_ns
+            transfer.ends_ns = done_ns + rtt_ns + self._retry_ns

@@ -60,7 +60,8 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     ``reads`` and ``swaps`` are the fractions of gets and atomic read-modify-writes. With ``inserts`` or "latest" keys,
     every write creates a key. ``size`` is the value size in bytes. ``layout`` holds the user's settings for reading a
-    trace, as sorted pairs of key and text.
+    trace, as sorted pairs of key and text. With ``preloaded``, a read of a key that the run has not written returns a
+    record of ``size`` bytes, as after YCSB's load phase. Histories show that record as the initial, empty value.
     """
 
     name: str = "conflict"
@@ -77,6 +78,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     inserts: bool = False
     size: int = 16
     layout: tuple[tuple[str, str], ...] | msgspec.UnsetType = msgspec.UNSET
+    preloaded: bool = False
 
     @property
     def from_trace(self) -> bool:

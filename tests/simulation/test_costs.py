@@ -61,6 +61,38 @@ def test_conflicts_cost_cpu_once_per_batch_and_exclude_noops() -> None:
     assert world.machines[0].cpu_ns() == (1 + 2) * 3 * US
 
 
+@pytest.mark.parametrize("protocol", ["multi-paxos", "raft", "epaxos"])
+@pytest.mark.parametrize(("cost", "times"), [("request_us", 1), ("batch_us", 3 / 10), ("execute_us", 3)])
+def test_costs_per_request_batch_and_command(protocol: str, cost: str, times: float) -> None:
+    """Three replicas pay the cost ``times`` times per operation, with batches of ten and a few partial ones."""
+    world = World(
+        Settings(
+            protocol=protocol, geography=uniform(3, 2.0), workload=Workload(conflict=0, rate=600), seed=1,
+            profile=msgspec.structs.replace(find_profile("zero"), **{cost: 1}), first_leader=0, duration_s=1,
+            options={"batch_size": 10, "batch_ms": 200}, warmup_s=0,
+        )
+    )  # fmt: skip
+    world.run()
+    used_us = sum(machine.cpu_ns() for machine in world.machines) / US
+    assert used_us / len(world.operations) == pytest.approx(times, abs=0.05)
+
+
+@pytest.mark.parametrize("protocol", ["raft-etcd", "epaxos"])
+def test_reads_of_preloaded_records_return_their_bytes(protocol: str) -> None:
+    sent = []
+    for preloaded in (False, True):
+        workload = Workload(keys="uniform", reads=1, size=1000, clients=1, preloaded=preloaded)
+        world = World(
+            Settings(
+                protocol=protocol, geography=uniform(1, 20.0), workload=msgspec.structs.replace(workload, think_ms=50),
+                profile=find_profile("zero"), seed=1, first_leader=0, duration_s=1, warmup_s=0,
+            )
+        )  # fmt: skip
+        world.run()
+        sent.append(world.machines[0].counters().sent_bytes)
+    assert sent[1] - sent[0] == 1000 * len(world.operations) > 0
+
+
 def test_links_transmit_in_parallel() -> None:
     machines = run_handler(lambda ctx: [ctx.broadcast((1, 2), Ping(n)) for n in (1, 2)], link_mbps=8)
     expected = [(10 * MS + n * 74 * US, 0, n) for n in (1, 2)]

@@ -67,6 +67,12 @@ def test_a_snapshot_costs_its_values_and_delays_other_messages_by_one_chunk(prof
     assert ping_ms < 10 + 1.2
 
 
+def test_a_snapshot_has_a_tcp_window_of_its_own() -> None:
+    [arrived_ms], ping_ms = transfer(["crash:p2@9"], profile=Profile("window", "test", tcp_window_kb=50))
+    assert arrived_ms == 10 + 9 * 20 + 10  # ten windows
+    assert ping_ms == 10
+
+
 def test_a_snapshot_is_not_sent_again_while_it_is_in_flight_or_unacknowledged() -> None:
     assert transfer(["crash:p2@9"], Repeater)[0] == pytest.approx([528, 2518], abs=3)
 

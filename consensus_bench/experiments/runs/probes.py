@@ -17,7 +17,9 @@ from consensus_bench.experiments.metrics.backlog import TRANSIENT
 from consensus_bench.experiments.runs.measure import Numbers
 from consensus_bench.simulation.world import Settings
 
-RESOURCES_THAT_LIMIT: Final = {"cpu": "CPU", "network_card": "network", "link": "network", "disk_bandwidth": "disk"}
+RESOURCES_THAT_LIMIT: Final = {
+    "cpu": "CPU", "network_card": "network", "link": "network", "tcp_window": "TCP window", "disk_bandwidth": "disk",
+}  # fmt: skip
 """The fields of ``Usage`` that can limit throughput. Fsync time cannot, because one fsync covers all queued writes."""
 FULL: Final = 0.98
 """A resource counts as fully used at this utilization."""

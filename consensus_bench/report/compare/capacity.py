@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
 from consensus_bench.report.common.caveats import FULL_UTILISATION, NOT_SATURATED, saturated
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import MISSING, Section, Table, number
@@ -49,7 +50,8 @@ def sweep_bottleneck(run: Run, protocol: str) -> str:
 def _busiest(level: Frame) -> str:
     if not level["utilisation"] > 0:  # the machine profile has no CPU, network or disk costs
         return "none"
-    return f"{RESOURCES.get(level['busiest_resource'], level['busiest_resource'])} at {level['busiest_site']}"
+    resource = level["busiest_resource"]
+    return f"{RESOURCES_THAT_LIMIT.get(resource, resource)} at {level['busiest_site']}"
 
 
 def sensitivity(run: Run) -> list[str]:
