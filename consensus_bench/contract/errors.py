@@ -12,6 +12,10 @@ class ConfigError(ValueError):
     """Invalid user input. The message is one line that names the setting, its location and the fix."""
 
 
+class HostError(ConfigError):
+    """A host program hangs or breaks the host protocol. This ends the command, because every run would suffer it."""
+
+
 class ProtocolBug(AssertionError):
     """A protocol misused the driver interface. For violated guarantees, see ``PropertyViolated``."""
 

@@ -1,4 +1,4 @@
-"""Finds protocols by entry point (group ``consensus_bench.protocols``), by file or by module."""
+"""Finds protocols by entry point (group ``consensus_bench.protocols``), by file, by module or by host program."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ from consensus_bench.contract.errors import ConfigError, did_you_mean
 from consensus_bench.contract.replica import Options, Replica
 
 GROUP = "consensus_bench.protocols"
+_HOSTED = "consensus_bench.hosted"
 
 _unannounced: dict[str, Path] = {}
 """Protocol entries whose import notice (see ``named_in``) is not printed yet, with the file that lists each one."""
@@ -38,16 +39,37 @@ def protocol_names() -> list[str]:
 
 @cache
 def registered_name(protocol: type[Replica]) -> str:
-    """Return the name under which exactly this class is registered, or "" if there is none."""
+    """Return the name under which exactly this class is registered, its ``host_spec``, or "" if it has neither."""
+    if protocol.host_spec:
+        return protocol.host_spec
     name = protocol.name
     return name if name in protocol_names() and find_protocol(name) is protocol else ""
 
 
+def is_hosted(spec: str) -> bool:
+    """Whether ``spec`` is ``exec:PATH``, or a shipped host with an optional ``@VERSION`` or ``@FOLDER``."""
+    point = _registered().get(spec.partition("@")[0])
+    return spec.startswith("exec:") or (point is not None and point.module.startswith(f"{_HOSTED}."))
+
+
+def refuse_hosted(spec: str, command: str) -> None:
+    """Raise ``ConfigError`` if ``spec`` runs in a host program, which ``command`` does not support."""
+    if is_hosted(spec):
+        raise ConfigError(
+            f"protocol '{spec}' runs in a host program, which {command} does not support: "
+            "use compare, throughput, failover, study or soak"
+        )
+
+
 def find_protocol(spec: str) -> type[Replica]:
-    """Resolve a registered name, ``path/to/file.py:ClassName`` or ``package.module:ClassName`` to a protocol class.
+    """Resolve a registered name, ``path/to/file.py:ClassName``, ``package.module:ClassName`` or a host to its class.
 
     Raises ``ConfigError`` if it cannot be found or imported.
     """
+    if is_hosted(spec):
+        _announce_host(spec)
+        hosted: type[Replica] = importlib.import_module(f"{_HOSTED}.protocol").find_hosted(spec)
+        return hosted
     if ":" in spec:
         return _load(spec)
     if spec in _registered():
@@ -65,7 +87,7 @@ def named_in(path: Path, entries: object) -> None:
     protocol is imported, a notice that mentions ``path`` is therefore printed to standard error.
     """
     for entry in entries if isinstance(entries, list | tuple | dict) else [entries]:
-        if isinstance(entry, str) and ":" in entry:
+        if isinstance(entry, str) and (":" in entry or "@" in entry):
             _unannounced[entry] = path
 
 
@@ -81,14 +103,17 @@ def user_snapshots(specs: Iterable[str]) -> dict[str, user_code.Snapshot]:
 
 
 def user_digest(spec: str) -> str:
-    """Return the SHA-256 of a user-defined protocol's code, or "" for a built-in protocol."""
-    find_protocol(spec)
+    """Return the SHA-256 of a user-defined protocol's code or of a host program, or "" for a built-in protocol."""
+    if implementation := find_protocol(spec).implementation():
+        return implementation.sha256
     target = _user_target(spec)
     return target and user_code.snapshots()[target].digest()
 
 
 def _user_target(spec: str) -> str:
-    """Return the file or module that ``spec`` refers to, or "" if it is part of this package."""
+    """Return the file or module that ``spec`` refers to, or "" if it is part of this package or a host."""
+    if is_hosted(spec):
+        return ""
     target = _registered()[spec].module if spec in _registered() else spec.rpartition(":")[0]
     return "" if target.partition(".")[0] == "consensus_bench" and not target.endswith(".py") else target
 
@@ -127,9 +152,18 @@ def _announce(target: str) -> None:
         sys.stderr.write(f"note: importing Python code from {shown}, named in {files[-1]}\n")
 
 
+def _announce_host(spec: str) -> None:
+    """Print a notice if a scenario or trace file selects the code that a host runs."""
+    entries = [entry for entry in _unannounced if spec in (entry.strip(), entry.partition("=")[2].strip())]
+    if files := [_unannounced.pop(entry) for entry in entries]:
+        sys.stderr.write(f"note: running the host {spec if spec.isprintable() else repr(spec)}, named in {files[-1]}\n")
+
+
 def display_name(spec: str) -> str:
     """Return the name used in tables and files. For ``FILE.py:CLASS``, this is the class's ``name`` or, if that is
-    empty, ``CLASS``. Any other ``spec`` is returned unchanged."""
+    empty, ``CLASS``. For a host, it omits the path and the version. Any other ``spec`` is returned unchanged."""
+    if is_hosted(spec):
+        return find_protocol(spec).name
     return (find_protocol(spec).name or spec.rpartition(":")[2]) if ".py:" in spec else spec
 
 

@@ -110,6 +110,14 @@ class View(msgspec.Struct, frozen=True):
     members: tuple[int, ...] = ()
 
 
+class Implementation(msgspec.Struct, frozen=True):
+    """The library that a host program runs, and the SHA-256 of that program."""
+
+    library: str
+    version: str
+    sha256: str
+
+
 class Replica(State, metaclass=ABCMeta):
     """One server as a deterministic state machine: its next state and effects depend only on its state and the input.
 
@@ -145,6 +153,13 @@ class Replica(State, metaclass=ABCMeta):
     exempt_from: ClassVar[Mapping[str, str]] = {}
     """The invariants of ``soak`` that do not apply to this protocol, each with the reason (docs/soak.md#exemptions).
     Agreement, linearizability and the other properties that clients can observe are always checked."""
+    host_spec: ClassVar[str] = ""
+    """For a protocol that runs in a host program (docs/hosts.md), the spec that selects it."""
+
+    @classmethod
+    def implementation(cls) -> Implementation | None:
+        """Build and check the protocol's host program and identify it, or return None if there is none."""
+        return None
 
     @classmethod
     def prepare(cls) -> None:

@@ -64,6 +64,8 @@ def sources_hash(protocols: Iterable[str | type[Replica]]) -> str:
 def _spec(protocol: str | type[Replica]) -> str:
     if isinstance(protocol, str):
         return protocol
+    if protocol.host_spec:
+        return protocol.host_spec
     module = protocol.__module__
     return f"{sys.modules[module].__file__ if module.startswith(FILE_MODULE) else module}:{protocol.__name__}"
 

@@ -1,0 +1,1 @@
+"""Runs a consensus implementation in another program, its *host*, as a protocol. docs/hosts.md has the interface."""

@@ -1,0 +1,182 @@
+"""A running host, and the nodes in it."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import tempfile
+import threading
+import weakref
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from itertools import count
+from typing import Any, Final, TypeVar
+
+import msgspec
+
+from consensus_bench.contract.errors import ConfigError, HostError, readable_error
+from consensus_bench.hosted import wire
+
+TIMEOUT_VARIABLE: Final = "CONSENSUS_BENCH_HOST_TIMEOUT"
+_TIMEOUT_S: Final = 30.0
+_POLLS: Final = 10
+"""The watchdog counts its polls instead of reading a clock, so suspending the command does not cause a timeout."""
+_MAX_REPLY_BYTES: Final = 1 << 28
+_encode: Final = msgspec.json.Encoder().encode
+_EFFECTS: Final = msgspec.json.Decoder(list[wire.Effect])
+_T = TypeVar("_T")
+
+
+class HostFailed(Exception):
+    """The implementation panicked, or its host exited. Like an exception in a protocol, this fails the run."""
+
+
+@contextmanager
+def guarded(command: Sequence[str], **arguments: Any) -> Iterator[subprocess.Popen[bytes]]:
+    """Start ``command``. It is killed with its children when the block ends, or when this process ends in any way.
+
+    It shares a process group with a shell that waits for the end of a pipe from this process and then kills the group.
+    """
+    if os.name != "posix":
+        raise ConfigError("hosts need Linux, macOS or WSL")
+    with subprocess.Popen(["/bin/sh", "-c", "read _; kill -s KILL 0"], stdin=subprocess.PIPE, process_group=0) as guard:
+        child = subprocess.Popen(command, process_group=guard.pid, **arguments)
+        try:
+            yield child
+        finally:
+            child.kill()
+            child.wait()
+            guard.communicate()
+            for pipe in filter(None, (child.stdin, child.stdout)):
+                with suppress(OSError):  # unsent input
+                    pipe.close()
+
+
+def excerpt(text: bytes | str) -> str:
+    """Quote the start of a host's output on one line."""
+    text = (text.decode(errors="replace") if isinstance(text, bytes) else text).strip()
+    return repr(text[:200] + "..." * (len(text) > 200))
+
+
+def _timeout_s() -> float:
+    text = os.environ.get(TIMEOUT_VARIABLE) or _TIMEOUT_S
+    with suppress(ValueError):
+        if 0 < float(text) < threading.TIMEOUT_MAX:
+            return float(text)
+    raise ConfigError(f"{TIMEOUT_VARIABLE}={text}: expected a positive number of seconds")
+
+
+class _Watchdog:
+    """Kills a host that does not reply. A thread does this because a timeout on each read would slow every request."""
+
+    def __init__(self, resources: ExitStack, timeout_s: float) -> None:
+        self.timeout_s = timeout_s
+        self.pending: object = None
+        self.fired = False
+        self._ended = threading.Event()
+        resources.callback(self._ended.set)
+
+    def watch(self, group: int) -> None:
+        seen, polls = None, 0
+        while not self._ended.wait(self.timeout_s / _POLLS):
+            polls = polls + 1 if self.pending is seen is not None else 0
+            seen = self.pending
+            if polls == _POLLS:
+                self.fired = True
+                with suppress(OSError):
+                    os.killpg(group, signal.SIGKILL)
+
+
+class Process:
+    """One process of a host. It ends on ``close``, after a failure, or when nothing refers to it."""
+
+    def __init__(self, name: str, command: Sequence[str]) -> None:
+        self.name = name
+        self.dropped: list[int] = []
+        self.numbers = count(1)
+        self._lock = threading.Lock()
+        resources = ExitStack()
+        self.close = weakref.finalize(self, resources.close)
+        self._watchdog = _Watchdog(resources, _timeout_s())
+        self._log = resources.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - closed by ``close``
+        try:
+            pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": self._log}
+            self._child = resources.enter_context(guarded(command, **pipes))
+        except OSError as error:
+            raise HostError(f"host {name}: cannot be started: {error.strerror}") from error
+        assert self._child.stdin and self._child.stdout
+        self._input, self._output = self._child.stdin, self._child.stdout
+        group = os.getpgid(self._child.pid)
+        threading.Thread(target=self._watchdog.watch, args=(group,), daemon=True).start()
+        self.description = self._hello()
+
+    def _hello(self) -> wire.Description:
+        try:
+            reply = self.exchange({"op": "hello", "protocol": wire.VERSION}, msgspec.json.Decoder(dict[str, Any]))
+            if reply.get("protocol", wire.VERSION) != wire.VERSION:
+                raise HostError(f"host {self.name}: speaks protocol {reply['protocol']!r}; expected {wire.VERSION}")
+            return msgspec.convert(reply, wire.Description)
+        except (HostFailed, HostError, msgspec.ValidationError) as error:
+            self.close()
+            if isinstance(error, msgspec.ValidationError):
+                raise HostError(f"host {self.name}: invalid description: {readable_error(error)}") from error
+            raise HostError(str(error)) from error
+
+    def exchange(self, request: dict[str, Any], decoder: msgspec.json.Decoder[_T]) -> _T:
+        """Send ``request`` and return the reply."""
+        with self._lock:
+            if not self.close.alive:
+                raise HostFailed(f"host {self.name}: has ended")
+            line = b""
+            self._watchdog.pending = request
+            try:
+                try:
+                    self._input.write(_encode(request) + b"\n")
+                    self._input.flush()
+                    line = self._output.readline(_MAX_REPLY_BYTES)
+                    return decoder.decode(line)
+                except (BrokenPipeError, msgspec.DecodeError, UnicodeDecodeError) as error:
+                    raise self._failure(request["op"], line, error) from None
+            except BaseException:  # after Ctrl-C too, the next reply would belong to this request
+                self.close()
+                raise
+            finally:
+                self._watchdog.pending = None
+
+    def _failure(self, op: str, line: bytes, error: Exception) -> Exception:
+        if not line:
+            self._child.wait()
+        if self._watchdog.fired:
+            return HostError(
+                f"host {self.name}: no reply to '{op}' within {self._watchdog.timeout_s:g} s; "
+                f"it must print and flush one line per request ({TIMEOUT_VARIABLE} sets the limit)"
+            )
+        if line:
+            problem = readable_error(error) if isinstance(error, msgspec.ValidationError) else "not JSON"
+            return HostError(f"host {self.name}: invalid reply to '{op}' ({problem}): {excerpt(line)}")
+        self._log.seek(max(0, self._log.seek(0, os.SEEK_END) - (1 << 16)))
+        lines = self._log.read().strip().splitlines()
+        panics = [each for each in lines if each.startswith((b"panic:", b"fatal error:"))]  # Go's stack trace follows
+        last_words = f": {excerpt((panics or lines)[-1])}" if lines else ""
+        return HostFailed(f"host {self.name}: exited with status {self._child.returncode} during '{op}'{last_words}")
+
+
+class Node:
+    """One replica's instance of the implementation. The host frees it once nothing refers to it."""
+
+    __slots__ = ("_number", "_process")
+
+    def __init__(self, process: Process) -> None:
+        self._process, self._number = process, next(process.numbers)
+
+    def __del__(self) -> None:
+        self._process.dropped.append(self._number)
+
+    def call(self, request: dict[str, Any]) -> list[wire.Effect]:
+        """Send ``request`` to this node and return its effects."""
+        process = self._process
+        request["node"] = self._number
+        if process.dropped:
+            request["drop"], process.dropped = process.dropped, []
+        return process.exchange(request, _EFFECTS)

@@ -1,0 +1,101 @@
+"""The replies of a host: its description and its effects. Decoding a reply validates it."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, Literal, TypeAlias
+
+from msgspec import Meta, Struct
+
+VERSION: Final = 1
+"""The version of the host protocol."""
+
+_Natural: TypeAlias = Annotated[int, Meta(ge=0)]
+_Position: TypeAlias = Annotated[int, Meta(ge=1)]
+_Rows: TypeAlias = list[tuple[_Natural, str]]
+
+
+class Option(Struct, frozen=True, forbid_unknown_fields=True):
+    """An option that a host declares."""
+
+    default: bool | int | float | str
+    about: str = ""
+    minimum: int = 0
+
+
+class Description(Struct, frozen=True, forbid_unknown_fields=True):
+    """The reply to ``hello``."""
+
+    protocol: int
+    library: str
+    messages: tuple[Annotated[str, Meta(pattern=r"^[A-Za-z][A-Za-z0-9]*\Z")], ...]
+    version: str = ""
+    about: str = ""
+    forwards: tuple[str, ...] = ()
+    features: tuple[Literal["reads", "snapshots", "transfer"], ...] = ()
+    adopts: Literal["", "log", "entry"] = ""
+    exempt_from: dict[str, str] = {}
+    options: dict[Annotated[str, Meta(pattern=r"^[a-z][a-z0-9_]*\Z")], Option] = {}
+
+
+class _Effect(Struct, array_like=True, tag=str.lower, forbid_unknown_fields=True, gc=False):
+    """An array whose first element is the class's name in lower case."""
+
+
+class Send(_Effect):
+    to: _Natural
+    kind: str
+    term: int
+    size: _Natural
+    body: str
+    payloads: list[str]
+    synced: bool
+
+
+class State(_Effect):
+    round: int
+    owner: int
+    text: str
+
+
+class Append(_Effect):
+    first: _Position
+    rows: _Rows
+
+
+class Compact(_Effect):
+    position: _Position
+    term: _Natural
+    data: str
+
+
+class Install(Compact):
+    pass
+
+
+class Sync(_Effect):
+    pass
+
+
+class Commit(_Effect):
+    first: _Position
+    rows: _Rows
+
+
+class Readable(_Effect):
+    name: str
+    position: _Natural
+
+
+class Leader(_Effect):
+    replica: Annotated[int, Meta(ge=-1)]
+
+
+class Note(_Effect):
+    fact: str
+
+
+class Error(_Effect):
+    text: str
+
+
+Effect: TypeAlias = Send | State | Append | Compact | Install | Sync | Commit | Readable | Leader | Note | Error
