@@ -106,6 +106,55 @@ class RejectsStaleReplies(EPaxos):
         super().on_validate_ok(ctx, source, message)
 
 
+class Ask(Message, frozen=True):
+    read: Command
+
+
+class Ping(Message, frozen=True):
+    term: int
+    read: Command
+
+
+class Pong(Ping, frozen=True):
+    pass
+
+
+class NamesConfirmationsAfterReads(Raft):
+    """Names each leadership confirmation after its read, and lets it release all reads that were queued earlier.
+
+    This is correct for three replicas until a read is queued twice, when its old confirmation counts again.
+    """
+
+    __slots__ = ("asked",)
+    messages = (*Raft.messages, Ask, Ping, Pong)
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.asked: list[Ping] = []
+
+    def on_request(self, ctx: Context, command: Command) -> None:
+        if command.kind != "get":
+            super().on_request(ctx, command)
+        elif self.leader is not None:
+            ctx.send(self.leader, Ask(command))
+
+    def on_ask(self, ctx: Context, source: int, message: Ask) -> None:
+        ping = Ping(self.current_term, message.read)
+        if self.leader == self.me and self._has_committed_in_term():
+            self.asked += [] if ping in self.asked else [ping]
+            ctx.broadcast(self.others, ping)
+
+    def on_ping(self, ctx: Context, source: int, message: Ping) -> None:
+        if message.term == self.current_term:
+            ctx.send(source, Pong(message.term, message.read))
+
+    def on_pong(self, ctx: Context, source: int, message: Pong) -> None:
+        while self.leader == self.me and Ping(self.current_term, message.read) in self.asked:
+            read = self.asked.pop(0).read
+            ctx.read(read)
+            ctx.answer(read)
+
+
 class Decision(Message, frozen=True):
     deps: frozenset[tuple[int, int]]
 

@@ -47,8 +47,11 @@ class Clients:
         """Whether a client has a new command to submit."""
         return self._submitted < self._load.commands and len(self.open) < self._load.clients * self._load.outstanding
 
-    def new_request(self, step: int) -> _Request:
-        """Create a request to a random replica from a client that is below its limit of outstanding requests."""
+    def new_request(self, step: int, reads: float | None = None) -> _Request:
+        """Create a request to a random replica from a client that is below its limit of outstanding requests.
+
+        ``reads`` is the probability of a get, by default that of the workload.
+        """
         load, random = self._load, self._random
         busy = [0] * load.clients
         for request in self.open:
@@ -56,7 +59,8 @@ class Clients:
         client = random.choice([c for c in range(load.clients) if busy[c] < load.outstanding])
         self._sequences[client] += 1
         self._submitted += 1
-        kind = "get" if random.random() < load.reads else random.choice(("put", "swap"))
+        reads = load.reads if reads is None else reads
+        kind = "get" if random.random() < reads else random.choice(("put", "swap"))
         value = 0 if kind == "get" else self._submitted
         command = Command(client, self._sequences[client], kind, random.randrange(load.keys), value)
         request = _Request(command, random.randrange(self._size), step)

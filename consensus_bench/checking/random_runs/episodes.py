@@ -75,6 +75,10 @@ TIMERS_EVERY: Final = 64
 """The number of steps between timer checks in the stabilization phase while messages are in flight."""
 _STORYLINES: Final = 0.35
 """The fraction of runs with storylines, and with late messages from earlier ballots in the middle of an exchange."""
+_REPLAYS: Final = 0.4
+"""The fraction of runs with the storyline of replayed reads, if reads bypass the log."""
+_REPLAY_RATE: Final = 0.1
+"""In those runs, the probability that this storyline is repeated before an episode."""
 _SEVERAL_KEYS: Final = 0.3
 """The fraction of leaderless runs with more than one key. Only they have commands that commute without being reads."""
 
@@ -97,6 +101,8 @@ class Episodes(Storylines):
         self.watch: Callable[[int], None] | None = None
         """Called after each episode beyond the last branch point, with the number of episodes since that point."""
         self._has_storylines = self.size > 2 and Random(f"storylines {self.seed}").random() < _STORYLINES
+        self._replay_rate = float(self.size > 2 and Random(f"replays {self.seed}").random() < _REPLAYS)
+        """The probability of replayed reads before the next episode."""
         self._archive.indexes_subjects = self._has_storylines
         self._draw_biases()
 
@@ -172,6 +178,8 @@ class Episodes(Storylines):
         random, faults = self.random, self.faults
         for number in range(1, episodes + 1):
             self._archive.episode += 1
+            if self._replay_rate:
+                self._maybe_replay_reads()
             if random.random() < faults.jump:
                 self.world.now_ns += int(JUMP_NS * random.random())
             self._start_episode()
@@ -193,6 +201,14 @@ class Episodes(Storylines):
             self.invariants.check()
             if watch is not None:
                 watch(number)
+
+    def _maybe_replay_reads(self) -> None:
+        """Replay reads as soon as the options or a response show that they bypass the log, and then now and again."""
+        bypasses_log = getattr(self.options, "reads", "log") != "log" or self.world.looked_up
+        if bypasses_log and self.random.random() < self._replay_rate:
+            self._replay_rate = _REPLAY_RATE
+            self._replayed_reads()
+            self.invariants.check()
 
     def _start_episode(self) -> None:
         """Try up to ``ATTEMPTS`` random triggers until one causes more than background traffic, such as heartbeats.

@@ -6,6 +6,8 @@
   covers only some of them. The entries either match the leader's or come from a deposed leader.
 - *Forgotten proposal*: other replicas know of a proposal only as a dependency, and then its proposer restarts, possibly
   without its disk.
+- *Replayed reads*: a minority, usually with the leader, is cut off and misses a write. It gets a new read, and then
+  duplicates of the requests and replies that completed earlier reads.
 
 None depends on a protocol's message types or timers.
 """
@@ -33,6 +35,12 @@ _TAIL_RECONFIGURES: Final = 0.7
 """The probability that the entries beyond the snapshot include an admin command."""
 _DEPOSED: Final = 0.3
 """The probability that the follower with the longer log is a deposed leader."""
+_LEADER_CUT_OFF: Final = 0.7
+"""The probability that the minority which gets replayed messages is forced to include the leader."""
+_READER_RESTARTS: Final = 0.5
+"""The probability that a follower restarts before its new read, and so may reuse the identifier of an earlier one."""
+_REPLAYED_IN_ORDER: Final = 0.7
+"""The probability that a replay has all messages in their original order, instead of a random selection."""
 
 
 class Storylines(GroupRun):
@@ -101,10 +109,9 @@ class Storylines(GroupRun):
 
     def _snapshot_behind_log(self) -> bool:
         """Give one replica a long uncommitted log, let the others take a snapshot, and send it to that replica."""
-        random, leaders = self.random, self.world.leaders()
-        if not leaders or not self.clients.may_submit():
+        if not self.world.leaders() or not self.clients.may_submit():
             return False
-        leader = max(leaders, key=lambda me: self.world.views()[me].ballot)
+        random, leader = self.random, self._latest_leader()
         follower = random.choice([me for me in range(self.size) if me != leader])
         self._form_group(leader, self.size)
         self._hand_request(leader)  # reveals which followers lag, so that they catch up first
@@ -165,23 +172,87 @@ class Storylines(GroupRun):
         self._initiator, self._group = follower, {leader, follower}
         self.invariants.check()
 
+    def _replayed_reads(self) -> bool:
+        """Complete some reads, cut off a minority, complete a write without it, and replay to the minority what it
+        received for those reads while it has a new one."""
+        if not self.clients.may_submit():
+            return False
+        random = self.random
+        replicas = random.sample(range(self.size), self.size)
+        self._group = set(replicas)
+        leader: ReplicaId | None = replicas[-1]  # any replica of the majority can stand in for a leader
+        if self.protocol.decides != "graph":
+            leader = self._latest_leader() if self.world.leaders() else self._elect_one_of(replicas)
+            if random.random() < _LEADER_CUT_OFF:
+                replicas.sort(key=lambda me: me != leader)
+        if leader is None:
+            return False
+        minority = replicas[: random.randint(1, (self.size - 1) // 2)]
+        majority, reader = replicas[len(minority) :], random.choice(minority)
+        self._complete(leader, reads=0)  # a leader serves reads only after a commit in its own ballot
+        earlier = [packet for me in (reader, random.choice(majority)) for packet in self._complete(me, reads=1)]
+        earlier = [packet for packet in earlier if packet[1] in minority]
+        self._group = set(majority)
+        successor = leader if leader in majority else self._elect_one_of(majority)
+        if successor is None:
+            return False
+        self._complete(successor, reads=0)
+        self._initiator, self._group = reader, set(minority)
+        if reader != leader and random.random() < _READER_RESTARTS:
+            self._crash(reader)
+        early = random.choice((0, 0, random.randint(0, len(earlier))))
+        self._replay(earlier[:early])
+        self._complete(reader, reads=1)
+        self._replay(earlier[early:])
+        return True
+
+    def _elect_one_of(self, group: list[ReplicaId]) -> ReplicaId | None:
+        """Let the replicas of ``group`` time out in turn until one of them is elected, and return it."""
+        deposed = self.world.leaders()
+        for me in 2 * group:  # the first candidates may fail because the voters have not timed out yet
+            self._expire_timers(me)
+            self._relay(2 * _MAX_ROUNDS)
+            self._defer_all()
+            if elected := [other for other in group if self._leads(other) and other not in deposed]:
+                return elected[0]
+        return None
+
+    def _replay(self, packets: list[Packet]) -> None:
+        """Deliver duplicates of ``packets``, and then the messages that they cause within the group."""
+        if self.random.random() >= _REPLAYED_IN_ORDER:
+            packets = self.random.choices(packets, k=len(packets))
+        self._deliver_archived(packets)
+        self._relay(_MAX_ROUNDS)
+        self._defer_all()
+
     # --- acts ---------------------------------------------------------------------------------------------------------
 
-    def _hand_request(self, me: ReplicaId) -> None:
-        """Deliver a new request to ``me``, if the workload has one left."""
+    def _latest_leader(self) -> ReplicaId:
+        return max(self.world.leaders(), key=lambda me: self.world.views()[me].ballot)
+
+    def _complete(self, me: ReplicaId, reads: float) -> list[Packet]:
+        """Hand ``me`` a request and let the group work on it. Return the messages that were delivered."""
+        self.step += 1  # in the history, the request starts after all earlier responses
+        self._propose(me, reads)
+        delivered = self._relay(2 * _MAX_ROUNDS)
+        self._defer_all()
+        return delivered
+
+    def _hand_request(self, me: ReplicaId, reads: float | None = None) -> None:
+        """Deliver a new request to ``me``, if the workload has one left. ``reads`` is the probability of a get."""
         if self.clients.may_submit():
-            request = self.clients.new_request(self.step)
+            request = self.clients.new_request(self.step, reads)
             request.replica = me
             self._send(request)
             self._deliver(self.world.in_flight.pop())
 
-    def _propose(self, me: ReplicaId) -> None:
+    def _propose(self, me: ReplicaId, reads: float | None = None) -> None:
         """Hand ``me`` a request. If a timer holds it back, as for a batch, add a second request and fire that timer."""
         timers = self.world.servers[me].timers
         armed = set(timers)
-        self._hand_request(me)
+        self._hand_request(me, reads)
         if not self.world.in_flight and (new := [name for name in timers if name not in armed]):
-            self._hand_request(me)
+            self._hand_request(me, reads)
             if new[0] in timers:
                 self.world.fire(me, new[0])
                 self._flush(me)
@@ -197,12 +268,14 @@ class Storylines(GroupRun):
                 self._deliver(packet)
         return sent + self._hold()
 
-    def _relay(self, rounds: int, sender: ReplicaId | None = None) -> None:
-        """Deliver the messages to the group for ``rounds`` message delays. Other messages are archived and lost."""
+    def _relay(self, rounds: int, sender: ReplicaId | None = None) -> list[Packet]:
+        """Deliver the messages to the group for ``rounds`` message delays, and return them. Other messages are archived
+        and lost."""
 
         def reaches(packet: Packet) -> bool:
             return packet[1] in self._group and (packet[0] == sender or packet[0] in self._group)
 
+        delivered = []
         for _ in range(rounds):
             packets = self._hold()
             self._archive_all([packet for packet in packets if not reaches(packet)])
@@ -211,6 +284,8 @@ class Storylines(GroupRun):
                 self._type_counts[type(packet[2])] += 1
                 self._archive.add(packet)
                 self._deliver(packet)
+                delivered.append(packet)
+        return delivered
 
     def _hold(self) -> list[Packet]:
         """Remove and return all messages in flight."""

@@ -9,7 +9,7 @@ import pytest
 from checking_helpers import ROOT, mutant, slow, violation_in
 from stored_seeds import first_hit
 
-from consensus_bench.checking.random_runs import Episodes, ScheduleViolated, episodes
+from consensus_bench.checking.random_runs import EpisodeFaults, Episodes, ScheduleViolated, episodes, run_seeds
 from consensus_bench.checking.random_runs.recorder import execution_of
 from consensus_bench.checking.soak.run import Verdict
 from consensus_bench.checking.soak.scenarios import Fixed, draw
@@ -41,6 +41,30 @@ def test_a_storyline_exposes_its_kind_of_bug(
     found = first_hit(f"storyline {spec.rpartition(':')[2]}", attempt, range(runs))
     correct = "raft" if settings else "epaxos"
     assert violation_in(correct, found.run.seed, size=size, settings=settings, style=Episodes) is None
+
+
+@pytest.mark.parametrize(
+    ("settings", "runs", "broken"), [({"reads": "index"}, 20, "durability"), slow({}, 80, "linearizability")]
+)
+def test_replayed_reads_make_a_deposed_leader_serve_a_stale_one(
+    settings: dict[str, Any], runs: int, broken: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Without the option, the schedule has to notice that reads bypass the log."""
+    monkeypatch.setattr(episodes, "_REPLAYS", 1.0)
+    subject = f"{SUBJECTS}:NamesConfirmationsAfterReads"
+    found = (violation_in(subject, seed, settings=settings, style=Episodes) for seed in range(runs))
+    assert next(each for each in found if each).name == broken
+
+
+@pytest.mark.parametrize(("protocol", "reads"), [("raft", "index"), ("multi-paxos", "quorum"), ("epaxos", "quorum")])
+@pytest.mark.parametrize(("size", "runs"), [(3, 3), slow(5, 10)])
+def test_our_reads_survive_replays(
+    protocol: str, reads: str, size: int, runs: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(episodes, "_REPLAYS", 1.0)
+    faults = EpisodeFaults(episodes=5)
+    summary = run_seeds(protocol, range(runs), size=size, settings={"reads": reads}, style=Episodes, faults=faults)
+    assert summary.duplicated > runs
 
 
 @pytest.mark.slow
