@@ -8,12 +8,19 @@ UV = $$(command -v uv || echo $(BIN)/uv)
 # Container images often set this. Without cached bytecode, every worker process compiles pandas and matplotlib again.
 unexport PYTHONDONTWRITEBYTECODE
 
+# The hosts' toolchains are optional, and their installers do not always extend the PATH.
+export PATH := $(PATH):/usr/local/go/bin:$(HOME)/.cargo/bin
+export CARGO_TARGET_DIR ?= $(CURDIR)/build/cargo
+HOSTS := consensus_bench/hosted/hosts
+NEEDS = command -v $(1) >/dev/null || { echo "SKIPPED: there is no $(1) to check its hosts"; exit 0; }
+EACH_CRATE = set -e; for crate in $(wildcard $(HOSTS)/*/Cargo.toml); do echo "cargo: $$crate"; (cd $$(dirname $$crate) && $(1)); done
+
 GENERATE := $(BIN)/python -m benchmarks.reports
 COMPRESS := $(GENERATE).compress
 RESULTS := reference break-even notebook plan reproduce live failover reads protection break liveness speed \
-	soak track-record explored state-counts
+	soak track-record explored state-counts libraries
 
-.PHONY: compare help test test-slow readme lint format docs bench fast tlc results lock clean \
+.PHONY: compare help test test-slow readme lint lint-hosts test-hosts format docs bench fast tlc results lock clean \
 	elections quepaxa throughput conflicts $(RESULTS)
 
 ##@ Use and develop
@@ -25,10 +32,14 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' Makefile
 
 test: $(STAMP) ## Run the fast tests
-	$(BIN)/python -m pytest -m "not slow"
+	$(BIN)/python -m pytest -rfEs -m "not slow"
 
 test-slow: $(STAMP) ## Run the long searches and end-to-end tests
-	$(BIN)/python -m pytest -m slow
+	$(BIN)/python -m pytest -rfEs -m slow
+
+test-hosts: $(STAMP) ## Build the libraries' hosts, check their conformance and run their own tests (needs Go and Rust)
+	$(BIN)/python -m pytest -rfEs -n0 tests/hosted/test_shipped_hosts.py -k builds_and_conforms
+	@$(call NEEDS,cargo); $(call EACH_CRATE,cargo test --quiet --release --locked)
 
 readme: $(STAMP) ## Run every command in the README, including the slow ones
 	RUN_ALL=1 $(BIN)/python -m pytest tests/cli/test_readme.py
@@ -36,11 +47,15 @@ readme: $(STAMP) ## Run every command in the README, including the slow ones
 docs: $(STAMP) ## Regenerate the reference pages in docs/
 	$(BIN)/python docs/generate.py
 
-lint: $(STAMP) ## Check style, types and import layers
+lint: $(STAMP) lint-hosts ## Check style, types and import layers
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports
+
+lint-hosts: ## Check the hosts with gofmt, go vet, cargo fmt and clippy
+	@$(call NEEDS,go); echo "go: $(HOSTS)/etcd-raft"; cd $(HOSTS)/etcd-raft && ! gofmt -l . | grep . && CGO_ENABLED=0 go vet -trimpath .
+	@$(call NEEDS,cargo); $(call EACH_CRATE,cargo fmt --check && cargo clippy --quiet --release --locked --all-targets -- -D warnings)
 
 format: $(STAMP) ## Format the code and apply lint fixes
 	$(BIN)/ruff check --fix .
@@ -153,6 +168,9 @@ explored: $(STAMP) ## Mutation score of the model checker
 
 state-counts: $(STAMP) ## State counts of the correct protocols
 	$(GENERATE).state_counts $(ARGS)
+
+libraries: $(STAMP) ## The libraries' scorecard and soaks (needs Go and Rust)
+	$(GENERATE).libraries $(ARGS)
 
 # These subclass or inspect the protocols, so they need the uncompiled code even after `make fast`.
 protection soak explored state-counts track-record: export CONSENSUS_BENCH_PURE = 1

@@ -23,7 +23,7 @@ from consensus_bench.checking.report import model_check
 from consensus_bench.checking.report.labels import readable
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.output import check_trace_output
-from consensus_bench.contract.registry import find_protocol
+from consensus_bench.contract.registry import find_protocol, refuse_hosted
 from consensus_bench.experiments.config.flag_values import make_folder, repeated, settings_of
 from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.experiments.upgrades.scenarios import print_note
@@ -156,12 +156,12 @@ def explore(
     for name in SET_BY_TRACE if after is not None else ():
         if getattr(bounds, name) != getattr(Bounds(), name):
             raise ConfigError(f"{name}=... and after=... cannot be combined: the trace determines this setting")
+    refuse_hosted(spec := spec_of(protocol), "explore")
     if trace is not None:
         make_folder("--trace", Path(trace).parent)
         check_trace_output(Path(trace))
         if draw:
             check_diagram_output(Path(trace))
-    spec = spec_of(protocol)
     walks = None if runs is None else converted(Plan, walks=runs, steps=steps, seed=seed, jobs=jobs or 0)
     prefix = None if after is None else call_uncompiled(partial(_read_prefix, str(after), spec))
     report = call_uncompiled(

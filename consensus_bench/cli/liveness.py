@@ -91,8 +91,9 @@ def command(
     from consensus_bench.checking.explorer.repetition import repeat
     from consensus_bench.checking.explorer.subjects import subject_of
     from consensus_bench.checking.report.repetition import cycle_lines
-    from consensus_bench.contract.registry import find_protocol, make_options
+    from consensus_bench.contract.registry import find_protocol, make_options, refuse_hosted
 
+    refuse_hosted(protocol, "liveness")
     for name in names:
         if name not in FAIRNESS:
             raise ConfigError(f"--fairness {name}: choose from {', '.join(FAIRNESS)}")

@@ -95,7 +95,9 @@ def user_snapshots(specs: Iterable[str]) -> dict[str, user_code.Snapshot]:
     """Return the source snapshots of the user-defined protocols in ``specs`` and of the protocols that they load."""
     selected: dict[str, user_code.Snapshot] = {}
     for spec in specs:
-        if target := _user_target(spec):
+        if is_hosted(spec) and user_digest(spec) and spec in user_code.snapshots():
+            selected[spec] = user_code.snapshots()[spec]
+        elif target := _user_target(spec):
             find_protocol(spec)
             loaded = user_code.snapshots()
             selected |= {name: each for name, each in loaded.items() if each.root in loaded[target].sources}

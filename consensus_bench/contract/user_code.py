@@ -76,6 +76,16 @@ def is_pinned(target: str) -> bool:
     return target in _pinned and target in _snapshots
 
 
+def record_program(target: str, digest: str) -> None:
+    """Record the hash of a user's host program, as a snapshot without sources, so that experiments pin it too."""
+    _snapshots[target] = Snapshot(digest, {})
+
+
+def pinned_program(target: str) -> str:
+    """Return the hash that the current experiment expects of a host program, or "" if it is not pinned."""
+    return _snapshots[target].root if is_pinned(target) else ""
+
+
 def snapshots() -> dict[str, Snapshot]:
     """Return the snapshots of all loaded targets."""
     return dict(_snapshots)

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
-from consensus_bench.contract import ConfigError, HandOver, Message, Snapshot
+from consensus_bench.contract import ConfigError, HandOver, Message, Snapshot, user_code
 from consensus_bench.contract.errors import HostError
 from consensus_bench.contract.replica import Implementation
 from consensus_bench.contract.values import handler_name
@@ -29,42 +29,55 @@ _ADMIN: Final[dict[str, type[Message]]] = {"snapshots": Snapshot, "transfer": Ha
 
 
 class _Host:
-    """A host's program and its current process. ``locate`` returns the program and its library's version, if known."""
+    """A host's program and its current process. ``locate`` returns the program and its library's version, if known.
 
-    def __init__(self, name: str, locate: Callable[[], tuple[Path, str]]) -> None:
-        self._name, self._locate = name, locate
-        self._program: Path | None = None
+    If the user can edit the program, ``target`` is the name under which experiments pin its hash.
+    """
+
+    def __init__(self, name: str, target: str, locate: Callable[[], tuple[Path, str]]) -> None:
+        self._name, self._target, self._locate = name, target, locate
         self._process: Process | None = None
+        self._running = ""  # the hash of the program in that process
         self._checked: Implementation | None = None
 
     def process(self) -> Process:
         """Return the running process, or start one."""
-        if self._process is None or not self._process.close.alive:
-            self._program = self._program or self._locate()[0]
-            interpreter = [sys.executable] if self._program.suffix == ".py" else []
-            self._process = Process(self._name, [*interpreter, str(self._program)])
+        pinned = user_code.pinned_program(self._target)
+        if self._process is None or not self._process.close.alive or pinned not in ("", self._running):
+            program, _ = self._locate()
+            self._running = _digest(program)
+            if pinned not in ("", self._running):
+                raise HostError(f"host {self._name}: its code changed during the run; repeat the command")
+            self._process = Process(self._name, [*([sys.executable] if program.suffix == ".py" else []), str(program)])
         return self._process
 
     def implementation(self, protocol: type[Hosted]) -> Implementation:
         """Build the program if necessary, and check its conformance if it has changed."""
-        self._program, version = self._locate()
-        digest = _digest(self._program, _stamp(self._program))
+        if self._checked and self._checked.sha256 == user_code.pinned_program(self._target):
+            return self._checked
+        program, version = self._locate()
+        digest = _digest(program)
         if self._checked is None or self._checked.sha256 != digest:
-            if self._checked is not None:
+            if digest != self._running:
                 self._process = None
             check_conformance(protocol)
             description = self.process().description
             self._checked = Implementation(description.library, version or description.version, digest)
+        if self._target:
+            user_code.record_program(self._target, digest)
         return self._checked
 
 
-def _stamp(program: Path) -> tuple[int, ...]:
-    status = program.stat()
-    return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
+def _digest(program: Path) -> str:
+    try:
+        status = program.stat()
+        return _hash(program, (status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns))
+    except OSError as error:
+        raise HostError(f"host {program}: cannot be read: {error.strerror}") from error
 
 
 @cache
-def _digest(program: Path, _stamp: object) -> str:
+def _hash(program: Path, _stamp: object) -> str:
     return sha256(program.read_bytes()).hexdigest()
 
 
@@ -72,11 +85,13 @@ def find_hosted(spec: str) -> type[Hosted]:
     """Resolve ``exec:PATH``, ``lib-NAME``, ``lib-NAME@VERSION`` or ``lib-NAME@FOLDER``. Nothing is built yet."""
     if spec.startswith("exec:"):
         program = Path(spec.removeprefix("exec:")).expanduser().absolute()
+        if pinned := user_code.pinned_program(spec):
+            return _users(spec, program, pinned)
         if not program.is_file():
             raise ConfigError(f"protocol '{spec}': there is no file {spec.removeprefix('exec:')}")
         if not os.access(program, os.R_OK if program.suffix == ".py" else os.R_OK | os.X_OK):
             raise ConfigError(f"protocol '{spec}': the file must be readable and executable: use chmod +rx")
-        return _users(spec, program, _digest(program, _stamp(program)))
+        return _users(spec, program, _digest(program))
     _, at, wanted = spec.partition("@")
     if not at or _VERSION.fullmatch(wanted):
         return _shipped(spec, None)
@@ -92,13 +107,13 @@ def _shipped(spec: str, checkout: Path | None) -> type[Hosted]:
     folder = name.removeprefix("lib-")
     description = msgspec.json.decode((SOURCES / folder / "host.json").read_bytes(), type=Description)
     recipe = Recipe(folder, description.library, "" if checkout else wanted.removeprefix("v"), checkout)
-    return _define(name, spec, description, _Host(name, lambda: built(recipe)))
+    return _define(name, spec, description, _Host(name, spec if checkout else "", lambda: built(recipe)))
 
 
 @cache
-def _users(spec: str, program: Path, _digest: str) -> type[Hosted]:
+def _users(spec: str, program: Path, _sha256: str) -> type[Hosted]:
     name = re.sub(r"[^\w.+-]+", "-", program.stem).strip("_.+-") or "host"
-    host = _Host(name, lambda: (program, ""))
+    host = _Host(name, spec, lambda: (program, ""))
     try:
         return _define(name, spec, host.process().description, host)
     except (TypeError, msgspec.ValidationError) as error:
@@ -121,7 +136,7 @@ def _define(name: str, spec: str, description: Description, host: _Host) -> type
     members = {
         "__slots__": (),
         "__module__": __name__,
-        "__doc__": description.about or f"{description.library}, run by a host program.",
+        "__doc__": description.about.strip() or f"{description.library}, run by a host program.",
         "name": name,
         "host_spec": spec,
         "adopts": description.adopts,

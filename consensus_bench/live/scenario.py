@@ -7,6 +7,7 @@ from typing import Any, Final, NamedTuple
 
 from consensus_bench import IS_COMPILED
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.registry import refuse_hosted
 from consensus_bench.experiments.config.resolve import Setup, prepare, split_entry
 from consensus_bench.experiments.config.scenario import make_scenario, merged
 from consensus_bench.experiments.failover.scenario import KIND, Failover, is_failover, prepare_failover
@@ -50,6 +51,8 @@ def prepare_live(
     data = merged(file, changes)
     _reject_unsupported(data)
     given = _protocols(data)
+    for entry in given:
+        refuse_hosted(split_entry(entry)[1], "live")
     etcd_labels = {entry: split_entry(entry)[0] or ETCD for entry in given if split_entry(entry)[1] == ETCD}
     etcd = dict.fromkeys(etcd_labels.values(), find_etcd(etcd_path)) if etcd_labels else {}
     if etcd_path and not etcd:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import REPORT, check_output, writing
 from consensus_bench.experiments.runs.checkpoints import read_manifest
-from consensus_bench.report.common.caveats import NOT_SATURATED
+from consensus_bench.report.common.caveats import NOT_SATURATED, hosted_libraries
 from consensus_bench.report.common.checks import alerts, safety, verification
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import MISSING, Section, Table, number, print_section, print_table
@@ -64,9 +64,8 @@ class Throughput(RunWithFigures):
         ]
         footnote = ESTIMATED if found["bottleneck"].ne(NOT_SATURATED).any() else ""
         table = Table("", ["", *map(display_name, self.protocols)], cells, footnote=footnote)
-        return Section(
-            "answer", "Scorecard", text + ([] if slo else _ranking(found)), figures=figures, headline=[table]
-        )
+        text += [*([] if slo else _ranking(found)), *hosted_libraries(self.manifest)]
+        return Section("answer", "Scorecard", text, figures=figures, headline=[table])
 
 
 def _maximum(row: Frame, has_target: bool) -> str:

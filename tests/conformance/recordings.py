@@ -8,7 +8,7 @@ from typing import Any
 from consensus_bench.checking.random_runs import Faults, Load, Observer, Scheduler
 from consensus_bench.contract import Effect, Message, Replica
 from consensus_bench.contract.context import BROADCAST_UNSYNCED
-from consensus_bench.contract.registry import find_protocol, make_options, protocol_names
+from consensus_bench.contract.registry import find_protocol, is_hosted, make_options, protocol_names
 from consensus_bench.contract.steps import Input, Recover, Start
 
 EXAMPLE = f"{Path(__file__).parents[2] / 'docs' / 'examples' / 'fixed_primary.py'}:FixedPrimary"
@@ -25,7 +25,8 @@ VARIANTS: dict[str, list[dict[str, Any]]] = {
     "raft": [{}, {"pre_vote": False, "check_quorum": False}, {"batch_size": 4, "batch_ms": 5.0, "window": 6}],
 }
 """Options that change a protocol enough to need a separate test run."""
-SUBJECTS = [(name, settings) for name in [*protocol_names(), *CORES, EXAMPLE] for settings in VARIANTS.get(name, [{}])]
+IN_PYTHON = [name for name in protocol_names() if not is_hosted(name)]
+SUBJECTS = [(name, settings) for name in [*IN_PYTHON, *CORES, EXAMPLE] for settings in VARIANTS.get(name, [{}])]
 SUBJECT_IDS = [
     " ".join([name.rpartition("/")[2], *(f"{key}={value}" for key, value in settings.items())])
     for name, settings in SUBJECTS

@@ -64,7 +64,7 @@ def crash_runs(setup: Setup) -> list[Run]:
         warmup_s = max(0.5, 2 * rtt_ms / 1000) + (elections_s if setup.first_leader is None else 0)
         after_s = min(MAX_AFTER_S, elections_s + config["client_timeout_ms"] / 1000 + 1)
         for seed in more_seeds(scenario.seeds, config["trials"]):
-            at_s = warmup_s + BEFORE_S + plain_stream(seed, "failover").random() * options.heartbeat_ms / 1000
+            at_s = warmup_s + BEFORE_S + plain_stream(seed, "failover").random() * options.cycle_ms() / 1000
             settings = replace(
                 run_settings(setup, entry, seed, workload, at_s + after_s, warmup_s),
                 faults=(Crash(target="leader", at=time_text(round(at_s * NS_PER_S))),),

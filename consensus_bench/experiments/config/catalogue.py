@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from consensus_bench.contract import Options
+from consensus_bench.contract import Options, Replica
 from consensus_bench.contract.registry import find_protocol, protocol_names
 from consensus_bench.simulation.faults.kinds import KINDS, Fault
 from consensus_bench.simulation.profiles import find_profile, profile_names
@@ -68,18 +68,20 @@ def fault_meanings() -> dict[str, str]:
     return {name: kind["about"].split(". ")[0].rstrip(".") + "." for name, kind in faults().items()}
 
 
-def about(protocol: type) -> str:
-    """The first line of the protocol's module docstring, or else of its class docstring."""
-    text = sys.modules[protocol.__module__].__doc__ or protocol.__doc__ or protocol.__name__
+def about(protocol: type[Replica]) -> str:
+    """The first line of the protocol's module docstring, or else of its class docstring. A host has the latter."""
+    module = "" if protocol.host_spec else sys.modules[protocol.__module__].__doc__
+    text = module or protocol.__doc__ or protocol.__name__
     return text.strip().splitlines()[0]
 
 
 def option_table(options_type: type[Options]) -> dict[str, Any]:
-    """The default and description of each option. Descriptions come from the attribute docstrings."""
+    """The default and description of each option. Descriptions come from attribute docstrings, or from a host."""
     meanings: dict[str, str] = {}
     for base in reversed(options_type.__mro__):
         if issubclass(base, Options):
             meanings |= _attribute_docstrings(base)
+    meanings |= {name: each.about for name, each in getattr(options_type, "declared", {}).items() if each.about}
     defaults = msgspec.to_builtins(options_type())
     return {name: {"default": value, "about": meanings.get(name, "")} for name, value in defaults.items()}
 

@@ -12,6 +12,7 @@ import msgspec
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.contract import ConfigError, Options, Replica, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol, is_hosted, make_options, protocol_names
+from consensus_bench.experiments.config.host_faults import check_host_faults
 from consensus_bench.experiments.config.memory_limit import check_size
 from consensus_bench.experiments.config.profile_tables import COST_KEYS
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, MIN_REPLICAS, Scenario, type_hints
@@ -240,6 +241,7 @@ def _entries(scenario: Scenario, size: int) -> list[ProtocolEntry]:
             raise ConfigError(f"protocol '{label}' is named twice: add a label, such as {label}-2={spec}")
         if protocol.decides == "single":
             raise ConfigError(f"protocol '{label}' decides a single command: it cannot serve a workload")
+        check_host_faults(scenario, label, protocol)
         known = protocol.options_type.__struct_fields__
         options = {name: value for name, value in common.items() if name in known} | scenario.options.get(label, {})
         found[label] = ProtocolEntry(label, spec, _given_options(label, protocol, options, size))

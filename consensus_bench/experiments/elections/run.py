@@ -13,7 +13,7 @@ import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.errors import at_least
-from consensus_bench.contract.registry import find_protocol, make_options
+from consensus_bench.contract.registry import find_protocol, make_options, refuse_hosted
 from consensus_bench.experiments.elections.tables import read_elections, summary, write_elections
 from consensus_bench.experiments.elections.trial import Range, Trial
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
@@ -201,6 +201,7 @@ def _one_way(text: str) -> Range:
 
 
 def _options(e: Elections, size: int) -> dict[str, Any]:
+    refuse_hosted(e.protocol, "elections")
     protocol = find_protocol(e.protocol)
     known = protocol.options_type.__struct_fields__
     if protocol.decides != "log":

@@ -2,7 +2,7 @@
 
 A trial is a ``compare`` run, including its checks, with one measured fault and any background faults. Unless a trigger
 (``when``) starts the measured fault, it is delayed by a random fraction of the heartbeat interval, so that the time
-since the last heartbeat varies between trials.
+since the last heartbeat varies between trials. For a library in a host, the interval is its election timeout.
 """
 
 from __future__ import annotations
@@ -86,8 +86,10 @@ def trials(setup: Setup) -> list[Trial]:
     for seed in scenario.seeds:
         for number, fault in enumerate(scenario.faults):
             for entry in setup.entries:
-                heartbeat_ms = entry.all_options(len(setup.sites)).heartbeat_ms
-                delayed = _delayed(fault, plain_stream(seed, "failover").random() * heartbeat_ms)
+                options = entry.all_options(len(setup.sites))
+                left_ms = 1000 * scenario.duration - fault.time_ns("at") / NS_PER_MS
+                spread_ms = max(options.heartbeat_ms, min(options.cycle_ms(), left_ms / 2))
+                delayed = _delayed(fault, plain_stream(seed, "failover").random() * spread_ms)
                 settings = main_settings(setup, entry, seed)
                 settings = msgspec.structs.replace(
                     settings, faults=(delayed, *scenario.background), reroute=reroute_pairs(setup, scenario)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import platform
 import subprocess
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from functools import cache
 from hashlib import sha256
 from importlib.metadata import version
@@ -13,9 +13,11 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
 import consensus_bench
 from consensus_bench.contract import ConfigError, Replica
-from consensus_bench.contract.registry import user_digest
+from consensus_bench.contract.registry import find_protocol, user_digest
 from consensus_bench.contract.user_code import FILE_MODULE, Snapshot, snapshots
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.fast.loader import engine_name
@@ -92,7 +94,13 @@ def _package_on_disk() -> str:
 
 def code_state(setup: Setup) -> dict[str, Any]:
     """The ``code`` entry of the manifest."""
-    return code_state_of(code_hash(setup))
+    return code_state_of(code_hash(setup)) | hosts_state({entry.label: entry.spec for entry in setup.entries})
+
+
+def hosts_state(specs: Mapping[str, str]) -> dict[str, Any]:
+    """The ``hosts`` part of ``code``: the library, version and hash behind each label in ``specs`` that has a host."""
+    hosts = {label: found for label, spec in specs.items() if (found := find_protocol(spec).implementation())}
+    return {"hosts": msgspec.to_builtins(hosts)} if hosts else {}
 
 
 def code_state_of(sha256: str) -> dict[str, Any]:

@@ -8,14 +8,14 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.registry import user_snapshots
+from consensus_bench.contract.registry import display_name, user_snapshots
 from consensus_bench.contract.user_code import Snapshot, pinned
 from consensus_bench.experiments.config.resolve import split_entry
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.metrics.intervals import more_seeds, runs_for
 from consensus_bench.experiments.runs.manifest import Violation
-from consensus_bench.experiments.runs.provenance import code_state_of, process_snapshots, sources_hash
+from consensus_bench.experiments.runs.provenance import code_state_of, hosts_state, process_snapshots, sources_hash
 from consensus_bench.experiments.runs.tables import mean_over_sites_ms
 from consensus_bench.experiments.study.grid import Point, combinations, format_point, parse_points, parse_vary
 from consensus_bench.experiments.study.tasks import ELECTIONS, Simulation, Work, columns, shares_of, work_at
@@ -155,7 +155,8 @@ def prepare_study(given: Mapping[str, Any], where: str = "", announce: Callable[
             for key, work in by_key.items():
                 if key not in runs:
                     runs[key] = StudyRun(key, work, format_point(point), FIXED_OPERATIONS + work.weight)
-        code = code_state_of(sources_hash(specs))
+        labelled = {label or display_name(spec): spec for label, spec in map(split_entry, entries)}
+        code = code_state_of(sources_hash(specs)) | hosts_state(labelled)
         return Study(data, design, measured, runs, points, code, sources | processes, (*reading,))
 
 

@@ -109,6 +109,18 @@ def coordinated_omission(scenario: Mapping[str, Any], *, injected: bool = False)
     return [COORDINATED_OMISSION] if (faults or injected) and not all(rates) else []
 
 
+def hosted_libraries(manifest: Mapping[str, Any]) -> list[str]:
+    """Return a note that names the libraries that ran in hosts, and says what their results mean."""
+    hosts = manifest.get("code", {}).get("hosts", {})
+    named = [f"{label} runs {host['library']} {host['version']}".strip() for label, host in hosts.items()]
+    if not named:
+        return []
+    return [
+        f"{joined(named)}. CPU costs come from the machine profile, so throughput compares message patterns and not "
+        "the libraries' code. A library is given only the lower limit of election_timeout_ms."
+    ]
+
+
 def offered_load(run: Run) -> list[str]:
     """Return a note that names the protocols that were not saturated in the runs that measure latency."""
     s, used, workload = run.summary, run.resources, run.manifest["workload"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from consensus_bench.report.common.caveats import hosted_libraries
 from consensus_bench.report.common.formatting import plural
 from consensus_bench.report.common.page import Section, Table
 from consensus_bench.report.common.variants import variants
@@ -54,7 +55,12 @@ def settings(run: Run) -> Section:
     )
     tables = [variants(manifest), Table("", ["setting", "value"], rows, texts=2, collapsed="All settings")]
     figures = [("world", "Sites and round-trip times.")]
-    return Section("settings", "Configuration", workload_reading(manifest), tables, figures, notes=notes)
+    return Section("settings", "Configuration", preamble(manifest), tables, figures, notes=notes)
+
+
+def preamble(manifest: Mapping[str, Any]) -> list[str]:
+    """The paragraphs that open a Configuration section."""
+    return [*hosted_libraries(manifest), *workload_reading(manifest)]
 
 
 def workload_reading(manifest: Mapping[str, Any]) -> list[str]:

@@ -16,7 +16,7 @@ from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import plural
 from consensus_bench.report.common.impact import overview
 from consensus_bench.report.common.page import Section, Table, print_lines, print_section, print_table
-from consensus_bench.report.common.settings import workload_reading
+from consensus_bench.report.common.settings import preamble
 from consensus_bench.report.common.style import PANEL, drawing, save
 from consensus_bench.report.common.variants import variants
 from consensus_bench.report.common.write import write_page
@@ -170,7 +170,7 @@ def _settings(run: FailoverResults) -> Section:
     tables = [variants(run.manifest), Table("", ["setting", "value"], rows, 2, collapsed="All settings")]
     leader = run.manifest.get("leader_choice")
     notes = [f"Leader: {leader}"] if leader else []
-    return Section("settings", "Configuration", workload_reading(run.manifest), tables, notes=notes)
+    return Section("settings", "Configuration", preamble(run.manifest), tables, notes=notes)
 
 
 def print_failover(folder: Path, console: Console) -> None:

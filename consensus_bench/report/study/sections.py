@@ -25,7 +25,7 @@ from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import display_name, percent, plural
 from consensus_bench.report.common.page import MISSING, Section, Table, number, print_section
-from consensus_bench.report.common.settings import workload_reading
+from consensus_bench.report.common.settings import preamble
 from consensus_bench.report.common.style import PANEL, drawing, save
 from consensus_bench.report.common.write import write_page
 from consensus_bench.report.load import Frame
@@ -214,7 +214,7 @@ class StudyReport(Folder):
             *(part for part in parts.values() if part.tables),
             Section("checks", "Verification", [self._verdict(), *[*failed, *manifest["undecided"]][:MAX_PRINTED]]),
             Section(
-                "settings", "Configuration", workload_reading(manifest),
+                "settings", "Configuration", preamble(manifest),
                 tables=[Table("", ["setting", "value"], rows, 2)],
                 notes=["By default, epaxos is EPaxos* (OPODIS 2025), with the deviations listed in docs/epaxos.md."],
             ),

@@ -18,7 +18,7 @@ from consensus_bench.checking.random_runs import (
 )
 from consensus_bench.contract import ConfigError, Effect
 from consensus_bench.contract.context import NOTE
-from consensus_bench.contract.registry import find_protocol, make_options, protocol_names
+from consensus_bench.contract.registry import find_protocol, is_hosted, make_options, protocol_names
 from consensus_bench.contract.steps import Deliver, Input
 
 VARIANTS: dict[str, list[dict[str, Any]]] = {
@@ -57,7 +57,7 @@ def test_correct_protocols_pass(campaign: tuple[str, dict[str, Any]], size: int,
         assert getattr(summary, field) > 0, f"vacuous: no {field} in these runs"
 
 
-@pytest.mark.parametrize("name", protocol_names())
+@pytest.mark.parametrize("name", [name for name in protocol_names() if not is_hosted(name)])
 def test_every_protocol_passes_a_few_seeds(name: str) -> None:
     assert run_seeds(name, range(4), style=Episodes).executions > 0
 

@@ -23,7 +23,7 @@ from consensus_bench.checking.random_runs import (
     run_seeds,
 )
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.registry import find_protocol, make_options, protocol_names
+from consensus_bench.contract.registry import find_protocol, is_hosted, make_options, protocol_names
 
 VARIANTS: dict[str, list[dict[str, Any]]] = {
     "epaxos": [{}, {"rules": "sosp13"}],
@@ -68,7 +68,7 @@ def campaign_id(campaign: tuple[str, dict[str, Any]]) -> str:
 campaigns = pytest.mark.parametrize("campaign", CAMPAIGNS, ids=campaign_id)
 
 
-@pytest.mark.parametrize("name", protocol_names())
+@pytest.mark.parametrize("name", [name for name in protocol_names() if not is_hosted(name)])
 def test_every_protocol_passes_a_few_seeds(name: str) -> None:
     assert run_seeds(name, range(4)).executions > 0
 
