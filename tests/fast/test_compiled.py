@@ -117,6 +117,17 @@ def python(*arguments: str, pure: bool = False, cwd: Path = ROOT) -> str:
 
 
 @pytest.mark.slow
+def test_a_host_gives_identical_results(tmp_path: Path) -> None:
+    """Covers reads, snapshots, a restart and a leadership transfer."""
+    line = f"compare {SMALL} --clients 1 --duration 4 --no-sweeps --read-percent 50 --set snapshot_every=5"
+    line += f" --fault crash:eu-west-1@1+1 --fault hand-over:leader@3 --protocols exec:{TESTS}/hosted/featured_host.py"
+    for pure in (True, False):
+        python("-c", CLI, *line.split(), "--out", str(pure), pure=pure, cwd=tmp_path)
+    for name in ("operations.parquet", "costs.csv"):
+        assert (tmp_path / "True" / name).read_bytes() == (tmp_path / "False" / name).read_bytes()
+
+
+@pytest.mark.slow
 def test_results_are_byte_identical(tmp_path: Path) -> None:
     """Covers faults, the nemesis, user processes, both kinds of load and an interpreted protocol."""
     (tmp_path / "mine.py").write_text(PROCESS)

@@ -17,6 +17,8 @@ class Featured(Node):
 
     def transfer(self, request):
         self.send(request["to"], "Campaign")
+        self.follow(-1)
+        self.reset_timeout()
 
     def on_campaign(self, source, term):
         if term == self.term and self.leader != self.me:

@@ -1,0 +1,40 @@
+"""The hosts of the real libraries. Each test is skipped without its toolchain."""
+
+from __future__ import annotations
+
+import pytest
+from test_hosted_runs import SMALL, simulate
+
+import consensus_bench
+from consensus_bench.contract import HandOver, Snapshot
+from consensus_bench.contract.registry import find_protocol, is_hosted, protocol_names
+
+SHIPPED = [name for name in protocol_names() if is_hosted(name)]
+VERSIONS = {"lib-etcd-raft": "3.7.0", "lib-etcd-raft@3.6.0": "3.6.0", "lib-raft-rs": "0.7.0", "lib-omnipaxos": "0.2.4"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("spec", [*SHIPPED, "lib-etcd-raft@3.6.0"])
+def test_the_host_builds_and_conforms(library, spec):
+    assert find_protocol(library(spec)).implementation().version == VERSIONS[spec]
+
+
+@pytest.mark.parametrize("spec", SHIPPED)
+def test_the_library_survives_restarts_with_every_feature_it_has(library, spec):
+    messages = find_protocol(library(spec)).messages
+    faults = [
+        "crash:Dublin@0.5+1",
+        "crash:Dublin@2.5+0.2",
+        *(["hand-over:leader@4,to=Oregon"] * (HandOver in messages)),
+    ]
+    world = simulate(spec, faults, **({"snapshot_every": 5} if Snapshot in messages else {}))
+    assert HandOver not in messages or world.elections[-1][1] == 1
+
+
+@pytest.mark.slow
+def test_files_do_not_depend_on_the_number_of_jobs(library, tmp_path):
+    settings = SMALL | {"protocols": [library(spec) for spec in SHIPPED], "runs": 2, "no_sweeps": True}
+    for jobs in (1, 2):
+        assert consensus_bench.compare(**settings | {"jobs": jobs}, out=tmp_path / str(jobs)).ok
+    for name in ("summary.csv", "costs.csv", "operations.parquet"):
+        assert (tmp_path / "1" / name).read_bytes() == (tmp_path / "2" / name).read_bytes()
