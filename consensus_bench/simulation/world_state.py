@@ -20,6 +20,7 @@ from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.transfers import Transfers
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.workload_trace import WorkloadTrace
+from consensus_bench.topology.closed_forms import Route
 from consensus_bench.topology.matrix import Topology
 
 SECOND_NS: Final = 1_000_000_000
@@ -31,7 +32,8 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
 
     Clients issue operations for ``duration_s`` simulated seconds; those due in the first ``warmup_s`` are not measured.
     The run then waits up to ``drain_s`` for operations in flight. ``trace`` replaces the generated operations.
-    ``reroute`` pairs a client site with the replica that it fails over to, by default the next nearest.
+    ``reroute`` pairs a client site with the replica that it fails over to, by default the next nearest. ``route`` is
+    the path of requests and responses.
 
     ``crashable`` keeps disk contents so that replicas can restart. It is implied by ``faults``, by ``nemesis`` and by
     ``processes``, which names user processes as ``FILE.py:FUNCTION`` or ``module:function``. ``topology`` lets those
@@ -57,6 +59,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     processes: tuple[str, ...] = ()
     trace: WorkloadTrace | None = None
     topology: Topology | None = None
+    route: Route = "direct"
 
     @property
     def has_faults(self) -> bool:

@@ -4,19 +4,29 @@
 ``replicas``, ``client`` and ``leader`` are indices into this matrix. The diagonal is the delay between a client and a
 replica at the same site; a replica's own vote takes no time. Results are in milliseconds, exact to the nanosecond.
 
-A client sends requests to its *entry replica*: the local one, or else the one with the lowest RTT. The leader, or in
-EPaxos the entry replica, responds directly to the client.
+A client's *entry replica* is the local one, or else the one with the lowest RTT. In EPaxos, it orders the client's
+requests and responds. With a leader, the path depends on the ``Route``.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TypeAlias
+from typing import Final, Literal, TypeAlias, get_args
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.replica import NS_PER_MS
 
 Delays: TypeAlias = Sequence[Sequence[int]]
+Route: TypeAlias = Literal["nearest", "leader", "direct"]
+"""The path of a request and its response.
+
+- "nearest": the entry replica forwards the request to the leader, and relays the response.
+- "leader": the client sends the request to the leader, which responds. Without a leader, this is "nearest".
+- "direct": the entry replica forwards the request, and the leader responds directly to the client.
+"""
+ROUTES: Final[tuple[Route, ...]] = get_args(Route)
+DEFAULT_ROUTE: Final[Route] = "nearest"
+"""The route of scenarios and plans. The functions below default to "direct", as their earlier callers expect."""
 
 
 def majority(size: int) -> int:
@@ -40,17 +50,26 @@ def entry_replica(delay_ns: Delays, replicas: Sequence[int], client: int) -> int
 
 
 def leader_based_ms(
-    delay_ns: Delays, replicas: Sequence[int], client: int, leader: int, quorum: int | None = None
+    delay_ns: Delays,
+    replicas: Sequence[int],
+    client: int,
+    leader: int,
+    quorum: int | None = None,
+    route: Route = "direct",
 ) -> float:
     """Return the latency of Multi-Paxos or Raft.
 
-    The entry replica forwards the request to the leader. The leader responds to the client after one round trip to a
-    phase-2 ``quorum`` (default: a majority).
+    It is the ``route`` to the leader and back, plus the leader's round trip to a phase-2 ``quorum`` (default: a
+    majority).
     """
-    entry = entry_replica(delay_ns, replicas, client)
-    forward = 0 if entry == leader else delay_ns[entry][leader]
+    entry = leader if route == "leader" else entry_replica(delay_ns, replicas, client)
+    there, back = delay_ns[client][entry], delay_ns[leader][client]
+    if entry != leader:
+        there += delay_ns[entry][leader]
+        if route == "nearest":
+            back = delay_ns[leader][entry] + delay_ns[entry][client]
     round_trip = _quorum_round(delay_ns, replicas, leader, _default(quorum, majority(len(replicas))))
-    return (delay_ns[client][entry] + forward + round_trip + delay_ns[leader][client]) / NS_PER_MS
+    return (there + round_trip + back) / NS_PER_MS
 
 
 def epaxos_fast_ms(delay_ns: Delays, replicas: Sequence[int], client: int, fast_quorum: int | None = None) -> float:
@@ -89,7 +108,11 @@ def floor_ms(delay_ns: Delays, replicas: Sequence[int], client: int, quorum: int
 
 
 def best_leader(
-    delay_ns: Delays, replicas: Sequence[int], clients: Sequence[int], shares: Sequence[float] = ()
+    delay_ns: Delays,
+    replicas: Sequence[int],
+    clients: Sequence[int],
+    shares: Sequence[float] = (),
+    route: Route = "direct",
 ) -> tuple[int, float]:
     """Return the leader that minimizes the mean client latency, and that latency in ms.
 
@@ -98,7 +121,7 @@ def best_leader(
     weights = shares or (1.0,) * len(clients)
 
     def mean_ms(leader: int) -> float:
-        latencies = (leader_based_ms(delay_ns, replicas, client, leader) for client in clients)
+        latencies = (leader_based_ms(delay_ns, replicas, client, leader, route=route) for client in clients)
         return sum(share * ms for share, ms in zip(weights, latencies, strict=True)) / sum(weights)
 
     leader = min(replicas, key=mean_ms)

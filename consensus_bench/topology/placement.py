@@ -5,7 +5,7 @@ A *deployment* specifies the replicas' regions and, for Multi-Paxos and Raft, th
 33 regions allow more than a million deployments of five replicas.
 
 Protocols with the same closed-form latency form a *family*: leader-based or leaderless. A client's *entry replica* is
-the one that it sends requests to.
+the nearest one.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from numpy.typing import NDArray
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.replica import NS_PER_MS
-from consensus_bench.topology.closed_forms import epaxos_fast_quorum, majority
+from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route, epaxos_fast_quorum, majority
 from consensus_bench.topology.matrix import Topology, split_zone, zone_name
 
 Numbers: TypeAlias = NDArray[np.float64]
@@ -55,10 +55,11 @@ class Demand(msgspec.Struct, frozen=True, kw_only=True):
 
     - "log": reads have the latency of writes. This also models Raft's ReadIndex.
     - "lease": the leader serves reads locally. For a leaderless protocol, this is the same as "log".
-    - "quorum": the entry replica queries a majority, bypassing the leader.
+    - "quorum": the replica that the client contacts queries a majority.
     """
     conflict: float = 0.0
     """The fraction of operations that conflict with one in flight and take the EPaxos slow path."""
+    route: Route = DEFAULT_ROUTE
 
 
 class Deployment(msgspec.Struct, frozen=True, kw_only=True):
@@ -341,7 +342,6 @@ class Placement:
         entry = np.where(alive, entry_cost, np.inf).argmin(axis=1)[:, None]
         majority_rtt = rtts[:, majority(size) - 1]
         reads, read_by = self.demand.reads, self.demand.read_by
-        set_indices = np.arange(one_way.shape[2])
 
         def via_entry(quorum: int) -> Numbers:
             """Return the client's RTT to its entry replica plus that replica's RTT to a quorum."""
@@ -349,14 +349,10 @@ class Placement:
             return latency
 
         if has_leader:
-            leader_rtt = (
-                np.take_along_axis(from_client, entry, 1)
-                + one_way[entry, np.arange(size)[:, None], set_indices]
-                + to_client
-            )
-            leader_rtt = np.where(alive, leader_rtt, np.inf)
+            leader_rtt = np.where(alive, self._leader_rtt(distances, entry), np.inf)
             write = leader_rtt + majority_rtt
-            quorum_read = np.broadcast_to(via_entry(majority(size)), write.shape)
+            at_leader = self.demand.route == "leader"
+            quorum_read = write if at_leader else np.broadcast_to(via_entry(majority(size)), write.shape)
             by_operation = [
                 (1 - reads, write),
                 (reads, {"log": write, "lease": leader_rtt, "quorum": quorum_read}[read_by]),
@@ -375,6 +371,16 @@ class Placement:
                 (1 - ordered, via_entry(majority(size))),
             ]
         return [(share, each) for share, each in by_operation if share > 0]
+
+    def _leader_rtt(self, distances: _Distances, entry: Places) -> Numbers:
+        """Return the delay of the route to the leader and back, with axes (client site, leader, set)."""
+        one_way, rtts, from_client, to_client, _ = distances
+        if self.demand.route == "leader":
+            return from_client + to_client
+        to_leader = entry, np.arange(len(one_way))[:, None], np.arange(one_way.shape[2])
+        if self.demand.route == "nearest":
+            return np.take_along_axis(from_client + to_client, entry, 1) + rtts[to_leader]
+        return np.take_along_axis(from_client, entry, 1) + one_way[to_leader] + to_client
 
     def _p99(self, by_operation: Sequence[tuple[float, Numbers]]) -> Numbers:
         """Return the 99th percentile over all operations, with axes (leader, set)."""

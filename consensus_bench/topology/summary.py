@@ -9,7 +9,13 @@ from typing import Final
 
 import msgspec
 
-from consensus_bench.topology.closed_forms import epaxos_fast_ms, epaxos_slow_ms, floor_ms, leader_based_ms
+from consensus_bench.topology.closed_forms import (
+    DEFAULT_ROUTE,
+    epaxos_fast_ms,
+    epaxos_slow_ms,
+    floor_ms,
+    leader_based_ms,
+)
 from consensus_bench.topology.deployment import one_zone_each
 from consensus_bench.topology.geography import Detour, distance_km, fibre_floor_ms, triangle_violations
 from consensus_bench.topology.matrix import Topology, split_zone
@@ -120,7 +126,11 @@ def _latencies(
         return Latency(protocol, name, per_site, sum(per_client_ms) / len(per_client_ms))
 
     leader_based = [
-        row("multi-paxos, raft", leader, [leader_based_ms(delays, replicas, c, leader) for c in clients])
+        row(
+            "multi-paxos, raft",
+            leader,
+            [leader_based_ms(delays, replicas, c, leader, route=DEFAULT_ROUTE) for c in clients],
+        )
         for leader in leaders
     ]
     return [

@@ -90,7 +90,7 @@ def as_keyword(command, name, value):
 def as_key(command, name, value):
     file = Path(f"{command}.toml")
     kind = "compare" if command == "study" else command
-    file.write_text(tomli_w.dumps({"version": 2, "kind": kind, name: value}))
+    file.write_text(tomli_w.dumps({"version": 4, "kind": kind, name: value}))
     getattr(consensus_bench, command)(file)
 
 

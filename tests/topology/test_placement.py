@@ -11,7 +11,14 @@ from hypothesis import strategies as st
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.topology import load_topology, summarise
-from consensus_bench.topology.closed_forms import epaxos_fast_ms, epaxos_slow_ms, leader_based_ms, majority
+from consensus_bench.topology.closed_forms import (
+    ROUTES,
+    Route,
+    epaxos_fast_ms,
+    epaxos_slow_ms,
+    leader_based_ms,
+    majority,
+)
 from consensus_bench.topology.placement import Demand, Placement
 
 AWS = load_topology("aws-2025")
@@ -31,12 +38,14 @@ def _deployments(draw: st.DrawFn) -> tuple[list[str], str]:
 
 
 @settings(max_examples=60, deadline=None)
-@given(_deployments())
-def test_leader_based_latency_matches_the_closed_form(case: tuple[list[str], str]) -> None:
+@given(_deployments(), st.sampled_from(ROUTES))
+def test_leader_based_latency_matches_the_closed_form(case: tuple[list[str], str], route: Route) -> None:
     replicas, leader = case
-    found = Placement(AWS, Demand(users=USERS)).evaluate(("raft",), replicas, replicas.index(leader))
+    found = Placement(AWS, Demand(users=USERS, route=route)).evaluate(("raft",), replicas, replicas.index(leader))
     places = [AWS.index(site) for site in replicas]
-    expected = {site: leader_based_ms(DELAYS, places, AWS.index(site), AWS.index(leader)) for site in USERS}
+    expected = {
+        site: leader_based_ms(DELAYS, places, AWS.index(site), AWS.index(leader), route=route) for site in USERS
+    }
     assert found.per_site_ms == pytest.approx(expected)
     assert found.mean_ms == pytest.approx(_mean(expected))
     assert (found.worst_ms, found.worst_site) == pytest.approx(max((ms, site) for site, ms in expected.items()))
@@ -53,24 +62,26 @@ def test_epaxos_conflicts_take_the_slow_path(case: tuple[list[str], str], confli
         assert ms == pytest.approx((1 - conflict) * fast + conflict * slow)
 
 
-def _after_loss(replicas: list[str], leader: str, dead: str) -> float:
+def _after_loss(replicas: list[str], leader: str, dead: str, route: Route) -> float:
     """Return the mean latency with ``dead`` down. A failed leader is replaced by the best survivor."""
     quorum = majority(len(replicas))
     alive = [AWS.index(site) for site in replicas if site != dead]
 
     def mean(leader_index: int) -> float:
-        return _mean({site: leader_based_ms(DELAYS, alive, AWS.index(site), leader_index, quorum) for site in USERS})
+        return _mean(
+            {site: leader_based_ms(DELAYS, alive, AWS.index(site), leader_index, quorum, route) for site in USERS}
+        )
 
     return min(map(mean, alive)) if dead == leader else mean(AWS.index(leader))
 
 
 @settings(max_examples=40, deadline=None)
-@given(_deployments())
-def test_quorums_after_a_failure_use_the_surviving_replicas(case: tuple[list[str], str]) -> None:
+@given(_deployments(), st.sampled_from(ROUTES))
+def test_quorums_after_a_failure_use_the_surviving_replicas(case: tuple[list[str], str], route: Route) -> None:
     replicas, leader = case
-    demand = Demand(users=USERS)
+    demand = Demand(users=USERS, route=route)
     region_loss = Placement(AWS, demand, survive="region").evaluate(("raft",), replicas, replicas.index(leader))
-    each = {dead: _after_loss(replicas, leader, dead) for dead in replicas}
+    each = {dead: _after_loss(replicas, leader, dead, route) for dead in replicas}
     assert region_loss.after_ms == pytest.approx(max(each.values()))
     assert each[region_loss.lost] == pytest.approx(region_loss.after_ms)
     leader_loss = Placement(AWS, demand, survive="leader").evaluate(("raft",), replicas, replicas.index(leader))

@@ -135,7 +135,7 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
     check_size(msgspec.structs.replace(scenario, workload=replay.workload) if replay else scenario, geography)
     for process in scenario.processes:
         find_process(process)
-    first_leader, choice = _first_leader(scenario.leader, sites, geography, selected, shares)
+    first_leader, choice = _first_leader(scenario, sites, geography, selected, shares)
     faults = resolve_site_names(scenario.faults, selected)
     if scenario.separate_faults:
         faults = tuple(dict.fromkeys(faults))  # a repeated fault would count each of its trials twice
@@ -325,8 +325,9 @@ def _expected(hint: Any) -> str:
 
 
 def _first_leader(
-    requested: str, sites: tuple[str, ...], geography: Geography, topology: Topology, shares: Sequence[float]
+    scenario: Scenario, sites: tuple[str, ...], geography: Geography, topology: Topology, shares: Sequence[float]
 ) -> tuple[int | None, str]:
+    requested = scenario.leader
     if requested == "none":
         return None, "The first election determines the leader."
     if requested != "best":
@@ -337,7 +338,7 @@ def _first_leader(
             hint = listed if is_known else topology.did_you_mean(requested, listed)
             raise ConfigError(f"leader '{requested}' is not a replica's site{hint}")
         return sites.index(matches[0]), f"{matches[0]} is set by the scenario."
-    leader, mean_ms = best_leader(geography.one_way_ns, geography.replicas, geography.clients, shares=shares)
+    leader, mean_ms = best_leader(geography.one_way_ns, geography.replicas, geography.clients, shares, scenario.route)
     number = geography.replicas.index(leader)
     return number, (
         f"{sites[number]} has the lowest closed-form mean latency over the client sites, {rounded(mean_ms)} ms: "

@@ -152,6 +152,7 @@ def run_settings(
         duration_s=duration_s,
         warmup_s=warmup_s,
         client_timeout_ms=setup.scenario.client_timeout_ms,
+        route=setup.scenario.route,
         trace=setup.replay.mix if setup.replay else None,
     )
 

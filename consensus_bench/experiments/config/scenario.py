@@ -20,11 +20,11 @@ from consensus_bench.experiments.config.profile_tables import inlined, overridde
 from consensus_bench.experiments.config.setting_names import SHORTHANDS, STORED_NAMES, stored_form
 from consensus_bench.experiments.config.toml import load_toml, to_toml
 from consensus_bench.experiments.upgrades.scenarios import (
-    check_version,
     print_note,
     recorded_options,
     upgrade_scenario,
     versioned,
+    without_version,
 )
 from consensus_bench.experiments.workloads.sources import WORKLOAD_KEYS as WORKLOAD_KEYS
 from consensus_bench.experiments.workloads.sources import is_workload_file, parse_workload, trace_end_s, workload_table
@@ -34,6 +34,7 @@ from consensus_bench.simulation.faults.nemesis import parse_nemesis, with_nemesi
 from consensus_bench.simulation.faults.parsing import parse_faults
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.simulation.workload import PRESETS, Workload
+from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route
 from consensus_bench.topology.deployment import split_share
 from consensus_bench.topology.matrix import ZONE_RTT_MS
 from consensus_bench.topology.table_format import TableFormat
@@ -68,6 +69,9 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     sites: tuple[str, ...] = ()
     client_sites: tuple[str, ...] = ()
     leader: str = "best"
+    route: Route = DEFAULT_ROUTE
+    """The path of requests and responses: through the "nearest" replica, to the "leader", or "direct" (through the
+    nearest replica, with the response straight from the leader)."""
     protocols: tuple[str, ...] = ("multi-paxos", "raft", "epaxos")
     workload: Workload = Workload(swaps=0.5)
     profile: str | Profile = DEFAULT_PROFILE
@@ -211,7 +215,7 @@ def make_scenario_of(kind: type[S], data: Mapping[str, Any], where: str = "") ->
         values.pop("limits", None)  # pass/fail thresholds, which the API checks after the run
         if values.get("kind") == "compare":
             del values["kind"]
-        check_version(values.pop("version", None))
+        values = without_version(values)
         defaults = values.pop("defaults", {})
         _require_tables(defaults, "defaults")
         _reject_unknown_keys(values, kind)

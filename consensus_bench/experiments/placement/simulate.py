@@ -155,6 +155,7 @@ def scenario_of(
         "sites": list(deployment.replicas),
         "client_sites": [site if share == 1 else f"{site}={share:g}" for site, share in demand.users.items()],
         "leader": deployment.leader or "best",
+        "route": demand.route,
         "protocols": list(deployment.protocols),
         "workload": {"conflict": 100 * demand.conflict, "reads": demand.reads},
         "options": {protocol: options for protocol in deployment.protocols if options},

@@ -56,7 +56,8 @@ def _bound(setup: Setup, entry: ProtocolEntry, client: int) -> float | None:
         return None if getattr(options, "toq", False) else epaxos_fast_ms(delays, replicas, client)
     if entry.spec not in LEADER_BASED or setup.first_leader is None:
         return None  # the message pattern or the leader is unknown
-    return leader_based_ms(delays, replicas, client, replicas[setup.first_leader], _phase2_quorum(setup, entry))
+    leader = replicas[setup.first_leader]
+    return leader_based_ms(delays, replicas, client, leader, _phase2_quorum(setup, entry), setup.scenario.route)
 
 
 def _phase2_quorum(setup: Setup, entry: ProtocolEntry) -> int | None:

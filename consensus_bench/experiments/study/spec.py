@@ -20,8 +20,10 @@ from consensus_bench.experiments.runs.tables import mean_over_sites_ms
 from consensus_bench.experiments.study.grid import Point, combinations, format_point, parse_points, parse_vary
 from consensus_bench.experiments.study.tasks import ELECTIONS, Simulation, Work, columns, shares_of, work_at
 from consensus_bench.experiments.throughput import run as throughput
+from consensus_bench.experiments.upgrades.scenarios import without_version
 from consensus_bench.experiments.workloads.reading import collected_readings
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
+from consensus_bench.topology.closed_forms import DEFAULT_ROUTE
 
 KIND: Final = "study"
 KINDS: Final = (failover.KIND, throughput.KIND, ELECTIONS)
@@ -116,6 +118,8 @@ def _parse(given: Mapping[str, Any], where: str) -> tuple[dict[str, Any], dict[s
         del data["kind"]
     if data.get("kind") not in (None, *KINDS):
         raise ConfigError(f"{prefix}kind = {data['kind']!r}: choose from {', '.join((KIND, *KINDS))}")
+    if data.get("kind") != "elections":
+        data = {"route": DEFAULT_ROUTE, **without_version(data)}  # a manifest without a route would mean "direct"
     if not given.get("vary") and not given.get("points"):
         raise ConfigError(f"{prefix}nothing varies: give --vary KEY=VALUES, as in clients=1,10,100")
     vary, listed = parse_vary(given.get("vary", {})), parse_points(given.get("points", ()))

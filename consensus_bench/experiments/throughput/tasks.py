@@ -144,7 +144,7 @@ class Search(msgspec.Struct, frozen=True):
         duration, warmup = (scenario.duration, scenario.warmup) if configured else (1.5, 0.5)
         base = run_settings(setup, self.entry, self.seed, replace(scenario.workload, rate=rate), duration, warmup)
         if base.first_leader is None:  # preset a leader, because an election would outlast the probe
-            place, _ = best_leader(geography.one_way_ns, geography.replicas, geography.clients)
+            place, _ = best_leader(geography.one_way_ns, geography.replicas, geography.clients, route=base.route)
             base = replace(base, first_leader=geography.replicas.index(place))
         if configured and scenario.faults:
             return slowed(replace(base, faults=scenario.faults), slowdown)

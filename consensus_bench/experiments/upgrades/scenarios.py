@@ -29,9 +29,9 @@ from consensus_bench.experiments.upgrades.releases import (
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE
 
-VERSION: Final = 3
+VERSION: Final = 4
 """Version 1 is the format without the key ``version``. Version 2 records the defaults. Version 3 lists the kinds of a
-nemesis, and has the ``workload`` keys that say how to read a trace."""
+nemesis, and has the ``workload`` keys that say how to read a trace. Version 4 has ``route``."""
 
 _ALWAYS_SAVED: Final = {
     "client_sites",
@@ -60,6 +60,18 @@ def check_version(version: Any) -> None:
     """Reject a format version that this release cannot read. None stands for a file without a version."""
     if version is not None and (type(version) is not int or not 1 <= version <= VERSION):
         raise ConfigError(f"version = {version!r}: this release reads the scenario formats 1 to {VERSION}")
+
+
+def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
+    """Check and remove the key ``version``, and add the settings that this version implied."""
+    found = dict(data)
+    check_version(version := found.pop("version", None))
+    return _from_version_3(found) if version is not None and version < 4 else found
+
+
+def _from_version_3(data: Mapping[str, Any]) -> dict[str, Any]:
+    """Add the settings that versions 1 to 3 implied. An election study has no clients."""
+    return dict(data) if data.get("kind") == "elections" else {"route": "direct", **data}
 
 
 def versioned(data: Mapping[str, Any], protocols: Iterable[str]) -> dict[str, Any]:
@@ -123,8 +135,10 @@ def upgrade_scenario(
 
 
 def recorded_scenario(manifest: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the scenario in ``manifest``, with the kinds of its nemesis listed even if the release omitted them."""
+    """Return the scenario in ``manifest``, with its route and the kinds of its nemesis even if it omits them."""
     scenario = manifest.get("scenario", {})
+    if scenario and manifest.get("kind") != "elections":  # since version 4, every manifest records the route
+        scenario = _from_version_3(scenario)
     return with_nemesis_kinds({**scenario, "nemesis": {}} if _omits_nemesis(manifest) else scenario)
 
 
@@ -165,9 +179,8 @@ def upgraded(
     """
     if not data:
         return {}, "is empty, so every setting has its default"
-    found = dict(data)
-    check_version(version := found.pop("version", None))
-    if version not in (None, 1) or "defaults" in data:
+    found = without_version(data)
+    if data.get("version") not in (None, 1) or "defaults" in data:
         return found, ""
     newer = data.keys() & _SINCE_SECOND or "*" in data.get("options", ()) or _has_fault(data, _DROPPING)
     releases = [SECOND] if newer else [FIRST, SECOND]
@@ -185,7 +198,7 @@ def upgraded(
     if release == FIRST:
         found = with_current_faults(found)
     used = ", ".join(_differences(data, release, default_protocols))
-    found = with_current_profile(found)
+    found = _from_version_3(with_current_profile(found))
     found["defaults"] = FORMER_DEFAULTS[release]
     return found, used and f"was saved by release 0.1.0 ({release}) and uses that release's defaults: {used}"
 
@@ -233,6 +246,8 @@ def _differences(data: Mapping[str, Any], release: str, default_protocols: Itera
         yield f"{_DROPPING} for {_LOSSY}"
     if (former := former_profile(data.get("profile"))) != data.get("profile"):
         yield f"profile {former['base']} with no per-byte or per-dependency cost"
+    if "route" not in data and data.get("kind") != "elections":
+        yield "route=direct"
     protocols = data.get("protocols")
     for label, spec in map(_split, map(str, protocols) if isinstance(protocols, list) else default_protocols):
         for family, table in FORMER_DEFAULTS[release].items():

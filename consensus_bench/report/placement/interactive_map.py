@@ -115,7 +115,12 @@ def _data(topology: Topology, demand: Demand) -> dict[str, Any]:
         "coasts": _coasts(),
         "plane": None if any(topology.locations) else _plane(topology),
         "frame": FRAME,
-        "demand": {"conflict": demand.conflict, "reads": demand.reads, "read_by": demand.read_by},
+        "demand": {
+            "conflict": demand.conflict,
+            "reads": demand.reads,
+            "read_by": demand.read_by,
+            "route": demand.route,
+        },
         "users": {topology.index(site): weight for site, weight in demand.users.items()},
     }
 

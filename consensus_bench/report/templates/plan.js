@@ -4,7 +4,7 @@
 //   sites     [{code, place, longitude, latitude}]
 //   delay_ms  one-way delays, indexed by [from][to]; null if not measured
 //   zone_ms   the round-trip time between two zones of a region
-//   demand    {conflict, reads, read_by}: the conflict rate, the share of reads and the read mode
+//   demand    {conflict, reads, read_by, route}: the conflict rate, the share of reads, the read mode and the route
 //   users     {site: weight} of the client sites
 //   choices   [{replicas, leader, protocol, is_today}]: deployments, best first; `is_today` marks the current one
 //   coasts    coastlines, as rings of [longitude, latitude]
@@ -30,15 +30,22 @@ function quorumRound(up, at, quorum) {
   return quorum <= rounds.length ? rounds[quorum - 1] : Infinity;
 }
 
+/** The replica to which a client at `site` sends its requests. `leader` is null for a leaderless protocol. */
+function contact(up, site, leader) {
+  if (data.demand.route === "leader" && leader !== null) return leader;
+  return up.reduce((best, r) => (roundTrip(site, r) < roundTrip(site, best) ? r : best));
+}
+
 /** Latency in ms of a client at `site`. `size` is the cluster size, including failed replicas. */
 function latency(up, size, leader, site, protocol) {
   if (!up.length) return Infinity;
-  const entry = up.reduce((best, r) => (roundTrip(site, r) < roundTrip(site, best) ? r : best));
-  const { conflict, reads, read_by } = data.demand;
+  const led = protocol !== "epaxos";
+  const entry = contact(up, site, led ? leader : null);
+  const { conflict, reads, read_by, route } = data.demand;
   const byMajority = quorumRound(up, entry, majority(size));
   if (byMajority === Infinity) return Infinity;
-  const led = protocol !== "epaxos";
-  const trip = led ? oneWay(site, entry) + oneWay(entry, leader) + oneWay(leader, site) : roundTrip(site, entry);
+  let trip = roundTrip(site, entry);
+  if (led) trip = route === "direct" ? oneWay(site, entry) + oneWay(entry, leader) + oneWay(leader, site) : trip + roundTrip(entry, leader);
   // Without a fast quorum, every EPaxos command takes the slow path: two round trips to a majority.
   const leaderless = up.length < fastQuorum(size) ? 2 * byMajority : quorumRound(up, entry, fastQuorum(size)) + conflict * byMajority;
   const write = trip + (led ? quorumRound(up, leader, majority(size)) : leaderless);
@@ -136,7 +143,7 @@ function show() {
   dots.select(".dot").attr("r", (i) => (state.replicas.includes(i) ? 7.5 : 4));
   label(indexes.filter((i) => !isPlaced(i) || state.replicas.includes(i) || i in state.users));
   const nearest = Object.keys(state.users).map(Number).filter(() => up.length)
-    .map((u) => [u, up.reduce((best, r) => (roundTrip(u, r) < roundTrip(u, best) ? r : best))]);
+    .map((u) => [u, contact(up, u, now.leader)]);
   const point = (i) => [data.sites[i].longitude, data.sites[i].latitude];
   routes.selectAll("path").data(nearest.filter(([u, r]) => u !== r)).join("path").attr("class", "route").attr("d", ([u, r]) =>
     isPlaced(u) && isPlaced(r) ? d3.geoPath(projection)({ type: "LineString", coordinates: [point(u), point(r)] })

@@ -43,6 +43,7 @@ COMMON = {
     "client_timeout_ms": [500],
     "local_rtt_ms": [1],
     "zone_rtt_ms": [0],
+    "route": ["leader", "direct"],
     "load_duration": [3],
     "conflict_duration": [3],
     "sweep_warmup": [0],

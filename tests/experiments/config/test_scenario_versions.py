@@ -24,7 +24,7 @@ def test_a_saved_scenario_has_every_option_and_reads_back_equal(file, capsys):
     data = tomllib.loads(file.read_text())
     saved = [*data["options"]["Raft (a.b)"], *data["defaults"]["Raft (a.b)"]]
     assert sorted(saved) == sorted(find_protocol("raft").options_type.__struct_fields__)
-    assert (data["version"], load_scenario(file), capsys.readouterr().err) == (3, scenario, "")
+    assert (data["version"], load_scenario(file), capsys.readouterr().err) == (4, scenario, "")
 
 
 @pytest.mark.parametrize(
@@ -56,7 +56,7 @@ def test_a_handwritten_scenario_gets_current_defaults_and_one_note(file, capsys)
     (note,) = capsys.readouterr().err.splitlines()
     assert "dropping-link" in note and "multi-paxos.pre_vote=false" in note
     assert (scenario.faults[0].kind, scenario.options) == ("lossy-link", {})
-    file.write_text(f"version = 2\n{file.read_text()}")
+    file.write_text(f"version = 4\n{file.read_text()}")
     assert (load_scenario(file), capsys.readouterr().err) == (scenario, "")
 
 
@@ -68,7 +68,27 @@ def test_versions_2_and_3_have_the_same_meaning(file, capsys):
         scenarios.append(load_scenario(file))
     assert capsys.readouterr().err == ""
     file.write_text(f"version = 1\n{text}")
-    assert scenarios == [load_scenario(file)] * 2 == [make_scenario({"name": "mine", **tomllib.loads(text)})] * 2
+    assert (
+        scenarios
+        == [load_scenario(file)] * 2
+        == [make_scenario({"name": "mine", **tomllib.loads(file.read_text())})] * 2
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "route"),
+    [
+        ("version = 1", "direct"),
+        ("version = 3", "direct"),
+        ('version = 3\nroute = "leader"', "leader"),
+        ("version = 4", "nearest"),
+        ("runs = 2", "nearest"),
+    ],
+)
+def test_earlier_versions_keep_the_direct_route(file, text, route):
+    file.write_text(text)
+    assert load_scenario(file).route == make_scenario(tomllib.loads(text)).route == route
+    assert prepare_study(read_toml(file) | {"vary": {"clients": [1, 2]}}).identity()["route"] == route
 
 
 def test_an_empty_file_is_the_default_comparison(file, capsys):
@@ -94,7 +114,7 @@ def test_a_notice_is_printed_before_a_scenario_imports_code(file, capsys):
         ("a." * 100_000 + "a = 1", "nested"),
         ("[" + "a." * 100_000 + "a]", "nested"),
         ("seed = " + "1" * 5000, "not TOML"),
-        ("version = 4\nnew = 1", "version = 4"),
+        ("version = 5\nnew = 1", "version = 5"),
         ("version = true", "version"),
         ("defaults = 1", "a table"),
     ],
