@@ -136,7 +136,7 @@ def _build(recipe: Recipe, tool: str, folder: Path) -> None:
             return output.read().decode().strip()
 
     program, version = (_with_go if recipe.tool == "go" else _with_cargo)(recipe, work / recipe.host, run)
-    (folder / "version").write_text("local checkout" if recipe.checkout else version, encoding="utf-8")
+    (folder / "version").write_text("(local checkout)" if recipe.checkout else version, encoding="utf-8")
     shutil.copy(program, work / "host")
     (work / "host").replace(folder / "host")
     shutil.rmtree(work)
@@ -151,7 +151,7 @@ def _ends(child: subprocess.Popen[bytes]) -> bool:
 
 
 def _cause(log: Path) -> str:
-    lines = [line.strip() for line in log.read_text(errors="replace").splitlines() if line.strip()]
+    lines = [line.strip() for line in log.read_text(errors="replace").replace(":\n", ": ").splitlines() if line.strip()]
     errors = [line for line in lines if re.match(r"error|\S+\.go:\d+|go: (?!downloading|added|\w+graded)", line)]
     return errors[0] if errors else "".join(lines[-1:])
 

@@ -28,7 +28,8 @@ class HostedOptions(Options, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     retry_ms: float = 800.0
     """Timeout after which a read index is requested again, and the host's retransmission interval if it has one."""
     responds: Literal["contact", "leader"] = "contact"
-    """Who responds to a write: the replica that received it, as in etcd, or also the leader, as in `raft`."""
+    """Who responds to a write: the replica that received it, as in etcd, or also the leader, as in raft. With
+    "contact", the retry of an executed write goes through the log again; with "leader", it is answered at once."""
     resubmit_requests: bool = False
     """Whether a replica proposes its pending requests again when the leader changes."""
 

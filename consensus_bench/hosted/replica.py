@@ -182,7 +182,7 @@ class Hosted(Replica):
         self._step(ctx, {"op": "snapshot", "position": message.position, "data": data})
 
     def on_request(self, ctx: Context, command: Command) -> None:
-        if self._sessions.executed(command):
+        if self.options.responds == "leader" and self._sessions.executed(command):
             ctx.answer(command)
         elif command.kind == "get" and getattr(self.options, "reads", "log") == "index":
             self._unasked.append(command)
@@ -260,11 +260,12 @@ class Hosted(Replica):
             command = command_of(payload)
             self._applied += 1
             ctx.commit(self._applied, command)
-            if payload and self._sessions.add(command):
+            is_new = bool(payload) and self._sessions.add(command)
+            if is_new:
                 ctx.execute(command)
-                if responds or command in self._waiting:
-                    self._waiting.pop(command, None)
-                    ctx.answer(command)
+            if (is_new and responds) or command in self._waiting:
+                self._waiting.pop(command, None)
+                ctx.answer(command)
         every = getattr(self.options, "snapshot_every", 0)
         if every and self._applied >= max(self._disk.snapshot_at, self._snapshot_due) + every:
             self._snapshot_due, self._images[self._applied] = self._applied, self._sessions.image()

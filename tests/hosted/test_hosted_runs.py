@@ -13,11 +13,13 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 import consensus_bench
+from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.checking.harness.trace import read_trace
 from consensus_bench.checking.random_runs.episodes import Episodes
 from consensus_bench.checking.random_runs.seeds import run_seeds
 from consensus_bench.cli import group
-from consensus_bench.contract import NOOP, Command, ConfigError
+from consensus_bench.contract import NOOP, Command, ConfigError, Context, Entry
+from consensus_bench.contract.context import ANSWER
 from consensus_bench.contract.registry import find_protocol, named_in, user_digest
 from consensus_bench.contract.values import FRAME_BYTES, sizer, wire_bytes
 from consensus_bench.experiments.config.resolve import prepare
@@ -70,6 +72,20 @@ def test_a_lagging_replica_installs_a_snapshot_and_restarts_from_it(one_read_bat
 
 def test_leadership_is_transferred():
     assert [replica for _, replica in simulate(FEATURED, ["hand-over:leader@1,to=Dublin"]).elections] == [0, 2]
+
+
+@pytest.mark.parametrize(("responds", "answers"), [("contact", 0), ("leader", 1)])
+def test_whether_a_cut_off_replica_answers_the_retry_of_an_executed_write(responds, answers):
+    write = Command(0, 1, "put", 0, 1)
+    network = ManualNetwork(EXAMPLE, {"responds": responds}, 3, [write])
+    network.fire(0, "tick")
+    network.fire(0, "burst")
+    network.submit(0, write)
+    network.exchange([0, 1, 2])
+    ctx = Context()
+    assert network.replica(0).view().entries[2] == Entry("executed", write, (1, 0))
+    network.replica(0).on_request(ctx, write)
+    assert ctx.effects.count((ANSWER, write, None)) == answers
 
 
 def test_the_first_election_timeout_depends_on_the_seed():
