@@ -38,6 +38,8 @@ def _wheel(target: Path) -> None:
     subprocess.run([*build, "wheel"], cwd=next((target / "sources").iterdir()), check=True, capture_output=True)
     with ZipFile(next(target.glob("*.whl"))) as wheel:
         wheel.extractall(target)
+    hosts = [file.relative_to(ROOT) for file in (ROOT / "consensus_bench/hosted/hosts").glob("*/*.*")]
+    assert hosts and all((target / file).exists() for file in hosts)
     assert not (target / "protocols").exists(), "a wheel must not install a package with such a common name"
 
 

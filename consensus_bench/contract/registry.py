@@ -40,7 +40,7 @@ def protocol_names() -> list[str]:
 @cache
 def registered_name(protocol: type[Replica]) -> str:
     """Return the name under which exactly this class is registered, its ``host_spec``, or "" if it has neither."""
-    if protocol.host_spec:
+    if vars(protocol).get("host_spec"):  # not a user's subclass
         return protocol.host_spec
     name = protocol.name
     return name if name in protocol_names() and find_protocol(name) is protocol else ""
@@ -106,10 +106,9 @@ def user_snapshots(specs: Iterable[str]) -> dict[str, user_code.Snapshot]:
 
 def user_digest(spec: str) -> str:
     """Return the SHA-256 of a user-defined protocol's code or of a host program, or "" for a built-in protocol."""
-    if implementation := find_protocol(spec).implementation():
-        return implementation.sha256
+    implementation = find_protocol(spec).implementation()
     target = _user_target(spec)
-    return target and user_code.snapshots()[target].digest()
+    return (target and user_code.snapshots()[target].digest()) + (implementation.sha256 if implementation else "")
 
 
 def _user_target(spec: str) -> str:

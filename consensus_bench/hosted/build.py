@@ -106,7 +106,7 @@ def _digest(recipe: Recipe) -> str:
     digest = sha256(f"{sys.platform} {platform.machine()} {recipe.version}".encode())
     for folder in (*_folders(recipe), *filter(None, [recipe.checkout])):
         for file in _files(folder):
-            if folder != recipe.checkout or file.suffix in (".go", ".mod", ".rs", ".toml", ".proto"):
+            if folder != recipe.checkout or file.name.endswith((".go", "go.mod", ".rs", "Cargo.toml", ".proto")):
                 digest.update(bytes(file.relative_to(folder)) + sha256(file.read_bytes()).digest())
     return digest.hexdigest()[:16]
 

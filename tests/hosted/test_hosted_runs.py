@@ -20,7 +20,7 @@ from consensus_bench.checking.random_runs.seeds import run_seeds
 from consensus_bench.cli import group
 from consensus_bench.contract import NOOP, Command, ConfigError, Context, Entry
 from consensus_bench.contract.context import ANSWER
-from consensus_bench.contract.registry import find_protocol, named_in, user_digest
+from consensus_bench.contract.registry import find_protocol, named_in, registered_name, user_digest
 from consensus_bench.contract.values import FRAME_BYTES, sizer, wire_bytes
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
@@ -99,7 +99,10 @@ def test_the_first_election_timeout_depends_on_the_seed():
     assert len(ticks) > 1
 
 
-@pytest.mark.parametrize("settings", [{}, {"snapshot_every": 2, "resubmit_requests": True, "responds": "leader"}])
+@pytest.mark.parametrize(
+    "settings",
+    [{}, pytest.param({"snapshot_every": 2, "resubmit_requests": True, "responds": "leader"}, marks=pytest.mark.slow)],
+)
 def test_random_schedules_reach_elections(settings):
     summary = run_seeds(FEATURED, range(1), settings=settings, style=Episodes)
     assert summary.executions > 0
@@ -160,6 +163,14 @@ def test_an_edited_host_has_another_hash_and_description(edited):
     spec = edited('"1.0"', '"2.0"')
     assert user_digest(spec) != before
     assert find_protocol(spec).implementation().version == "2.0"
+
+
+def test_a_subclass_of_a_host_is_identified_by_its_own_code_too(tmp_path):
+    text = f"from consensus_bench.contract.registry import find_protocol\nclass Mine(find_protocol({EXAMPLE!r})):\n"
+    (tmp_path / "sub.py").write_text(f"{text}    __slots__ = ()\n")
+    spec = f"{tmp_path / 'sub.py'}:Mine"
+    assert (registered_name(find_protocol(spec)), registered_name(find_protocol(EXAMPLE))) == ("", EXAMPLE)
+    assert user_digest(EXAMPLE) in user_digest(spec) != user_digest(EXAMPLE)
 
 
 @pytest.mark.slow

@@ -17,7 +17,7 @@ import msgspec
 
 import consensus_bench
 from consensus_bench.contract import ConfigError, Replica
-from consensus_bench.contract.registry import find_protocol, user_digest
+from consensus_bench.contract.registry import find_protocol, registered_name, user_digest
 from consensus_bench.contract.user_code import FILE_MODULE, Snapshot, snapshots
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.fast.loader import engine_name
@@ -66,8 +66,8 @@ def sources_hash(protocols: Iterable[str | type[Replica]]) -> str:
 def _spec(protocol: str | type[Replica]) -> str:
     if isinstance(protocol, str):
         return protocol
-    if protocol.host_spec:
-        return protocol.host_spec
+    if protocol.host_spec and (spec := registered_name(protocol)):
+        return spec
     module = protocol.__module__
     return f"{sys.modules[module].__file__ if module.startswith(FILE_MODULE) else module}:{protocol.__name__}"
 
