@@ -16,6 +16,7 @@ from consensus_bench.simulation.disk import Disk
 from consensus_bench.simulation.events import Delivery, Incarnation
 from consensus_bench.simulation.machine import Machine
 from consensus_bench.simulation.network import Link
+from consensus_bench.simulation.percentiles import percentiles_ns
 from consensus_bench.simulation.randomness import lognormal_ns, plain_stream, stream
 from consensus_bench.simulation.world_state import SECOND_NS, Settings, WorldState
 
@@ -69,8 +70,10 @@ class FaultFreeWorld(WorldState):
         return Machine(self, me, self._replica(me), Disk(self._fsync(me), self.keeps_disks), self._timers(me))
 
     def _fsync(self, me: int) -> Callable[[], int]:
-        profile = self.profile_of(me)
-        return lognormal_ns(profile.fsync_ms * 1e6, profile.fsync_cv, stream(self.seed, "disk", me))
+        profile, rng = self.profile_of(me), stream(self.seed, "disk", me)
+        if profile.fsync_percentiles_ms:
+            return percentiles_ns(profile.fsync_percentiles_ms, rng)
+        return lognormal_ns(profile.fsync_ms * 1e6, profile.fsync_cv, rng)
 
     def _timers(self, me: int) -> Random:
         return plain_stream(self.seed, "timers", me)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import math
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.simulation.percentiles import Percentiles
 
 DEFAULT_PROFILE: Final = "m5-large"
 _CPU_COSTS: Final = (
@@ -58,6 +59,21 @@ class Profile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """CPU per client request, in addition to its message, at the replica that receives it from the client."""
     batch_us: float = 0.0
     """CPU per batch, at every replica: the commands that it commits in one step. Without batching, per command."""
+    fsync_percentiles_ms: Percentiles | msgspec.UnsetType = msgspec.UNSET
+    """Measured fsync times, as in ``{ p50 = 3, p99 = 12, max = 2000 }``, instead of ``fsync_ms`` and ``fsync_cv``."""
+    sites: tuple[tuple[str, str, Any], ...] | msgspec.UnsetType = msgspec.UNSET
+    """(site, key, value) for each value that differs at the replica of that site."""
+
+    def at(self, site: str) -> Profile:
+        """Return the profile of the replica at ``site``."""
+        if not self.sites:
+            return self
+        changes = {key: value for name, key, value in self.sites if name == site}
+        return msgspec.structs.replace(self, sites=msgspec.UNSET, **changes)
+
+    def command_us(self) -> float:
+        """Return the CPU time of an unbatched command at the replica that receives it, apart from messages."""
+        return self.request_us + self.batch_us + self.execute_us
 
     def window_bytes(self) -> int:
         """Return the TCP window in bytes, or 0 if it is unlimited."""
@@ -68,10 +84,16 @@ class Profile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
         The fsync time is unchanged, because it does not limit throughput under group commit.
         """
-        values = {key: getattr(self, key) * factor for key in _CPU_COSTS}
-        values |= {key: getattr(self, key) / factor for key in _BANDWIDTHS}
-        backlog_ms = min(self.backlog_ms * factor, max(self.backlog_ms, _MAX_SCALED_BACKLOG_MS))
-        return msgspec.structs.replace(self, backlog_ms=backlog_ms, **values)
+        values = {key: _scaled(key, getattr(self, key), factor) for key in self.__struct_fields__}
+        if self.sites:
+            values["sites"] = tuple((site, key, _scaled(key, value, factor)) for site, key, value in self.sites)
+        return msgspec.structs.replace(self, **values)
+
+
+def _scaled(key: str, value: Any, factor: float) -> Any:
+    if key == "backlog_ms":
+        return min(value * factor, max(value, _MAX_SCALED_BACKLOG_MS))
+    return value * factor if key in _CPU_COSTS else value / factor if key in _BANDWIDTHS else value
 
 
 _PROFILES: Final = (
@@ -79,11 +101,12 @@ _PROFILES: Final = (
     Profile(
         name="m5-large",
         source="CPU per message and NIC: the Paxi authors' model of an m5.large (acharapko/ppm, sim_graph_local.py); "
-        "CPU per dependency: fitted to EPaxos' lead in 'Scalable but Wasteful' (HotStorage 2021); fsync: an SSD in "
-        "the etcd v3.5 documentation; CPU per byte and per conflict, and disk bandwidth: assumed; TCP window: Linux's "
-        "default",
+        "CPU per command: fitted to the write throughput at the leader in etcd's documentation; CPU per dependency: "
+        "fitted to EPaxos' lead in 'Scalable but Wasteful' (HotStorage 2021); fsync: an SSD in the etcd v3.5 "
+        "documentation; TCP window: Linux's default; CPU per byte and per conflict, and disk bandwidth: assumed",
         receive_us=12.5,
         send_us=0.5,
+        execute_us=7.0,
         byte_ns=1.0,
         dependency_us=1.04,
         conflict_us=1.0,
@@ -107,17 +130,37 @@ _PROFILES: Final = (
     ),
     Profile(
         name="sosp13-large",
-        source="EPaxos (SOSP 2013) Figures 5 and 6, EC2 large: CPU per message, byte and command fitted to the four "
-        "Multi-Paxos bars, per conflict to one EPaxos bar; no disk in that experiment; 1 Gb/s assumed",
+        source="EPaxos (SOSP 2013) Figures 5 and 6, EC2 large: CPU per message, byte and batch fitted to the four "
+        "Multi-Paxos bars, per conflict to one EPaxos bar; a cost per batch rather than per command follows Figure 9; "
+        "no disk in that experiment; 1 Gb/s assumed",
         receive_us=1.5,
         send_us=1.5,
-        execute_us=7.3,
+        batch_us=7.3,
         byte_ns=12.1,
         conflict_us=1.4,
         backlog_ms=20.0,
         bandwidth_mbps=1000.0,
     ),
 )
+_VERSION_1: Final[dict[str, dict[str, Any]]] = {
+    "m5-large": {
+        "source": "m5-large in version 1 of the profiles, without a cost per command or a TCP window",
+        "execute_us": 0.0,
+        "dependency_us": 1.04,
+        "tcp_window_kb": 0.0,
+    },
+    "sosp13-large": {
+        "source": "sosp13-large in version 1 of the profiles, with a cost per command instead of per batch",
+        "execute_us": 7.3,
+        "batch_us": 0.0,
+    },
+}
+"""The values that differed in version 1 of the profiles. ``NAME@1`` selects them."""
+
+
+def in_version_1(name: str) -> str:
+    """Return the name that selects the values that the profile ``name`` had in version 1."""
+    return f"{name}@1" if name in _VERSION_1 else name
 
 
 def profile_names() -> list[str]:
@@ -132,4 +175,6 @@ def find_profile(name: str | Profile) -> Profile:
     for profile in _PROFILES:
         if profile.name == name:
             return profile
+        if in_version_1(profile.name) == name:
+            return msgspec.structs.replace(profile, **_VERSION_1[profile.name])
     raise ConfigError(f"profile '{name}' is unknown{did_you_mean(name, profile_names())}")

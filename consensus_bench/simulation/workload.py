@@ -106,7 +106,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
             raise ConfigError(f"workload: reads {self.reads} + swaps {self.swaps} exceed 1")
 
 
-_YCSB: Final = {"keys": "scrambled", "records": 1000, "size": 1000}
+_YCSB: Final = {"keys": "scrambled", "records": 1000, "size": 1000, "preloaded": True}
 PRESETS: Final[dict[str, tuple[str, dict[str, object]]]] = {
     "conflict": ("hot key with probability --conflict, else a private key (EPaxos' own benchmark)", {}),
     "uniform": ("keys drawn uniformly from `records`", {"keys": "uniform"}),

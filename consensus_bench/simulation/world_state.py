@@ -112,8 +112,9 @@ class WorldState(ABC):
         self.verifier = DurableVerifier(size, self.protocol.decides, self.env, self.keeps_disks)
 
     def profile_of(self, replica: int) -> Profile:
-        """Return the cost profile of one replica. Subclasses can vary it by replica."""
-        return self.profile
+        """Return the cost profile of one replica."""
+        geography = self.settings.geography
+        return self.profile.at(geography.places[geography.replicas[replica]])
 
     @abstractmethod
     def oldest_in_flight(self, client: int) -> int:

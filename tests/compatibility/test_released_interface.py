@@ -92,6 +92,7 @@ def test_every_changed_default_is_migrated(release):
             assert migrated.keys() <= current.keys()
             assert {option: (current | migrated)[option] for option in former} == former
     former, current = SNAPSHOTS[release]["scenario"], defaults(consensus_bench.Scenario)
+    former = former | {"workload": {"preloaded": False, **former["workload"]}}  # no release had a load phase
     assert {key: current.get(key) for key in former} == former  # saved studies and plans rely on these
 
 

@@ -55,6 +55,23 @@ def test_writes_are_linearizable_and_take_a_round_trip(protocol, monkeypatch):
 
 
 @pytest.mark.slow
+@needs_etcd
+def test_reads_of_preloaded_records_find_them_in_etcd(monkeypatch):
+    found, call = [], Gateway.call
+
+    async def recording(gateway, method, **fields):
+        response = await call(gateway, method, **fields)
+        if method == "kv/range":
+            found.append(len(response.get("kvs", ())))
+        return response
+
+    monkeypatch.setattr(Gateway, "call", recording)
+    result, _ = live_run("etcd", workload={"preset": "ycsb-b", "records": 300}).measure()
+    assert set(verdicts(result).values()) == {"holds"}
+    assert set(found) == {1}
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_cluster_recovers_from_its_logs(protocol):
     options = SHORT_TIMEOUTS | ({} if protocol == "etcd" else {"snapshot_every": 10})

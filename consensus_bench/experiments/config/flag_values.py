@@ -89,7 +89,7 @@ def option_tables(lines: str | Iterable[str]) -> dict[str, dict[str, str]]:
     tables: dict[str, dict[str, str]] = {}
     for line in repeated(lines):
         target, equals, value = str(line).partition("=")
-        protocol, dot, option = target.rpartition(".")
+        protocol, dot, option = target.partition(".") if target.startswith("profile.") else target.rpartition(".")
         if not (equals and option) or (dot and not protocol):
             raise ConfigError(
                 f"--set {line}: expected OPTION=VALUE or PROTOCOL.OPTION=VALUE, such as raft.pre_vote=true"

@@ -57,7 +57,7 @@ def _closed_loop_rate(scenario: Scenario, geography: Geography) -> float:
 def _capacity(scenario: Scenario, geography: Geography) -> float:
     """The rate in ops/s that saturates a leader's CPU or network interface, or 0 if neither has a cost."""
     profile, replicas = find_profile(scenario.profile), len(geography.replicas)
-    busy_us = replicas * (profile.receive_us + profile.send_us) + profile.execute_us
+    busy_us = replicas * (profile.receive_us + profile.send_us) + profile.command_us()
     if profile.bandwidth_mbps:
         busy_us = max(busy_us, (replicas - 1) * 8 * scenario.workload.size / profile.bandwidth_mbps)
     return 1e6 / busy_us if busy_us else 0.0

@@ -1,23 +1,43 @@
 """Parses the scenario key ``profile``, which sets the CPU, network and disk costs of the simulated machines.
 
-Its value is the name of a shipped profile, the path of a TOML file, or a table of overrides.
+Its value is the name of a shipped profile, the path of a file, or a table of overrides. In a table, the key
+``sites.SITE.KEY`` is equivalent to nested tables.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
-from consensus_bench.experiments.config.toml import load_toml
-from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile, find_profile, profile_names
+from consensus_bench.contract.documents import read_document
+from consensus_bench.experiments.config.measured_disks import (
+    PERCENTILES_KEY,
+    format_percentiles,
+    measured_disk,
+    parse_percentiles,
+)
+from consensus_bench.experiments.config.toml import MAX_BYTES, parse_toml
+from consensus_bench.experiments.notices import warn_once
+from consensus_bench.simulation.percentiles import mean_ms
+from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile, find_profile, in_version_1, profile_names
+from consensus_bench.topology.deployment import matching_sites
+from consensus_bench.topology.matrix import Topology
 
+_VERSION: Final = 2
+"""The version of profile files. It changes with the values of the shipped profiles, on which a file builds."""
+_SCENARIO_VERSION: Final = 4
+"""The first version of scenario files with these values."""
+_SINCE_VERSION_2: Final = {"tcp_window_kb", "request_us", "batch_us", PERCENTILES_KEY, "sites"}
 _TEXTS: Final = ("base", "name", "source")
-COST_KEYS: Final = tuple(key for key in Profile.__struct_fields__ if key not in _TEXTS)
+COST_KEYS: Final = tuple(key for key in Profile.__struct_fields__ if key not in (*_TEXTS, PERCENTILES_KEY, "sites"))
+_MACHINE_KEYS: Final = (*COST_KEYS, PERCENTILES_KEY)
+_LOGNORMAL_KEYS: Final = ("fsync_ms", "fsync_cv")
+_SITES: Final = "sites."
 _RESOLUTION: Final = 0.001
 """The smallest nonzero cost. The simulator stores times in whole nanoseconds, and per-byte costs in picoseconds."""
 _MAXIMA: Final = {"fsync_cv": 10.0}
@@ -29,42 +49,35 @@ def parse_profile(given: Any) -> str | Profile:
     if isinstance(given, str):
         return given
     profile = _from_table(_as_table(given))
-    return profile.name if profile == _base(profile.name) else profile
+    names = (_base(profile.name).name, in_version_1(_base(profile.name).name))
+    return next((name for name in names if profile == find_profile(name)), profile)
 
 
 def resolved(given: Any) -> dict[str, Any]:
     """The profile as a table of all costs, independent of files and defaults."""
     profile = find_profile(given if isinstance(given, Profile) else parse_profile(given))
-    table = msgspec.structs.asdict(profile)
-    if profile.source == _source(profile):
-        del table["source"]
-    return table
+    source = {} if profile.source == _source(profile) else {"source": profile.source}
+    table = {"name": profile.name, **source, **_written({key: getattr(profile, key) for key in _MACHINE_KEYS})}
+    return table | {"sites": _site_tables(profile)} if profile.sites else table
 
 
 def inlined(given: Any, folder: Path = Path()) -> Any:
-    """Replace a file name in ``given`` with the file's content. Relative paths are tried in ``folder`` first."""
-    if isinstance(given, Mapping) and _is_path(given.get("base")):
-        return inlined(given["base"], folder) | {key: value for key, value in given.items() if key != "base"}
-    if not _is_path(given):
+    """Replace the file names in ``given`` with the files' content. Relative paths are tried in ``folder`` first."""
+    if _is_path(given):
+        return resolved(_from_file(given, folder)[0])
+    if not isinstance(given, Mapping):
         return given
-    path = Path(given).expanduser()
-    path = folder / path if (folder / path).exists() else path
-    table = load_toml(path, "a profile in TOML")
-    if isinstance(table.get("profile"), dict):  # a scenario file is accepted too
-        table = table["profile"] | {key: table[key] for key in COST_KEYS if key in table}
-    try:
-        if not table:
-            raise ConfigError("sets nothing; expected settings such as fsync_ms = 5")
-        return resolved(_from_table({"name": path.name, **table}))
-    except ConfigError as error:
-        raise ConfigError(f"{path}: {error}") from error
+    table = _with_site_files(given, folder)
+    if _is_path(table.get("base")):
+        return _merged(inlined(table.pop("base"), folder), table)
+    return table
 
 
 def overridden(base: Any, override: Any) -> Any:
     """Merge ``override`` into the profile ``base``. If ``override`` names a profile, it replaces ``base`` entirely."""
     if base is None or not isinstance(override, Mapping) or override.keys() & {"base", "name"}:
         return override
-    return {**_as_table(base), **override}
+    return _merged(_as_table(base), override)
 
 
 def rebased(given: Any, base: Any) -> Any:
@@ -74,6 +87,8 @@ def rebased(given: Any, base: Any) -> Any:
 
 def profile_flags(given: str | Profile) -> list[str]:
     """The flags that select this profile without any file."""
+    if isinstance(given, str) and given not in profile_names():
+        return ["--profile", given]
     profile = find_profile(given)
     base = _base(profile.name).name
     settings = _changes(profile) + [f"name={profile.name}"] * (profile.name != base)
@@ -82,8 +97,77 @@ def profile_flags(given: str | Profile) -> list[str]:
     return args if base == DEFAULT_PROFILE else ["--profile", base, *args]
 
 
+def at_replicas(profile: Profile, topology: Topology, replicas: Sequence[str]) -> Profile:
+    """Replace the names in ``profile.sites`` with the replicas that they match. A zone overrides its region."""
+    if not profile.sites:
+        return profile
+    matches = {name: matching_sites(topology, name, replicas) for name, _, _ in profile.sites}
+    for name in (name for name, found in matches.items() if not found):
+        raise ConfigError(f"profile.sites.{name}: no replica is there; the replicas are at {', '.join(replicas)}")
+    rows = sorted(profile.sites, key=lambda row: -len(matches[row[0]]))
+    sites = tuple((site, key, value) for name, key, value in rows for site in matches[name])
+    return msgspec.structs.replace(profile, sites=sites)
+
+
+# Files.
+
+
 def _is_path(given: Any) -> bool:
     return isinstance(given, Path) or (isinstance(given, str) and ("." in given or "/" in given))
+
+
+def _from_file(name: str | Path, folder: Path, for_site: bool = False) -> tuple[Profile, dict[str, Any] | None]:
+    """Read a profile. If the file is the measurement of a disk, also return the keys that it sets."""
+    path = Path(name).expanduser()
+    path = folder / path if (folder / path).exists() else path
+    text = read_document(path, "a profile in TOML, fio's output or a Prometheus histogram", MAX_BYTES)
+    try:
+        if disk := measured_disk(text):
+            return _from_table({"name": path.name, **disk}), disk
+    except ConfigError as error:
+        raise ConfigError(f"{path}: {error}") from error
+    table = parse_toml(text, path)
+    try:
+        return _from_toml(table, path, for_site), None
+    except ConfigError as error:
+        raise ConfigError(f"{path}: {error}") from error
+
+
+def _from_toml(table: dict[str, Any], path: Path, for_site: bool) -> Profile:
+    version, current = table.pop("version", None), _VERSION
+    if isinstance(table.get("profile"), dict):  # a scenario file is accepted too
+        table, current = table["profile"] | {key: table[key] for key in COST_KEYS if key in table}, _SCENARIO_VERSION
+    elif version is not None and (type(version) is not int or not 1 <= version <= _VERSION):
+        raise ConfigError(f"version = {version!r}: this release reads the profile formats 1 to {_VERSION}")
+    if not table:
+        raise ConfigError("sets nothing; expected settings such as fsync_ms = 5")
+    if for_site and "sites" in table:
+        raise ConfigError("is the profile of one site, so it cannot have the key sites")
+    table = {"name": path.name, **table}
+    profile = _from_table(_with_site_files(table, path.parent))
+    if table.keys() & _SINCE_VERSION_2 or (type(version) is int and version >= current):
+        return profile
+    base = table.get("base", _base(table["name"]).name)
+    former = _from_table({**table, "base": in_version_1(base)})
+    if version is None and former != profile:
+        warn_once(
+            f"{path} has no version, so it builds on {find_profile(in_version_1(base)).source}. "
+            f"Add `version = {current}` for the current values"
+        )
+    return former
+
+
+def _with_site_files(table: Mapping[str, Any], folder: Path) -> dict[str, Any]:
+    """Flatten ``table``, and replace each site's file with its keys. A measured disk sets only the fsync time."""
+    flat = _flat(table)
+    for key in [key for key in flat if key.startswith(_SITES) and key.endswith(".base") and _is_path(flat[key])]:
+        profile, disk = _from_file(flat.pop(key), folder, for_site=True)
+        values = disk or _written({name: getattr(profile, name) for name in _MACHINE_KEYS})
+        flat = _merged({key.removesuffix("base") + name: value for name, value in values.items()}, flat)
+    return flat
+
+
+# Tables.
 
 
 def _as_table(given: Any) -> Mapping[str, Any]:
@@ -96,27 +180,91 @@ def _as_table(given: Any) -> Mapping[str, Any]:
     return given
 
 
-def _from_table(table: Mapping[str, Any]) -> Profile:
-    for key, value in table.items():
-        if key not in (*_TEXTS, *COST_KEYS):
-            raise ConfigError(f"key 'profile.{key}' is unknown{did_you_mean(key, (*COST_KEYS, *_TEXTS))}")
-        if key in _TEXTS and not (isinstance(value, str) and value):
+def _flat(table: Mapping[str, Any]) -> dict[str, Any]:
+    """Replace the nested tables under ``sites`` with keys of the form ``sites.SITE.KEY``."""
+    flat = {key: value for key, value in table.items() if key != "sites"}
+    sites = table.get("sites", {})
+    if not isinstance(sites, Mapping):
+        raise ConfigError(f"profile.sites = {sites!r}: expected a table per site, as in [profile.sites.us-east-1]")
+    for site, values in sites.items():
+        own = values if isinstance(values, Mapping) else {"base": values}
+        flat |= {f"{_SITES}{site}.{key}": value for key, value in own.items()}
+    return {f"{key}.base" if key.startswith(_SITES) and key.count(".") == 1 else key: v for key, v in flat.items()}
+
+
+def _merged(base: Mapping[str, Any], override: Mapping[str, Any]) -> dict[str, Any]:
+    """Merge two tables. Percentiles of the fsync time replace its mean and variation, and the reverse."""
+    found, changes = _flat(base), _flat(override)
+    for key in changes:
+        site, dot, name = key.rpartition(".")
+        for replaced in {PERCENTILES_KEY: _LOGNORMAL_KEYS, "fsync_ms": (PERCENTILES_KEY,)}.get(name, ()):
+            found.pop(site + dot + replaced, None)
+    return found | changes
+
+
+def _from_table(given: Mapping[str, Any]) -> Profile:
+    table: dict[str, Any] = {}
+    sites: dict[str, dict[str, Any]] = {}
+    for key, value in _flat(given).items():
+        site, _, name = key.removeprefix(_SITES).rpartition(".") if key.startswith(_SITES) else ("", "", key)
+        known = (*_MACHINE_KEYS, "base") if site else (*_MACHINE_KEYS, *_TEXTS, "sites")
+        if name not in known or (key.startswith(_SITES) and not site):
+            raise ConfigError(f"key 'profile.{key}' is unknown{did_you_mean(name, known)}")
+        if name in _TEXTS and not (isinstance(value, str) and value):
             raise ConfigError(f"profile.{key} = {value!r}: expected a string")
+        (sites.setdefault(site, {}) if site else table)[name] = value
     base = find_profile(table["base"]) if "base" in table else _base(table.get("name", ""))
-    costs = {key: _cost(key, table[key]) for key in COST_KEYS if key in table}
-    profile = msgspec.structs.replace(base, name=table.get("name", base.name), **costs)
+    rows = tuple(row for site, values in sites.items() for row in _site_rows(site, values))
+    profile = msgspec.structs.replace(
+        base, name=table.get("name", base.name), sites=rows or msgspec.UNSET, **_costs(table, "profile")
+    )
+    if profile == base and "source" not in table:
+        return profile
     return msgspec.structs.replace(profile, source=table.get("source", _source(profile)))
 
 
-def _cost(key: str, given: Any) -> float:
+def _site_rows(site: str, table: Mapping[str, Any]) -> Iterator[tuple[str, str, Any]]:
+    if "base" in table:
+        table = _merged({key: getattr(find_profile(table["base"]), key) for key in COST_KEYS}, table)
+    costs = _costs(table, f"profile.{_SITES}{site}")
+    if "fsync_ms" in costs:
+        costs.setdefault(PERCENTILES_KEY, ())
+    return ((site, key, costs[key]) for key in _MACHINE_KEYS if key in costs)
+
+
+def _costs(table: Mapping[str, Any], where: str) -> dict[str, Any]:
+    """Parse the values of one machine. With percentiles, ``fsync_ms`` becomes their mean."""
+    costs = {key: _cost(f"{where}.{key}", table[key], _MAXIMA.get(key, 1e6)) for key in COST_KEYS if key in table}
+    if not (percentiles := parse_percentiles(table.get(PERCENTILES_KEY, ""))):
+        return costs
+    for key in costs.keys() & _LOGNORMAL_KEYS:
+        raise ConfigError(f"{where}: give either {key} or {PERCENTILES_KEY}")
+    return {**costs, PERCENTILES_KEY: percentiles, "fsync_ms": round(mean_ms(percentiles), 3), "fsync_cv": 0.0}
+
+
+def _cost(key: str, given: Any, maximum: float) -> float:
     try:
         value = float(str(given))
     except ValueError:
         value = math.nan
-    maximum = _MAXIMA.get(key, 1e6)
     if not (value == 0 or _RESOLUTION <= value <= maximum):
-        raise ConfigError(f"profile.{key} = {given!r}: must be 0 or a number between {_RESOLUTION} and {maximum:,.0f}")
+        raise ConfigError(f"{key} = {given!r}: must be 0 or a number between {_RESOLUTION} and {maximum:,.0f}")
     return value
+
+
+def _written(costs: Mapping[str, Any]) -> dict[str, Any]:
+    """The inverse of ``_costs``."""
+    if percentiles := costs.get(PERCENTILES_KEY):
+        others = {key: value for key, value in costs.items() if key not in _LOGNORMAL_KEYS}
+        return others | {PERCENTILES_KEY: format_percentiles(percentiles)}
+    return {key: value for key, value in costs.items() if key != PERCENTILES_KEY}
+
+
+def _site_tables(profile: Profile) -> dict[str, dict[str, Any]]:
+    tables: dict[str, dict[str, Any]] = {}
+    for site, key, value in profile.sites or ():
+        tables.setdefault(site, {})[key] = value
+    return {site: _written(costs) for site, costs in tables.items()}
 
 
 def _base(name: str) -> Profile:
@@ -124,11 +272,10 @@ def _base(name: str) -> Profile:
 
 
 def _changes(profile: Profile) -> list[str]:
-    base = _base(profile.name)
+    base, own = _base(profile.name), _written({key: getattr(profile, key) for key in _MACHINE_KEYS})
+    changed = {key: value for key, value in own.items() if value != getattr(base, key)}
     return [
-        f"{key}={value}".removesuffix(".0")
-        for key in COST_KEYS
-        if (value := getattr(profile, key)) != getattr(base, key)
+        f"{key}={value}".removesuffix(".0") for key, value in _flat({**changed, "sites": _site_tables(profile)}).items()
     ]
 
 

@@ -14,7 +14,7 @@ from consensus_bench.contract import ConfigError, Options, Replica, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol, is_hosted, make_options, protocol_names
 from consensus_bench.experiments.config.host_faults import check_host_faults
 from consensus_bench.experiments.config.memory_limit import check_size
-from consensus_bench.experiments.config.profile_tables import COST_KEYS
+from consensus_bench.experiments.config.profile_tables import COST_KEYS, at_replicas
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, MIN_REPLICAS, Scenario, type_hints
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.notices import warn_once
@@ -144,7 +144,7 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
     check_admin_commands(faults, entries)
     if scenario.nemesis is not None:
         scenario.nemesis.validate(len(sites), scenario.duration)
-    profile = find_profile(scenario.profile)
+    profile = at_replicas(find_profile(scenario.profile), selected, sites)
     for warning in ineffective_options(scenario, entries):
         warn_once(warning)
     return Setup(

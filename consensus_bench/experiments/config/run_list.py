@@ -59,7 +59,7 @@ def leader_capacity(profile: Profile, replicas: int, size: int) -> float | None:
 
     Per operation, the leader receives a request and n - 1 acknowledgements, and sends n - 1 entries and a response.
     """
-    cpu_us = replicas * (profile.receive_us + profile.send_us) + profile.execute_us
+    cpu_us = replicas * (profile.receive_us + profile.send_us) + profile.command_us()
     entry = FRAME_BYTES + 50 + size
     loads = ((replicas - 1, profile.bandwidth_mbps), (1, profile.link_mbps), (1, profile.disk_mbps))
     transfers_us = [copies * 8 * entry / mbps for copies, mbps in loads if mbps]

@@ -28,7 +28,11 @@ def to_toml(data: Mapping[str, Any]) -> str:
 
 def load_toml(path: Path, expected: str) -> dict[str, Any]:
     """Parse ``path`` or raise ``ConfigError``. ``expected`` describes the content for the error message."""
-    text = read_document(path, expected, MAX_BYTES)
+    return parse_toml(read_document(path, expected, MAX_BYTES), path)
+
+
+def parse_toml(text: str, path: Path) -> dict[str, Any]:
+    """Parse the ``text`` of the file ``path`` or raise ``ConfigError``."""
     if _DEEP_KEY.search(text):
         raise too_deep(path)
     try:

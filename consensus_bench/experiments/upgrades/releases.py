@@ -33,13 +33,13 @@ FORMER_DEFAULTS: Final[dict[str, OptionTables]] = {
 _ADDED_COSTS: Final = dict.fromkeys(("byte_ns", "dependency_us", "conflict_us", "backlog_ms"), 0.0)
 _FORMER_PROFILES: Final = {
     "m5-large": {"base": "t2-small", "backlog_ms": 0.0},
-    "sosp13-large": {"base": "sosp13-large", "receive_us": 2.97, "send_us": 2.97, "execute_us": 7.1, **_ADDED_COSTS},
+    "sosp13-large": {"base": "sosp13-large@1", "receive_us": 2.97, "send_us": 2.97, "execute_us": 7.1, **_ADDED_COSTS},
 }
 
 
 def former_profile(name: Any) -> Any:
     """The definition that the profile ``name`` had in both releases."""
-    return _FORMER_PROFILES.get(name, name) if isinstance(name, str) else name
+    return _FORMER_PROFILES.get(name.removesuffix("@1"), name) if isinstance(name, str) else name
 
 
 def default_values(protocol: type[Replica]) -> dict[str, Any]:

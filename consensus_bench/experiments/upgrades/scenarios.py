@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.registry import display_name, find_protocol
+from consensus_bench.experiments.upgrades.machines import recorded_profile, with_former_machines
 from consensus_bench.experiments.upgrades.releases import (
     FIRST,
     FORMER_DEFAULTS,
@@ -27,11 +28,12 @@ from consensus_bench.experiments.upgrades.releases import (
     inherited,
 )
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
-from consensus_bench.simulation.profiles import DEFAULT_PROFILE
+from consensus_bench.simulation.profiles import DEFAULT_PROFILE, in_version_1
 
 VERSION: Final = 4
 """Version 1 is the format without the key ``version``. Version 2 records the defaults. Version 3 lists the kinds of a
-nemesis, and has the ``workload`` keys that say how to read a trace. Version 4 has ``route``."""
+nemesis, and has the ``workload`` keys that say how to read a trace. Version 4 has ``route``, version 2
+of the shipped profiles, and preloaded YCSB records."""
 
 _ALWAYS_SAVED: Final = {
     "client_sites",
@@ -71,7 +73,7 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
 
 def _from_version_3(data: Mapping[str, Any]) -> dict[str, Any]:
     """Add the settings that versions 1 to 3 implied. An election study has no clients."""
-    return dict(data) if data.get("kind") == "elections" else {"route": "direct", **data}
+    return dict(data) if data.get("kind") == "elections" else {"route": "direct", **with_former_machines(data)}
 
 
 def versioned(data: Mapping[str, Any], protocols: Iterable[str]) -> dict[str, Any]:
@@ -137,8 +139,9 @@ def upgrade_scenario(
 def recorded_scenario(manifest: Mapping[str, Any]) -> dict[str, Any]:
     """Return the scenario in ``manifest``, with its route and the kinds of its nemesis even if it omits them."""
     scenario = manifest.get("scenario", {})
-    if scenario and manifest.get("kind") != "elections":  # since version 4, every manifest records the route
-        scenario = _from_version_3(scenario)
+    # Since version 4, every manifest of a scenario with clients records the route.
+    if scenario and "route" not in scenario and manifest.get("kind") not in ("elections", "reproduce"):
+        scenario = _from_version_3(scenario) | recorded_profile(scenario)
     return with_nemesis_kinds({**scenario, "nemesis": {}} if _omits_nemesis(manifest) else scenario)
 
 
@@ -215,7 +218,7 @@ def with_current_profile(data: Mapping[str, Any]) -> dict[str, Any]:
             return [*map(renamed, value)]
         if isinstance(value, dict):
             return {key: renamed(inner) if key == "profile" else inner for key, inner in value.items()}
-        return former_profile(value)["base"] if value == DEFAULT_PROFILE else value
+        return former_profile(value)["base"] if value in (DEFAULT_PROFILE, in_version_1(DEFAULT_PROFILE)) else value
 
     found = {key: renamed(value) if key in ("vary", "points") else value for key, value in data.items()}
     if data.get("kind") != "elections":

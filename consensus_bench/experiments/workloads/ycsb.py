@@ -94,6 +94,7 @@ def parse_ycsb(text: str, file: str) -> tuple[Workload, list[str]]:
         clients=properties.count("threadcount", Workload().clients, 1_000_000),
         rate=properties.number("target", 0, 1e7),
         size=size,
+        preloaded=True,
         **_operation_mix(properties),
         **_key_distribution(properties),
     )

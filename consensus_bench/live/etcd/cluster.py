@@ -18,6 +18,7 @@ from typing import Final
 import msgspec
 
 from consensus_bench.contract import Command, ConfigError
+from consensus_bench.experiments.notices import warn_once
 from consensus_bench.live.cluster import LiveCluster
 from consensus_bench.live.etcd.binary import Binary, environment, option_flags
 from consensus_bench.live.etcd.gateway import MAX_CONNECTIONS, Gateway, RequestFailed
@@ -34,6 +35,8 @@ _LOG_EVENTS: Final = {
     "is starting a new election": "suspected",
     "stepped down to follower since quorum is not active": "suspected",
 }
+_MAX_PRELOADED_BYTES: Final = 20_000_000
+"""Loading more across an emulated WAN would outlast the start-up timeout."""
 _RETRY_S: Final = 0.05
 _READ_BACKOFF_S: Final = 0.025
 """The default wait between retries in etcd's client/v3/options.go."""
@@ -73,6 +76,8 @@ class EtcdCluster(LiveCluster):
             self.tasks.spawn(self._serve_proxy(member))
             self.launch(member)
         await until(lambda: len(self.serving) == len(self.members) and self.elections)
+        if self.settings.workload.preloaded:
+            await self._preload(self.settings.workload.records, self.settings.workload.size)
         wanted = self.settings.first_leader
         while wanted is not None and (leader := self.elections[-1][1]) != wanted:
             with suppress(RequestFailed, TimeoutError):
@@ -88,6 +93,19 @@ class EtcdCluster(LiveCluster):
         self.clock.epoch_ns = monotonic_ns()
         self.elections, self.suspicions = [(0, self.elections[-1][1])], []
         self.facts.clear()
+
+    async def _preload(self, records: int, size: int) -> None:
+        """Run YCSB's load phase."""
+        loaded = min(records, _MAX_PRELOADED_BYTES // max(size, 1000))
+        if loaded < records:
+            warn_once(f"etcd is preloaded with only {loaded:,} of the {records:,} records; the others read as empty")
+        while True:
+            try:
+                return await self._gateways[self.elections[-1][1]].preload(loaded, size)
+            except RequestFailed as error:
+                if error.is_permanent:
+                    raise ConfigError(f"etcd refuses the preloaded records: {error}") from error
+            await asyncio.sleep(_RETRY_S)
 
     async def _await_leader(self, gateway: Gateway) -> None:
         """Wait until a member knows the new leader. Before that, its proposals could be dropped."""

@@ -14,6 +14,7 @@ from consensus_bench.simulation.operations import NEVER
 
 MAX_CONNECTIONS: Final = 1024
 _VALUE_BYTES: Final = 8
+_MAX_TRANSACTION_OPS, _MAX_TRANSACTION_BYTES = 128, 1 << 20
 # gRPC status codes; api/v3rpc/rpctypes/error.go assigns them to etcd's errors.
 _INVALID_ARGUMENT, _PERMISSION_DENIED, _RESOURCE_EXHAUSTED, _UNAVAILABLE, _DATA_LOSS = 3, 7, 8, 14, 15
 
@@ -54,7 +55,8 @@ class Gateway:
     async def execute(self, command: Command) -> int:
         """Run a get as a linearizable range request, a put as a put, and a swap as a put with ``prev_kv``.
 
-        Returns the value that a get read or a swap replaced. The result is ``NEVER`` for a put or a missing key.
+        Returns the value that a get read or a swap replaced. The result is ``NEVER`` for a put or a missing key,
+        and for a preloaded record, which holds 0.
         """
         key = str(command.key).encode()
         if command.kind == "get":
@@ -62,7 +64,15 @@ class Gateway:
         else:
             value = command.value.to_bytes(_VALUE_BYTES).ljust(command.size, b"\0")
             pair = (await self.call("kv/put", key=key, value=value, prev_kv=command.kind == "swap")).get("prev_kv")
-        return int.from_bytes(b64decode(pair["value"])[:_VALUE_BYTES]) if pair else NEVER
+        return (pair and int.from_bytes(b64decode(pair["value"])[:_VALUE_BYTES])) or NEVER
+
+    async def preload(self, records: int, size: int) -> None:
+        """Store zeros under the first ``records`` keys, in transactions within etcd's default limits."""
+        value = bytes(max(size, _VALUE_BYTES))
+        step = max(1, min(_MAX_TRANSACTION_OPS, _MAX_TRANSACTION_BYTES // len(value)))
+        for first in range(0, records, step):
+            keys = range(first, min(first + step, records))
+            await self.call("kv/txn", success=[{"request_put": {"key": str(k).encode(), "value": value}} for k in keys])
 
     async def call(self, method: str, **fields: Any) -> Any:
         """POST to ``/v3/METHOD`` and return the decoded response. Fields of type bytes are sent as base64."""

@@ -106,7 +106,7 @@ def _time(scenario: dict[str, Any]) -> str:
 
 
 def _machines(profile: dict[str, Any]) -> str:
-    costs = {key: f"{value:g}" for key, value in profile.items() if value and not isinstance(value, str)}
+    costs = {key: f"{value:g}" for key, value in profile.items() if value and isinstance(value, int | float)}
     return f"{profile['name']}: {_key_values(costs) or 'no overhead'}. Source: {profile['source']}"
 
 
