@@ -14,6 +14,8 @@ from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario, resolve_paths
 from consensus_bench.experiments.elections import run as elections
 from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.notices import warn_once
+from consensus_bench.experiments.upgrades.scenarios import without_version
 from consensus_bench.reproduce.experiment import Case, Experiment, Kind, convert, error_prefix
 from consensus_bench.topology.deployment import matching_sites
 
@@ -51,7 +53,11 @@ def prepare_case(key: str, case: Case, experiment: Experiment, path: Path) -> Ta
     """Resolve a case of the experiment in the file ``path``. Raises ``ConfigError`` if it cannot run."""
     kind = case.kind or experiment.kind
     with error_prefix(f"{path}: case {case.name!r}"):
-        data = _with_paths(_overlay(experiment.scenario, case.scenario), path)
+        data = _overlay(experiment.scenario, case.scenario)
+        if experiment.version == 1 and kind != "elections" and "route" not in data:
+            warn_once(f"{path} has version = 1, so the route and profiles of earlier releases apply")
+            data = without_version({"version": 3, **data})
+        data = _with_paths(data, path)
         if kind == "elections":
             prepared = elections.prepare(convert(data, elections.Elections))
             return Task(key, kind, prepared, {name: (name, None) for name in case.published}, 0)

@@ -13,7 +13,8 @@ import msgspec
 from consensus_bench.contract import ConfigError, did_you_mean, readable_error
 from consensus_bench.experiments.config.toml import load_toml
 
-VERSION: Final = 1
+VERSION: Final = 2
+"""Version 2 has ``evidence`` and ``network``, and its scenarios have the defaults of scenario format 4."""
 SHIPPED: Final = Path(__file__).parent / "published"
 
 Kind: TypeAlias = Literal["compare", "failover", "elections"]
@@ -33,6 +34,14 @@ MEASURES: Final[dict[Kind, dict[str, str]]] = {
     "elections": {f"election_{name}_ms": "failover" for name in ("mean", "p10", "p50", "p90", "p99", "p999")},
 }
 """For each kind of run, maps its metrics to the ``Tolerance`` field that applies, or to "exact"."""
+MEASURED: Final = {"wan": "WAN latency", "lan": "LAN latency", "failover": "Failover", "throughput": "Throughput"}
+"""The categories of measurements on real systems. Only these count toward the total."""
+NOT_MEASURED: Final = {
+    "simulation": "Other simulators",
+    "exact": "Yes-or-no outcomes",
+    "estimate": "Rules of thumb",
+    "unverified": "Unverified",
+}
 
 
 class Tolerance(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -71,6 +80,8 @@ class Experiment(msgspec.Struct, frozen=True, kw_only=True):
     source: Text
     description: str = ""
     verified: bool = True
+    evidence: Literal["measurement", "simulation", "estimate"] = "measurement"
+    network: Literal["wan", "lan"] = "wan"
     kind: Kind = "compare"
     scenario: dict[str, Any] = {}
     tolerance: Tolerance = Tolerance()
@@ -79,13 +90,37 @@ class Experiment(msgspec.Struct, frozen=True, kw_only=True):
 
     def tolerance_of(self, case: Case, quantity: str) -> float:
         """Return the relative tolerance of a quantity, which is 0 for a yes-or-no outcome."""
-        group = MEASURES[case.kind or self.kind][quantity.partition("@")[0]]
+        group = self._group(case, quantity)
         return 0.0 if group == "exact" else float(getattr(self.tolerance, group))
+
+    def category_of(self, case: Case, quantity: str) -> str:
+        """Return the entry of ``MEASURED`` or ``NOT_MEASURED`` under which a quantity is counted."""
+        group = self._group(case, quantity)
+        if not self.verified:
+            return NOT_MEASURED["unverified"]
+        if group == "exact":
+            return NOT_MEASURED[group]
+        if self.evidence != "measurement":
+            return NOT_MEASURED[self.evidence]
+        return MEASURED[self.network if group == "latency" else group]
+
+    def _group(self, case: Case, quantity: str) -> str:
+        return MEASURES[case.kind or self.kind][quantity.partition("@")[0]]
 
 
 def shipped() -> dict[str, Path]:
     """Return the files of the shipped experiments by name."""
     return {path.stem: path for path in sorted(SHIPPED.glob("*.toml"))}
+
+
+def classified(name: str, experiment: Experiment) -> Experiment:
+    """Add ``evidence`` and ``network`` to the copy of a shipped experiment that an earlier release saved."""
+    if experiment.version > 1 or name not in shipped():
+        return experiment
+    current = read_experiment(shipped()[name])
+    if current.title != experiment.title:
+        return experiment
+    return msgspec.structs.replace(experiment, evidence=current.evidence, network=current.network)
 
 
 def find_experiment(name: str) -> Path:
@@ -114,8 +149,8 @@ def read_experiment(path: Path) -> Experiment:
     with error_prefix(str(path)):
         if not (tables := data.get("case")) or not isinstance(tables, list):
             raise ConfigError("an experiment needs at least one [[case]] table")
-        if data.get("version") != VERSION:
-            raise ConfigError(f"version is {data.get('version', 'missing')!r}; this release reads version = {VERSION}")
+        if data.get("version") not in range(1, VERSION + 1):
+            raise ConfigError(f"version is {data.get('version', 'missing')!r}; this release reads 1 to {VERSION}")
         experiment, cases = convert({**data, "case": []}, Experiment), {}
         for number, table in enumerate(tables, 1):
             with error_prefix(f"case {number}"):

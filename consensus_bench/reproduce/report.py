@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from statistics import median
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 
@@ -15,13 +16,15 @@ from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.page import MISSING, Section, Table, print_lines, print_section, print_table
 from consensus_bench.report.common.style import PANEL, drawing, save
 from consensus_bench.report.common.write import write_page
-from consensus_bench.reproduce.experiment import MEASURES, Experiment
+from consensus_bench.reproduce.experiment import MEASURED, MEASURES, NOT_MEASURED, Experiment, classified
 from consensus_bench.reproduce.figures import UNITS, deviation_plot, parity_plot, unit_of
 from consensus_bench.reproduce.values import DEFINITIONS, TABLE, Value, compare_values
 
 if TYPE_CHECKING:
     from pandas import DataFrame
     from rich.console import Console
+
+_SCORES: Final = ("Not fitted", "Median error", "Fitted")
 
 
 class Reproduction(Folder):
@@ -30,7 +33,8 @@ class Reproduction(Folder):
     def __init__(self, folder: Path) -> None:
         super().__init__(folder, read_manifest(folder) or {})
         try:
-            self.experiments = msgspec.json.decode((folder / DEFINITIONS).read_bytes(), type=dict[str, Experiment])
+            saved = msgspec.json.decode((folder / DEFINITIONS).read_bytes(), type=dict[str, Experiment])
+            self.experiments = {name: classified(name, experiment) for name, experiment in saved.items()}
             self.compared = compare_values(self.experiments, self.manifest)
         except (OSError, KeyError, ValueError, msgspec.MsgspecError) as error:
             raise ConfigError(f"{folder}: {DEFINITIONS} or the manifest is missing or damaged; run it again") from error
@@ -58,18 +62,41 @@ class Reproduction(Folder):
 
     def summary_section(self) -> Section:
         """Return the summary: how many values are within tolerance."""
-        verified = [value for value in self.compared if self.experiments[value.experiment].verified]
-        rows = [
-            [name + " (unverified)" * (not experiment.verified), *_scores(self.of(name))]
-            for name, experiment in self.experiments.items()
-        ]
         text = ["A fitted value was used to calibrate the simulator, so it is not a prediction."]
-        if predictions := [value for value in verified if not value.fitted]:
-            text.insert(0, f"{score(predictions)} values that were not fitted are within tolerance.")
-        if len(verified) < len(self.compared):
-            text.append("Unverified values could not be checked against their source and are not in the total.")
-        table = Table("Values within tolerance", ["Experiment", "Not fitted", "Fitted"], rows)
-        return Section("summary", "Summary", text, headline=[table], notes=[f"Command: {self.manifest['command']}"])
+        if predictions := [value for value in self.compared if value.measured and not value.fitted]:
+            text.insert(
+                0, f"{score(predictions)} measurements of real systems that were not fitted are within tolerance."
+            )
+        if not all(value.measured for value in self.compared):
+            text.append("Other references are counted separately: agreement with them says less about real systems.")
+        tables = [table for table in self.category_tables() if table.rows]
+        notes = [f"Command: {self.manifest['command']}"]
+        return Section("summary", "Summary", text, [self.experiment_table()], headline=tables, notes=notes)
+
+    def category_tables(self) -> list[Table]:
+        """Return the values within tolerance by category: first for real systems, then for other references."""
+        measured, others = (
+            [
+                [category, *_scores(values)]
+                for category in categories.values()
+                if (values := [value for value in self.compared if value.category == category])
+            ]
+            for categories in (MEASURED, NOT_MEASURED)
+        )
+        if len(measured) > 1:
+            measured.append(["Total", *_scores([value for value in self.compared if value.measured])])
+        return [
+            Table("Values within tolerance: real systems", ["Measurement", *_SCORES], measured),
+            Table("Values within tolerance: other references", ["Reference", *_SCORES], others),
+        ]
+
+    def experiment_table(self) -> Table:
+        """Return the values within tolerance by experiment and category."""
+        groups: dict[tuple[str, str], list[Value]] = {}
+        for value in self.compared:
+            groups.setdefault((value.experiment, value.category), []).append(value)
+        rows = [[*key, *_scores(values)] for key, values in groups.items()]
+        return Table("Values within tolerance, by experiment", ["Experiment", "Reference", *_SCORES], rows, texts=2)
 
 
 def score(values: Sequence[Value]) -> str:
@@ -78,7 +105,10 @@ def score(values: Sequence[Value]) -> str:
 
 
 def _scores(values: Sequence[Value]) -> list[str]:
-    return [score([value for value in values if value.fitted == fitted]) for fitted in (False, True)]
+    """Return the cells of the columns ``_SCORES``."""
+    predicted, fitted = [v for v in values if not v.fitted], [v for v in values if v.fitted]
+    errors = [abs(v.deviation) for v in predicted if unit_of(v) and v.deviation is not None]
+    return [score(predicted), f"{100 * median(errors):.1f} %" if errors else "", score(fitted)]
 
 
 def _number(number: float | None, unit: str) -> str:

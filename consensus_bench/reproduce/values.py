@@ -10,7 +10,7 @@ import msgspec
 
 from consensus_bench.contract.output import writing
 from consensus_bench.experiments.runs.tables import write_csv
-from consensus_bench.reproduce.experiment import Experiment
+from consensus_bench.reproduce.experiment import MEASURED, Experiment
 
 TABLE: Final = "reproduce.csv"
 DEFINITIONS: Final = "experiments.json"
@@ -22,7 +22,7 @@ class Value(NamedTuple):
     """One published value with its simulated counterpart.
 
     ``fitted`` means that the value was used to calibrate the simulator. ``cause`` is the explanation to show if the
-    simulated value is outside the tolerance.
+    simulated value is outside the tolerance. ``category`` is the kind of reference, such as "WAN latency".
     """
 
     experiment: str
@@ -33,11 +33,17 @@ class Value(NamedTuple):
     tolerance: float
     fitted: bool
     cause: str
+    category: str = ""
 
     @property
     def quantity(self) -> str:
         """The name in reproduce.csv."""
         return f"{self.case}: {self.measure}"
+
+    @property
+    def measured(self) -> bool:
+        """Whether the published value is a number that was measured on a real system."""
+        return self.category in MEASURED.values()
 
     @property
     def deviation(self) -> float | None:
@@ -64,7 +70,10 @@ def compare_values(experiments: Mapping[str, Experiment], manifest: Mapping[str,
                 simulated = result.get("values", {}).get(quantity)
                 tolerance, fitted = experiment.tolerance_of(case, quantity), case.is_fitted(quantity)
                 reason = cause or (NO_VALUE if simulated is None else "No cause is recorded.")
-                values.append(Value(name, case.name, quantity, float(published), simulated, tolerance, fitted, reason))
+                category = experiment.category_of(case, quantity)
+                values.append(
+                    Value(name, case.name, quantity, float(published), simulated, tolerance, fitted, reason, category)
+                )
     return values
 
 

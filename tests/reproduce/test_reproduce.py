@@ -36,7 +36,7 @@ def in_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def write(*cases: dict[str, Any], path: str = "mine.toml", **keys: Any) -> list[str]:
     tables = [{"name": f"c{n}", "published": {"commit_p50_ms@CA": 80}, **case} for n, case in enumerate(cases)]
-    data = {"version": 1, "title": "t", "source": "s", "scenario": SCENARIO, "case": tables, **keys}
+    data = {"version": 2, "title": "t", "source": "s", "scenario": SCENARIO, "case": tables, **keys}
     Path(path).write_text(tomli_w.dumps(data), encoding="utf-8")
     return [path]
 
@@ -91,7 +91,8 @@ def test_tolerance_is_inclusive_and_relative(published: float, value: float | No
 @pytest.mark.parametrize(
     ("case", "keys", "cause"),
     [
-        ({}, {"version": 2}, "version"),
+        ({}, {"version": 3}, "version"),
+        ({}, {"evidence": "hearsay"}, "evidence"),
         ({}, {"case": []}, "case"),
         ({}, {"tolerance": {"latency": 10}}, "tolerance.latency"),
         ({"fited": True}, {}, "fitted"),
@@ -179,6 +180,32 @@ def test_a_miss_is_reported_with_its_cause_as_text() -> None:
     assert "<b>[/red]" in result.stdout
     assert "&lt;b&gt;[/red]" in Path("out/report.html").read_text(encoding="utf-8")
     assert Path("out/figures/experiment-1.png").exists()
+
+
+def test_only_measurements_of_real_systems_count_toward_the_total() -> None:
+    published = {"commit_p50_ms@CA": 85, "commit_p50_ms@VA": 85, "throughput_ops@CA": 12, "available": True}
+    case = {"published": published, "fitted": ["throughput_ops@CA"]}
+    kinds = {"wan": {}, "lan": {"network": "lan"}, "model": {"evidence": "simulation"}, "lost": {"verified": False}}
+    names = [name for stem, keys in kinds.items() for name in write(case, path=f"{stem}.toml", **keys)]
+    measured, others = Reproduction(reproduce(names, "out", 1).path).category_tables()
+    assert measured.rows == [
+        ["WAN latency", "1 of 2", "50.0 %", ""],
+        ["LAN latency", "1 of 2", "50.0 %", ""],
+        ["Throughput", "", "", "2 of 2"],
+        ["Total", "2 of 4", "50.0 %", "2 of 2"],
+    ]
+    counts = {"Other simulators": "1 of 2", "Yes-or-no outcomes": "3 of 3", "Unverified": "2 of 3"}
+    assert {row[0]: row[1] for row in others.rows} == counts
+
+
+def test_a_file_of_version_1_keeps_its_route_and_machines() -> None:
+    found = []
+    for version in (1, 2):
+        (name,) = write({"scenario": {"profile": "m5-large"}}, version=version)
+        experiment = read_experiment(Path(name))
+        setup: Any = prepare_case("", experiment.cases[0], experiment, Path(name)).settings
+        found.append((setup.scenario.route, setup.profile.execute_us > 0))
+    assert found == [("direct", False), ("nearest", True)]
 
 
 def test_without_arguments_the_experiments_are_listed() -> None:
