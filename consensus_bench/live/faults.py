@@ -31,6 +31,8 @@ def check_supported(faults: Iterable[Fault]) -> None:
             problem = f"{fault.kind} cannot be injected live; choose crash, pause or partition"
         elif isinstance(fault, Crash) and fault.disk != "keep":
             problem = f"disk={fault.disk} cannot be injected live"
+        elif isinstance(fault, Crash) and fault.connections != "silent":
+            problem = f"connections={fault.connections} is available only in simulation"
         elif fault.when:
             problem = "the trigger 'when' is not available live; give a time"
         else:

@@ -15,6 +15,7 @@ from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.workloads.sources import with_default_clients
 from consensus_bench.live.etcd.binary import ETCD, MODEL, Binary, find_etcd, option_flags
 from consensus_bench.live.faults import check_supported
+from consensus_bench.topology.closed_forms import ROUTES
 
 MAX_VALUE_BYTES: Final = 1 << 20
 """The largest value that a live run may write. By default, etcd rejects requests above 1.5 MiB."""
@@ -61,6 +62,7 @@ def prepare_live(
         data = merged(_with_etcd_timeouts(file, given, list(etcd)), changes)
         data["protocols"] = [f"{etcd_labels[entry]}={MODEL}" if entry in etcd_labels else entry for entry in given]
     data |= {"load_rates": [], "conflict_levels": [], "jobs": data.get("jobs") or 1}
+    data["route"] = _route(data.get("route"), only_etcd=bool(given) and len(etcd_labels) == len(given))
     data = {"name": "live", "seeds": 1, **data}
     if is_failover(file) or changes.keys() & {"faults", "at", "restart_after"}:
         setup = prepare_failover(_with_fault_time(data), where)
@@ -85,6 +87,20 @@ def _reject_unsupported(data: Mapping[str, Any]) -> None:
     for key in ("nemesis", "processes", "precision"):
         if data.get(key) not in (None, 0, [], ()):
             raise ConfigError(f"{key}: is available only in simulation")
+
+
+def _route(wanted: Any, only_etcd: bool) -> Any:
+    """Return the route that the live replicas take, so that the simulation takes it too.
+
+    An etcd member responds to its own clients, and the replicas of this package respond directly. A malformed value is
+    left for ``make_scenario`` to report.
+    """
+    if wanted is not None and wanted not in ROUTES:
+        return wanted
+    route = "nearest" if only_etcd else "direct"
+    if wanted not in (None, route):
+        warn_once(f"route '{wanted}' cannot run live; the live and the simulated runs use '{route}'")
+    return route
 
 
 def _protocols(data: Mapping[str, Any]) -> list[str]:

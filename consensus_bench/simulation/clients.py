@@ -13,6 +13,7 @@ from consensus_bench.simulation.events import Alarm, Incarnation, Response
 from consensus_bench.simulation.network import Link
 from consensus_bench.simulation.operations import KIND_CODES, NEVER
 from consensus_bench.simulation.randomness import plain_stream
+from consensus_bench.simulation.routes import NO_LEADER
 from consensus_bench.simulation.workload import Operation, arrivals_ns, operations
 from consensus_bench.simulation.world_state import WorldState
 
@@ -21,16 +22,19 @@ START_WITHIN_NS = 100_000_000
 
 
 class _Request:
-    """An operation in flight. ``contact`` indexes ``ClientSite.contacts`` and selects the replica to send it to."""
+    """An operation in flight. ``contact`` indexes ``contacts`` and selects the replica to send it to."""
 
-    __slots__ = ("attempts", "command", "contact", "due_ns", "sent_ns")
+    __slots__ = ("attempts", "command", "contact", "contacts", "due_ns", "refusals", "replaced", "sent_ns")
 
-    def __init__(self, command: Command, due_ns: int, contact: int) -> None:
+    def __init__(self, command: Command, due_ns: int, contacts: tuple[int, ...], contact: int) -> None:
         self.command = command
         self.due_ns = due_ns
         self.sent_ns = due_ns
         self.contact = contact
+        self.contacts = contacts
         self.attempts = 1
+        self.refusals = 0  # closed connections since the last timeout
+        self.replaced = 0  # its queued deadlines that no longer apply
 
 
 class Client:
@@ -39,7 +43,7 @@ class Client:
     An open-loop workload uses one client per site, which can have many operations in flight.
     """
 
-    __slots__ = ("contact", "enabled", "idle", "number", "pending", "sequence", "site", "stream")
+    __slots__ = ("contact", "contacts", "enabled", "idle", "leader", "number", "pending", "sequence", "site", "stream")
 
     def __init__(self, number: int, site: ClientSite, stream: Iterator[Operation]) -> None:
         self.number = number
@@ -48,8 +52,15 @@ class Client:
         self.sequence = 0
         self.enabled = True  # false while a user process has disabled this client to reduce the load
         self.idle = False  # a closed-loop client that is suspended
-        self.contact = 0  # index into the site's contacts; advances after a timeout
+        first_leader = site.world.settings.first_leader
+        self.leader = first_leader if site.world.follows_leader and first_leader is not None else NO_LEADER
+        self.contacts = site.starting_at(self.leader)
+        self.contact = 0  # index into the contacts; advances after a timeout
         self.pending: dict[int, _Request] = {}
+
+    def follow(self, leader: int) -> None:
+        """Send new requests to ``leader`` first, or to the nearest replica if it is ``NO_LEADER``."""
+        self.leader, self.contacts, self.contact = leader, self.site.starting_at(leader), 0
 
     def oldest_in_flight(self) -> int:
         """Return the lowest sequence number in flight or, if there is none, the next one to be issued."""
@@ -59,7 +70,8 @@ class Client:
 class ClientSite:
     """The clients of one site, and their links to every replica.
 
-    ``contacts`` lists the replicas in the order in which the clients try them, starting with the nearest.
+    ``contacts`` lists the replicas in the order in which the clients try them, starting with the nearest. Under the
+    route "leader", each client moves the leader that it knows to the front.
     """
 
     __slots__ = ("alive", "contacts", "incarnation", "index", "links", "population", "response_callback", "world")
@@ -75,9 +87,15 @@ class ClientSite:
         self.incarnation = Incarnation(-1)
         self.alive = True
 
+    def starting_at(self, leader: int) -> tuple[int, ...]:
+        """Return ``contacts`` with ``leader`` first."""
+        if leader == NO_LEADER:
+            return self.contacts
+        return (leader, *[replica for replica in self.contacts if replica != leader])
+
     def send(self, request: _Request, now: int) -> None:
         """Send a request to its current replica. CPU and NIC time at the client are not modelled."""
-        self.links[self.contacts[request.contact]].unsynced.send(self.incarnation, now, request.command)
+        self.links[request.contacts[request.contact]].unsynced.send(self.incarnation, now, request.command)
 
     def on_response(self, event: Response) -> None:
         """Record the first response to an operation and ignore duplicates."""
@@ -86,9 +104,14 @@ class ClientSite:
         command = event.command
         population = self.population
         client = population.clients[command.client]
+        if event.refused:
+            population.refused(client, command.sequence, event.sender.me)
+            return
         request = client.pending.pop(command.sequence, None)
         if request is None:
             return
+        if event.leader != client.leader:
+            client.follow(event.leader)
         now = event.arrive_ns
         result = event.result
         path = self.world.paths.pop((command.client, command.sequence), 0)
@@ -176,9 +199,9 @@ class Population:
         command = Command(client.number, client.sequence, kind, key, value, size)
         if size != self.world.workload.size and kind != "get":
             self.world.transfers.value_sizes[value] = size
-        if client.contact and self.world.reachable(client.site.index, client.site.contacts[0]):
+        if client.contact and self.world.reachable(client.site.index, client.contacts[0]):
             client.contact = 0
-        request = client.pending[client.sequence] = _Request(command, due_ns, client.contact)
+        request = client.pending[client.sequence] = _Request(command, due_ns, client.contacts, client.contact)
         client.site.send(request, due_ns)
         deadlines = self._deadlines
         if not deadlines:
@@ -220,8 +243,12 @@ class Population:
             request = client.pending.get(sequence)
             if request is None:
                 deadlines.popleft()
+            elif request.replaced:
+                deadlines.popleft()
+                request.replaced -= 1
             elif deadline <= now:
                 deadlines.popleft()
+                request.refusals = 0
                 self._retry(client, request, now)
                 deadlines.append((now + self.world.client_timeout_ns, client, sequence))
             else:
@@ -229,11 +256,37 @@ class Population:
                 return
 
     def _retry(self, client: Client, request: _Request, now: int) -> None:
-        """Retry at the next replica in ``contacts``. New requests also go there while the nearest is unreachable."""
+        """Retry at the next replica in ``contacts``. New requests also go there while the first is unreachable."""
         request.attempts += 1
-        request.contact = (request.contact + 1) % len(client.site.contacts)
-        client.contact = request.contact
+        request.contact = (request.contact + 1) % len(request.contacts)
+        if request.contacts == client.contacts:  # otherwise the client has learned of another leader since
+            client.contact = request.contact
         client.site.send(request, now)
+
+    def refused(self, client: Client, sequence: int, replica: int) -> None:
+        """Retry at once if ``replica`` closed the request's connection. If all replicas did, wait for the timeout."""
+        request = client.pending.get(sequence)
+        if request is None or request.contacts[request.contact] != replica:
+            return
+        request.refusals += 1
+        if request.refusals < len(request.contacts):
+            now: int = self.world.env.now
+            self._retry(client, request, now)
+            self._restart_timeout(client, request, now)
+
+    def _restart_timeout(self, client: Client, request: _Request, now: int) -> None:
+        """Replace the request's deadline. Its earlier one is still queued, so an event is scheduled already."""
+        request.replaced += 1
+        self._deadlines.append((now + self.world.client_timeout_ns, client, request.command.sequence))
+
+    def pending_at(self, replica: int) -> list[tuple[Client, _Request]]:
+        """Return the requests that were last sent to ``replica``, with their clients."""
+        return [
+            (client, request)
+            for client in self.clients
+            for request in client.pending.values()
+            if request.contacts[request.contact] == replica
+        ]
 
     def reconnect(self, replica: int) -> None:
         """Resend the requests pending at a restarted replica, as clients would on a new connection.
@@ -241,11 +294,9 @@ class Population:
         Without this resend, only protocols that happen to keep requests on disk would respond before the timeout.
         """
         now = self.world.env.now
-        for client in self.clients:
-            for request in client.pending.values():
-                if client.site.contacts[request.contact] == replica:
-                    request.attempts += 1
-                    client.site.send(request, now)
+        for client, request in self.pending_at(replica):
+            request.attempts += 1
+            client.site.send(request, now)
 
     # Site outages.
 

@@ -55,19 +55,25 @@ class Delivery(Arrival, gc=False):
 
 
 class Response(Arrival, gc=False):
-    """A response in flight to a client, with the command's commit and execution times at the responding replica."""
+    """A response in flight to a client, with the command's commit and execution times at the replica that executed it.
+
+    Under the route "leader", ``leader`` is the leader that the responding replica knows, or -1. ``refused`` marks the
+    closing of the connection by a crashed replica's host, which has no result.
+    """
 
     command: Command
     result: int | None
     committed_ns: int
     executed_ns: int
     callbacks: Any = None
+    leader: int = -1
+    refused: bool = False
 
     def duplicate(self) -> Response:
         """Return a duplicate."""
         return Response(
             self.callback, self.sender, self.leave_ns, self.arrive_ns, self.command, self.result,
-            self.committed_ns, self.executed_ns,
+            self.committed_ns, self.executed_ns, None, self.leader, self.refused,
         )  # fmt: skip
 
 

@@ -23,6 +23,7 @@ from consensus_bench.simulation.contents import commands_in, conflicts, dependen
 from consensus_bench.simulation.events import Delivery, Response
 from consensus_bench.simulation.hardware import Hardware, LocalClock, ps_per_byte
 from consensus_bench.simulation.network import Link
+from consensus_bench.simulation.routes import KnownLeader, Relayed, relayed_bytes
 from consensus_bench.simulation.transfers import snapshot_fields
 
 RESPONSE_BYTES: Final = FRAME_BYTES + 16
@@ -78,6 +79,7 @@ class SimulatorContext(Context):
         "_conflict_ns",
         "_conflicts",
         "_conflicts_at",
+        "_contacted",
         "_cpu_free",
         "_dependency_ns",
         "_disk",
@@ -90,8 +92,10 @@ class SimulatorContext(Context):
         "_executed",
         "_executions",
         "_fixed_sizes",
+        "_follows_leader",
         "_handlers",
         "_incarnation",
+        "_known_leader",
         "_last_commit_ns",
         "_last_committed",
         "_link_ps",
@@ -106,6 +110,8 @@ class SimulatorContext(Context):
         "_queued_requests",
         "_receive_ns",
         "_received",
+        "_relay_ns",
+        "_relays",
         "_request_ns",
         "_request_types",
         "_reserved",
@@ -119,9 +125,11 @@ class SimulatorContext(Context):
         "_snapshot_fields",
         "_store",
         "_timers",
+        "_to_relay",
         "_transfers",
         "_value_bytes",
         "_verifier",
+        "_waiting",
         "_window_bytes",
         "_window_ps",
         "_writes",
@@ -176,7 +184,10 @@ class SimulatorContext(Context):
         self._noops = machine.world.noops
         self.message_ns = self.execution_ns = 0
         self._fixed_sizes: dict[type, int] = {}
-        self._sizers: dict[type, Callable[[Any], int]] = {}
+        self._sizers: dict[type, Callable[[Any], int]] = {Relayed: relayed_bytes}
+        self._relays = machine.world.settings.route != "direct"
+        self._follows_leader = machine.world.follows_leader
+        self._contacted = machine.world.contacted
         self._received = self._sent = self._sent_bytes = self._executions = 0
         self._store: dict[Any, int] = {}
         # Commit times by (client, sequence) of the commands that are not executed yet, except _last_committed.
@@ -203,6 +214,12 @@ class SimulatorContext(Context):
         self._applied_commit_ns = self._applied_ns = 0
         self._store.clear()
         self._commit_times.clear()
+        self._waiting: set[tuple[int, int]] = set()  # the (client, sequence) to which this replica owes a response
+        self._to_relay: dict[int, Relayed] = {}  # the current handler's results, by the replica that responds
+        self._relay_ns = 0  # when the writes that precede those results are durable
+        self._known_leader = KnownLeader(at_ns)
+        if self._relays:
+            self._handlers[Relayed] = self._on_relayed
 
     def take_costs(self) -> None:
         """Reload the CPU costs from the machine."""
@@ -235,6 +252,8 @@ class SimulatorContext(Context):
         self._received += 1
         self._writes = None
         handler(self, event.sender.me, message)
+        if self._to_relay:
+            self.relay()
 
     def deliver_own(self, event: Delivery) -> None:
         """Handle a message that the replica sent to itself, which costs no CPU time."""
@@ -243,6 +262,8 @@ class SimulatorContext(Context):
         if handler is not None:
             self.enter(event.arrive_ns)
             handler(self, self._me, message)
+            if self._to_relay:
+                self.relay()
 
     def deliver_if_left(self, event: Delivery) -> None:
         """Handle a message unless its sender crashed before the message's departure time."""
@@ -254,8 +275,15 @@ class SimulatorContext(Context):
 
     def request(self, event: Delivery) -> None:
         """Handle a client request, subject to backpressure."""
-        if self.machine.alive and not self._queue_if_overloaded(event):
-            self._handle_request(event.arrive_ns, event.message)
+        if not self.machine.alive:
+            return
+        command: Command = event.message
+        if self._relays:
+            request = (command.client, command.sequence)
+            self._waiting.add(request)
+            self._contacted[request] = self._me
+        if not self._queue_if_overloaded(event):
+            self._handle_request(event.arrive_ns, command)
 
     def _queue_if_overloaded(self, event: Delivery) -> bool:
         """Apply backpressure to a direct or forwarded client request, and return whether it was queued.
@@ -344,6 +372,8 @@ class SimulatorContext(Context):
         self.message_ns += cost
         self._received += 1
         self.machine.replica.on_request(self, command)
+        if self._to_relay:
+            self.relay()
 
     def enter(self, at_ns: int) -> None:
         """Prepare the context for a handler that runs at ``at_ns``."""
@@ -611,9 +641,45 @@ class SimulatorContext(Context):
                 self._verifier.answered(self._me, command)
             result, committed_ns = earlier.get(command.sequence), self._visible_ns()
             executed_ns = committed_ns
-        link = self._response_links[command.client]
         has_value = result is not None or (self._preloaded and command.kind != "put")
         size = RESPONSE_BYTES + self._value_bytes if has_value else RESPONSE_BYTES
+        if not self._relays or self._owes_response(command):
+            self._respond(command, result, committed_ns, executed_ns, size, self._me)
+            return
+        contact = self._contacted.get((command.client, command.sequence), self._me)
+        if contact != self._me:  # otherwise no replica owes a response
+            relayed = self._to_relay.get(contact)
+            if relayed is None:
+                relayed = self._to_relay[contact] = Relayed([], FRAME_BYTES)
+            relayed.results.append((command, result, committed_ns, executed_ns, size))
+            relayed.size += size - FRAME_BYTES
+            self._relay_ns = self._durable
+
+    def relay(self) -> None:
+        """Send the results of the handler that has just returned, in one message to each replica that responds."""
+        for contact, relayed in self._to_relay.items():
+            self._transmit((contact,), relayed, self._relay_ns, True)
+        self._to_relay.clear()
+
+    def _on_relayed(self, _context: Context, source: int, message: Relayed) -> None:
+        for command, result, committed_ns, executed_ns, size in message.results:
+            if self._owes_response(command):
+                self._respond(command, result, committed_ns, executed_ns, size, source)
+
+    def _owes_response(self, command: Command) -> bool:
+        """Return whether the client waits for ``command`` at this replica, which must then respond."""
+        request = (command.client, command.sequence)
+        if request not in self._waiting:
+            return False
+        self._waiting.remove(request)
+        if self._contacted.get(request) == self._me:
+            del self._contacted[request]
+        return True
+
+    def _respond(
+        self, command: Command, result: int | None, committed_ns: int, executed_ns: int, size: int, source: int
+    ) -> None:
+        """Send the client a result from replica ``source``. Only this replica's own results wait for its disk."""
         self._sent += 1
         self._sent_bytes += size
         cost = self._send_ns + size * self._byte_ps // 1000
@@ -622,9 +688,19 @@ class SimulatorContext(Context):
         self._nic_free = (
             self._cpu_free if self._cpu_free > self._nic_free else self._nic_free
         ) + size * self._ps_per_byte // 1000
-        leave = self._nic_free if self._nic_free > self._durable else self._durable
-        arrive = link.synced.arrival_ns(leave)
+        link = self._response_links[command.client]
+        if source == self._me:
+            leave = self._nic_free if self._nic_free > self._durable else self._durable
+            arrive = link.synced.arrival_ns(leave)
+        else:
+            leave = self._nic_free
+            arrive = link.unsynced.arrival_ns(leave)
         event = Response(link.callback, self._incarnation, leave, arrive, command, result, committed_ns, executed_ns)
+        if self._follows_leader:
+            elections = self.machine.world.elections
+            event.leader = self._known_leader.of(
+                self.machine.replica, elections[-1][1] if elections else source, self._now
+            )
         self._env.push(arrive, event)
 
     def read(self, command: Command) -> None:

@@ -94,6 +94,7 @@ class Machine(Hardware):
         self.context.enter(now)
         self.context.incarnation += 1
         replica.recover(self.context, self.disk.contents())
+        self.context.relay()
 
     def close(self) -> None:
         """Discard the events that wait at this machine, at the end of a run."""
@@ -105,3 +106,4 @@ class Machine(Hardware):
             self.context.admit()
         else:
             self.replica.on_timer(self.context, name)
+            self.context.relay()

@@ -88,6 +88,11 @@ class WorldState(ABC):
         self.operations = Operations()
         self.paths: dict[tuple[int, int], int] = {}
         """Whether each (client, sequence) in flight was committed on the fast path (1) or the slow path (2)."""
+        self.contacted: dict[tuple[int, int], int] = {}
+        """The replica that last received each (client, sequence) from its client, until it responds.
+
+        This stands for the origin that a real system attaches to a forwarded request. The route "direct" needs none.
+        """
         self.noops: set[Any] = set()
         """EPaxos instances that committed a no-op, recorded only if the profile has a ``conflict_us`` cost.
 
@@ -104,6 +109,8 @@ class WorldState(ABC):
         self.listeners: list[Callable[[int, str, Message | None], None]] = []
         """Called with (replica, fact, subject) for every ``Context.note``."""
         self.protocol = find_protocol(settings.protocol)
+        self.follows_leader = settings.route == "leader" and self.protocol.decides == "log"
+        """Whether clients send their requests to the leader."""
         self.options = make_options(self.protocol, settings.options, size)
         self.cluster = Cluster(size, geography.replica_delays(), settings.first_leader, ns(settings.profile.fsync_ms))
         self.transfers = Transfers(self.env, ns(self.options.retry_ms), settings.workload.size)

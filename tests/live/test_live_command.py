@@ -161,6 +161,16 @@ def test_load_is_light_by_default_and_the_recorded_command_keeps_it(file, flags,
     assert args[args.index("--clients") + 1] == str(clients)
 
 
+@pytest.mark.parametrize("given", [{}, {"route": "leader"}])
+@pytest.mark.parametrize(
+    ("protocols", "route"), [(["raft"], "direct"), (["raft", "etcd"], "direct"), (["etcd"], "nearest")]
+)
+def test_the_simulation_takes_the_route_of_the_live_replicas(given, protocols, route, failing_etcd):
+    live = prepare_live(ZONES | given, {"protocols": protocols})
+    assert live.simulated.scenario.route == route
+    assert "--route" not in _command(live)
+
+
 def test_output_compares_simulated_with_measured_and_warns_of_a_busy_host(tmp_path, monkeypatch):
     monkeypatch.setattr(run_module, "MAX_TIMER_LAG_MS", -1)
     scenario = {"protocols": ["raft"], "duration": 1, "warmup": 0.1, "profile": "zero", "workload": {"rate": 60}}

@@ -119,7 +119,7 @@ def _verdict(scenario: Scenario, world: SoakWorld, result: Result, table: Table)
         faults=dict(sorted(Counter(fault.kind for fault in world.fault_log if fault.outcome != NO_EFFECT).items())),
         down=len(world.machines) - len(world.live()),
         simulated_s=world.env.now / SECOND_NS,
-        exercised=(combination(msgspec.structs.asdict(world.options), faults),),
+        exercised=(combination({**msgspec.structs.asdict(world.options), "route": scenario.route}, faults),),
     )
     violated = next((check for check in result.checks if check.verdict == "violated"), None)
     if violated is not None:

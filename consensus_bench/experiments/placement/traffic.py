@@ -23,6 +23,7 @@ from consensus_bench.experiments.placement.simulate import scenario_of
 from consensus_bench.simulation.events import Response
 from consensus_bench.simulation.hot_path import RESPONSE_BYTES
 from consensus_bench.simulation.network import Link
+from consensus_bench.simulation.routes import Relayed
 from consensus_bench.simulation.world import World
 from consensus_bench.topology import Topology
 from consensus_bench.topology.placement import Demand, Deployment, region_of
@@ -93,6 +94,8 @@ def _counting(
     def arrived(event: Any) -> None:
         if isinstance(event, Response):
             counted[regions] += RESPONSE_BYTES + (0 if event.result is None else value_bytes)
+        elif isinstance(event.message, Relayed):
+            counted[regions] += event.message.size
         else:
             kind: type[Message] = type(event.message)
             size = sizer(kind)

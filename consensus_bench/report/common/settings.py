@@ -40,6 +40,7 @@ def settings(run: Run) -> Section:
         ["topology", f"{t['name']}: {t['statistic']}; {t['date']}; {t['source']}; licence {t['licence']}"],
         ["replicas at", ", ".join(abbreviate_zones(manifest["sites"])) + _between_zones(t["rtt_ms"])],
         ["clients at", ", ".join(abbreviate_zones(manifest["client_sites"]))],
+        ["route", manifest["scenario"].get("route", "direct")],
         ["jitter", manifest["jitter"]],
         ["machines", _machines(manifest["profile"])],
         ["sweeps", _sweeps(manifest["scenario"])],

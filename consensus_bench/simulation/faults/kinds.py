@@ -21,6 +21,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.simulation.faults.times import parse_ns
 
 Time: TypeAlias = Annotated[str, msgspec.Meta(description="a time, as in 500 ms")]
+_Connections: TypeAlias = Literal["silent", "close"]
 _SHORTEST_NS: Final = 1_000_000
 _HOUR_NS: Final = 3_600_000_000_000
 
@@ -98,11 +99,13 @@ class DiskFault(InstantaneousFault, frozen=True, kw_only=True):
 class Crash(ProcessFault, frozen=True, kw_only=True, tag="crash"):
     """The process loses its memory and unsynced writes, and restarts when the fault ends. With ``disk`` = lose, it
     restarts on an empty disk and is aware of the loss. With ``clients``, the site's clients crash and restart too,
-    abandoning their pending operations.
+    abandoning their pending operations. With ``connections`` = close, the host closes the process's connections and
+    refuses new ones, so clients retry without waiting for their timeout.
     """
 
     disk: Literal["keep", "lose"] = "keep"
     clients: bool = False
+    connections: _Connections = "silent"
 
     def check_numbers(self) -> None:
         if self.disk == "lose" and not self.duration:
@@ -111,8 +114,10 @@ class Crash(ProcessFault, frozen=True, kw_only=True, tag="crash"):
 
 class TornCrash(ProcessFault, frozen=True, kw_only=True, tag="torn-crash"):
     """The process crashes during the current or next fsync. Some unacknowledged records reach the disk, one is torn,
-    and the rest are lost.
+    and the rest are lost. ``connections`` is as for a crash.
     """
+
+    connections: _Connections = "silent"
 
 
 class Pause(ProcessFault, frozen=True, kw_only=True, tag="pause"):

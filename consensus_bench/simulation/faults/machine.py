@@ -6,8 +6,8 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
-from consensus_bench.contract import Replica
-from consensus_bench.simulation.events import Alarm
+from consensus_bench.contract import Command, Replica
+from consensus_bench.simulation.events import Alarm, Delivery, Incarnation, Response
 from consensus_bench.simulation.faults.disk import NEVER_NS, FaultyDisk
 from consensus_bench.simulation.hardware import LocalClock
 from consensus_bench.simulation.hot_path import SimulatorContext
@@ -29,6 +29,7 @@ class FaultyMachine(Machine):
         "outbox",
         "paused",
         "pauses",
+        "refuses",
         "slowdowns",
         "undelivered_admin_ns",
     )  # fmt: skip
@@ -37,6 +38,8 @@ class FaultyMachine(Machine):
     def __init__(self, world: WorldState, me: int, replica: Replica, disk: FaultyDisk, timer_stream: Random) -> None:
         self.clock = LocalClock()
         self.booted_ns = 0
+        self.refuses = False
+        """Whether the process is down while its host refuses connections."""
         self.paused = False
         self.pauses: list[tuple[int, int]] = []
         """(start, end) of each pause in ns. An ongoing pause ends at ``NEVER_NS``."""
@@ -70,13 +73,30 @@ class FaultyMachine(Machine):
             link.reconnect()
 
     def restart(self, replica: Replica) -> None:
-        self.booted_ns = self.world.env.now
+        self.booted_ns, self.refuses = self.world.env.now, False
         super().restart(replica)
 
     def close(self) -> None:
         super().close()
         self.inbox.clear()
         self.outbox.clear()
+
+    @property
+    def request_callback(self) -> Callable[[Any], None]:
+        return self._on_request
+
+    def _on_request(self, event: Delivery) -> None:
+        if self.refuses:
+            self.refuse(event.message)
+        else:
+            self.context.request(event)
+
+    def refuse(self, command: Command) -> None:
+        """Tell the client of ``command`` that its connection is closed. The host does so, not the crashed process."""
+        link, now = self.response_links[command.client], self.world.env.now
+        arrive = link.unsynced.arrival_ns(now)
+        event = Response(link.callback, Incarnation(self.me), now, arrive, command, None, now, now, refused=True)
+        self.world.env.push(arrive, event)
 
     def pause(self) -> None:
         """Suspend the process."""

@@ -57,11 +57,19 @@ def _nothing_to_undo() -> None:
     """End a fault that needs no cleanup."""
 
 
+def _stop(world: FaultFreeWorld, machine: FaultyMachine, fault: Crash | TornCrash) -> None:
+    world.crash(machine.me)
+    if fault.connections == "close":
+        machine.refuses = True
+        for _, request in world.population.pending_at(machine.me):
+            machine.refuse(request.command)
+
+
 def _crash(injection: Injection[Crash]) -> Undo | None:
     world, machine = injection.world, injection.machine
     if not machine.alive:
         return None
-    world.crash(machine.me)
+    _stop(world, machine, injection.fault)
     if injection.fault.disk == "lose":
         machine.disk.lose()
     restart = _restart_callback(world, machine)
@@ -100,7 +108,7 @@ def _torn_crash(injection: Injection[TornCrash]) -> Undo | None:
     def crash(_event: Any) -> None:
         if machine.alive and machine.incarnation is incarnation and not ended:
             machine.disk.tear(world.env.now, injection.draw)
-            world.crash(machine.me)
+            _stop(world, machine, injection.fault)
 
     def crash_mid_fsync(start_ns: int, durable_ns: int) -> None:
         world.schedule(Alarm(crash), NORMAL, (start_ns + durable_ns) // 2 - world.env.now)
