@@ -10,15 +10,30 @@ MIN_ELECTION_TICKS: Final = 5
 """etcd requires an election timeout of at least this many ticks."""
 
 
-def ticked_range(election_ns: tuple[int, int], heartbeat_ns: int) -> tuple[int, int]:
+def _tick_ns(timeout_ns: int, heartbeat_ns: int) -> int:
+    return max(1, min(heartbeat_ns, timeout_ns // MIN_ELECTION_TICKS))
+
+
+def rounded_timeout(timeout_ns: int, heartbeat_ns: int) -> int:
+    """Round the minimum election timeout down to whole ticks (etcd's ``ElectionTicks``)."""
+    return timeout_ns - timeout_ns % _tick_ns(timeout_ns, heartbeat_ns)
+
+
+def ticked_range(election_ns: tuple[int, int], heartbeat_ns: int, whole_ticks: bool = True) -> tuple[int, int]:
     """Return the effective range of an election timeout that is drawn from ``election_ns`` and counted in ticks.
 
     A tick is one heartbeat interval, but at most a fifth of the minimum timeout. The drawn number of ticks excludes the
     upper limit, and the first tick comes a random fraction of a tick after the timer is reset. Both limits therefore
     move down by one tick: with 100 ms ticks, a timeout of 1000-2000 ms expires after 900-1900 ms.
+
+    With ``whole_ticks``, the minimum is first rounded down and the maximum shrinks in proportion: with 300 ms ticks,
+    2000-4000 ms becomes 6 to 12 ticks, and expires after 1500-3300 ms.
     """
     low, high = election_ns
-    tick = min(heartbeat_ns, low // MIN_ELECTION_TICKS)
+    tick = _tick_ns(low, heartbeat_ns)
+    if whole_ticks:
+        rounded = rounded_timeout(low, heartbeat_ns)
+        low, high = rounded, high * rounded // low
     return low - tick, high - tick
 
 

@@ -17,12 +17,14 @@ MODULES: Final = tuple(
     f"consensus_bench.{package}.{module}"
     for package, modules in {
         "contract": "context replica state store values",
-        "protocols": "batching fifo flow_control forwarded_reads leadership peers quorums sessions slots",
+        "protocols": (
+            "batching fifo flow_control follower_reads forwarded_reads leadership peers quorums sessions slots"
+        ),
         "protocols.epaxos": (
             "attributes batching catch_up core epaxos graph isolation late_votes messages numbering payloads"
             " quorum_reads recovery recovery_queue repair retransmission snapshots"
         ),
-        "protocols.multi_paxos": "core elections epochs leases multi_paxos thrifty transfer",
+        "protocols.multi_paxos": "core elections epochs leases multi_paxos read_index thrifty transfer",
         "protocols.raft": "core elections inflights log membership raft reads snapshots thrifty transfer",
         "simulation": (
             "arrivals clients clock contents disk events fault_free_world hardware hot_path machine network operations"

@@ -67,6 +67,9 @@ class EPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_field
     last_votes: bool = True
     """Wait for the votes beyond the fast quorum if that is faster than a disk write, because a unanimous decision need
     not be durable before the response. Applies only with ``rules = "star"`` and without ``thrifty``."""
+    wait_for_fast_quorum: bool = False
+    """Start the slow path only once the whole fast quorum has voted, as fantoch does, unless too many of its members
+    are suspected or overdue. Otherwise it starts once a majority has voted and one vote differs."""
     reads: Literal["log", "quorum"] = "log"
     """How reads are served. "log": a read is replicated like any command. "quorum": the replica asks a majority for the
     latest writes and reads locally after executing them. Neither depends on clocks."""
@@ -296,10 +299,17 @@ class EPaxos(EPaxosCore):
     def _leave_fast_path(self, ctx: Context, leading: Leading, late: bool = False) -> None:
         if not late and leading.proposal.instance in self.late_votes.awaiting_last_votes:  # has a fast quorum
             EPaxosCore._commit_fast(self, ctx, leading)
+        elif not late and self.options.wait_for_fast_quorum and self._expects_fast_quorum(leading):
+            return
         elif self.late_votes.await_common(self, leading, late):
             self.late_votes.limit_wait(self, ctx, leading)
         else:
             self._slow_path(ctx, leading)
+
+    def _expects_fast_quorum(self, leading: Leading) -> bool:
+        """Whether a fast quorum has yet to vote, and can do so without suspected or overdue replicas."""
+        expected = leading.voters | ~(self.suspected | self.overdue)
+        return (leading.voters & leading.quorum).bit_count() < self.fast <= (expected & leading.quorum).bit_count()
 
     # --- commit and recovery ------------------------------------------------------------------------------------------
 

@@ -116,8 +116,10 @@ class Leases(State):
 
     def serve(self, paxos: MultiPaxos, ctx: Context, command: Command) -> None:
         """Serve a read once the lease is valid and the recovered slots are executed. After the lease has been revoked,
-        reads go through the log."""
-        if not self.may_lease:
+        reads go through the log. With ``reads = "index"``, a confirmation round replaces the lease."""
+        if not self.promise_ns:
+            paxos.read_index.serve(paxos, ctx, command)
+        elif not self.may_lease:
             paxos._submit(ctx, command)
         elif ctx.clock_ns >= self.lease_end_ns:
             self.awaiting_lease.append(command)
@@ -147,7 +149,8 @@ class Leases(State):
     def report_answered(self, paxos: MultiPaxos, ctx: Context) -> None:
         """Tell the followers at each heartbeat which of their forwarded reads are answered."""
         if self.forwarded.received:
-            waiting = {(read.client, read.sequence) for read in (*self.awaiting_lease, *self.awaiting_recovery)}
+            reads = [*self.awaiting_lease, *self.awaiting_recovery, *[read for _, read in paxos.read_index.unconfirmed]]
+            waiting = {(read.client, read.sequence) for read in reads}
             self.forwarded.report(ctx, waiting | paxos.pending)
 
     # --- the leader ---------------------------------------------------------------------------------------------------

@@ -4,6 +4,7 @@ The replica extends the core protocol (core.py) and holds one component per exte
 
     elections.py      PreVote
     leases.py         lease reads on the leader (Paxos Made Live, section 5.2)
+    read_index.py     ReadIndex, also for reads at followers (protocols/follower_reads.py)
     quorum_reads.py   quorum reads on any replica (Charapko et al., 2019)
     thrifty.py        Accept messages to a quorum only
     snapshots.py      log compaction (Paxos Made Live, section 5.5)
@@ -34,6 +35,7 @@ from consensus_bench.contract import (
 )
 from consensus_bench.protocols.batching import BATCH_BYTES, ForwardBatch, Forwarder, full_batch
 from consensus_bench.protocols.flow_control import count_fitting
+from consensus_bench.protocols.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
 from consensus_bench.protocols.forwarded_reads import ReadsAnswered
 from consensus_bench.protocols.leadership import NEVER
 from consensus_bench.protocols.multi_paxos.core import (
@@ -53,6 +55,7 @@ from consensus_bench.protocols.multi_paxos.elections import Elections, PreVote, 
 from consensus_bench.protocols.multi_paxos.epochs import Epochs, Outdated
 from consensus_bench.protocols.multi_paxos.leases import Extend, Extended, Leases
 from consensus_bench.protocols.multi_paxos.quorum_reads import Fill, QuorumReads, ReadQuery, ReadReply
+from consensus_bench.protocols.multi_paxos.read_index import Confirm, Confirmed, ReadIndex
 from consensus_bench.protocols.multi_paxos.repair import Repair, RepairQuery, RepairReply
 from consensus_bench.protocols.multi_paxos.snapshots import Install, Snapshots
 from consensus_bench.protocols.multi_paxos.thrifty import Commit, Thrifty
@@ -60,7 +63,7 @@ from consensus_bench.protocols.multi_paxos.transfer import Alive, Declined, Dura
 from consensus_bench.protocols.peers import Probe, ProbeReply
 from consensus_bench.protocols.quorums import majority, require_intersection
 from consensus_bench.protocols.slots import CHOSEN
-from consensus_bench.protocols.ticks import ticked_range, validate_ticks
+from consensus_bench.protocols.ticks import rounded_timeout, ticked_range, validate_ticks
 
 
 class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -80,9 +83,19 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
     """Maximum time that a command waits for its batch to fill. With 0 it waits only while the CPU is busy."""
     thrifty: bool = False
     """Send Accept only to the nearest responsive phase-2 quorum; the other replicas get the chosen commands."""
-    reads: Literal["log", "lease", "quorum"] = "log"
+    broadcast_commit: bool = False
+    """Send a heartbeat whenever more slots are executed, as etcd broadcasts its commit index. With ``check_quorum`` it
+    is acknowledged, which doubles the messages per write. Otherwise followers wait for the next Accept or heartbeat."""
+    reads: Literal["log", "lease", "quorum", "index"] = "log"
     """How reads are served. "log": in a slot, like writes. "lease": by the leader while it holds a lease. "quorum": by
-    any replica, once it has executed every slot that a phase-1 quorum reports."""
+    any replica, once it has executed every slot that a phase-1 quorum reports. "index": by the leader, after
+    enough replicas have confirmed its ballot (ReadIndex)."""
+    follower_reads: bool = False
+    """With ``reads`` set to "index" or "lease", the contacted replica serves a read itself, once it has executed the
+    log up to an index that it gets from the leader. Otherwise it forwards the read."""
+    one_read_batch: bool = False
+    """With ``follower_reads``, each replica has one request for a read index in flight, as in etcd. Reads that arrive
+    meanwhile share the next one, which saves messages and can double their latency."""
     lease_ms: float = 1000.0
     """Lease duration on the grantor's clock. A replica makes no promise to another candidate for this long after
     granting a lease or restarting."""
@@ -103,6 +116,9 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
     tick_timeouts: bool = False
     """Count election timeouts in heartbeat intervals, as etcd does. This shifts the range of timeouts down by up to one
     interval."""
+    whole_ticks: bool = False
+    """With ``tick_timeouts``, first round the minimum election timeout down to whole heartbeat intervals, as etcd does.
+    The maximum shrinks in proportion."""
     epochs: bool = False
     """Reject or drop requests made to an earlier leader, so that their clients must retry. Otherwise the next leader
     serves them."""
@@ -135,31 +151,37 @@ class MultiPaxos(MultiPaxosCore):
     """A Multi-Paxos replica with all extensions."""
 
     __slots__ = (
-        "batch_is_open", "batch_ns", "batches", "elections", "epochs", "forwarder", "leases", "quorum_reads",
-        "reads_bypass_log", "repair", "snapshots", "thrifty", "transfer", "wake_at",
+        "batch_is_open", "batch_ns", "batches", "broadcasts_commit", "elections", "epochs", "follower_reads",
+        "forwarder", "leases", "quorum_reads", "read_index", "reads_bypass_log", "repair", "snapshots", "thrifty",
+        "transfer", "wake_at",
     )  # fmt: skip
-    constants: ClassVar[tuple[str, ...]] = ("batch_ns", "batches", "reads_bypass_log")
+    constants: ClassVar[tuple[str, ...]] = ("batch_ns", "batches", "broadcasts_commit", "reads_bypass_log")
     name = "multi-paxos"
     options_type = MultiPaxosOptions
     messages: ClassVar[tuple[type[Message], ...]] = (
         *MultiPaxosCore.messages, RepairQuery, RepairReply, Install, Snapshot, Extend, Extended, ReadQuery, ReadReply,
         Fill, HandOver, TakeOver, Declined, Resigned, Durable, Outdated, Alive, PreVote, PreVoteReply, ReadsAnswered,
-        ForwardBatch, Commit, Probe, ProbeReply,
+        ForwardBatch, Commit, Probe, ProbeReply, Confirm, Confirmed, ReadIndexRequest, ReadIndexReply,
     )  # fmt: skip
     repairs_disks = True
 
     elections_type: ClassVar[type[Elections]] = Elections
     epochs_type: ClassVar[type[Epochs]] = Epochs
+    follower_reads_type: ClassVar[type[FollowerReads]] = FollowerReads
     leases_type: ClassVar[type[Leases]] = Leases
     quorum_reads_type: ClassVar[type[QuorumReads]] = QuorumReads
+    read_index_type: ClassVar[type[ReadIndex]] = ReadIndex
     repair_type: ClassVar[type[Repair]] = Repair
     snapshots_type: ClassVar[type[Snapshots]] = Snapshots
     transfer_type: ClassVar[type[Transfer]] = Transfer
 
     def __init__(self, me: int, cluster: Cluster, options: MultiPaxosOptions) -> None:
         super().__init__(me, cluster, options)
+        quorum_timeout_ns = self.election_ns[0]
         if options.tick_timeouts:
-            self.election_ns = ticked_range(self.election_ns, self.heartbeat_ns)
+            self.election_ns = ticked_range(self.election_ns, self.heartbeat_ns, options.whole_ticks)
+            if options.whole_ticks:
+                quorum_timeout_ns = rounded_timeout(quorum_timeout_ns, self.heartbeat_ns)
         self.phase1_quorum = options.phase1_quorum or self.phase1_quorum
         self.phase2_quorum = options.phase2_quorum or self.phase2_quorum
         self.batches = options.batch_size > 1
@@ -167,6 +189,7 @@ class MultiPaxos(MultiPaxosCore):
         self.forwarder = Forwarder(cluster.size, options.batch_size, self.batch_ns, self.heartbeat_ns)
         self.batch_is_open = False
         """Whether a partial batch waits for the timer "batch"."""
+        self.broadcasts_commit = options.broadcast_commit
         self.reads_bypass_log = options.reads != "log"
         """Whether reads bypass the log."""
         self.thrifty: Thrifty | None = None
@@ -175,9 +198,11 @@ class MultiPaxos(MultiPaxosCore):
         self.epochs = self.epochs_type(options.epochs)
         self.leases = self.leases_type(cluster.size, self.phase1_quorum, options)
         self.quorum_reads = self.quorum_reads_type()
+        self.read_index = self.read_index_type(cluster.size)
+        self.follower_reads = self.follower_reads_type(options.one_read_batch, self.retry_ns)
         self.repair = self.repair_type()
         self.snapshots = self.snapshots_type(options.snapshot_every)
-        self.transfer = self.transfer_type(cluster.size, ns(options.election_timeout_ms[0]), self.heartbeat_ns)
+        self.transfer = self.transfer_type(cluster.size, quorum_timeout_ns, self.heartbeat_ns)
         self.wake_at = NEVER
         """The lowest value of ``slot_out`` that a component waits for. ``_wake`` is called when it is reached."""
         self._plan_wake()
@@ -187,6 +212,7 @@ class MultiPaxos(MultiPaxosCore):
         readable = self.repair.read_disk(ctx, disk)
         after_snapshot = self.snapshots.restore(self, ctx, readable)
         self.leases.recover(ctx)
+        self.follower_reads.recover(ctx)
         super().recover(ctx, after_snapshot)
         self.repair.begin(self, ctx)
 
@@ -275,6 +301,8 @@ class MultiPaxos(MultiPaxosCore):
     def _announce(self, ctx: Context, accept: Accept) -> None:
         if self.thrifty is not None:
             self.thrifty.announce(self, ctx, accept)
+        if self.broadcasts_commit and accept.slot < self.slot_out:
+            ctx.broadcast_unsynced(self.others, Heartbeat(self.promised, self.slot_out))
 
     def on_commit(self, ctx: Context, source: int, message: Commit) -> None:
         """Learn commands chosen by a thrifty quorum. Like an Accept, the message resets the election timer."""
@@ -310,6 +338,8 @@ class MultiPaxos(MultiPaxosCore):
             self.snapshots.due,
             self.leases.awaited_slot(),
             self.quorum_reads.awaited_slot(),
+            self.read_index.awaited_slot(self),
+            self.follower_reads.awaited_index(),
             self.transfer.awaited_slot(self),
         )
 
@@ -318,6 +348,8 @@ class MultiPaxos(MultiPaxosCore):
         self.transfer.offer_if_ready(self, ctx)
         self.leases.serve_recovered(self, ctx)
         self.quorum_reads.serve_ready(self, ctx)
+        self.read_index.serve_confirmed(self, ctx)
+        self.follower_reads.serve(ctx, self.leader, self.slot_out)
         if self.slot_out >= self.snapshots.due:
             self.snapshots.take(self, ctx)
         self._plan_wake()
@@ -367,6 +399,7 @@ class MultiPaxos(MultiPaxosCore):
             self.transfer.end(self)
         if was_leader:
             self.leases.end(self)
+            self.read_index.end(self)
             if self.options.periodic_quorum_check:
                 ctx.cancel_timer("quorum")
         self.elections.pre_votes = 0
@@ -392,6 +425,8 @@ class MultiPaxos(MultiPaxosCore):
             MultiPaxosCore.on_request(self, ctx, command)
         elif self.options.reads == "quorum":
             self.quorum_reads.on_read(self, ctx, command)
+        elif self.options.follower_reads and (self.role != LEADER or self.options.one_read_batch):
+            self.follower_reads.on_read(ctx, self.leader, command, self.options.queue_limit)
         else:
             self.leases.on_read(self, ctx, command)
 
@@ -435,6 +470,7 @@ class MultiPaxos(MultiPaxosCore):
         self.epochs.forget_forwarded(self)
         reads = self.leases.forwarded.take()
         super()._serve_queue(ctx)
+        self.follower_reads.retry(ctx, self.leader)
         for command in reads:
             self.on_request(ctx, command)
 
@@ -446,6 +482,8 @@ class MultiPaxos(MultiPaxosCore):
             self.batch_is_open = bool(self.batch_ns and self.queue.items)
             if self.batch_is_open:
                 ctx.set_timer("batch", self.batch_ns)
+        elif name == "read":
+            self.follower_reads.retry(ctx, self.leader)
         elif name == "forward":
             self.forwarder.flush(ctx)
         elif name == "quorum":
@@ -461,6 +499,7 @@ class MultiPaxos(MultiPaxosCore):
         if self.thrifty is not None:
             self.thrifty.on_heartbeat(self, ctx)
         self.leases.extend(self, ctx)
+        self.read_index.on_heartbeat(self, ctx)
         self.leases.report_answered(self, ctx)
         if self.transfer.offered:
             self.transfer.send_offer(self, ctx)
@@ -492,6 +531,18 @@ class MultiPaxos(MultiPaxosCore):
 
     def on_extended(self, ctx: Context, source: int, message: Extended) -> None:
         self.leases.on_extended(self, ctx, source, message)
+
+    def on_confirm(self, ctx: Context, source: int, message: Confirm) -> None:
+        self.read_index.on_confirm(self, ctx, source, message)
+
+    def on_confirmed(self, ctx: Context, source: int, message: Confirmed) -> None:
+        self.read_index.on_confirmed(self, ctx, source, message)
+
+    def on_read_index_request(self, ctx: Context, source: int, message: ReadIndexRequest) -> None:
+        self.read_index.on_request(self, ctx, source, message)
+
+    def on_read_index_reply(self, ctx: Context, source: int, message: ReadIndexReply) -> None:
+        self.read_index.on_reply(self, ctx, source, message)
 
     def on_reads_answered(self, ctx: Context, source: int, message: ReadsAnswered) -> None:
         self.leases.forwarded.on_reads_answered(message)

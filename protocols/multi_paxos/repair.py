@@ -43,11 +43,11 @@ repairing replica uses such a reply only after it has fetched those slots. That 
 reply late. The omitted range does not grow as more commands are chosen, so the repair finishes at any load.
 
 By invariant 1, no replica is elected twice at one ballot, even in different incarnations. Promise is therefore the only
-reply that must echo the proposer's incarnation; for Accepted, Extended and Alive the ballot is enough. A replica may
-safely forget that it sent those three. Invariant 2 covers Accepted. Extended grants a lease, and a restarted replica
-honours any lease that it may have granted (leases.py). Alive only keeps a leader from stepping down. PreVoteReply can
-only start an election, which is always safe. RepairReply and ReadReply echo ``process``, an identifier that changes
-whenever the requester restarts.
+reply that must echo the proposer's incarnation; for Accepted, Extended, Confirmed and Alive the ballot is enough. A
+replica may safely forget that it sent those four. Invariant 2 covers Accepted. Extended grants a lease, and a restarted
+replica honours any lease that it may have granted (leases.py). Confirmed promises nothing. Alive only keeps a leader
+from stepping down. PreVoteReply can only start an election, which is always safe. RepairReply, ReadReply and
+ReadIndexReply echo ``process``, an identifier that changes whenever the requester restarts.
 """
 
 from __future__ import annotations

@@ -12,11 +12,15 @@ class EtcdOptions(RaftOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     """Raft's options with etcd's defaults."""
 
     tick_timeouts: bool = True
+    whole_ticks: bool = True
     periodic_quorum_check: bool = True
     transfer_on_step_down: bool = False
     resubmit_requests: bool = False
     max_inflight: int = 512
     reads: Literal["log", "index", "lease"] = "index"
+    follower_reads: bool = True
+    one_read_batch: bool = True
+    broadcast_commit: bool = True
 
 
 class RaftEtcd(Raft):

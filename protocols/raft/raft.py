@@ -3,7 +3,7 @@
 The server extends the core protocol (core.py) and holds one component per extension:
 
     elections.py     PreVote
-    reads.py         ReadIndex and lease reads
+    reads.py         ReadIndex and lease reads, also at followers (protocols/follower_reads.py)
     transfer.py      leadership transfer and CheckQuorum
     membership.py    membership changes by joint consensus
     thrifty.py       acknowledgements from a quorum only
@@ -39,6 +39,7 @@ from consensus_bench.contract import (
 )
 from consensus_bench.protocols.batching import BATCH_BYTES, ForwardBatch, Forwarder, full_batch
 from consensus_bench.protocols.flow_control import count_fitting
+from consensus_bench.protocols.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
 from consensus_bench.protocols.forwarded_reads import ReadsAnswered
 from consensus_bench.protocols.leadership import NEVER
 from consensus_bench.protocols.peers import Probe, ProbeReply
@@ -66,7 +67,7 @@ from consensus_bench.protocols.raft.salvage import FetchGap, GapEntries, Salvage
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot, Snapshots
 from consensus_bench.protocols.raft.thrifty import AppendNoAck, Thrifty
 from consensus_bench.protocols.raft.transfer import Declined, Durable, Resigned, TimeoutNow, Transfer
-from consensus_bench.protocols.ticks import ticked_range, validate_ticks
+from consensus_bench.protocols.ticks import rounded_timeout, ticked_range, validate_ticks
 
 
 class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -91,6 +92,9 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     tick_timeouts: bool = False
     """Count election timeouts in heartbeat intervals, as etcd does. This shifts the range of timeouts down by up to one
     interval."""
+    whole_ticks: bool = False
+    """With ``tick_timeouts``, first round the minimum election timeout down to whole heartbeat intervals, as etcd does.
+    The maximum shrinks in proportion."""
     resubmit_requests: bool = True
     """After a leader change, send the unexecuted requests of the old leader to the new one. Otherwise those missing
     from the new leader's log wait for a client retry, as in etcd. In Multi-Paxos, ``epochs = true`` disables
@@ -98,6 +102,9 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     max_inflight: int = 0
     """Maximum number of unacknowledged AppendEntries messages per follower; 0 means no limit. Ignored with ``thrifty``,
     where some followers do not acknowledge each message."""
+    broadcast_commit: bool = False
+    """Send each new commit index to the followers at once, as etcd does. They acknowledge it, so this doubles the
+    messages per write. Otherwise they learn it from the next entry or heartbeat."""
     batch_size: int = 1
     """Maximum number of commands in one batch. A value of 1 disables batching."""
     batch_ms: float = 0.0
@@ -108,6 +115,12 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     """How reads are served. "log": as log entries. "index": by the leader, after a majority has confirmed its
     leadership (ReadIndex, thesis section 6.4). "lease": by the leader, without a round trip while the last confirmation
     is more recent than the minimum election timeout."""
+    follower_reads: bool = False
+    """With ``reads`` set to "index" or "lease", the contacted replica serves a read itself, once it has executed the
+    log up to an index that it gets from the leader. Otherwise it forwards the read."""
+    one_read_batch: bool = False
+    """With ``follower_reads``, each replica has one request for a read index in flight, as in etcd. Reads that arrive
+    meanwhile share the next one, which saves messages and can double their latency."""
     clock_drift_bound: float = 0.01
     """Maximum relative difference between clock rates that leases tolerate (0.01 is 1 %). Reads can be stale if it is
     exceeded or a clock is set back."""
@@ -143,10 +156,11 @@ class Raft(RaftCore):
     """A Raft server with all extensions."""
 
     __slots__ = (
-        "barrier", "batch_ns", "batches", "elections", "forwarder", "inflights", "membership", "omits_ack", "reads",
-        "repair", "salvage", "snapshots", "term_start", "thrifty", "transfer", "wake_at",
+        "barrier", "batch_ns", "batches", "broadcasts_commit", "elections", "follower_reads", "forwarder", "inflights",
+        "membership", "omits_ack", "reads", "repair", "salvage", "snapshots", "term_start", "thrifty", "transfer",
+        "wake_at",
     )  # fmt: skip
-    constants: ClassVar[tuple[str, ...]] = ("batch_ns", "batches", "wake_at")
+    constants: ClassVar[tuple[str, ...]] = ("batch_ns", "batches", "broadcasts_commit", "wake_at")
     name = "raft"
     options_type = RaftOptions
     repairs_disks = True
@@ -154,11 +168,12 @@ class Raft(RaftCore):
         Forward, PreVote, PreVoteReply, RequestVote, Vote, AppendEntries, Appended, Conflict, Refused,
         Confirm, Confirmed, TimeoutNow, Declined, Durable, Resigned, HandOver, ChangeMembers, AskTerm, TermReply,
         Snapshot, InstallSnapshot, ReadsAnswered, FetchGap, GapEntries, AskBarrier, BarrierCommitted, ForwardBatch,
-        AppendNoAck, Probe, ProbeReply,
+        AppendNoAck, Probe, ProbeReply, ReadIndexRequest, ReadIndexReply,
     )  # fmt: skip
 
     elections_type: ClassVar[type[Elections]] = Elections
     reads_type: ClassVar[type[Reads]] = Reads
+    follower_reads_type: ClassVar[type[FollowerReads]] = FollowerReads
     transfer_type: ClassVar[type[Transfer]] = Transfer
     membership_type: ClassVar[type[Membership]] = Membership
     snapshots_type: ClassVar[type[Snapshots]] = Snapshots
@@ -168,12 +183,16 @@ class Raft(RaftCore):
 
     def __init__(self, me: int, cluster: Cluster, options: RaftOptions) -> None:
         super().__init__(me, cluster, options)
+        quorum_timeout_ns = self.election_ns[0]
         if options.tick_timeouts:
-            self.election_ns = ticked_range(self.election_ns, self.heartbeat_ns)
+            self.election_ns = ticked_range(self.election_ns, self.heartbeat_ns, options.whole_ticks)
+            if options.whole_ticks:
+                quorum_timeout_ns = rounded_timeout(quorum_timeout_ns, self.heartbeat_ns)
         self.max_entries = max(self.max_entries, options.batch_size)
         self.batches = options.batch_size > 1
         self.batch_ns = ns(options.batch_ms) if self.batches else 0
         self.forwarder = Forwarder(cluster.size, options.batch_size, self.batch_ns, self.heartbeat_ns)
+        self.broadcasts_commit = options.broadcast_commit
         self.term_start = 0
         """On a leader, the index of the first entry of its term."""
         self.wake_at = NEVER
@@ -186,7 +205,8 @@ class Raft(RaftCore):
         """True while an ``AppendNoAck`` is handled."""
         self.elections = self.elections_type()
         self.reads = self.reads_type(cluster.size, options, self.election_ns[0])
-        self.transfer = self.transfer_type(cluster.size, ns(options.election_timeout_ms[0]), self.heartbeat_ns)
+        self.follower_reads = self.follower_reads_type(options.one_read_batch, self.retry_ns)
+        self.transfer = self.transfer_type(cluster.size, quorum_timeout_ns, self.heartbeat_ns)
         self.membership = self.membership_type(cluster.size, options.first_members)
         self.snapshots = self.snapshots_type(options.snapshot_every)
         self.repair = self.repair_type()
@@ -208,6 +228,7 @@ class Raft(RaftCore):
     def recover(self, ctx: Context, disk: Mapping[Any, Any]) -> None:
         """Restore the readable part of the persistent state."""
         self.snapshots.read_disk(self, ctx, disk)
+        self.follower_reads.recover(ctx)
         self.elections.heard_ns = ctx.clock_ns  # a lease granted before the crash may still be valid (reads.py)
         ctx.set_timer("election", *self.election_ns)
 
@@ -232,6 +253,8 @@ class Raft(RaftCore):
             self.transfer.require_quorum(self, ctx, self.transfer.election_timeout_heartbeats - 1)
         elif name == "transfer":
             self.transfer.fail(self, ctx, "the leadership transfer timed out")
+        elif name == "read":
+            self.follower_reads.retry(ctx, self.leader)
         elif name == "forward":
             self.forwarder.flush(ctx)
         elif name == "batch":
@@ -338,6 +361,7 @@ class Raft(RaftCore):
         for command in reads:
             self.reads.serve(self, ctx, command)
         self.reads.on_heartbeat(self, ctx)
+        self.follower_reads.retry(ctx, self.me)
         self.transfer.respond_for_previous_leader(self, ctx)
 
     def _reclaim_requests(self) -> None:
@@ -368,6 +392,7 @@ class Raft(RaftCore):
         self.transfer.reset_leader_state()
         self.queue += [command for _, command in self.reads.unconfirmed]
         self.reads.reset_leader_state(self.cluster.size)
+        self.follower_reads.unconfirmed.clear()  # their senders repeat them
 
     def _accepts_leader(self, ctx: Context, source: int, term: int) -> bool:
         """While the persisted vote is lost, do not follow the leader, but ask it for a barrier (barrier.py)."""
@@ -381,13 +406,14 @@ class Raft(RaftCore):
         self.transfer.respond_from = NEVER
         self._reclaim_requests()
         super()._follow(ctx, term, leader)
+        self.follower_reads.retry(ctx, leader)
 
     # --- requests -----------------------------------------------------------------------------------------------------
 
     def on_request(self, ctx: Context, command: Command) -> None:
         """Serve reads without a log entry if the ``reads`` option allows it. A leader queues other requests while
         batching or transferring leadership."""
-        if self.reads.bypass_log and command.kind == "get" and self.leader is not None:
+        if self.reads.bypass_log and command.kind == "get" and (self.leader is not None or self.options.follower_reads):
             self.reads.on_read(self, ctx, command)
         elif self.role == LEADER and (self.batches or self.transfer.transferee is not None):
             if self._is_new(ctx, command):
@@ -445,7 +471,7 @@ class Raft(RaftCore):
             ctx.broadcast_unsynced(self.replicating, message)
         else:
             self.thrifty.replicate(self, ctx, message)
-        if self.inflights is not None:
+        if self.inflights is not None and message.entries:
             for follower in self.replicating:
                 self.inflights.record(self, follower)
 
@@ -455,6 +481,8 @@ class Raft(RaftCore):
         elif not self.inflights.is_full(self, follower):
             super()._send_missing(ctx, follower)
             self.inflights.record(self, follower)
+        if self.broadcasts_commit and self.match_index[follower] == self.log.last_index:
+            self._send_entries(ctx, follower, self.log.last_index + 1, 0)  # it was left out of the broadcasts
 
     def _set_progress(self, follower: int, state: str, next_index: int) -> None:
         super()._set_progress(follower, state, next_index)
@@ -491,19 +519,22 @@ class Raft(RaftCore):
         """Commit, then notify the components that wait for this index."""
         before = self.commit_index
         RaftCore._commit(self, ctx, index)
+        if self.broadcasts_commit and self.replicating:
+            self._replicate(ctx, AppendEntries(self.current_term, self.log.last_index, self.log.last_term, (), index))
         if index >= self.wake_at:
             self._wake(ctx, before)
 
     def _plan_wake(self) -> None:
         """Set ``wake_at`` to the next commit index that a component waits for.
 
-        Normally this is the index of the next snapshot. A leader wakes at every commit while it has unconfirmed reads,
-        or while its first entry or the latest configuration is uncommitted. ``wake_at`` is derived state, so it is
-        listed in ``constants`` and excluded from state comparisons.
+        Normally this is the index of the next snapshot, or a read index. A leader wakes at every commit while it has
+        unconfirmed reads, or while its first entry or the latest configuration is uncommitted. ``wake_at`` is derived
+        state, so it is listed in ``constants`` and excluded from state comparisons.
         """
         awaited = max(self.term_start, self.membership.configurations[-1][0])
         waiting = self.role == LEADER and (self.commit_index < awaited or self.reads.unconfirmed)
-        self.wake_at = self.commit_index + 1 if waiting else self.snapshots.next_at
+        due = min(self.snapshots.next_at, self.follower_reads.awaited_index())
+        self.wake_at = self.commit_index + 1 if waiting else due
 
     def _wake(self, ctx: Context, before: int) -> None:
         """Notify the components that the commit index has advanced from ``before``."""
@@ -512,6 +543,11 @@ class Raft(RaftCore):
         if self.role == LEADER:
             self.membership.on_commit_advanced(self, ctx, before)
             self.reads.serve_confirmed(self, ctx)
+        self._serve_follower_reads(ctx)
+
+    def _serve_follower_reads(self, ctx: Context) -> None:
+        """Serve the reads whose read index is committed, and plan the wake-up for the others."""
+        self.follower_reads.serve(ctx, self.leader, self.commit_index)
         self._plan_wake()
 
     def _has_committed_in_term(self) -> bool:
@@ -578,6 +614,12 @@ class Raft(RaftCore):
     def on_confirmed(self, ctx: Context, source: int, message: Confirmed) -> None:
         self.reads.on_confirmed(self, ctx, source, message)
 
+    def on_read_index_request(self, ctx: Context, source: int, message: ReadIndexRequest) -> None:
+        self.reads.on_index_request(self, ctx, source, message)
+
+    def on_read_index_reply(self, ctx: Context, source: int, message: ReadIndexReply) -> None:
+        self.reads.on_index_reply(self, ctx, message)
+
     def on_reads_answered(self, ctx: Context, source: int, message: ReadsAnswered) -> None:
         self.reads.forwarded.on_reads_answered(message)
 
@@ -630,6 +672,7 @@ class Raft(RaftCore):
 
     def on_install_snapshot(self, ctx: Context, source: int, message: InstallSnapshot) -> None:
         self.snapshots.on_install_snapshot(self, ctx, source, message)
+        self._serve_follower_reads(ctx)
 
     def view(self) -> View:
         """Add the current configuration to the core's view."""

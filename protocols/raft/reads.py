@@ -9,7 +9,8 @@ A leader can serve a read from its state machine if it knows that it is still th
   Reads can be stale if clocks drift by more than that.
 
 In both modes the leader must first commit an entry of its own term, or its commit index may be stale. Committed entries
-are applied immediately, so the state machine never lags behind the commit index.
+are applied immediately, so the state machine never lags behind the commit index. With ``follower_reads``, the leader
+sends its commit index under the same conditions, and the contacted server reads (protocols/follower_reads.py).
 
 A restarted follower has forgotten its promise, so it grants no votes until the minimum election timeout has passed
 since the restart. In a leadership transfer (transfer.py), followers vote despite their promises, and the TimeoutNow
@@ -22,6 +23,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, ClassVar
 
 from consensus_bench.contract import Command, Context, Message, State
+from consensus_bench.protocols.follower_reads import ReadIndexReply, ReadIndexRequest
 from consensus_bench.protocols.forwarded_reads import ForwardedReads
 from consensus_bench.protocols.raft.core import LEADER
 
@@ -75,8 +77,10 @@ class Reads(State):
         self.forwarded.received.clear()
 
     def on_read(self, raft: Raft, ctx: Context, command: Command) -> None:
-        """Serve a read or forward it to the leader."""
-        if raft.role == LEADER:
+        """Serve a read, request a read index for it, or forward it to the leader."""
+        if raft.options.follower_reads and (raft.role != LEADER or raft.options.one_read_batch):
+            raft.follower_reads.on_read(ctx, raft.leader, command, raft.options.queue_limit)
+        elif raft.role == LEADER:
             self.serve(raft, ctx, command)
         elif raft.sessions.executed(command):
             ctx.answer(command)
@@ -94,6 +98,21 @@ class Reads(State):
             self.unconfirmed.append((self.round + 1, command))
             raft._plan_wake()
             self.start_round(raft, ctx)
+
+    def on_index_request(self, raft: Raft, ctx: Context, source: int, message: ReadIndexRequest) -> None:
+        """Send a read index immediately under a valid lease, and otherwise after the next confirmation round."""
+        if raft.role != LEADER:
+            return
+        if self.lease_end_ns > ctx.clock_ns and raft._has_committed_in_term():
+            reply = ReadIndexReply(message.process, message.number, (raft.current_term, 0), raft.commit_index)
+            ctx.send_unsynced(source, reply)
+        else:
+            raft.follower_reads.hold(source, message, self.round + 1)
+            self.start_round(raft, ctx)
+
+    def is_waiting(self, raft: Raft) -> bool:
+        """Whether a read or a request for a read index is pending."""
+        return bool(self.unconfirmed or raft.follower_reads.unconfirmed)
 
     def read(self, ctx: Context, command: Command) -> None:
         """Read the state machine and respond to the client."""
@@ -131,8 +150,9 @@ class Reads(State):
 
     def serve_confirmed(self, raft: Raft, ctx: Context) -> None:
         """Serve the confirmed reads, provided that an entry of the current term is committed."""
-        if self.unconfirmed and raft._has_committed_in_term():
+        if self.is_waiting(raft) and raft._has_committed_in_term():
             confirmed = raft._quorum_index(self.confirmed)
+            raft.follower_reads.release(ctx, confirmed, (raft.current_term, 0), raft.commit_index)
             reads, self.unconfirmed = self.unconfirmed, []
             for number, command in reads:
                 if number <= confirmed:
@@ -142,7 +162,7 @@ class Reads(State):
 
     def on_heartbeat(self, raft: Raft, ctx: Context) -> None:
         """Start a round if leases are enabled or reads are pending. This renews the lease and retries lost rounds."""
-        if self.lease_ns or self.unconfirmed:
+        if self.lease_ns or self.is_waiting(raft):
             self.start_round(raft, ctx)
 
     def report_answered(self, ctx: Context) -> None:
@@ -162,6 +182,22 @@ class Reads(State):
         if source == raft.leader and message.term == raft.current_term:
             raft._record_leader_contact(ctx)
             ctx.send_unsynced(source, Confirmed(message.term, message.round))
+
+    def on_index_reply(self, raft: Raft, ctx: Context, message: ReadIndexReply) -> None:
+        """Serve the reads that a read index covers.
+
+        The entry at that index is committed and from the sender's term. A follower that holds it has the same log up to
+        there (Log Matching), so it commits without waiting for the next AppendEntries.
+        """
+        term, index = message.ballot[0], message.index
+        if term == raft.current_term and index > raft.commit_index and self.holds_committed(raft, index, term):
+            raft._commit(ctx, index)
+        raft.follower_reads.on_reply(ctx, message)
+        raft._serve_follower_reads(ctx)
+
+    def holds_committed(self, raft: Raft, index: int, term: int) -> bool:
+        """Return whether the local entry at ``index`` is the one that the leader of ``term`` has committed."""
+        return raft.log.holds(index, term)
 
     def has_promised(self, raft: Raft, ctx: Context) -> bool:
         """Return whether a lease forbids this server to vote. The promise outlasts term changes and restarts."""

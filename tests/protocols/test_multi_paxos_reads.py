@@ -285,7 +285,7 @@ def test_a_replica_with_a_lost_disk_does_not_reply_to_read_queries() -> None:
     [
         ({"reads": "lease", "lease_ms": 100.0}, "lease_ms = 100.0: must exceed heartbeat_ms"),
         ({"clock_drift_bound": 1.0}, "clock_drift_bound = 1.0"),
-        ({"reads": "index"}, "reads"),
+        ({"reads": "stale"}, "reads"),
     ],
 )
 def test_invalid_options_are_rejected(settings: dict[str, Any], message: str) -> None:

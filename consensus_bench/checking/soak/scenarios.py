@@ -35,7 +35,7 @@ from consensus_bench.simulation.faults.targets import parse_selector, size_of
 from consensus_bench.simulation.randomness import plain_stream
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology import Topology, load_topology, topology_names
-from consensus_bench.topology.closed_forms import majority
+from consensus_bench.topology.closed_forms import ROUTES, majority
 from consensus_bench.topology.deployment import resolve_sites
 
 REPLICAS: Final = (3, 3, 5, 5, 7)
@@ -62,6 +62,7 @@ AT_DEFAULT: Final = {
     "epochs": "tests/protocols/test_multi_paxos_epochs.py tests this option under random schedules",
     "execution_order": "the non-default value, 'published', can livelock under load",
     "last_votes": "the default (true) also covers the code for false, which runs whenever the leader does not wait",
+    "whole_ticks": "it only shortens the election timeout, which is drawn; a soak of raft-etcd has it on",
     **dict.fromkeys(
         ("periodic_quorum_check", "transfer_on_step_down", "tick_timeouts", "max_inflight", "resubmit_requests"),
         "a soak of raft-etcd covers the non-default value; for Multi-Paxos, see test_raft_etcd.py",
@@ -121,6 +122,7 @@ def draw(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario:
         duration=duration,
         warmup=0.0,
         client_timeout_ms=timing.client_timeout_ms,
+        route=plain_stream(seed, "soak", "route").choice(ROUTES),
         local_rtt_ms=random.choice((0.0, 0.5)),
         load_rates=(),
         conflict_levels=(),
@@ -140,6 +142,7 @@ def possible_pairs(protocol: str, fixed: Fixed) -> Combination:
     found = find_protocol(protocol)
     sample = (draw_options(found, seed, fixed.replicas or max(REPLICAS), fixed.options) for seed in range(_BLOCK))
     settings = {setting for options in sample for setting in combination(options, ()).settings}
+    settings |= {f"route={route}" for route in ROUTES}
     return Combination(tuple(sorted(settings)), tuple(sorted(possible_kinds(found))))
 
 
@@ -302,7 +305,15 @@ def _options(protocol: type[Replica], draw: Random, size: int, timing: Timing) -
         "first_members": draw.choice((0, 0, 0, 3)),
         "fast_retransmit": draw.random() < 0.8,
         "inline_bytes": draw.choice((0, 64)),
+        "follower_reads": draw.random() < 0.5,
+        "one_read_batch": draw.random() < 0.5,
+        "broadcast_commit": draw.random() < 0.3,
+        "wait_for_fast_quorum": draw.random() < 0.3,
     }
+    if protocol.host_spec:  # a host names its own options, so all of its safe switches are drawn
+        defaults = msgspec.structs.asdict(protocol.options_type())
+        switches = [name for name, value in defaults.items() if type(value) is bool and "unsafe_" not in name]
+        drawn = {name: draw.random() < 0.5 for name in switches} | drawn
     known = protocol.options_type.__struct_fields__
     return {name: value for name, value in drawn.items() if name in known}
 
