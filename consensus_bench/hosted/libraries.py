@@ -3,3 +3,5 @@
 from consensus_bench.hosted.protocol import find_hosted
 
 EtcdRaft = find_hosted("lib-etcd-raft")
+RaftRs = find_hosted("lib-raft-rs")
+OmniPaxos = find_hosted("lib-omnipaxos")
