@@ -15,6 +15,8 @@ ACTIVE_HEARTBEATS: Final = 3
 """A server is considered active if it has responded within this many heartbeats."""
 NEVER: Final = 1 << 62
 """Greater than every log index and slot."""
+NO_LEASE: Final = -NEVER
+"""The expiry time of a lease that is not held. It precedes every clock reading, even a negative one."""
 
 
 class Leadership(State):

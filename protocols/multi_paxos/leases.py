@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, ClassVar, Final
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State, ns
 from consensus_bench.protocols.forwarded_reads import ForwardedReads
-from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.leadership import NEVER, NO_LEASE
 from consensus_bench.protocols.multi_paxos.core import LEADER
 from consensus_bench.protocols.slots import FIRST_SLOT
 
@@ -93,7 +93,7 @@ class Leases(State):
 
     def reset_leader_state(self, size: int) -> None:
         """Reset the state that a leader keeps for one ballot."""
-        self.lease_end_ns = 0
+        self.lease_end_ns = NO_LEASE
         self.may_lease = self.promise_ns > 0
         self.confirmed = [0] * size
         """For each replica, the latest request that it has granted."""
@@ -200,7 +200,7 @@ class Leases(State):
     def revoke(self, paxos: MultiPaxos, ctx: Context) -> None:
         """Revoke the lease for the rest of this ballot."""
         self.may_lease = False
-        self.lease_end_ns = 0
+        self.lease_end_ns = NO_LEASE
         self.serve_waiting(paxos, ctx)
 
     def end(self, paxos: MultiPaxos) -> None:

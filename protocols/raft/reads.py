@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, ClassVar
 from consensus_bench.contract import Command, Context, Message, State
 from consensus_bench.protocols.follower_reads import ReadIndexReply, ReadIndexRequest
 from consensus_bench.protocols.forwarded_reads import ForwardedReads
+from consensus_bench.protocols.leadership import NO_LEASE
 from consensus_bench.protocols.raft.core import LEADER
 
 if TYPE_CHECKING:
@@ -72,7 +73,7 @@ class Reads(State):
         """Pending reads, each with the earliest round that can confirm it."""
         self.round_sent_ns: dict[int, int] = {}
         """Start times of the rounds that a majority has not yet confirmed."""
-        self.lease_end_ns = 0
+        self.lease_end_ns = NO_LEASE
         self.may_lease = self.lease_ns > 0
         self.forwarded.received.clear()
 
@@ -172,7 +173,7 @@ class Reads(State):
 
     def revoke_lease(self) -> None:
         """Revoke the lease for the rest of the term."""
-        self.lease_end_ns = 0
+        self.lease_end_ns = NO_LEASE
         self.may_lease = False
 
     # --- the followers ------------------------------------------------------------------------------------------------

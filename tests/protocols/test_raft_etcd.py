@@ -1,16 +1,23 @@
 """The options that make Raft and Multi-Paxos behave as etcd does."""
 
+from pathlib import Path
+
+import msgspec
 import pandas as pd
 import pytest
 from paxos_network import put
 from raft_network import MS, RaftNetwork
 
+from consensus_bench.checking.harness.trace import read_trace, write_trace
 from consensus_bench.checking.random_runs import run_seeds
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.raft import Raft
 from consensus_bench.protocols.raft.core import Appended, AppendEntries
 from consensus_bench.protocols.raft.etcd import RaftEtcd
+from consensus_bench.protocols.ticks import ticked_range
 from consensus_bench.report.failover.etcd_differences import etcd_caveats
 
 LIKE_ETCD = {"periodic_quorum_check": True, "transfer_on_step_down": False, "tick_timeouts": True}
@@ -63,6 +70,34 @@ def test_an_election_timeout_that_can_expire_between_heartbeats_is_rejected(prot
     assert elected(protocol, **options, heartbeat_ms=799).leaders() == [0]
     with pytest.raises(ConfigError, match="heartbeat_ms"):
         elected(protocol, **options, heartbeat_ms=800)
+
+
+@both_protocols
+@pytest.mark.parametrize(("whole", "range_ms", "ticks"), [(True, (1500, 3300), 6), (False, (1700, 3700), 7)])
+def test_timeouts_are_rounded_down_to_whole_ticks(protocol, options, whole, range_ms, ticks):
+    timing = {"heartbeat_ms": 300, "election_timeout_ms": (2000, 4000), "whole_ticks": whole}
+    replica = elected(protocol, **options, **timing).replica(1)
+    assert replica.election_ns == (range_ms[0] * MS, range_ms[1] * MS)
+    assert replica.transfer.election_timeout_heartbeats == ticks
+    assert ticked_range((2000, 4000), 300) == (1500, 3300)
+
+
+@pytest.mark.parametrize("protocol", [Raft, MultiPaxos])
+@pytest.mark.parametrize(("broadcast", "messages", "executed"), [(False, 4, [1, 0, 0]), (True, 8, [1, 1, 1])])
+def test_broadcasting_the_commit_index_doubles_the_messages(protocol, broadcast, messages, executed):
+    network, count = elected(protocol, broadcast_commit=broadcast), 0
+    network.submit(0, put(1))
+    while network.world.in_flight:
+        source, to, message = network.world.in_flight[0]
+        count += source != to
+        network.deliver(source, to, type(message))
+    assert count == messages
+    assert [network.replica(me).sessions.executed(put(1)) for me in range(3)] == executed
+
+
+def test_a_follower_that_catches_up_is_told_the_commit_index():
+    network = elected(RaftEtcd)
+    assert [network.replica(me).commit_index for me in range(3)] == [1, 1, 1]
 
 
 def test_the_lease_ends_before_the_shortened_election_timeout():
@@ -145,3 +180,28 @@ def test_failover_reports_mention_resubmitted_requests():
     options = {"a": {"resubmit_requests": True}, "b": {"resubmit_requests": False}}
     rows = pd.DataFrame({"protocol": list(options), "fault": "f", "kind": "crash", "elect_ms": 5.0})
     assert [line.partition(":")[0] for line in etcd_caveats(options, rows, rows)] == ["a", "b"]
+
+
+ADDED = ("follower_reads", "one_read_batch", "broadcast_commit", "whole_ticks")
+
+
+@pytest.mark.parametrize(
+    ("text", "enabled"),
+    [
+        ("version = 3\n[defaults.e]\nmax_inflight = 512", ()),
+        ("version = 3", ()),
+        ("version = 3\n[options.e]\nwhole_ticks = true\n[defaults.e]\nmax_inflight = 512", ("whole_ticks",)),
+        ("version = 4", ADDED),
+    ],
+)
+def test_earlier_scenarios_keep_their_behaviour(text, enabled, tmp_path):
+    (path := tmp_path / "old.toml").write_text(f'protocols = ["e=raft-etcd"]\n{text}\n')
+    [entry] = prepare(load_scenario(path)).entries
+    assert tuple(name for name in ADDED if getattr(entry.all_options(3), name)) == enabled
+
+
+def test_earlier_traces_keep_their_behaviour(tmp_path):
+    stored = read_trace(Path(__file__).parents[1] / "mutants/executions/raft-VotesForAnyLog.json")
+    write_trace(tmp_path / "old.json", msgspec.structs.replace(stored, protocol="raft-etcd"))
+    options = read_trace(tmp_path / "old.json").options
+    assert [options[name] for name in ADDED] == [False] * 4

@@ -18,6 +18,7 @@ from consensus_bench.checking.random_runs import Faults, Scheduler
 from consensus_bench.contract import LOST, OPERATOR, ChangeMembers, ConfigError, HandOver, PropertyViolated, Snapshot
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.protocols.leadership import NO_LEASE
 from consensus_bench.protocols.raft import Raft
 from consensus_bench.protocols.raft.core import Appended, AppendEntries
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot
@@ -137,7 +138,7 @@ def test_joint_consensus_ends_the_lease() -> None:
     cluster = Cluster(pre_vote=True, check_quorum=True, reads="lease")
     assert cluster.replica(0).reads.lease_end_ns > cluster.now_ns
     cluster.change_members(0, 0, 3, 4)
-    assert cluster.replica(0).reads.lease_end_ns == 0
+    assert cluster.replica(0).reads.lease_end_ns == NO_LEASE
 
 
 def test_a_truncated_configuration_is_rolled_back() -> None:

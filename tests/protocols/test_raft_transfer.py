@@ -21,6 +21,7 @@ from consensus_bench.contract.context import BROADCAST, NOTE, SEND, SET_TIMER
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.contract.steps import Deliver, Recover, Request, Start, Timer, step
 from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.protocols.leadership import NO_LEASE
 from consensus_bench.protocols.raft import Raft, RaftOptions
 from consensus_bench.protocols.raft.core import Appended, AppendEntries, RequestVote, Vote
 from consensus_bench.protocols.raft.reads import Confirmed
@@ -102,7 +103,7 @@ def test_timeout_now_revokes_the_lease_for_the_term() -> None:
     hand_over(raft, 1)
     step(raft, Timer("transfer"), clock_ns=2 * SECOND_NS)
     step(raft, Deliver(1, Confirmed(1, raft.reads.round)), clock_ns=2 * SECOND_NS)
-    assert raft.reads.lease_end_ns == 0
+    assert raft.reads.lease_end_ns == NO_LEASE
 
 
 @pytest.mark.parametrize("command", [HandOver(0), HandOver(7)])

@@ -39,7 +39,13 @@ from consensus_bench.contract.documents import check_nesting, read_document, too
 from consensus_bench.contract.output import check_trace_output
 from consensus_bench.contract.registry import find_protocol, named_in, protocol_names
 from consensus_bench.contract.storage import Lost
-from consensus_bench.experiments.upgrades.releases import FIRST, FORMER_DEFAULTS, SECOND, inherited
+from consensus_bench.experiments.upgrades.releases import (
+    BEFORE_ADDED_OPTIONS,
+    FIRST,
+    FORMER_DEFAULTS,
+    SECOND,
+    inherited,
+)
 
 VERSION: Final = 2
 """Version 1 records only the options that were set, so its meaning depends on the release that wrote it."""
@@ -218,6 +224,10 @@ class Trace(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
         options = inherited(protocol, FORMER_DEFAULTS[release]) | self.options
         return msgspec.structs.replace(self, release=release, options=options)
 
+    def with_added_options(self, protocol: type[Replica]) -> Trace:
+        """Return this trace with the options that ``protocol`` has gained since set to their former behaviour."""
+        return msgspec.structs.replace(self, options=inherited(protocol, BEFORE_ADDED_OPTIONS) | self.options)
+
 
 def as_data(value: Any) -> Any:
     """Convert a message, position or timer name to JSON types."""
@@ -270,6 +280,8 @@ def read_trace(path: Path) -> Trace:
     shipped = trace.protocol in protocol_names() or re.fullmatch(rf"{re.escape(PREFIX)}[\w.]+(?<!\.py)", module)
     if shipped and trace.release:
         trace = trace.with_defaults_of(trace.release, find_protocol(trace.protocol))
+    if trace.protocol in BEFORE_ADDED_OPTIONS:
+        trace = trace.with_added_options(find_protocol(trace.protocol))
     if shipped and len(current := current_modules(module)) == 1:
         trace = msgspec.structs.replace(trace, protocol=f"{current[0]}{colon}{name}")
     return trace

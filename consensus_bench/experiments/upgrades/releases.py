@@ -30,6 +30,12 @@ FORMER_DEFAULTS: Final[dict[str, OptionTables]] = {
 }
 """For each release, the option values that restore its behaviour."""
 
+BEFORE_ADDED_OPTIONS: Final[OptionTables] = {
+    "raft-etcd": dict.fromkeys(("follower_reads", "one_read_batch", "broadcast_commit", "whole_ticks"), False)
+}
+"""Options that were added, and enabled by default, after files began to record all options. A record that lacks one of
+them is older than the option, and implies the value given here."""
+
 _ADDED_COSTS: Final = dict.fromkeys(("byte_ns", "dependency_us", "conflict_us", "backlog_ms"), 0.0)
 _FORMER_PROFILES: Final = {
     "m5-large": {"base": "t2-small", "backlog_ms": 0.0},

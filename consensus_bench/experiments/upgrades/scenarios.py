@@ -19,6 +19,7 @@ from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.registry import display_name, find_protocol
 from consensus_bench.experiments.upgrades.machines import recorded_profile, with_former_machines
 from consensus_bench.experiments.upgrades.releases import (
+    BEFORE_ADDED_OPTIONS,
     FIRST,
     FORMER_DEFAULTS,
     SECOND,
@@ -68,7 +69,11 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
     """Check and remove the key ``version``, and add the settings that this version implied."""
     found = dict(data)
     check_version(version := found.pop("version", None))
-    return _from_version_3(found) if version is not None and version < 4 else found
+    if version is None or version >= 4:
+        return found
+    if "defaults" not in found and "raft-etcd" in str(found):  # a handwritten file
+        found["defaults"] = BEFORE_ADDED_OPTIONS
+    return _from_version_3(found)
 
 
 def _from_version_3(data: Mapping[str, Any]) -> dict[str, Any]:
@@ -108,7 +113,9 @@ def _split(entry: str) -> tuple[str, str]:
 
 
 def _recorded(label: str, protocol: type[Replica], defaults: OptionTables) -> dict[str, Any]:
-    return dict(defaults[label]) if label in defaults else inherited(protocol, defaults)
+    if label in defaults:
+        return inherited(protocol, BEFORE_ADDED_OPTIONS) | dict(defaults[label])
+    return inherited(protocol, defaults)
 
 
 def _unset(table: Mapping[str, Any], label: str, options: OptionTables) -> dict[str, Any]:
