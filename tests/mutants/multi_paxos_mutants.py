@@ -24,6 +24,7 @@ from consensus_bench.protocols.multi_paxos.elections import Elections
 from consensus_bench.protocols.multi_paxos.epochs import Epochs
 from consensus_bench.protocols.multi_paxos.leases import Extend, Extended, Leases
 from consensus_bench.protocols.multi_paxos.quorum_reads import Fill, QuorumReads, ReadQuery, ReadReply
+from consensus_bench.protocols.multi_paxos.read_index import Confirm, Confirmed, ReadIndex
 from consensus_bench.protocols.multi_paxos.repair import Repair, RepairReply
 from consensus_bench.protocols.multi_paxos.snapshots import Install, Snapshots
 from consensus_bench.protocols.multi_paxos.transfer import Resigned, Transfer
@@ -42,6 +43,7 @@ LEARNING: Final = (
 )
 REPAIRS: Final = "tests/protocols/test_multi_paxos_repair.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 GRAY: Final = "tests/protocols/test_multi_paxos_check_quorum.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+READ_INDEX: Final = "tests/protocols/test_follower_reads.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 FREQUENT_ELECTIONS: Final[dict[str, Any]] = {"pre_vote": False, "check_quorum": False}
 """PreVote and CheckQuorum are disabled, because they make elections rare."""
 
@@ -907,6 +909,33 @@ class PromiseOmitsLastSlot(Mutant):
         return super()._report(first)[:-1]
 
 
+class _IndexReader(Mutant):
+    """Base of the ReadIndex mutants."""
+
+    __slots__ = ()
+    settings: ClassVar[dict[str, Any]] = {**FREQUENT_ELECTIONS, "reads": "index", "follower_reads": True}
+
+
+@with_part(_IndexReader, killed_by=READ_INDEX)
+class ConfirmsDeposedLeader(ReadIndex):
+    """Confirms a ballot for a read although it has promised a higher one."""
+
+    __slots__ = ()
+
+    def on_confirm(self, paxos: MultiPaxos, ctx: Context, source: int, message: Confirm) -> None:
+        ctx.send_unsynced(source, Confirmed(message.ballot, message.round))
+
+
+@with_part(_IndexReader, killed_by=READ_INDEX)
+class SendsReadIndexBeforeRecovery(Leases):
+    """Sends a read index before it has executed the slots recovered in phase 1."""
+
+    __slots__ = ()
+
+    def has_recovered(self, paxos: MultiPaxos) -> bool:
+        return True
+
+
 MUTANTS = (
     KeepsFirstAcceptedValue, PromiseOmitsLastSlot, IgnoresPromises, ProposesLowestBallotValue, SkipsUndecidedSlots,
     ShiftsValuesIntoGaps, SkipsPhase1, ServesDuringRecovery, CountsOldVotes, CountsOldPromises, ReusesBallots,
@@ -925,6 +954,7 @@ MUTANTS = (
     ServesOldEpochs, ServesOwnOldEpochs, ForwardsAcrossEpochs, KeepsQueueAcrossEpochs, LeadsWithoutAQuorum,
     CheckQuorumCountsStaleResponses, LeadsWithStalledDisk, OmitsPredecessorResponses, GrantsPreVoteDespiteLeader,
     CountsAVoteTwice, RepairedValuesNotDurable, SendsChosenAfterDiskLoss, IgnoresBallotInSnapshot,
+    ConfirmsDeposedLeader, SendsReadIndexBeforeRecovery,
 )  # fmt: skip
 
 # Traces and results of earlier releases refer to some mutants by a former name.

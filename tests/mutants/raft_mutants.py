@@ -17,7 +17,8 @@ import msgspec
 from consensus_bench.checking.attacks.rules import raft as rules
 from consensus_bench.checking.attacks.rules import with_part
 from consensus_bench.contract import Command, Context, Snapshot
-from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
+from consensus_bench.protocols.leadership import NEVER, NO_LEASE
 from consensus_bench.protocols.quorums import majority
 from consensus_bench.protocols.raft import Raft
 from consensus_bench.protocols.raft.core import (
@@ -42,6 +43,7 @@ TEST: Final = "test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 SCRIPTED: Final = f"tests/protocols/test_raft.py::{TEST}"
 MEMBERSHIP: Final = f"tests/protocols/test_raft_membership.py::{TEST}"
 READS: Final = f"tests/protocols/test_raft_reads.py::{TEST}"
+FOLLOWER_READS: Final = f"tests/protocols/test_follower_reads.py::{TEST}"
 SNAPSHOTS: Final = f"tests/protocols/test_raft_snapshots.py::{TEST}"
 TRANSFER: Final = f"tests/protocols/test_raft_transfer.py::{TEST}"
 REPAIR: Final = f"tests/protocols/test_raft_repair.py::{TEST}"
@@ -590,7 +592,7 @@ class StartsLeaseAtReply(_LeaseHolder):
 
     def on_confirmed(self, ctx: Context, source: int, message: Confirmed) -> None:
         super().on_confirmed(ctx, source, message)
-        if self.role == LEADER and self.reads.lease_end_ns:
+        if self.role == LEADER and self.reads.lease_end_ns != NO_LEASE:
             self.reads.lease_end_ns = ctx.clock_ns + self.reads.lease_ns
 
 
@@ -946,6 +948,63 @@ class KeepsTruncatedEntriesOnDisk(Mutant):
         super()._truncate(_NonDeletingContext(ctx), first)  # type: ignore[arg-type]
 
 
+class _FollowerReader(Mutant):
+    """Base of the mutants of reads at followers."""
+
+    __slots__ = ()
+    settings: ClassVar[dict[str, Any]] = {**Mutant.settings, "reads": "index", "follower_reads": True}
+
+
+@with_part(_FollowerReader, killed_by=FOLLOWER_READS)
+class AcceptsEarlierReadIndex(FollowerReads):
+    """Serves a read with a read index that it requested before the read arrived."""
+
+    __slots__ = ()
+
+    def covers(self, reply: ReadIndexReply, number: int) -> bool:
+        return reply.process == self.process
+
+
+@with_part(_FollowerReader, killed_by=FOLLOWER_READS)
+class AcceptsReadIndexFromBeforeRestart(FollowerReads):
+    """Serves a read with a read index that it requested before a restart."""
+
+    __slots__ = ()
+
+    def covers(self, reply: ReadIndexReply, number: int) -> bool:
+        return reply.number >= number
+
+
+@with_part(_FollowerReader, killed_by=FOLLOWER_READS)
+class SendsReadIndexUnconfirmed(FollowerReads):
+    """Sends a read index on the strength of a confirmation round that started before the request arrived."""
+
+    __slots__ = ()
+
+    def hold(self, source: int, request: ReadIndexRequest, next_round: int) -> None:
+        super().hold(source, request, next_round - 1)
+
+
+@with_part(_FollowerReader, killed_by=FOLLOWER_READS)
+class ReadsBeforeReadIndex(FollowerReads):
+    """Serves a read before it has applied the log up to the read index (thesis section 6.4)."""
+
+    __slots__ = ()
+
+    def serve(self, ctx: Context, leader: int | None, executed: int) -> None:
+        super().serve(ctx, leader, NEVER)
+
+
+@with_part(_FollowerReader, killed_by=FOLLOWER_READS)
+class CommitsReadIndexUnchecked(Reads):
+    """Commits its log up to a read index without checking that the entry there is the leader's."""
+
+    __slots__ = ()
+
+    def holds_committed(self, raft: Raft, index: int, term: int) -> bool:
+        return index <= raft.log.last_index
+
+
 MUTANTS: tuple[type[Mutant], ...] = (
     ComparesLastTermsOnly, KeepsTruncatedEntriesOnDisk, VotesForAnyLog, ComparesLengthsOnly, VotesTwice,
     VotedForNotDurable, TermNotDurable, RequestsVotesBeforeFsync, VotesBeforeFsync, CountsOldVotes,
@@ -966,6 +1025,8 @@ MUTANTS: tuple[type[Mutant], ...] = (
     RejoinsDespiteMajorityLoss, PersistsTermDuringRepair, CountsVotesFromBeforeDiskLoss, SkipsSecondRepairRound,
     ReportsConfigurationAfterLogLoss, RepairWaitsForUncommittedEntries, IgnoresFollowerLogLoss, RepairStateNotDurable,
     ForgetsConfigurationAtRestart, IgnoresConfigurationAfterSnapshot, CountsLearnerConfirmations,
+    AcceptsEarlierReadIndex, AcceptsReadIndexFromBeforeRestart, SendsReadIndexUnconfirmed, ReadsBeforeReadIndex,
+    CommitsReadIndexUnchecked,
 )  # fmt: skip
 """All Raft mutants."""
 
