@@ -32,6 +32,7 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, ClassVar, Final, TypeAlias
 
 from consensus_bench.contract import OPERATOR, ChangeMembers, Command, Context, State
+from consensus_bench.protocols.leadership import NO_LEASE
 from consensus_bench.protocols.quorums import majority
 from consensus_bench.protocols.raft.core import LEADER
 from consensus_bench.protocols.raft.log import LogEntry
@@ -180,7 +181,7 @@ class Membership(State):
         if all(raft.match_index[server] >= target_index for server in new):
             if now - round_start_ns <= raft.election_ns[0]:
                 self.catching_up = None
-                raft.reads.lease_end_ns = 0
+                raft.reads.lease_end_ns = NO_LEASE
                 self.append(raft, ctx, (members, wanted))
                 return
             self.catching_up = (wanted, deadline_ns, raft.log.last_index, now)
