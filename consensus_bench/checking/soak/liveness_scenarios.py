@@ -85,6 +85,12 @@ class _ScenarioBuilder:
         """Whether the protocol is leaderless, or supports PreVote and CheckQuorum."""
         return self.protocol.decides == "graph" or _GUARDS.keys() <= set(self.protocol.options_type.__struct_fields__)
 
+    @property
+    def controls_flow(self) -> bool:
+        """Whether the protocol paces its snapshots and queued requests. A library leaves that to its application, and
+        the adapter for hosts sends both at once."""
+        return not self.protocol.host_spec
+
     def time(self, rtts: float) -> str:
         return f"{round(rtts * self.rtt_ms)} ms"
 
@@ -128,6 +134,8 @@ class _ScenarioBuilder:
             sites=self.sites,
             client_sites=tuple(clients),
             leader=self.sites[0],
+            # A client that sends to a faulty leader must wait for its own timeout, whatever the protocol does.
+            route="direct" if self.base.route == "leader" else self.base.route,
             workload=workload,
             profile="m5-large",
             jitter=self.random.choice(("none", "lognormal:0.02")),
@@ -300,7 +308,7 @@ def _large_snapshot(builder: _ScenarioBuilder) -> Scenario | None:
     The snapshot is large because of either its values or its keys. A leaderless protocol keeps the log for a replica
     that is down, so there the replica also loses its disk.
     """
-    if "snapshot_every" not in builder.protocol.options_type.__struct_fields__:
+    if "snapshot_every" not in builder.protocol.options_type.__struct_fields__ or not builder.controls_flow:
         return None
     peers, leaderless = len(builder.sites) - 1, builder.protocol.decides == "graph"
     size = 10_000 if leaderless else builder.random.choice((0, 10_000))
@@ -321,7 +329,7 @@ def _backlog_after_outage(builder: _ScenarioBuilder) -> Scenario | None:
 
     A leaderless protocol has no such queue, because each request is proposed when it arrives.
     """
-    if builder.protocol.decides == "graph":
+    if builder.protocol.decides == "graph" or not builder.controls_flow:
         return None
     down = ",".join(builder.sites[-builder.minority - 1 :])
     fault = Crash(target=down, at=builder.time(FAULT_RTTS), duration=builder.time(24 * builder.period))

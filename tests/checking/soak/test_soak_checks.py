@@ -126,3 +126,8 @@ def test_a_malformed_view_is_bad_input(name: str, cause: str) -> None:
         check(Soak(protocol=f"{SUBJECTS}:{name}"))
     with pytest.raises(ConfigError, match=cause):
         explore(f"{SUBJECTS}:{name}", Bounds(crashes=1), {})
+
+
+def test_no_client_of_a_liveness_scenario_depends_on_reaching_the_leader() -> None:
+    drawn = (draw_liveness("raft", seed) for seed in range(EVERY * len(KINDS)))
+    assert {each.route for each in drawn if each and each.name != "leases"} == {"nearest", "direct"}
