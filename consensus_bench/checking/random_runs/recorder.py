@@ -24,6 +24,7 @@ from consensus_bench.checking.random_runs.random_run import PROGRESS, ScheduleVi
 from consensus_bench.contract import OPERATOR, Command, ConfigError, Effect, ReplicaId
 from consensus_bench.contract.context import PERSIST, SET_TIMER
 from consensus_bench.contract.steps import Deliver, Input, Recover, Request, Start, Timer
+from consensus_bench.verification.linearizability import LINEARIZABILITY
 
 
 class Journal(Observer):
@@ -123,11 +124,13 @@ def execution_of(violated: ScheduleViolated) -> Counterexample | None:
         check_invariants=violated.name == DURABILITY,
     )
     events = journal.events
+    # A trace checks linearizability at each response, so it may show the stale read that an invariant anticipated.
+    wanted = (violated.name, LINEARIZABILITY) if violated.name == DURABILITY else (violated.name,)
     for own_at_once in (True, False):
         candidates = [event for event in events if not (own_at_once and event.is_own)]
         attempt = msgspec.structs.replace(stage, own_at_once=own_at_once)
         execution, _ = attempt.execute(candidates)
-        if execution.violation is not None and execution.violation.property == violated.name:
+        if execution.violation is not None and execution.violation.property in wanted:
             return Counterexample(*_simplify(attempt, shrink(attempt.execute, candidates)), length_of(execution.steps))
     return None
 

@@ -187,7 +187,8 @@ def run_soak(soak: Soak, out: Path | None = None, jobs: int = 0, progress: Progr
         }
         write_pairs(parts.folder, pairs)
         write_runs(parts.folder, soak.protocol, verdicts)
-        write_summary(parts.folder, soak.command(), summary_sentence(summary), summary, failures)
+        hosted = (f"Library: `{host['library']} {host['version']}`." for host in code.get("hosts", {}).values())
+        write_summary(parts.folder, soak.command(), " ".join([summary_sentence(summary), *hosted]), summary, failures)
         manifest = {
             "kind": "soak",
             "command": soak.command(),

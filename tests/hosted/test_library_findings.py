@@ -1,0 +1,96 @@
+"""Written schedules for the shipped hosts, and the findings of docs/libraries.md."""
+
+from __future__ import annotations
+
+import pytest
+
+from consensus_bench.checking.harness.manual import ManualNetwork
+from consensus_bench.checking.random_runs.recorder import execution_of
+from consensus_bench.checking.soak.run import Verdict
+from consensus_bench.checking.soak.scenarios import Fixed, draw
+from consensus_bench.checking.soak.schedules import schedule_violated, with_schedules
+from consensus_bench.contract import Command
+
+ALL = (0, 1, 2)
+WRITES = [Command(0, number, "swap", 0, number) for number in range(1, 10)]
+READS = [Command(1, number, "get", 0) for number in (1, 2)]
+
+
+def cluster(spec, **settings):
+    """Return a cluster that has executed the first write, and its leader."""
+    network = ManualNetwork(spec, settings, 3, [*WRITES, *READS])
+    for me in ALL:
+        network.fire(me, "tick")
+    leader = elect(network, ALL)
+    network.submit(leader, WRITES[0])
+    network.exchange(ALL)
+    return network, leader
+
+
+def elect(network, group):
+    for me in 5 * group:
+        network.fire(me, "burst")
+        network.exchange(group)
+        if leaders := [each for each in network.execution.world.leaders() if each in group]:
+            return leaders[0]
+    raise AssertionError("no leader")
+
+
+def results(network):
+    return {answer.command: answer.result for step in network.execution.steps for answer in step.answered}
+
+
+@pytest.mark.parametrize(
+    ("spec", "stale"), [("lib-etcd-raft@3.6.0", True), ("lib-etcd-raft", False), ("lib-raft-rs", True)]
+)
+def test_a_delayed_retry_and_acknowledgement_cause_a_stale_read(library, spec, stale):
+    network, old = cluster(library(spec))
+    reader, slow = (me for me in ALL if me != old)
+    network.submit(reader, READS[0])
+    network.fire(reader, "read")
+    retry = network.in_flight()[-1]
+    network.settle(lambda envelope: envelope is not retry and envelope.source != slow)
+    assert results(network)[READS[0]] == 1
+
+    delayed = network.in_flight()
+    network.submit(elect(network, (reader, slow)), WRITES[1])
+    network.exchange((reader, slow))
+    assert WRITES[1] in results(network)
+
+    network.submit(old, READS[1])
+    for envelope in delayed:
+        network.execution.call("deliver", old, envelope.number)
+    violation = network.execution.violation
+    expected = (1, "linearizability") if stale else (None, None)
+    assert (results(network).get(READS[1]), violation and violation.property) == expected
+
+
+@pytest.mark.slow
+def test_default_schedules_find_the_stale_read_and_minimize_it(library):
+    spec = library("lib-etcd-raft@3.6.0")
+    verdicts = (with_schedules(Verdict(seed), draw(spec, seed), Fixed()) for seed in range(1, 60))
+    found = next(verdict for verdict in verdicts if verdict.property)
+    assert "invariant 'reads'" in found.detail
+    small = execution_of(schedule_violated(draw(spec, found.seed), Fixed(), found.schedule))
+    assert small is not None and small.trace(spec).violation is not None and len(small.events) < small.taken
+
+
+@pytest.mark.parametrize("spec", ["lib-raft-rs", "lib-omnipaxos"])
+@pytest.mark.parametrize("missed", [1, 7], ids=["entries", "snapshot"])
+def test_a_follower_catches_up_and_restarts_with_all_writes(library, spec, missed):
+    """With one missed entry, OmniPaxos sends the delta snapshot that loses entries with the crate's own storage."""
+    network, leader = cluster(library(spec), snapshot_every=4)
+    behind, other = (me for me in ALL if me != leader)
+    for write in WRITES[1 : 1 + missed]:
+        network.submit(leader, write)
+        network.exchange((leader, other))
+    server = network.execution.servers[behind]
+    for _ in range(2):
+        for _ in range(30):
+            for me in ALL:
+                network.fire(me, "tick")
+            network.exchange(ALL)
+        assert server.executed == 1 + missed
+        network.crash(behind)
+    executed = [write for step in network.execution.steps if step.replica == behind for write in step.executed]
+    assert (WRITES[1] in executed) == (missed == 1)
