@@ -11,6 +11,7 @@ from consensus_bench.contract.values import FRAME_BYTES
 from consensus_bench.experiments.placement.traffic import Traffic, traffic_of
 from consensus_bench.simulation.hot_path import RESPONSE_BYTES
 from consensus_bench.topology import load_topology
+from consensus_bench.topology.closed_forms import Route
 from consensus_bench.topology.placement import Demand, Placement
 from consensus_bench.topology.prices import Prices, load_prices
 
@@ -18,8 +19,14 @@ AWS = load_topology("aws-2025")
 REGIONS = ["eu-central-1", "us-east-1", "eu-west-1"]
 
 
-def traffic(users: dict[str, float], regions: list[str] = REGIONS, size: int = 100, protocol: str = "raft") -> Traffic:
-    demand = Demand(users=users)
+def traffic(
+    users: dict[str, float],
+    regions: list[str] = REGIONS,
+    size: int = 100,
+    protocol: str = "raft",
+    route: Route = "nearest",
+) -> Traffic:
+    demand = Demand(users=users, route=route)
     leader = None if protocol == "epaxos" else 0
     deployment = Placement(load_topology("aws-2025"), demand).evaluate((protocol,), regions, leader)
     (found,) = traffic_of(load_topology("aws-2025"), demand, deployment, size)
@@ -37,7 +44,11 @@ def test_distant_clients_add_their_request_and_response() -> None:
     near, far = traffic({"eu-central-1": 1.0}), traffic({"ap-south-1": 1.0})
     request_bytes = FRAME_BYTES + 33 + 100  # headers, command, and the value
     assert far.gigabytes["ap-south-1", "eu-west-1"] == pytest.approx(request_bytes / 1000, rel=0.01)
-    assert far.gigabytes["eu-central-1", "ap-south-1"] == pytest.approx(RESPONSE_BYTES / 1000, rel=0.01)
+    assert far.gigabytes["eu-west-1", "ap-south-1"] == pytest.approx(RESPONSE_BYTES / 1000, rel=0.01)
+    direct = traffic({"ap-south-1": 1.0}, route="direct")
+    assert direct.gigabytes["eu-central-1", "ap-south-1"] == pytest.approx(RESPONSE_BYTES / 1000, rel=0.01)
+    relayed = far.gigabytes["eu-central-1", "eu-west-1"] - direct.gigabytes["eu-central-1", "eu-west-1"]
+    assert relayed == pytest.approx(RESPONSE_BYTES / 1000, rel=0.01)
     assert not any("ap-south-1" in regions for regions in near.gigabytes)
 
 
