@@ -52,8 +52,8 @@ def prepare_live(
     data = merged(file, changes)
     _reject_unsupported(data)
     given = _protocols(data)
-    for entry in given:
-        refuse_hosted(split_entry(entry)[1], "live")
+    for spec in given:
+        refuse_hosted(split_entry(spec)[1], "live")
     etcd_labels = {entry: split_entry(entry)[0] or ETCD for entry in given if split_entry(entry)[1] == ETCD}
     etcd = dict.fromkeys(etcd_labels.values(), find_etcd(etcd_path)) if etcd_labels else {}
     if etcd_path and not etcd:
