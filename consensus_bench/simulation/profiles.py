@@ -146,7 +146,6 @@ _VERSION_1: Final[dict[str, dict[str, Any]]] = {
     "m5-large": {
         "source": "m5-large in version 1 of the profiles, without a cost per command or a TCP window",
         "execute_us": 0.0,
-        "dependency_us": 1.04,
         "tcp_window_kb": 0.0,
     },
     "sosp13-large": {
