@@ -33,8 +33,9 @@ test-slow: $(STAMP) ## Run the long searches and end-to-end tests
 readme: $(STAMP) ## Run every command in the README, including the slow ones
 	RUN_ALL=1 $(BIN)/python -m pytest tests/cli/test_readme.py
 
-docs: $(STAMP) ## Regenerate the reference pages in docs/
+docs: $(STAMP) ## Regenerate the reference pages in docs/ and the figures in the README
 	$(BIN)/python docs/generate.py
+	$(GENERATE).readme
 
 lint: $(STAMP) ## Check style, types and import layers
 	$(BIN)/ruff check .

@@ -5,7 +5,8 @@ estimate of ``consensus-bench compare`` is compared with that search.
 
     python -m benchmarks.capacity [--slowdown 10] [CASE ...]
 
-Prints a Markdown table. Exit status 1 if a search is off by more than 5 % or an estimate by more than 10 %.
+Prints a row per case, and updates it in docs/throughput.md.
+Exit status 1 if a search is off by more than 5 % or an estimate by more than 10 %.
 """
 
 from __future__ import annotations
@@ -13,11 +14,13 @@ from __future__ import annotations
 import math
 import sys
 import time
+from pathlib import Path
 from typing import Any, Final
 
 import click
 from msgspec.structs import replace
 
+from benchmarks.reports.pages import ROOT, replace_block, table
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import two_digits
 from consensus_bench.experiments.metrics.latency import NS_PER_S, Metric, column, latencies_ns
@@ -43,6 +46,10 @@ CASES: Final[dict[str, tuple[str, dict[str, Any], dict[str, Any]]]] = {
     "epaxos-batched": ("epaxos", {"batch_size": BATCH_SIZE, "window": BATCHED_WINDOW}, {}),
 }
 """Case name -> (protocol, options, workload)."""
+COLUMNS: Final = (
+    "Case", "Bottleneck", "Slowdown", "Bisection (ops/s)", "Search", "Error", "Runs", "Estimate",
+    "Estimate against search",
+)  # fmt: skip
 STEP: Final = 1.04
 GROWTH: Final[dict[Metric, float]] = {"commit": 0.005, "execute": 0.05}
 """Tolerated growth of mean latency, in seconds per second. Execution latency fluctuates more than commit latency."""
@@ -65,14 +72,14 @@ def is_sustained(search: Search, rate: float) -> bool:
         replace(search.settings(rate), seed=search.seed + 1, warmup_s=0.6, duration_s=start_s + 2.1, drain_s=5.0)
     )
     world.run()
-    table = world.operations.table()
+    operations = world.operations.table()
     world.close()
-    second = (column(table, "due_ns") / NS_PER_S - start_s) // 1
+    second = (column(operations, "due_ns") / NS_PER_S - start_s) // 1
     for metric, limit in GROWTH.items():
-        early, late = (latencies_ns(table[second == number], metric).mean() for number in (0, 1))
+        early, late = (latencies_ns(operations[second == number], metric).mean() for number in (0, 1))
         if late - early > limit * NS_PER_S:
             return False
-    return bool((column(table, "answered_ns") != NEVER).all())
+    return bool((column(operations, "answered_ns") != NEVER).all())
 
 
 def bisection(search: Search, start: float) -> float:
@@ -86,12 +93,19 @@ def bisection(search: Search, start: float) -> float:
     return (low + high) / 2
 
 
+def update_row(page: Path, cells: list[str]) -> None:
+    """Replace the row of one case in the table of ``page``, so that an interruption loses nothing."""
+    block = page.read_text(encoding="utf-8").split("<!-- begin search -->")[1].split("<!-- end search -->")[0]
+    rows = [line.strip("| ").split(" | ") for line in block.strip().splitlines()[2:]]
+    by_case = {row[0]: row for row in (*rows, cells)}
+    replace_block(page, "search", table(COLUMNS, (by_case[case] for case in CASES if case in by_case), 2))
+
+
 @click.command(help=__doc__)
 @click.argument("cases", nargs=-1, type=click.Choice(list(CASES)))
 @click.option("--slowdown", type=click.FloatRange(1), default=1.0, help="Slow all machines by this factor.")
 def main(cases: tuple[str, ...], slowdown: float) -> None:
-    click.echo("| case | bisection (ops/s) | search | error | runs | bottleneck | estimate | vs search | CPU (s) |")
-    click.echo("|---|--:|--:|--:|--:|---|--:|--:|--:|")
+    click.echo(" | ".join([*COLUMNS, "CPU (s)"]))
     missed = False
     for case in cases or CASES:
         began, search = time.process_time(), search_of(case, slowdown)
@@ -105,10 +119,10 @@ def main(cases: tuple[str, ...], slowdown: float) -> None:
         error, deviation = found / reference - 1, estimate / found - 1
         missed |= abs(error) > 0.05 or abs(deviation) > 0.1
         runs = sum(probe.slowdown == 1 for probe in full.probes)
-        click.echo(
-            f"| {case} | {reference:,.0f} | {found:,.0f} | {error:+.1%} | {runs} | {full.capacity.resource} "
-            f"| {estimate:,.0f} | {deviation:+.1%} | {time.process_time() - began:.0f} |"
-        )
+        cells = [case, full.capacity.resource, f"{slowdown:g}", f"{reference:,.0f}", f"{found:,.0f}", f"{error:+.1%}"]
+        cells += [str(runs), f"{estimate:,.0f}", f"{deviation:+.1%}"]
+        click.echo(" | ".join([*cells, f"{time.process_time() - began:.0f}"]))
+        update_row(ROOT / "docs" / "throughput.md", cells)
     sys.exit(int(missed))
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -39,6 +40,14 @@ def _wheel(target: Path) -> None:
     with ZipFile(next(target.glob("*.whl"))) as wheel:
         wheel.extractall(target)
     assert not (target / "protocols").exists(), "a wheel must not install a package with such a common name"
+    package = target / "consensus_bench"
+    texts = (path.read_text(encoding="utf-8") for suffix in ("py", "j2") for path in package.rglob(f"*.{suffix}"))
+    pages = {page for text in texts for page in re.findall(r"(?<![\w/])docs/[\w/-]+\.\w+", text)}
+    assert "docs/faults.md" in pages
+    assert [page for page in pages if not (package / "_manual" / page).is_file()] == []
+    command = [sys.executable, "-c", "from consensus_bench.cli import main; main()"]
+    shown = subprocess.run(command, cwd=target, check=True, capture_output=True, text=True).stdout
+    assert Path(shown.split()[-1]) == package / "_manual/docs/README.md"
 
 
 def _clone_without_links(target: Path) -> None:

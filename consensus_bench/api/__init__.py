@@ -7,20 +7,24 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 __all__ = [
-    "Comparison", "ComparisonResult", "ConfigError", "ElectionsResult", "ExploreResult", "FailoverResult",
-    "HistoryResult", "PlanResult", "Plot", "ReplayResult", "Scenario", "Simulation", "SoakResult", "StudyResult",
-    "ThroughputResult", "check_history", "compare", "elections", "explore", "failover", "load", "load_topology", "plan",
-    "plot", "replay", "soak", "study", "throughput", "write_report",
+    "BreakResult", "Comparison", "ComparisonResult", "ConfigError", "DiffResult", "ElectionsResult", "ExploreResult",
+    "FailoverResult", "HistoryResult", "LivenessResult", "PlanResult", "Plot", "ReplayResult", "Scenario", "Simulation",
+    "SoakResult", "StudyResult", "ThroughputResult", "break_", "check_history", "compare", "diff", "elections",
+    "explore", "failover", "liveness", "load", "load_topology", "plan", "plot", "replay", "soak", "study", "throughput",
+    "write_report",
 ]  # fmt: skip
 
 _MODULES = {
     "api.benchmarks": ("compare", "failover", "throughput"),
+    "api.broken_variants": ("BreakResult", "break_"),
     "api.fault_injection": ("SoakResult", "soak"),
     "api.histories": ("HistoryResult", "check_history"),
     "api.leader_election": ("ElectionsResult", "elections"),
+    "api.livelocks": ("LivenessResult", "liveness"),
     "api.loading": ("load",),
     "api.model_checking": ("ExploreResult", "explore"),
     "api.planning": ("PlanResult", "plan"),
+    "api.regressions": ("DiffResult", "diff"),
     "api.results": ("Comparison", "FailoverResult", "ThroughputResult"),
     "api.studies": ("Plot", "StudyResult", "plot", "study"),
     "api.traces": ("ReplayResult", "replay"),
@@ -34,12 +38,15 @@ _MODULES = {
 
 if TYPE_CHECKING:
     from consensus_bench.api.benchmarks import compare, failover, throughput
+    from consensus_bench.api.broken_variants import BreakResult, break_
     from consensus_bench.api.fault_injection import SoakResult, soak
     from consensus_bench.api.histories import HistoryResult, check_history
     from consensus_bench.api.leader_election import ElectionsResult, elections
+    from consensus_bench.api.livelocks import LivenessResult, liveness
     from consensus_bench.api.loading import load
     from consensus_bench.api.model_checking import ExploreResult, explore
     from consensus_bench.api.planning import PlanResult, plan
+    from consensus_bench.api.regressions import DiffResult, diff
     from consensus_bench.api.results import Comparison, FailoverResult, ThroughputResult
     from consensus_bench.api.studies import Plot, StudyResult, plot, study
     from consensus_bench.api.traces import ReplayResult, replay

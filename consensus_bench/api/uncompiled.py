@@ -1,4 +1,4 @@
-"""Lets ``explore``, ``soak`` and ``replay`` run even if this process has loaded the mypyc-compiled protocols."""
+"""Lets the checkers run even if this process has loaded the mypyc-compiled protocols."""
 
 from __future__ import annotations
 

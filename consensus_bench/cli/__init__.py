@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from importlib import import_module
 from io import TextIOWrapper
 from keyword import iskeyword
+from pathlib import Path
 
 import click
 
@@ -20,30 +21,39 @@ from consensus_bench import IS_COMPILED
 from consensus_bench.contract.errors import ConfigError, PropertyViolated, did_you_mean
 from consensus_bench.fast.loader import engine_name
 
-COMMANDS = {
-    "plan": "Find the replica and leader placement with the lowest latency.",
-    "compare": "Compare the latency, throughput and failover of several protocols.",
-    "throughput": "Find each protocol's maximum sustainable throughput and its bottleneck.",
-    "study": "Run a benchmark over a grid of parameter values.",
-    "run": "Run a scenario file (TOML) or replay a trace (JSON).",
-    "report": "Regenerate a report, or combine several runs in one report.",
-    "plot": "Draw a figure and a LaTeX table from a study.",
-    "diff": "Find regressions between two finished runs.",
-    "failover": "Inject a fault repeatedly and measure the downtime.",
-    "elections": "Measure the time to elect a leader.",
-    "live": "Run protocols and etcd as real processes, and compare with the simulation.",
-    "reproduce": "Simulate published experiments and compare with the published values.",
-    "soak": "Test a protocol for safety and liveness under random faults.",
-    "topology": "Print, analyze and draw a latency matrix.",
-    "explore": "Model-check a bounded configuration of a protocol.",
-    "liveness": "Search for livelocks under each fairness assumption.",
-    "break": "Remove one rule from a protocol and show the counterexample.",
-    "check-history": "Check a recorded history for linearizability.",
-    "list": "List the protocols, topologies, workloads, profiles and faults.",
-    "compile": "Build the compiled engine, which speeds up simulations.",
-    "completion": "Print the shell completion script for bash, zsh or fish.",
+_GROUPS = {
+    "Start here": {
+        "compare": "Compare the latency, throughput and failover of several protocols.",
+        "plan": "Find the replica and leader placement with the lowest latency.",
+        "failover": "Inject a fault repeatedly and measure the downtime.",
+        "throughput": "Find each protocol's maximum sustainable throughput and its bottleneck.",
+        "study": "Run a benchmark over a grid of parameter values.",
+        "elections": "Measure the time to elect a leader.",
+        "run": "Run a scenario file (TOML) or replay a trace (JSON).",
+    },
+    "Results": {
+        "report": "Regenerate a report, or combine several runs in one report.",
+        "plot": "Draw a figure and a LaTeX table from a study.",
+        "diff": "Find regressions between two finished runs.",
+        "live": "Run protocols and etcd as real processes, and compare with the simulation.",
+        "reproduce": "Simulate published experiments and compare with the published values.",
+    },
+    "Checking": {
+        "break": "Remove one rule from a protocol and show the counterexample.",
+        "soak": "Test a protocol for safety and liveness under random faults.",
+        "explore": "Model-check a bounded configuration of a protocol.",
+        "liveness": "Search for livelocks under each fairness assumption.",
+        "check-history": "Check a recorded history for linearizability.",
+    },
+    "Setup": {
+        "list": "List the protocols, topologies, workloads, profiles and faults.",
+        "topology": "Print, analyze and draw a latency matrix.",
+        "compile": "Build the compiled engine, which speeds up simulations.",
+        "completion": "Print the shell completion script for bash, zsh or fish.",
+    },
 }
-CHECKING = ("soak", "explore", "liveness", "break", "check-history")
+COMMANDS = {name: summary for commands in _GROUPS.values() for name, summary in commands.items()}
+CHECKING = (*_GROUPS["Checking"],)
 """The commands that check correctness. They always run uncompiled protocols."""
 EXIT_STATUSES = {
     0: "The command succeeded and found no violation. `liveness` also exits with 0 if it finds a livelock, and "
@@ -79,15 +89,16 @@ class _LazyGroup(click.Group):
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        for title, checking in (("Benchmark protocols", False), ("Check protocols", True)):
+        for title, commands in _GROUPS.items():
             with formatter.section(title):
-                formatter.write_dl(
-                    [(name, summary) for name, summary in COMMANDS.items() if (name in CHECKING) is checking]
-                )
+                formatter.write_dl([(name.ljust(max(map(len, COMMANDS))), text) for name, text in commands.items()])
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         with formatter.section("Exit status"):
             formatter.write_dl([(str(status), meaning) for status, meaning in EXIT_STATUSES.items()])
+        package = Path(__file__).parents[1]
+        root = package / "_manual" if (package / "_manual").is_dir() else package.parent  # a wheel, or a clone
+        formatter.write(f"\nThe manual (docs/...) starts at {root / 'docs' / 'README.md'}\n")
 
 
 @click.group(

@@ -7,12 +7,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from consensus_bench.cli.options import make_folder
 from consensus_bench.contract.errors import ConfigError, PropertyViolated
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from consensus_bench.checking.attacks.attack import AttackResult
 
 
@@ -37,9 +34,8 @@ def command(name: str | None, as_list: bool, run_all: bool, out: Path | None) ->
     consensus-bench break promise-not-on-disk
     consensus-bench break --all --out results/break
     """  # fmt: skip
-    from consensus_bench.checking.attacks.registry import ATTACKS, find_attack, run_attacks
-    from consensus_bench.contract.output import REPORT, check_output, images
-    from consensus_bench.experiments.runs.runner import pool_size
+    from consensus_bench.api.broken_variants import break_
+    from consensus_bench.checking.attacks.registry import ATTACKS
 
     if sum((as_list, run_all, name is not None)) != 1:
         raise ConfigError("break: specify exactly one of NAME, --all and --list")
@@ -50,22 +46,12 @@ def command(name: str | None, as_list: bool, run_all: bool, out: Path | None) ->
         for attack in ATTACKS.values():
             click.echo(f"{attack.name:<{width}}  {attack.protocol:<11}  {attack.expected:<15}  {attack.assumption}")
         return
-    if out is not None and (out / "manifest.json").exists():
-        raise ConfigError(f"--out {out}: holds a different run; choose another folder or remove this one")
-    chosen = list(ATTACKS.values()) if name is None else [find_attack(name)]
-    if out is not None:
-        make_folder("--out", out)
-        figures = images(*(f"figures/{attack.name}" for attack in chosen))
-        check_output(out, *REPORT, *figures, *(f"traces/{attack.name}.json" for attack in chosen))
-    jobs = pool_size(0, len(chosen))
-    outcomes = run_attacks(chosen, _print_verdict if run_all else _print_details, jobs)
+    result = break_(name, out=out, done=_print_verdict if run_all else _print_details)
     if run_all:
-        _print_table(outcomes)
-    if out is not None:
-        from consensus_bench.checking.report.attacks import write_attack_report
-
-        click.echo(write_attack_report(outcomes, out))
-    unexpected = [outcome.attack.name for outcome in outcomes if not outcome.as_expected]
+        click.echo(f"\n{result}")
+    if result.report:
+        click.echo(result.report)
+    unexpected = [outcome.attack.name for outcome in result.outcomes if not outcome.as_expected]
     if unexpected:
         raise PropertyViolated("attack", f"unexpected verdict or failed control: {', '.join(unexpected)}")
 
@@ -92,13 +78,3 @@ def _print_details(outcome: AttackResult) -> None:
     click.echo(f"control:    {control.verdict}: {control.detail}")
     if not outcome.as_expected:
         click.echo(f"expected:   {attack.expected}, and a control without a violation")
-
-
-def _print_table(outcomes: Sequence[AttackResult]) -> None:
-    from consensus_bench.checking.report.attacks import COLUMNS, table_rows
-
-    rows = [list(COLUMNS), *table_rows(outcomes)]
-    widths = [max(len(row[column]) for row in rows) for column in range(len(COLUMNS))]
-    click.echo("")
-    for row in rows:
-        click.echo("  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip())

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import json
 import math
-from pathlib import Path
 from textwrap import shorten
 from typing import TYPE_CHECKING
 
 import click
 
-from consensus_bench.cli.options import json_option, percent
+from consensus_bench.cli.options import json_option
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.intervals import Interval
@@ -35,15 +34,13 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
     """
     from rich.table import Table
 
+    from consensus_bench.api.regressions import diff
     from consensus_bench.cli.running import plain_console
-    from consensus_bench.experiments.runs.saved_settings import differences
     from consensus_bench.report.common.page import number
-    from consensus_bench.report.diff import changes
 
-    tolerance = percent("--threshold", threshold) / 100
-    compared, settings = changes(before, after)
-    values = differences(Path(before), Path(after))
-    regressions = [change for change in compared if change.is_worse(tolerance)]
+    result = diff(before, after, threshold=threshold)
+    compared, values, regressions = result.changes, result.settings, result.regressions
+    settings = sorted({name.partition(".")[0] for name in values})
     if as_json:
         rows = [
             {**each.where, "measure": each.measure, "before": _json(each.before), "after": _json(each.after)}
@@ -82,10 +79,7 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
             )
         if significant:
             plain_console().print(table)
-        click.echo(
-            f"metrics: {len(compared)} compared, {len(significant)} changed, "
-            f"{len(regressions)} worse by more than {100 * tolerance:g} %"
-        )
+        click.echo(result)
     raise click.exceptions.Exit(int(bool(regressions)))
 
 

@@ -53,7 +53,7 @@ def dependencies() -> list[str]:
 def build(work: Path, optimize: int, jobs: int) -> None:
     """Build the engine in the empty folder ``work``. The result is ``work / NAME``."""
     copy, target = work / "source" / PACKAGE.name, work / NAME
-    shutil.copytree(PACKAGE, copy, ignore=shutil.ignore_patterns("__pycache__", "_topologies"))
+    shutil.copytree(PACKAGE, copy, ignore=shutil.ignore_patterns("__pycache__", "_topologies", "_manual"))
     (copy / "__init__.py").write_bytes(b"")  # keeps mypy from following the public API into pandas and matplotlib
     target.mkdir()
     (target / "__init__.py").write_text(INIT, encoding="utf-8")

@@ -5,21 +5,17 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from itertools import chain
-from math import ceil
 from pathlib import Path
 
 import click
-import pandas as pd
 import pytest
 from released import invoke
 
+from benchmarks.reports import readme
 from consensus_bench.cli import group
 from consensus_bench.cli.options import changes_from_flags
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.report import load
-from consensus_bench.report.compare.scorecard import summary
 
 ROOT = Path(__file__).parents[2]
 QUICK = ("topology", "break")
@@ -62,22 +58,8 @@ def test_the_readme_has_commands() -> None:
     assert {"plan", "compare", "failover", "break", "soak", "topology"} <= names
 
 
-def test_the_readme_shows_the_scorecard_of_the_reference_run() -> None:
-    table = summary(load(ROOT / "results" / "reference")).headline[0]
-    assert TEXT.split("```")[1].split() == " ".join([*table.columns, *chain(*table.rows), table.footnote]).split()
-
-
-def test_the_readme_quotes_the_validation_results() -> None:
-    limits = TEXT.split("## Accuracy and limits")[1].split("- Round-trip")[0]
-    quoted = [float(number) for number in re.findall(r"\d+(?:\.\d+)?", limits)]
-
-    def deviations(kind: str) -> pd.DataFrame:
-        return pd.concat(pd.read_csv(ROOT / f"results/live/{kind}-{cloud}.csv") for cloud in ("aws", "gcp"))
-
-    latency = 100 * deviations("latency")["deviation"].abs().max()
-    downtime = -100 * deviations("downtime").query("site == 'ALL' and metric == 'unavailable'")["deviation"]
-    total = re.search(
-        r"Total\D+(\d+) of (\d+) \| ([\d.]+) %", (ROOT / "docs/validation.md").read_text(encoding="utf-8")
-    )
-    within, values, error = map(float, total.groups())
-    assert quoted == [ceil(latency), round(downtime.min()), round(downtime.max()), values, within, 10, 25, error]
+def test_the_figures_are_those_of_the_committed_results(tmp_path: Path) -> None:
+    page = tmp_path / "README.md"
+    page.write_text(re.sub(r"(?s)(<!-- begin \w+ -->).*?(<!-- end)", r"\1\2", TEXT), encoding="utf-8")
+    readme.render(page)
+    assert page.read_text(encoding="utf-8") == TEXT, "run `make docs`"

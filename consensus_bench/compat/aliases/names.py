@@ -156,7 +156,7 @@ NAMES: Final = {
     "checking.soak.campaign": {
         "Outcome": "SoakResult",
         "RUNS_CSV": "checking.soak.tables:RUNS_CSV",
-        "first_violation": "compat.former:first_violation",
+        "first_violation": "api.former:first_violation",
         "in_short": "summary_sentence",
         "MOST_RUNS": "MAX_RUNS",
     },
@@ -175,6 +175,7 @@ NAMES: Final = {
     "checking.soak.schedules": {"MOST_REPLICAS": "MAX_REPLICAS"},
     "checking.soak.shrink": {"MOST_RUNS": "MAX_RUNS"},
     "cli.check_history": {"MAX_SHOWN": "api.histories:MAX_SHOWN"},
+    "cli.liveness": {name: f"api.livelocks:{name}" for name in ("NEVER", "EVENTUALLY", "LASSO_FILES")},
     "cli.options": {"span_ms": "experiments.config.flag_values:range_ms"},
     "cli.running": {"tell": "run_benchmark", "tell_verdicts": "print_verdicts", "line_a_minute": "log_progress"},
     "cli.topology": {"MOST_PRINTED": "MAX_PRINTED"},
@@ -267,7 +268,7 @@ NAMES: Final = {
         "MAX_FETCHED": "protocols.epaxos.catch_up:MAX_FETCHED",
         "MAX_REPEATED": "protocols.epaxos.retransmission:MAX_REPEATED",
     },
-    "protocols.epaxos.messages": {"begun": "pre_accepted", "GivenUp": "compat.former:GivenUp"},
+    "protocols.epaxos.messages": {"begun": "pre_accepted", "GivenUp": "api.former:GivenUp"},
     "protocols.epaxos.recovery": {"MOST_ATTEMPTS": "protocols.epaxos.core:MAX_ATTEMPTS"},
     "protocols.epaxos.repair": {**_REPAIR_MESSAGES, "Forgotten": "LostInstances", "Refetch": "RepairFetch"},
     "protocols.leadership": {"MAX_SILENCE": "ACTIVE_HEARTBEATS"},
@@ -292,6 +293,9 @@ NAMES: Final = {
     "report.common.maps": {
         "MOST_SITES_WITH_LINKS": "MAX_SITES_WITH_LINKS",
         "MOST_SITES_WITH_PLACES": "MAX_SITES_WITH_PLACES",
+    },
+    "report.compare.figures": {
+        name: f"api.former:{name}" for name in ("latency_by_site", "distribution", "load_curve", "conflict_curve")
     },
     "report.compare.sections": {
         "overall": "report.compare.summary:overall",

@@ -3,22 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from importlib import import_module
 from typing import Any, Final
-
-
-def _figure(name: str) -> Callable[[Any], Any]:
-    return lambda run: import_module("consensus_bench.report.compare.figures").FIGURES[name][0](run)
-
 
 ADAPTERS: Final[dict[str, dict[str, Callable[..., Any]]]] = {
     "checking.random_runs.random_run": {"RandomRun.twin": lambda self, observer: self.copy_with(observer=observer)},
-    "report.compare.figures": {
-        "latency_by_site": _figure("latency_by_site"),
-        "distribution": _figure("distribution"),
-        "load_curve": _figure("load"),
-        "conflict_curve": _figure("conflict"),
-    },
 }
 """For each current module, the former functions and methods whose replacements have a different signature. Each name
 maps to a wrapper with the old signature."""

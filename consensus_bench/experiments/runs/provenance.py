@@ -82,7 +82,7 @@ def _package_on_disk() -> str:
         prefix + path.relative_to(folder).as_posix(): path
         for prefix, folder in folders.items()
         for path in folder.rglob("*.py")
-        if "_topologies" not in path.parts  # only wheels have this folder; they must hash like a checkout
+        if not {"_topologies", "_manual"} & {*path.parts}  # only in wheels, which must hash like a checkout
     }
     lines = (f"{name}\0{sha256(files[name].read_bytes()).hexdigest()}\n" for name in sorted(files))
     return sha256("".join(lines).encode()).hexdigest()

@@ -9,8 +9,13 @@ import msgspec
 from consensus_bench.contract import Command
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from matplotlib.figure import Figure
+
     from consensus_bench.checking.soak.campaign import Soak
     from consensus_bench.checking.soak.run import Verdict
+    from consensus_bench.report.load import Run
 
 
 class GivenUp(msgspec.Struct, frozen=True):
@@ -21,6 +26,20 @@ class GivenUp(msgspec.Struct, frozen=True):
     deps: Any
     seq: int
     begun: Command
+
+
+def _figure(name: str) -> Callable[[Run], Figure]:
+    def draw(run: Run) -> Figure:
+        from consensus_bench.report.compare.figures import FIGURES
+
+        return FIGURES[name][0](run)
+
+    return draw
+
+
+latency_by_site, distribution, load_curve, conflict_curve = map(
+    _figure, ("latency_by_site", "distribution", "load", "conflict")
+)
 
 
 def first_violation(soak: Soak) -> Verdict | None:

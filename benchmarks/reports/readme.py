@@ -1,0 +1,52 @@
+"""Update the figures in README.md from results/reference, results/live and results/reproduce."""
+
+from __future__ import annotations
+
+from io import StringIO
+from math import ceil
+from pathlib import Path
+from statistics import median
+
+import pandas as pd
+from rich.console import Console
+
+from benchmarks.reports.pages import RESULTS, ROOT, replace_block, table
+from consensus_bench.report import load
+from consensus_bench.report.common.page import print_table
+from consensus_bench.report.compare.scorecard import summary
+from consensus_bench.reproduce.figures import unit_of
+from consensus_bench.reproduce.report import Reproduction, score
+
+
+def _scorecard() -> str:
+    text = StringIO()
+    print_table(summary(load(RESULTS / "reference")).headline[0], Console(file=text))
+    return "\n".join(["```", *map(str.rstrip, text.getvalue().rstrip().splitlines()), "```"])
+
+
+def _live(kind: str) -> pd.DataFrame:
+    return pd.concat(pd.read_csv(RESULTS / f"live/{kind}-{cloud}.csv") for cloud in ("aws", "gcp"))
+
+
+def _accuracy() -> str:
+    latency = 100 * _live("latency")["deviation"].abs().max()
+    downtime = 100 * _live("downtime").query("site == 'ALL' and metric == 'unavailable'")["deviation"]
+    run = Reproduction(RESULTS / "reproduce")
+    values = [each for each in run.compared if run.experiments[each.experiment].verified and not each.fitted]
+    error = median(abs(each.deviation) for each in values if unit_of(each) and each.deviation is not None)
+    rows = [
+        ("Live clusters on an emulated WAN: median latency, one client per site", f"within {ceil(latency)} %"),
+        ("Live etcd: median downtime under four leader faults", f"{downtime.min():+.0f} to {downtime.max():+.0f} %"),
+        ("Published values, not fitted", f"{score(values)} within tolerance; median error {100 * error:.1f} %"),
+    ]
+    return table(["Reference", "Deviation of the simulation"], rows, 2)
+
+
+def render(page: Path) -> None:
+    """Replace the scorecard and the accuracy table in ``page``."""
+    replace_block(page, "scorecard", _scorecard())
+    replace_block(page, "accuracy", _accuracy())
+
+
+if __name__ == "__main__":
+    render(ROOT / "README.md")
