@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -15,6 +17,7 @@ if TYPE_CHECKING:
 
     from consensus_bench.checking.soak.campaign import Soak
     from consensus_bench.checking.soak.run import Verdict
+    from consensus_bench.experiments.runs.limits import Limit
     from consensus_bench.report.load import Run
 
 
@@ -49,3 +52,13 @@ def first_violation(soak: Soak) -> Verdict | None:
     check(soak)
     verdicts = (run_seed(soak.protocol, seed, soak.fixed) for seed in range(soak.seed, soak.seed + soak.runs))
     return next((verdict for verdict in verdicts if verdict.property), None)
+
+
+def exceeded(folder: Path, limits: Iterable[Limit]) -> Iterator[str]:
+    """Yield a message for each limit that a protocol exceeds in the finished run in ``folder``."""
+    from consensus_bench.api.kinds import experiment
+    from consensus_bench.experiments.runs.limits import verdicts
+    from consensus_bench.report.readers import kind_of
+
+    found = verdicts(folder, limits, experiment(kind_of(folder)).measurements)
+    return (str(each) for each in found if each.verdict == "exceeded")

@@ -1,16 +1,28 @@
-"""The results of ``compare``, ``throughput`` and ``failover``."""
+"""The results of the benchmarks."""
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, ClassVar
 
-from consensus_bench import report
+import msgspec
+
+from consensus_bench.api.tables import ComparisonTables, FailoverTables, ThroughputTables
+from consensus_bench.contract.errors import ConfigError
+from consensus_bench.contract.output import CACHED
+from consensus_bench.experiments.elections.tables import summary
+from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.experiments.runs.manifest import ComparisonResult
+from consensus_bench.experiments.runs.tables import ALL, read_csv
+from consensus_bench.experiments.study.store import RESULTS
+from consensus_bench.report import write_report
 from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.elections import ElectionTimes, write_election_report
 from consensus_bench.report.failover.sections import write_failover_report
 from consensus_bench.report.readers import ComparisonRun, FailoverRun, read_comparison
+from consensus_bench.report.study.sections import StudyReport, write_study_report
 from consensus_bench.report.throughput import Throughput, write_throughput_report
 
 if TYPE_CHECKING:
@@ -19,68 +31,108 @@ if TYPE_CHECKING:
 
 
 class BenchmarkResult(ComparisonResult, frozen=True, dict=True):
-    """The base class of benchmark results. Every public attribute of ``run`` is also an attribute of the result."""
+    """The base class of benchmark results. Printing a result shows its scorecard, as does a notebook."""
 
     exceeded: tuple[str, ...] = ()
     """A message for each metric that exceeded a limit set by the caller. These limits do not affect ``ok``."""
+    report: Path | None = None
+    """The HTML report, if the call wrote one. ``study`` does, unless other shards are unfinished."""
+    limits: tuple[LimitVerdict, ...] = ()
+    """The verdict on each limit for each protocol: "passed", "exceeded", "inconclusive" or "not measured"."""
+
+    _json_tables: ClassVar[tuple[str, ...]] = ()
 
     @cached_property
     def run(self) -> Folder:
-        """The reader of the run folder, with all its tables."""
+        """The reader of the run folder. Its public attributes are also attributes of the result."""
         raise NotImplementedError
+
+    @property
+    def manifest(self) -> dict[str, Any]:
+        """The contents of ``manifest.json``."""
+        return self.run.manifest
+
+    @property
+    def exit_status(self) -> int:
+        """The command's exit status: 1 after a violation or an exceeded limit, 3 if a limit is inconclusive, else 0."""
+        if self.violations or self.exceeded:
+            return 1
+        return 3 if any(each.verdict == "inconclusive" for each in self.limits) else 0
 
     def write_report(self) -> Path:
         """Write ``report.html``, ``report.md`` and the figures, and return the path of the HTML file."""
         raise NotImplementedError
 
+    def to_dict(self) -> dict[str, Any]:
+        """Return the data that ``--json`` prints."""
+        data = {
+            "folder": str(self.folder),
+            "report": self.report and str(self.report),
+            "ok": self.ok,
+            "command": self.manifest["command"],
+            **{key: self.manifest.get(key) for key in ("seeds", "leaders") if "seeds" in self.manifest},
+            "runs": self.runs,
+            "violations": msgspec.to_builtins(self.violations),
+            "not_decided": self.undecided,
+            "limits": msgspec.to_builtins(list(self.limits)),
+        }
+        for name in self._json_tables:
+            rows = (row for row in read_csv(self.folder / f"{name}.csv") if row.get("seed", ALL) == ALL)
+            data[name] = [{key: _json_value(text) for key, text in row.items()} for row in rows]
+        return data
+
+    def _output(self, quiet: bool) -> str:
+        """Return the last lines that the command prints, which say where the results are."""
+        return f"{self.report}{CACHED if self.reused and not quiet else ''}"
+
+    def __repr__(self) -> str:
+        return repr(self.run)
+
     def _repr_html_(self) -> str:
         return self.run._repr_html_()
-
-    def __getattr__(self, name: str) -> Any:
-        if name.startswith("_") or name == "run":  # notebooks probe for many display methods
-            raise AttributeError(name)
-        return getattr(self.run, name)
 
     def __dir__(self) -> list[str]:
         return sorted({*super().__dir__(), *dir(self.run)})
 
+    if not TYPE_CHECKING:  # so that type checkers reject names that are not declared
 
-class Comparison(BenchmarkResult, frozen=True):
-    """The result of ``compare``. A notebook shows its scorecard. Further tables are ``load``, ``conflict``, ``costs``,
-    ``resources``, ``breakdown``, ``timeline``, ``checks``, and the ``metrics`` that user processes record."""
+        def __getattr__(self, name: str) -> Any:
+            if name.startswith("_") or name == "run":  # notebooks probe for many display methods
+                raise AttributeError(name)
+            return getattr(self.run, name)
+
+
+def _json_value(text: str) -> str | int | float | None:
+    """Convert a CSV cell."""
+    if text == "inf":  # JSON has no infinity
+        return "unbounded"
+    for number in (int, float):
+        with suppress(ValueError):
+            return number(text)
+    return text or None
+
+
+class Comparison(BenchmarkResult, ComparisonTables, frozen=True):
+    """The result of ``compare``."""
+
+    _json_tables = ("scorecard", "summary")
 
     @cached_property
     def run(self) -> ComparisonRun:
         return read_comparison(self.folder)
-
-    @property
-    def scorecard(self) -> DataFrame:
-        """A row per protocol, with its latency, maximum throughput and downtime."""
-        frame: DataFrame = self.run.scorecard
-        return frame
-
-    @property
-    def summary(self) -> DataFrame:
-        """Latency and throughput by protocol, seed, site and metric. Rows marked "ALL" pool all seeds or all sites."""
-        frame: DataFrame = self.run.summary
-        return frame
-
-    @property
-    def operations(self) -> DataFrame:
-        """A row per client operation, with times in ns."""
-        frame: DataFrame = self.run.operations
-        return frame
 
     def figure(self, name: str = "latency_by_site", width: float = 10.0, font_size: float = 10.0) -> Figure:
         """Draw a figure of the report, such as "distribution", "load" or "conflict". ``width`` is in inches."""
         return self.run.figure(name, width, font_size)
 
     def write_report(self) -> Path:
-        return report.write_report(self.folder)
+        return write_report(self.folder)
 
 
-class ThroughputResult(BenchmarkResult, frozen=True):
-    """The result of ``throughput``. Further tables are ``capacity``, ``probes``, ``load`` and ``checks``."""
+class ThroughputResult(BenchmarkResult, ThroughputTables, frozen=True):
+    """The result of ``throughput``."""
+
+    _json_tables = ("throughput",)
 
     @cached_property
     def run(self) -> Throughput:
@@ -89,8 +141,7 @@ class ThroughputResult(BenchmarkResult, frozen=True):
     @property
     def summary(self) -> DataFrame:
         """A row per protocol, with its maximum throughput and its bottleneck."""
-        frame: DataFrame = self.run.throughput
-        return frame
+        return self.throughput
 
     def figure(self, name: str = "throughput", width: float = 10.0, font_size: float = 10.0) -> Figure:
         """Draw "throughput", "load" or "load_p99". ``width`` is in inches."""
@@ -100,19 +151,14 @@ class ThroughputResult(BenchmarkResult, frozen=True):
         return write_throughput_report(self.folder)
 
 
-class FailoverResult(BenchmarkResult, frozen=True):
-    """The result of ``failover``. Further tables are ``failover`` (a row per trial and site), ``outages`` and
-    ``timeline``."""
+class FailoverResult(BenchmarkResult, FailoverTables, frozen=True):
+    """The result of ``failover``."""
+
+    _json_tables = ("summary",)
 
     @cached_property
     def run(self) -> FailoverRun:
         return FailoverRun(self.folder)
-
-    @property
-    def summary(self) -> DataFrame:
-        """Quantiles of detection time, election time, downtime and recovery time over the trials."""
-        frame: DataFrame = self.run.summary
-        return frame
 
     def figure(self, name: str = "timeline", fault: str | None = None) -> Figure:
         """Draw "timeline", "outage" or "phases" for one fault, by default the first."""
@@ -120,3 +166,68 @@ class FailoverResult(BenchmarkResult, frozen=True):
 
     def write_report(self) -> Path:
         return write_failover_report(self.folder)
+
+
+class ElectionsResult(BenchmarkResult, frozen=True):
+    """The result of ``elections``."""
+
+    @cached_property
+    def run(self) -> ElectionTimes:
+        return ElectionTimes(self.folder)
+
+    @property
+    def elect_ms(self) -> list[float | None]:
+        """Each trial's election time, or None if it timed out."""
+        return self.run.elect_ms
+
+    @property
+    def summary(self) -> dict[str, float | int | None]:
+        """The number of trials, and the mean and quantiles of the election time in ms."""
+        return summary(self.elect_ms)
+
+    @property
+    def results(self) -> DataFrame:
+        """A row per trial."""
+        return self.run.results
+
+    def figure(self) -> Figure:
+        """Draw the cumulative distribution of the election time."""
+        return self.run.figure()
+
+    def write_report(self) -> Path:
+        return write_election_report(self.folder)
+
+    def to_dict(self) -> dict[str, Any]:
+        return super().to_dict() | {"scenario": self.manifest["scenario"], "summary": self.summary}
+
+
+class StudyResult(BenchmarkResult, frozen=True):
+    """The result of ``study``."""
+
+    @cached_property
+    def run(self) -> StudyReport:
+        return StudyReport(self.folder)
+
+    @property
+    def results(self) -> DataFrame:
+        """A row per combination, protocol, seed, site and metric. Runs with a violation have no rows."""
+        frame: DataFrame = self.run.results
+        return frame
+
+    def figure(self) -> Figure:
+        """Draw the first figure of the report. Use ``plot`` for any other."""
+        for figure, _ in self.run.charts():
+            return figure
+        raise ConfigError(f"{self.folder}: the report of this study has no figure")
+
+    def write_report(self) -> Path:
+        return write_study_report(self.folder)
+
+    def to_dict(self) -> dict[str, Any]:
+        return {"results": str(self.folder / RESULTS), **super().to_dict()}
+
+    def _output(self, quiet: bool) -> str:
+        results = self.folder / RESULTS
+        runs = f"{self.runs:,} {'run' if self.runs == 1 else 'runs'}{' (cached)' * self.reused}"
+        report = f"report: {self.report}\n" if self.report else ""
+        return str(results) if quiet else f'{report}{runs}: pandas.read_parquet("{results}")'

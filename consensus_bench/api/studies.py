@@ -3,65 +3,29 @@
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Callable, Mapping
-from contextlib import closing, nullcontext
-from functools import cached_property
 from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Unpack
 
-import msgspec
-
-from consensus_bench.api.keywords import accepts_flag_names, expands, plain
-from consensus_bench.api.progress import progress_or_default
-from consensus_bench.api.results import BenchmarkResult
-from consensus_bench.api.scenarios import ScenarioLike, read_scenario
+from consensus_bench.api.keywords import accepts_flag_names, expands
+from consensus_bench.api.results import StudyResult as StudyResult
+from consensus_bench.api.running import as_result, run_experiment
+from consensus_bench.api.scenarios import ScenarioLike
 from consensus_bench.api.settings import StudySettings
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.config.flag_values import check_choice
-from consensus_bench.experiments.failover.scenario import is_failover
 from consensus_bench.experiments.runs.runner import Progress
-from consensus_bench.experiments.study.dask_executor import Cluster
-from consensus_bench.experiments.study.run import run_study
-from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.study.store import unfinished_runs
 from consensus_bench.experiments.upgrades.scenarios import print_note
 from consensus_bench.report.common.style import svg
 from consensus_bench.report.study.curves import Curves, PlotSpec
 from consensus_bench.report.study.export import write
 from consensus_bench.report.study.query import curves
-from consensus_bench.report.study.sections import StudyReport, write_study_report
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
     from pandas import DataFrame
-
-
-class StudyResult(BenchmarkResult, frozen=True):
-    """The result of ``study``. A notebook shows its main table."""
-
-    report: Path | None = None
-    """The HTML report, or None while other shards are unfinished."""
-
-    @cached_property
-    def run(self) -> StudyReport:
-        return StudyReport(self.folder)
-
-    @property
-    def results(self) -> DataFrame:
-        """A row per combination, protocol, seed, site and metric. Runs with a violation have no rows."""
-        frame: DataFrame = self.run.results
-        return frame
-
-    def figure(self) -> Figure:
-        """Draw the first figure of the report. Use ``plot`` for any other."""
-        for figure, _ in self.run.charts():
-            return figure
-        raise ConfigError(f"{self.folder}: the report of this study has no figure")
-
-    def write_report(self) -> Path:
-        return write_study_report(self.folder)
 
 
 @expands(StudySettings)
@@ -84,47 +48,8 @@ def study(
     """
     if scenario is None and isinstance(vary, str | os.PathLike):
         scenario, vary = vary, None
-    source = read_scenario(scenario)
-    if "dask" in source.data:  # an untrusted file could otherwise send the user's code and data to any host
-        raise ConfigError(f"{source.where}: dask cannot be set in a file; use --dask")
-    data = source.overridden(settings)
-    shard, address = _shard(data.pop("shard", None), data.get("out")), data.pop("dask", None)
-    if address and settings.get("jobs") is not None:
-        raise ConfigError("--jobs and --dask cannot be combined: the cluster determines the number of workers")
-    if data.pop("limits", None):
-        raise ConfigError("--limit: a study does not check limits; query its results instead")
-    if vary:
-        stored = data.get("vary", {})
-        if not (isinstance(stored, Mapping) and isinstance(vary, Mapping)):
-            raise ConfigError("vary: expected a table of settings and their values, such as clients = [1, 10]")
-        data["vary"] = {**stored, **plain(vary)}
-    if data.get("kind") == "compare":
-        del data["kind"]
-    if data.get("kind") in (None, "study") and is_failover(data):
-        raise ConfigError('a study with failover settings requires kind = "failover"')
-    if data.get("kind") == "elections" and "election_timeout_ms" in data:
-        data["election_timeout"] = data.pop("election_timeout_ms")
-    prepared = prepare_study(data, source.where, notify)
-    with (
-        closing(Cluster(address, notify or print_note)) if address else nullcontext() as cluster,
-        progress_or_default(progress) as on_progress,
-    ):
-        result = run_study(prepared, data.get("out", ""), data.get("jobs", 0), shard, on_progress, notify, cluster)
-    source.print_notes()
-    is_partial = shard[1] > 1 and unfinished_runs(result.folder)
-    report = None if is_partial else write_study_report(result.folder)
-    return StudyResult(**msgspec.structs.asdict(result), report=report)
-
-
-def _shard(text: str | None, out: str | None) -> tuple[int, int]:
-    if text is None:
-        return 1, 1
-    match = re.fullmatch(r"(\d+)/(\d+)", str(text))
-    if match is None or not 1 <= int(match[1]) <= int(match[2]):
-        raise ConfigError(f"--shard {text}: expected I/N with I between 1 and N, such as 2/3")
-    if not out:
-        raise ConfigError(f"--shard {text}: requires --out DIR; the shards may share one folder")
-    return int(match[1]), int(match[2])
+    overrides = {**settings, "vary": vary}
+    return as_result(StudyResult, run_experiment("study", scenario, overrides, progress, notify, report=True))
 
 
 class Plot(Curves):

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
-from consensus_bench.cli.options import Command, changes_from_flags, limit_option, process_option, scenario_options
-from consensus_bench.cli.running import print_error, report_result, resumable
-
-if TYPE_CHECKING:
-    from consensus_bench.api.scenarios import ScenarioLike
+from consensus_bench.cli.options import Command, limit_option, process_option, scenario_options
+from consensus_bench.cli.running import run_command
 
 
 @click.command("compare", cls=Command, scenario="config.scenario:Scenario")
@@ -35,17 +32,4 @@ def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: 
     The exit status is 1 if a property is violated or a limit is exceeded. After an interruption, repeat the command to
     resume.
     """
-    from consensus_bench.cli.run import run_file
-
-    ctx.exit(run(None, flags, as_json, quiet) if scenario is None else run_file(scenario, flags, as_json, quiet))
-
-
-def run(scenario: ScenarioLike, flags: dict[str, Any], as_json: bool, quiet: bool) -> int:
-    """Run the comparison, print its summary and return the exit status."""
-    from consensus_bench.api.benchmarks import compare
-    from consensus_bench.report import print_summary
-
-    settings = changes_from_flags(flags)
-    with resumable(quiet or as_json, has_report=True) as progress:
-        result = compare(scenario, progress=progress, notify=None if quiet else print_error, **settings)
-    return report_result(result, print_summary, as_json, quiet)
+    ctx.exit(run_command(None, scenario, flags, as_json, quiet))

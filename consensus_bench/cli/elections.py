@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
-import json
 from typing import Any
 
 import click
 
-from consensus_bench.cli.options import Command, number, output_options, set_option, table_options, zone_rtt_option
-from consensus_bench.cli.running import CACHED, resumable
+from consensus_bench.cli.options import (
+    Command,
+    limit_option,
+    number,
+    output_options,
+    set_option,
+    table_options,
+    zone_rtt_option,
+)
+from consensus_bench.cli.running import run_command
+
+_HELP = {"limits": "Exit with status 1 if this limit is exceeded, such as p99_ms=1000 (repeatable)."}
 
 
-@click.command("elections", cls=Command)
+@click.command("elections", cls=Command, helps=_HELP)
 @click.option("--protocol", metavar="NAME", default="raft", help="Run raft, multi-paxos or FILE.py:CLASS.")
 @number("COUNT", "--replicas", help="Set the cluster size, including failed replicas.  [default: 5]")
 @number("COUNT", "--down", default=1, help="Set the number of failed replicas, including the old leader.")
@@ -45,9 +54,11 @@ from consensus_bench.cli.running import CACHED, resumable
 )
 @number("COUNT", "--runs", default=1000, help="Set the number of elections.")
 @number("SEED", "--seed", default=1, help="Set the random seed.")
+@limit_option
 @set_option
 @output_options("elections")
-def command(as_json: bool, quiet: bool, settings: tuple[str, ...], zone_rtt_ms: float | None, **flags: Any) -> None:
+@click.pass_context
+def command(ctx: click.Context, /, as_json: bool, quiet: bool, **flags: Any) -> None:
     """Measure the time from the leader's failure until a candidate has a majority.
 
     In Raft this is a majority of votes, and in Multi-Paxos a majority of promises. docs/elections.md has the details.
@@ -57,21 +68,4 @@ def command(as_json: bool, quiet: bool, settings: tuple[str, ...], zone_rtt_ms: 
     consensus-bench elections --protocol multi-paxos --one-way constant:35
     consensus-bench elections --sites us-east-1,eu-west-1,ap-northeast-1 --election-timeout 1000,2000
     """
-    from consensus_bench.api.leader_election import elections
-    from consensus_bench.report.elections import label, summary_sentence
-
-    with resumable(quiet or as_json) as progress:
-        result = elections(options=settings, zone_rtt=zone_rtt_ms, progress=progress, **flags)
-    report, summary = result.write_report(), result.summary
-    if as_json:
-        paths, manifest = {"folder": str(result.folder), "report": str(report)}, result.run.manifest
-        data = {**paths, "command": manifest["command"], "scenario": manifest["scenario"], "summary": summary}
-        click.echo(json.dumps(data, indent=1))
-    elif quiet:
-        click.echo(report)
-    else:
-        click.echo(summary_sentence(summary))
-        for name, value in summary.items():
-            shown = "none" if value is None else f"{value:,.1f} ms" if isinstance(value, float) else f"{value:,}"
-            click.echo(f"{label(name):<15}{shown:>14}")
-        click.echo(f"{report}{CACHED if result.reused else ''}")
+    ctx.exit(run_command("elections", None, flags, as_json, quiet))

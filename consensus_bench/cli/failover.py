@@ -3,24 +3,20 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from consensus_bench.cli.options import (
     SWEEPS,
     Command,
-    changes_from_flags,
     given,
     limit_option,
     number,
     scenario_options,
 )
-from consensus_bench.cli.running import report_result, resumable
+from consensus_bench.cli.running import run_command
 from consensus_bench.contract.errors import ConfigError
-
-if TYPE_CHECKING:
-    from consensus_bench.api.scenarios import ScenarioLike
 
 _HIDDEN = (*SWEEPS, "nemesis", "precision")
 _HELP = {
@@ -77,14 +73,4 @@ def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: 
     """
     if sweep := given(ctx, SWEEPS):
         raise ConfigError(f"{sweep}: failover has no sweeps")
-    ctx.exit(run(scenario, flags, as_json, quiet))
-
-
-def run(scenario: ScenarioLike, flags: dict[str, Any], as_json: bool, quiet: bool) -> int:
-    """Run the trials, print their summary and return the exit status."""
-    from consensus_bench.api.benchmarks import failover
-    from consensus_bench.report.failover.sections import print_failover
-
-    with resumable(quiet or as_json, has_report=True) as progress:
-        result = failover(scenario, progress=progress, **changes_from_flags(flags))
-    return report_result(result, print_failover, as_json, quiet)
+    ctx.exit(run_command("failover", scenario, flags, as_json, quiet))

@@ -10,16 +10,20 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager
 from itertools import islice
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 import msgspec
+
+from consensus_bench.cli.options import changes_from_flags
+from consensus_bench.contract.output import CACHED as CACHED
 
 if TYPE_CHECKING:
     from rich.console import Console
 
     from consensus_bench.api.results import BenchmarkResult
-    from consensus_bench.experiments.comparison.limits import Limit
+    from consensus_bench.api.scenarios import ScenarioLike
+    from consensus_bench.experiments.runs.limits import Limit
     from consensus_bench.experiments.runs.manifest import ComparisonResult
     from consensus_bench.experiments.runs.runner import Progress
 
@@ -29,8 +33,6 @@ MIN_WIDTH = 80
 PIPE_WIDTH = 120
 MAX_LINES = 20
 """At most this many violations, and this many inconclusive checks, are printed."""
-CACHED = " (cached: nothing was run)"
-_JSON_TABLES = {"compare": ("scorecard", "summary"), "failover": ("summary",), "throughput": ("throughput",)}
 
 
 def print_error(line: str) -> None:
@@ -53,11 +55,15 @@ def resumable(hidden: bool, has_report: bool = False) -> Iterator[Progress]:
         raise click.exceptions.Exit(130) from None
 
 
-def report_result(
-    result: BenchmarkResult, print_summary: Callable[[Path, Console], None], as_json: bool, quiet: bool
-) -> int:
-    """Write the report of a benchmark, print its summary and return the exit status."""
-    return _print_result(result, result.write_report(), print_summary, as_json, quiet, result.exceeded)
+def run_command(kind: str | None, scenario: ScenarioLike, flags: dict[str, Any], as_json: bool, quiet: bool) -> int:
+    """Run an experiment, print its outcome and return the exit status. Without a ``kind``, the scenario selects it."""
+    from consensus_bench.api.kinds import kind_at
+    from consensus_bench.api.running import run_experiment
+
+    overrides = changes_from_flags(flags)
+    with resumable(quiet or as_json, has_report=True) as progress:
+        result = run_experiment(kind, scenario, overrides, progress, None if quiet else print_error, report=True)
+    return print_result(result, kind_at(result.folder).print_summary, as_json, quiet)
 
 
 def run_benchmark(
@@ -68,35 +74,48 @@ def run_benchmark(
     quiet: bool,
     limits: Collection[Limit] = (),
 ) -> int:
-    """Run a benchmark that has no API function, then report it as ``report_result`` does."""
-    from consensus_bench.experiments.comparison.limits import exceeded
+    """Like ``run_command``, for a benchmark that the caller has planned."""
+    from consensus_bench.api.running import with_limits
 
     with resumable(quiet or as_json, has_report=True) as progress:
-        result = run(progress)
-    messages = [*exceeded(result.folder, limits)] if limits else []
-    return _print_result(result, write_report(result.folder), print_summary, as_json, quiet, messages)
+        result = with_limits(run(progress), limits)
+        result = msgspec.structs.replace(result, report=write_report(result.folder))
+    return print_result(result, print_summary, as_json, quiet)
 
 
-def _print_result(
-    result: ComparisonResult,
-    report: Path,
-    print_summary: Callable[[Path, Console], None],
-    as_json: bool,
-    quiet: bool,
-    exceeded: Collection[str],
+def report_result(
+    result: BenchmarkResult, print_summary: Callable[[Path, Console], None], as_json: bool, quiet: bool
 ) -> int:
+    """Write the report of a benchmark, print its outcome and return the exit status."""
+    return print_result(msgspec.structs.replace(result, report=result.write_report()), print_summary, as_json, quiet)
+
+
+def print_result(
+    result: BenchmarkResult, print_summary: Callable[[Path, Console], None], as_json: bool, quiet: bool
+) -> int:
+    """Print the outcome of a benchmark and return the exit status."""
+    if not (as_json or quiet):
+        print_folder(result.folder, print_summary)
+    click.echo(json.dumps(result.to_dict(), indent=1) if as_json else result._output(quiet))
+    for each in result.limits:
+        if each.verdict in ("exceeded", "inconclusive"):
+            print_error(f"limit {each.verdict}: {each}")
+    print_verdicts(result)
+    return result.exit_status
+
+
+def print_folder(folder: Path, print_summary: Callable[[Path, Console], None]) -> None:
+    """Print the summary of a finished run, and its limits."""
     from rich.console import Console
 
-    if as_json:
-        click.echo(_as_json(result, report))
-    elif quiet:
-        click.echo(str(report))
-    else:
-        print_summary(result.folder, Console(soft_wrap=True))
-        click.echo(f"{report}{CACHED if result.reused else ''}")
-    for line in exceeded:
-        print_error(f"limit exceeded: {line}")
-    return print_verdicts(result) or int(bool(exceeded))
+    from consensus_bench.experiments.runs.checkpoints import read_manifest
+    from consensus_bench.report.common.limits import limit_sections
+    from consensus_bench.report.common.page import print_table
+
+    console = Console(soft_wrap=True)
+    print_summary(folder, console)
+    for section in limit_sections(read_manifest(folder) or {}):
+        print_table(section.headline[0], console)
 
 
 def print_verdicts(outcome: ComparisonResult) -> int:
@@ -106,7 +125,7 @@ def print_verdicts(outcome: ComparisonResult) -> int:
         f"to reproduce: {each.replay}"
         for each in outcome.violations
     )
-    for lines in (violated, (f"not decided: {line}" for line in outcome.undecided)):
+    for lines in (violated, (f"inconclusive: {line}" for line in outcome.undecided)):
         for line in islice(lines, MAX_LINES):
             print_error(line)
         if more := sum(1 for _ in lines):
@@ -121,39 +140,6 @@ def plain_console() -> Console:
     console = Console(highlight=False, markup=False)
     width = max(console.width, MIN_WIDTH) if console.is_terminal else PIPE_WIDTH
     return Console(highlight=False, markup=False, width=width)
-
-
-def _as_json(outcome: ComparisonResult, report: Path) -> str:
-    from consensus_bench.experiments.runs.tables import read_csv
-
-    manifest = json.loads((outcome.folder / "manifest.json").read_text(encoding="utf-8"))
-    summary = {
-        "folder": str(outcome.folder),
-        "report": str(report),
-        "ok": outcome.ok,
-        "command": manifest["command"],
-        "seeds": manifest["seeds"],
-        "leaders": manifest.get("leaders"),
-        "runs": outcome.runs,
-        "violations": msgspec.to_builtins(outcome.violations),
-        "not_decided": outcome.undecided,
-    }
-    for name in _JSON_TABLES[manifest.get("kind", "compare")]:
-        rows = (row for row in read_csv(outcome.folder / f"{name}.csv") if row.get("seed", "ALL") == "ALL")
-        summary[name] = [{key: _number(value) for key, value in row.items()} for row in rows]
-    return json.dumps(summary, indent=1)
-
-
-def _number(text: str) -> str | int | float | None:
-    """Convert a CSV cell to a JSON value."""
-    if text == "inf":  # JSON has no infinity
-        return "unbounded"
-    for kind in (int, float):
-        try:
-            return kind(text)
-        except ValueError:
-            continue
-    return text or None
 
 
 def log_progress(clock: Callable[[], float] = time.monotonic) -> Progress:

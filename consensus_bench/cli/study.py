@@ -2,30 +2,22 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
-import msgspec
 
 from consensus_bench.cli.options import (
     SWEEPS,
     Command,
-    changes_from_flags,
     given,
+    limit_option,
     number,
     process_option,
     scenario_options,
 )
-from consensus_bench.cli.running import print_error, print_verdicts, resumable
+from consensus_bench.cli.running import run_command
 from consensus_bench.contract.errors import ConfigError
-
-if TYPE_CHECKING:
-    from consensus_bench.api.scenarios import ScenarioLike
-
-MAX_PRINTED = 24
-"""The number of combinations whose mean latency is printed."""
 
 
 @click.command("study", cls=Command, scenario="config.scenario:Scenario", hidden=SWEEPS)
@@ -44,6 +36,7 @@ MAX_PRINTED = 24
 )
 @click.option("--shard", metavar="I/N", help="Split the study into N shards and run only shard I. This requires --out.")
 @click.option("--dask", metavar="ADDRESS", help="Run on a Dask cluster with this scheduler, such as tcp://HOST:8786.")
+@limit_option
 @process_option
 @scenario_options
 @click.pass_context
@@ -61,59 +54,8 @@ def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: 
 
     In Python, pandas.read_parquet("DIR/results") returns a row per run, protocol, site and metric.
 
-    The exit status is 1 if a property is violated. Repeating the command reuses finished runs.
+    The exit status is 1 if a property is violated or a limit is exceeded. Repeating the command reuses finished runs.
     """
     if sweep := given(ctx, {*SWEEPS} - {"no_sweeps"}):
         raise ConfigError(f"{sweep}: a study has no sweeps; use --vary")
-    ctx.exit(run(scenario, flags, as_json, quiet))
-
-
-def run(scenario: ScenarioLike, flags: dict[str, Any], as_json: bool, quiet: bool) -> int:
-    """Run the study, print its summary and return the exit status."""
-    from consensus_bench.api.studies import study
-    from consensus_bench.experiments.study.grid import parse_lines
-    from consensus_bench.experiments.study.store import RESULTS
-
-    settings = changes_from_flags(flags)
-    vary = parse_lines(settings.pop("vary", ()))
-    with resumable(quiet or as_json) as progress:
-        result = study(vary, scenario=scenario, progress=progress, notify=None if quiet else print_error, **settings)
-    results = str(result.folder / RESULTS)
-    if as_json:
-        summary = {
-            "results": results,
-            "runs": result.runs,
-            "ok": result.ok,
-            "violations": msgspec.to_builtins(result.violations),
-            "not_decided": result.undecided,
-            "report": result.report and str(result.report),
-        }
-        click.echo(json.dumps(summary, indent=1))
-    elif quiet:
-        click.echo(results)
-    else:
-        _print_means(result.folder)
-        if result.report:
-            click.echo(f"report: {result.report}")
-        runs = f"{result.runs:,} {'run' if result.runs == 1 else 'runs'}{' (cached)' if result.reused else ''}"
-        click.echo(f'{runs}: pandas.read_parquet("{results}")')
-    return print_verdicts(result)
-
-
-def _print_means(folder: Path) -> None:
-    from rich.console import Console
-
-    from consensus_bench.experiments.runs.checkpoints import read_manifest
-    from consensus_bench.report.common.caveats import coordinated_omission
-    from consensus_bench.report.study.query import mean_latencies
-    from consensus_bench.report.study.sections import print_study
-
-    means = mean_latencies(folder)
-    if means is None:
-        print_study(folder, Console(soft_wrap=True))
-    else:
-        click.echo("mean latency, ms\n" + means.head(MAX_PRINTED).to_string(index=False, na_rep="-"))
-        if len(means) > MAX_PRINTED:
-            click.echo(f"and {len(means) - MAX_PRINTED} more")
-        for line in coordinated_omission((read_manifest(folder) or {}).get("scenario", {})):
-            click.echo(line, err=True)
+    ctx.exit(run_command("study", scenario, flags, as_json, quiet))

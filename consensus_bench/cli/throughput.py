@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
-from consensus_bench.cli.options import Command, changes_from_flags, given, limit_option, scenario_options
-from consensus_bench.cli.running import print_error, report_result, resumable
-
-if TYPE_CHECKING:
-    from consensus_bench.api.scenarios import ScenarioLike
+from consensus_bench.cli.options import Command, given, limit_option, scenario_options
+from consensus_bench.cli.running import print_error, run_command
 
 _IGNORED_FLAGS = ("clients", "conflict_duration")
 _REJECTED_FLAGS = ("rate", "nemesis", "precision", "conflict_levels")
@@ -28,7 +25,7 @@ _HELP = {
 @click.command(
     "throughput",
     cls=Command,
-    scenario="throughput.run:Throughput",
+    scenario="throughput.settings:Throughput",
     hidden=(*_IGNORED_FLAGS, *_REJECTED_FLAGS),
     helps=_HELP,
 )
@@ -56,17 +53,7 @@ def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: 
     The exit status is 1 if a property is violated or a limit is exceeded. After an interruption, repeat the command to
     resume.
     """
-    status = run(scenario, flags, as_json, quiet)
+    status = run_command("throughput", scenario, flags, as_json, quiet)
     for flag in filter(None, (given(ctx, [name]) for name in _IGNORED_FLAGS)):
         print_error(f"note: {flag} has no effect on an open-loop search")
     ctx.exit(status)
-
-
-def run(scenario: ScenarioLike, flags: dict[str, Any], as_json: bool, quiet: bool) -> int:
-    """Run the search, print its summary and return the exit status."""
-    from consensus_bench.api.benchmarks import throughput
-    from consensus_bench.report.throughput import print_throughput
-
-    with resumable(quiet or as_json, has_report=True) as progress:
-        result = throughput(scenario, progress=progress, **changes_from_flags(flags))
-    return report_result(result, print_throughput, as_json, quiet)

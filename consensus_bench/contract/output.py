@@ -25,6 +25,8 @@ from consensus_bench.contract.signatures import has_signature, is_trace
 
 CHECKSUMS: Final = ".consensus-bench.sums"
 REPORT: Final = ("report.html", "report.md")
+CACHED: Final = " (cached: nothing was run)"
+"""Follows the printed path of an output that was reused."""
 LOCK_TIMEOUT_S: Final = 30
 MAX_NAMED: Final = 4
 """The maximum number of files that an error message lists."""

@@ -13,13 +13,14 @@ from consensus_bench.contract.output import REPORT, check_output, writing
 from consensus_bench.experiments.elections.tables import read_elections, summary
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.folder import Folder
-from consensus_bench.report.common.page import Section, Table
+from consensus_bench.report.common.page import Section, Table, print_lines
 from consensus_bench.report.common.style import BOUND, RC, drawing, line, literal_text, save, svg
 from consensus_bench.report.common.write import write_page
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
     from pandas import DataFrame
+    from rich.console import Console
 
 LOG_SPREAD: Final = 15
 """The time axis is logarithmic if the ratio of the longest to the shortest time exceeds this."""
@@ -159,3 +160,12 @@ def _distributions(
         axes.legend(loc="lower right")
     plt.close(figure)
     return figure
+
+
+def print_elections(folder: Path, console: Console) -> None:
+    """Print the statistics of the election time."""
+    numbers = summary(ElectionTimes(folder).elect_ms)
+    print_lines([summary_sentence(numbers)], console)
+    for name, value in numbers.items():
+        shown = "none" if value is None else _format_statistic(value) + " ms" * isinstance(value, float)
+        print_lines([f"{label(name):<15}{shown:>14}"], console)

@@ -11,12 +11,10 @@ from click.testing import CliRunner
 
 import consensus_bench
 from consensus_bench import ConfigError
-from consensus_bench.api import benchmarks, studies
 from consensus_bench.api.keywords import REPEATABLE
 from consensus_bench.cli import COMMANDS, group
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.config.setting_names import STORED_NAMES
-from consensus_bench.experiments.failover.scenario import make_failover
 from consensus_bench.experiments.study.grid import setups
 
 BENCHMARKS = ("compare", "throughput", "failover", "study")
@@ -66,9 +64,10 @@ def scenario_of(monkeypatch):
             function(*arguments, **keywords)
         return caught.value.args[0]
 
-    monkeypatch.setattr(benchmarks, "prepare", capture)
-    monkeypatch.setattr(benchmarks, "prepare_failover", lambda *given: capture(make_failover(*given)))
-    monkeypatch.setattr(studies, "prepare_study", capture_study)
+    monkeypatch.setattr("consensus_bench.experiments.comparison.run.prepare", capture)
+    monkeypatch.setattr("consensus_bench.experiments.throughput.run.prepare", capture)
+    monkeypatch.setattr("consensus_bench.experiments.failover.run.plan_failover", capture)
+    monkeypatch.setattr("consensus_bench.experiments.study.run.prepare_study", capture_study)
     return call
 
 

@@ -15,6 +15,7 @@ def _split_off(module: str, names: str, **renamed: str) -> dict[str, str]:
 
 NAMES: Final = {
     "": {"Outcome": "ComparisonResult"},
+    "api.benchmarks": {"R": "api.running:_R"},
     "api.results": {"NotebookRun": "report.readers:ComparisonRun"},
     "checking.attacks.attack": {"Outcome": "AttackResult"},
     "checking.attacks.deposed": {
@@ -176,11 +177,17 @@ NAMES: Final = {
     "checking.soak.shrink": {"MOST_RUNS": "MAX_RUNS"},
     "cli.check_history": {"MAX_SHOWN": "api.histories:MAX_SHOWN"},
     "cli.liveness": {name: f"api.livelocks:{name}" for name in ("NEVER", "EVENTUALLY", "LASSO_FILES")},
+    "cli.compare": {"run": "cli.former:compare"},
+    "cli.failover": {"run": "cli.former:failover"},
     "cli.options": {"span_ms": "experiments.config.flag_values:range_ms"},
+    "cli.run": {"run_file": "cli.former:run_file"},
     "cli.running": {"tell": "run_benchmark", "tell_verdicts": "print_verdicts", "line_a_minute": "log_progress"},
+    "cli.study": {"run": "cli.former:study", "MAX_PRINTED": "report.study.sections:MAX_PRINTED"},
+    "cli.throughput": {"run": "cli.former:throughput"},
     "cli.topology": {"MOST_PRINTED": "MAX_PRINTED"},
     "contract": {"Place": "Position"},
     "contract.values": {"Place": "Position"},
+    "experiments.comparison.limits": {"exceeded": "api.former:exceeded"},
     "experiments.comparison.run": {
         **_split_off(
             "experiments.runs.manifest",
@@ -207,7 +214,7 @@ NAMES: Final = {
         **_split_off("experiments.metrics.intervals", "quantile"),
         **_split_off("experiments.elections.tables", "QUANTILES"),
         "Outcome": "ElectionsResult",
-        "MOST_TRIALS": "MAX_TRIALS",
+        **_split_off("experiments.elections.settings", "BASIC LOGS SINCE MAX_TRIALS RANGES", MOST_TRIALS="MAX_TRIALS"),
     },
     "experiments.elections.trial": {"disks_before": "initial_disks", "LEAST_LIMIT_NS": "MIN_LIMIT_NS"},
     "experiments.failover.run": _split_off(
@@ -283,6 +290,9 @@ NAMES: Final = {
     "protocols.raft.core": {"CHUNK": "MAX_ENTRIES", "RaftElection": "RaftCore"},
     "protocols.raft.log": {"RaftLog": "Log"},
     "protocols.raft.membership": {"PATIENCE": "MAX_TIMEOUTS"},
+    "experiments.throughput.run": _split_off(
+        "experiments.throughput.settings", "SLO_MEASURES from_file make_throughput"
+    ),
     "report.backoff": {"MOST_BALLOTS": "MAX_BALLOTS", "LEAST_SHARE": "MIN_SHARE"},
     "report.common.faults": {
         "kind_meanings": "kind_descriptions",

@@ -1,69 +1,54 @@
-"""Checks a finished run against ``--limit`` thresholds on latency, throughput and availability, for use in CI."""
+"""The metrics of a comparison to which ``--limit`` applies."""
 
 from __future__ import annotations
 
-import math
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 
-from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.resolve import Setup
+from consensus_bench.experiments.failover import tables as failover
 from consensus_bench.experiments.metrics.availability import SITE_METRICS
+from consensus_bench.experiments.metrics.definition import RATE, TIME
 from consensus_bench.experiments.metrics.latency import Latencies
-from consensus_bench.experiments.runs.checkpoints import read_manifest
-from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.experiments.runs.limits import Limit, Measurements
+from consensus_bench.experiments.runs.limits import parse_limits as parse_limits
+from consensus_bench.experiments.runs.tables import ALL, read_csv
+from consensus_bench.experiments.throughput import tables as throughput
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 
-OF_COMPARISON: Final = (
-    *(name for name in Latencies.__struct_fields__ if name.endswith("_ms")),
-    *(name for name in SITE_METRICS if name != "given_up"),
-)
-"""The columns of summary.csv that a limit can refer to."""
-OF_FAILOVER: Final = ("detect_ms", "elect_ms", "unavailable_ms", "recovered_ms", "failed")
-"""The columns of failover.csv that a limit can refer to."""
 SCORECARD_LATENCIES: Final = ("commit_p50_ms", "commit_p99_ms", "execute_p50_ms", "execute_p99_ms")
 MAXIMA: Final = ("max_throughput_ops", "max_throughput_batched_ops")
 DOWNTIMES: Final = ("failover_ms", "failover_worst_site_ms")
-OF_SCORECARD: Final = (*SCORECARD_LATENCIES, *MAXIMA, *DOWNTIMES)
-"""The columns of scorecard.csv that a limit can refer to."""
-OF_THROUGHPUT: Final = ("max_throughput_ops", "cpu_us_per_op")
-"""The columns of throughput.csv that a limit can refer to."""
-_HIGHER_IS_BETTER: Final = (*(name for name in SITE_METRICS if name.endswith("_share")), *MAXIMA)
-_EMPTY_MEANS_NEVER: Final = ("recovered_ms",)
-"""Columns in which an empty cell means that the event never happened."""
 
 
-class Limit(NamedTuple):
-    """A threshold on one metric: a minimum for throughput and availability, and otherwise a maximum.
-
-    If ``protocol`` is empty, the limit applies to all protocols.
-    """
-
-    protocol: str
-    measure: str
-    value: float
+def _pooled_rows(folder: Path) -> list[dict[str, str]]:
+    return [row for row in read_csv(folder / "summary.csv") if row["seed"] == ALL and row["metric"] == "execute"]
 
 
-def parse_limits(lines: Iterable[str], measures: Collection[str], protocols: Collection[str]) -> list[Limit]:
-    """Parse ``--limit`` arguments of the form ``[PROTOCOL.]MEASURE=VALUE``."""
-    limits = []
-    for line in lines:
-        name, _, text = line.partition("=")
-        protocol, _, measure = name.strip().rpartition(".")
-        try:
-            value = float(text)
-        except ValueError:
-            value = math.nan
-        if math.isnan(value):
-            raise ConfigError(f"--limit {line}: write [PROTOCOL.]MEASURE=NUMBER, as in {next(iter(measures))}=300")
-        if measure not in measures:
-            hint = did_you_mean(measure, measures)
-            raise ConfigError(f"--limit {line}: unknown metric '{measure}'{hint}")
-        if protocol and protocol not in protocols:
-            raise ConfigError(f"--limit {line}: '{protocol}' is not in this run{did_you_mean(protocol, protocols)}")
-        limits.append(Limit(protocol, measure, value))
-    return limits
+def _site_rows(folder: Path) -> list[dict[str, str]]:
+    return [row | {"where": row["site"]} for row in _pooled_rows(folder) if row["site"] != ALL]
+
+
+def _scorecard_rows(folder: Path) -> list[dict[str, str]]:
+    counts = {row["protocol"]: row["count"] for row in _pooled_rows(folder) if row["site"] == ALL}
+    return [row | {"count": counts.get(row["protocol"], "0")} for row in read_csv(folder / "scorecard.csv")]
+
+
+BY_SITE: Final = Measurements(
+    {name: TIME for name in Latencies.__struct_fields__ if name.endswith("_ms")}
+    | {name: each.metric for name, each in SITE_METRICS.items() if each.metric},
+    _site_rows,
+)
+BY_PROTOCOL: Final = Measurements(
+    dict.fromkeys(SCORECARD_LATENCIES, TIME) | dict.fromkeys(MAXIMA, RATE) | dict.fromkeys(DOWNTIMES, TIME),
+    _scorecard_rows,
+)
+OF_COMPARISON: Final = tuple(BY_SITE.metrics)
+OF_SCORECARD: Final = tuple(BY_PROTOCOL.metrics)
+OF_FAILOVER: Final = tuple(failover.MEASUREMENTS.metrics)
+OF_THROUGHPUT: Final = tuple(throughput.MEASUREMENTS.metrics)
 
 
 def check_measured(limits: Iterable[Limit], setup: Setup) -> None:
@@ -75,34 +60,3 @@ def check_measured(limits: Iterable[Limit], setup: Setup) -> None:
         if measure in MAXIMA and not any(name == measure and protocol in ("", label) for name, label in searched):
             reason = "it needs the option batch_size" if searched else "the profile has no CPU or network cost"
             raise ConfigError(f"--limit {measure}: not measured for {protocol or 'any protocol'}: {reason}")
-
-
-def exceeded(folder: Path, limits: Iterable[Limit]) -> Iterator[str]:
-    """Yield a message for each limit that a protocol violates.
-
-    If the metric is measured per site or per failover trial, the message reports the worst value and where it occurred.
-    """
-    for limit in limits:
-        sign = -1 if limit.measure in _HIGHER_IS_BETTER else 1
-        worst: dict[str, tuple[float, dict[str, str]]] = {}
-        for row in _rows(folder, limit.measure):
-            missing = "inf" if limit.measure in _EMPTY_MEANS_NEVER else "nan"
-            value = sign * float(row[limit.measure] or missing)
-            protocol = row["protocol"]
-            if limit.protocol in ("", protocol) and value > worst.get(protocol, (sign * limit.value, {}))[0]:
-                worst[protocol] = value, row
-        for value, row in worst.values():
-            where = ", ".join(row[name] for name in ("protocol", "site", "fault") if name in row)
-            trial = f", seed {row['seed']}" if "fault" in row else ""
-            actual = f"{sign * value:.6g}" if math.isfinite(value) else "unbounded"
-            yield f"{where}{trial}: {limit.measure} is {actual}, the limit is {limit.value:g}"
-
-
-def _rows(folder: Path, measure: str) -> list[dict[str, str]]:
-    kind = (read_manifest(folder) or {}).get("kind")
-    if kind is not None:
-        return [row for row in read_csv(folder / f"{kind}.csv") if row.get("site") != "ALL"]
-    if measure in OF_SCORECARD:
-        return read_csv(folder / "scorecard.csv")
-    rows = read_csv(folder / "summary.csv")
-    return [row for row in rows if row["site"] != "ALL" and row["seed"] == "ALL" and row["metric"] == "execute"]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -11,24 +11,25 @@ import msgspec
 
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.leader_crash import CRASH_FILES, crash_runs, crash_settings, write_crashes
+from consensus_bench.experiments.comparison.limits import check_measured
 from consensus_bench.experiments.comparison.scorecard import SCORECARD_FILE, write_scorecard
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.resolve import Setup, prepare
-from consensus_bench.experiments.config.run_list import Run, plan
-from consensus_bench.experiments.config.scenario import Scenario, make_scenario, merged, read_toml, scenario_toml
+from consensus_bench.experiments.config.run_list import Run, plan, size_note
+from consensus_bench.experiments.config.scenario import Scenario, make_scenario, merged, read_toml
 from consensus_bench.experiments.config.setting_names import stored_form
 from consensus_bench.experiments.metrics.intervals import more_seeds, runs_for
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
-from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, ComparisonResult, manifest_of, result_in
+from consensus_bench.experiments.runs.job import Job, Notify, run_scenario, run_tasks
+from consensus_bench.experiments.runs.manifest import ComparisonResult, manifest_of
 from consensus_bench.experiments.runs.measure import Result
-from consensus_bench.experiments.runs.provenance import code_state
-from consensus_bench.experiments.runs.run_folder import COMPARE_FILES, Done, run_in_folder
-from consensus_bench.experiments.runs.runner import Progress, execute, load_results, silent
+from consensus_bench.experiments.runs.run_folder import COMPARE_FILES, Done
+from consensus_bench.experiments.runs.runner import Progress, load_results, silent
 from consensus_bench.experiments.runs.tables import mean_over_sites_ms, rows_of_run, write_tables
 from consensus_bench.experiments.runs.user_processes import process_spec
 from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.experiments.throughput.tables import CAPACITY_FILES, write_capacity
-from consensus_bench.experiments.throughput.tasks import do_task, scorecard_searches, stored_findings, tasks
+from consensus_bench.experiments.throughput.tasks import Search, do_task, scorecard_searches, stored_findings, tasks
 
 FILES: Final = (*COMPARE_FILES, *CAPACITY_FILES, *CRASH_FILES, SCORECARD_FILE)
 _SPEC_CONVERTERS: Final[dict[str, Callable[[Any], str]]] = {
@@ -69,34 +70,50 @@ def as_data(changes: dict[str, Any]) -> dict[str, Any]:
     return stored_form(data)
 
 
+def plan_comparison(scenario: Scenario, where: str, notify: Notify) -> Job:
+    """Resolve the scenario. ``notify`` is told if the comparison is unusually large."""
+    setup = prepare(scenario, where)
+
+    def run(progress: Progress) -> ComparisonResult:
+        if notify and (note := size_note(setup)):
+            notify(f"note: {note}")
+        return run_prepared(setup, progress)
+
+    return Job([entry.label for entry in setup.entries], run, partial(check_measured, setup=setup))
+
+
 def run_prepared(setup: Setup, progress: Progress = silent) -> ComparisonResult:
     """Run a scenario and write its folder; finished runs are reused. On Ctrl-C, write the tables of the finished runs
     and raise ``Interrupted``."""
-    scenario = setup.scenario
-    do = partial(_run_and_write, setup, plan(setup), progress)
-    found = run_in_folder(scenario.name, scenario.identity(), code_state(setup), Result, do, scenario.out, FILES)
-    return result_in(found)
+    return run_scenario(setup, Result, partial(_run_and_write, setup, plan(setup), progress), FILES)
 
 
 def _run_and_write(setup: Setup, runs: list[Run], progress: Progress, parts: Checkpoints[Result]) -> Done:
-    """Execute the unfinished runs and write the tables."""
-    scenario = setup.scenario
-    (parts.folder / SCENARIO_FILE).write_text(scenario_toml(scenario.identity()), encoding="utf-8")
-    seeds, interrupted = scenario.seeds, False
-    searches, crashes = scorecard_searches(setup), crash_runs(setup)
-    try:
-        execute(tasks(runs + crashes, searches), parts, do_task, scenario.jobs, progress)
+    scenario, searches, crashes = setup.scenario, scorecard_searches(setup), crash_runs(setup)
+
+    def batches() -> Iterator[list[Run | Search]]:
+        """Yield all tasks, and again with more seeds until the results are precise enough."""
+        nonlocal runs
+        seeds = scenario.seeds
+        yield tasks(runs + crashes, searches)
         while scenario.precision and (count := _seeds_needed(scenario, runs, parts)) > len(seeds):
             seeds = more_seeds(seeds, count)
             runs = plan(setup, seeds)
-            execute(tasks(runs + crashes, searches), parts, do_task, scenario.jobs, progress)
-    except KeyboardInterrupt:
-        interrupted = True
+            yield tasks(runs + crashes, searches)
+
+    return run_tasks(
+        batches(), do_task, scenario.jobs, progress, lambda _: _write(setup, runs, crashes, searches, parts), parts
+    )
+
+
+def _write(
+    setup: Setup, runs: list[Run], crashes: list[Run], searches: list[Search], parts: Checkpoints[Result]
+) -> Done:
     findings = stored_findings(searches, parts)
     runs = [*runs, *crashes, *(run for each in findings for run in each.runs)]
     results = load_results(runs, parts)
     if not any(run.key in results for run in runs if run.purpose == "main"):
-        return Done(len(results), len(runs), None, interrupted)
+        return Done(len(results), len(runs), None)
     write_tables(setup, runs, results, parts)
     if findings:
         write_capacity(parts.folder, findings)
@@ -105,10 +122,10 @@ def _run_and_write(setup: Setup, runs: list[Run], progress: Progress, parts: Che
     write_scorecard(parts.folder, setup, runs, results, findings)
     manifest = {
         **manifest_of(setup, runs, results, command_line),
-        "crash": crash_settings(scenario),
+        "crash": crash_settings(setup.scenario),
         "seeds": list(dict.fromkeys(run.seed for run in runs if run.purpose == "main")),
     }
-    return Done(len(results), len(runs), manifest, interrupted)
+    return Done(len(results), len(runs), manifest)
 
 
 def _seeds_needed(scenario: Scenario, runs: list[Run], parts: Checkpoints[Result]) -> int:

@@ -5,12 +5,18 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
+from consensus_bench.contract.registry import display_name
+from consensus_bench.experiments.metrics.definition import FAILURES, TIME_UNTIL
 from consensus_bench.experiments.metrics.intervals import quantile
+from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.runs.limits import Measurements
 from consensus_bench.experiments.runs.tables import write_csv
 
 QUANTILES: Final = (0.1, 0.5, 0.9, 0.99, 0.999)
+TIMES: Final = ("mean_ms", "min_ms", "p10_ms", "p50_ms", "p90_ms", "p99_ms", "p999_ms", "max_ms")
+"""The times in ``summary``, under the names that limits and studies use."""
 
 
 def write_elections(folder: Path, elect_ms: Sequence[float | None]) -> None:
@@ -33,3 +39,12 @@ def summary(elect_ms: Sequence[float | None]) -> dict[str, float | int | None]:
     numbers["max"] = ordered[-1]
     finite = {name: value if math.isfinite(value) else None for name, value in numbers.items()}
     return {"trials": len(ordered), "without_leader": ordered.count(math.inf), **finite}
+
+
+def _limited_rows(folder: Path) -> list[dict[str, Any]]:
+    protocol = display_name((read_manifest(folder) or {})["scenario"]["protocol"])
+    cells = (protocol, *summary(read_elections(folder)).values())
+    return [dict(zip(("protocol", "count", "without_leader", *TIMES), cells, strict=True))]
+
+
+MEASUREMENTS: Final = Measurements(dict.fromkeys(TIMES, TIME_UNTIL) | {"without_leader": FAILURES}, _limited_rows)

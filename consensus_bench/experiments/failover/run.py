@@ -8,22 +8,26 @@ import msgspec
 
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
-from consensus_bench.experiments.failover.scenario import KIND, Failover
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.failover.scenario import KIND, Failover, prepare_failover
 from consensus_bench.experiments.failover.tables import measured_trials, write_failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, do_trial, trials
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
+from consensus_bench.experiments.runs.job import Job, Notify, run_scenario, run_tasks
 from consensus_bench.experiments.runs.manifest import (
-    SCENARIO_FILE,
     ComparisonResult,
     Violation,
     manifest_settings,
-    result_in,
 )
 from consensus_bench.experiments.runs.parquet import TrialsFile
-from consensus_bench.experiments.runs.provenance import code_state
-from consensus_bench.experiments.runs.run_folder import FAILOVER_FILES, Done, run_in_folder
-from consensus_bench.experiments.runs.runner import Progress, Work, execute, load_results, silent
+from consensus_bench.experiments.runs.run_folder import FAILOVER_FILES, Done
+from consensus_bench.experiments.runs.runner import Progress, Work, load_results, silent
+
+
+def plan_failover(scenario: Failover, where: str, _notify: Notify) -> Job:
+    """Resolve the scenario."""
+    setup = prepare_failover({**scenario.identity(), "jobs": scenario.jobs, "out": scenario.out}, where)
+    return Job([entry.label for entry in setup.entries], partial(run_failover, setup))
 
 
 def run_failover(setup: Setup, progress: Progress = silent) -> ComparisonResult:
@@ -34,10 +38,7 @@ def run_failover(setup: Setup, progress: Progress = silent) -> ComparisonResult:
     scenario = setup.scenario
     assert isinstance(scenario, Failover)
     do = partial(run_trials, setup, scenario, progress)
-    code = code_state(setup)
-    return result_in(
-        run_in_folder(scenario.name, scenario.identity(), code, TrialResult, do, scenario.out, FAILOVER_FILES)
-    )
+    return run_scenario(setup, TrialResult, do, FAILOVER_FILES, {"kind": KIND})
 
 
 def run_trials(
@@ -49,15 +50,13 @@ def run_trials(
 ) -> Done:
     """Run the unfinished trials with ``work``, then write the tables."""
     planned = trials(setup)
-    (parts.folder / SCENARIO_FILE).write_text(scenario_toml({"kind": KIND, **scenario.identity()}), encoding="utf-8")
-    interrupted = False
-    try:
-        execute(planned, parts, work, scenario.jobs, progress)
-    except KeyboardInterrupt:
-        interrupted = True
+    return run_tasks([planned], work, scenario.jobs, progress, partial(_write, setup, scenario, planned), parts)
+
+
+def _write(setup: Setup, scenario: Failover, planned: list[Trial], parts: Checkpoints[TrialResult]) -> Done:
     results = load_results(planned, parts)
     if not results:
-        return Done(0, len(planned), None, interrupted)
+        return Done(0, len(planned), None)
     write_failover(parts.folder, planned, results)
     _write_operations(setup, planned, results, parts)
     manifest = {
@@ -69,7 +68,7 @@ def run_trials(
         "struck_nobody": _without_effect(planned, results),  # the manifest's key for faults that had no effect
         **manifest_settings(setup),
     }
-    return Done(len(results), len(planned), manifest, interrupted)
+    return Done(len(results), len(planned), manifest)
 
 
 def _violations(scenario: Failover, planned: list[Trial], results: dict[str, TrialResult]) -> list[Violation]:

@@ -10,10 +10,12 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.experiments.failover.trial import ALL, FaultImpact, Trial, TrialResult
+from consensus_bench.experiments.metrics.definition import FAILURES, TIME, TIME_UNTIL
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.latency import NS_PER_MS
 from consensus_bench.experiments.metrics.outage import Outage
-from consensus_bench.experiments.runs.tables import Row, write_csv
+from consensus_bench.experiments.runs.limits import Measurements
+from consensus_bench.experiments.runs.tables import Row, read_csv, write_csv
 
 FAILOVER: Final = (
     "protocol", "seed", "fault", "site", "detect_ms", "elect_ms", "unavailable_ms", "recovered_ms", "failed",
@@ -34,6 +36,14 @@ SUMMARY: Final = ("protocol", "fault", "seed", "site", "metric", "trials", "medi
 FAULTS: Final = ("protocol", "seed", "fault", "kind", "target", "start_ms", "end_ms", "outcome")
 METRICS: Final = ("detect", "elect", "unavailable", "recovered")
 TIMELINE: Final = ("protocol", "seed", "site", "second", "completed_ops")
+MEASUREMENTS: Final = Measurements(
+    {"detect_ms": TIME, "elect_ms": TIME, "unavailable_ms": TIME, "recovered_ms": TIME_UNTIL, "failed": FAILURES},
+    lambda folder: (
+        row | {"where": f"{row['site']}, {row['fault']}, seed {row['seed']}"}
+        for row in read_csv(folder / "failover.csv")
+        if row["site"] != ALL
+    ),
+)
 
 
 def write_failover(folder: Path, planned: list[Trial], results: dict[str, TrialResult]) -> None:

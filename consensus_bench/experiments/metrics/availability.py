@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 import msgspec
 
+from consensus_bench.experiments.metrics.definition import FAILURES, TIME, Metric
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, due_within
 from consensus_bench.simulation.operations import NEVER
 
@@ -112,13 +113,15 @@ class SiteMetric(msgspec.Struct, frozen=True):
     """The definition of a metric.
 
     ``of`` computes it for one run and returns None if there is nothing to measure. ``over_runs`` aggregates several
-    runs. A metric with a ``heading`` appears in the report's tables, and ``meaning`` explains it there.
+    runs. A metric with a ``heading`` appears in the report's tables, and ``meaning`` explains it there. Only with
+    a ``metric``, which states its unit and direction, can it be limited.
     """
 
     of: Callable[[SiteRun], float | None]
     over_runs: Callable[[Sequence[float]], float]
     heading: str = ""
     meaning: str = ""
+    metric: Metric | None = None
 
 
 SITE_METRICS: Final[Mapping[str, SiteMetric]] = {
@@ -128,14 +131,16 @@ SITE_METRICS: Final[Mapping[str, SiteMetric]] = {
         "within 1 s",
         "Within 1 s: the share of operations with a response within 1 s. In a closed loop, it is the share of client "
         "time not spent on operations that took longer than 1 s.",
+        Metric("", "higher"),
     ),
     "silence_ms": SiteMetric(
         silence_ms,
         max,
         "max gap ms",
         "Max gap: the longest time without a response at the site while an operation was in flight.",
+        TIME,
     ),
-    "unanswered": SiteMetric(unanswered, sum),
+    "unanswered": SiteMetric(unanswered, sum, metric=FAILURES),
     "given_up": SiteMetric(given_up, sum),
 }
 """The metrics by column of ``summary.csv``. A name ends in its unit, ``_ms`` or ``_share``, unless it is a count."""

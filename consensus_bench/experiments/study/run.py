@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import closing, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -27,6 +27,8 @@ from consensus_bench.experiments.runs.checkpoints import (
     read_manifest,
     write_manifest,
 )
+from consensus_bench.experiments.runs.job import Job, Notify
+from consensus_bench.experiments.runs.limits import Limit
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, ComparisonResult, Violation
 from consensus_bench.experiments.runs.measure import NO_ERROR
 from consensus_bench.experiments.runs.provenance import versions
@@ -34,17 +36,20 @@ from consensus_bench.experiments.runs.run_folder import FORMAT, STUDY_FILES, Int
 from consensus_bench.experiments.runs.runner import Progress, WorkerDied, execute, execute_by, pool_size, silent
 from consensus_bench.experiments.study.dask_executor import Cluster, ClusterFailed
 from consensus_bench.experiments.study.estimate import estimate_costs, plan_text
+from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import (
     KIND,
     Study,
     StudyRun,
     identity_of,
     more_for_precision,
+    prepare_study,
     result_of,
     violation,
 )
-from consensus_bench.experiments.study.store import RESULTS, SHARD_TABLE, StudyFolder, write_results
+from consensus_bench.experiments.study.store import MEASUREMENTS, RESULTS, SHARD_TABLE, StudyFolder, write_results
 from consensus_bench.experiments.study.tasks import shares_of
+from consensus_bench.experiments.upgrades.scenarios import print_note
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE
 
 
@@ -52,6 +57,23 @@ def do_run(run: StudyRun, store: StudyFolder, stop: Callable[[], bool]) -> None:
     """Execute ``run`` and save its result. Implements ``runner.Work``."""
     store.mark(run).touch()
     store.save(run, result_of(run, stop))
+
+
+def plan_study(settings: StudyOptions, where: str, notify: Notify) -> Job:
+    """Plan the runs. ``notify`` receives the estimated time and disk space."""
+    study = prepare_study(settings.data, where, notify)
+
+    def run(progress: Progress) -> ComparisonResult:
+        with closing(Cluster(settings.dask, notify or print_note)) if settings.dask else nullcontext() as cluster:
+            return run_study(study, settings.out, settings.jobs, settings.shard, progress, notify, cluster)
+
+    def check_limits(limits: list[Limit]) -> None:
+        measured = [name for name in MEASUREMENTS.metrics if name in study.columns]
+        for name in (limit.measure for limit in limits if limit.measure not in measured):
+            raise ConfigError(f"--limit {name}: this study measures only {', '.join(measured)}")
+
+    labels = list(dict.fromkeys(each.work.protocol for each in study.runs.values()))
+    return Job(labels, run, check_limits, is_shard=settings.shard[1] > 1)
 
 
 def run_study(

@@ -19,7 +19,7 @@ from consensus_bench.experiments.runs.provenance import code_state_of, process_s
 from consensus_bench.experiments.runs.tables import mean_over_sites_ms
 from consensus_bench.experiments.study.grid import Point, combinations, format_point, parse_points, parse_vary
 from consensus_bench.experiments.study.tasks import ELECTIONS, Simulation, Work, columns, shares_of, work_at
-from consensus_bench.experiments.throughput import run as throughput
+from consensus_bench.experiments.throughput import settings as throughput
 from consensus_bench.experiments.workloads.reading import collected_readings
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 

@@ -7,17 +7,29 @@ Parquet file per shard.
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Iterator
 from itertools import compress, islice
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import atomic
+from consensus_bench.experiments.comparison.limits import BY_SITE
+from consensus_bench.experiments.elections.tables import MEASUREMENTS as ELECTIONS
+from consensus_bench.experiments.elections.tables import TIMES
+from consensus_bench.experiments.failover.tables import MEASUREMENTS as FAILOVER
 from consensus_bench.experiments.runs.checkpoints import read_manifest, write_atomically
+from consensus_bench.experiments.runs.limits import Measurements, metrics_of
+from consensus_bench.experiments.study.grid import format_point
 from consensus_bench.experiments.study.spec import RunResult, Study, StudyRun
+from consensus_bench.experiments.throughput.tables import MEASUREMENTS as THROUGHPUT
+
+if TYPE_CHECKING:
+    from pandas import DataFrame
 
 RESULTS: Final = "results"
 SHARD_TABLE: Final = re.compile(r"\d+-of-\d+\.parquet")
@@ -111,3 +123,29 @@ def unfinished_runs(folder: Path) -> int:
     if manifest.get("complete", True):
         return 0
     return max(0, int(manifest["planned_runs"]) - sum(1 for _ in (folder / "runs").glob("*.msgpack")))
+
+
+def read_results(folder: Path) -> DataFrame:
+    """Read the results of all shards in ``folder``."""
+    import pandas as pd
+
+    if not any((folder / RESULTS).glob("*.parquet")):
+        raise ConfigError(f"{folder}: the study has no results yet; run its command again")
+    return pd.read_parquet(folder / RESULTS)
+
+
+def _limited_rows(folder: Path) -> Iterator[dict[str, Any]]:
+    """Yield a row per run, or per run and client site."""
+    results = read_results(folder)
+    columns = list(results.columns)
+    keys = [key for key in dict.fromkeys((*columns[: columns.index("protocol")], "site", "fault")) if key in columns]
+    for cells in results.itertuples(index=False, name=None):
+        row = dict(zip(columns, cells, strict=True))
+        if row.get("site") != "ALL" and row.get("metric", "execute") == "execute":
+            row["where"] = f"{format_point({key: row[key] for key in keys})}, seed {row['seed']}"
+            if "elections" in row:  # an empty time means that no leader was elected
+                row |= {"count": row["elections"]} | {name: math.inf for name in TIMES if math.isnan(row[name])}
+            yield row
+
+
+MEASUREMENTS: Final = Measurements(metrics_of((ELECTIONS, BY_SITE, FAILOVER, THROUGHPUT)), _limited_rows)

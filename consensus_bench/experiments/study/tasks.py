@@ -17,8 +17,9 @@ from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.resolve import split_entry
 from consensus_bench.experiments.config.run_list import Run, plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
-from consensus_bench.experiments.elections import run as elections
+from consensus_bench.experiments.elections import settings as elections
 from consensus_bench.experiments.elections import tables as election_tables
+from consensus_bench.experiments.elections.run import elect_ns
 from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.failover.run import trial_command
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
@@ -29,7 +30,8 @@ from consensus_bench.experiments.runs.measure import NO_ERROR, measure
 from consensus_bench.experiments.runs.provenance import package_hash, process_digest
 from consensus_bench.experiments.runs.tables import SUMMARY, rows_of_run
 from consensus_bench.experiments.study.grid import Point, format_point, setups
-from consensus_bench.experiments.throughput import run as throughput
+from consensus_bench.experiments.throughput import settings as throughput
+from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.tables import Maximum, maximum
 from consensus_bench.experiments.throughput.tasks import PILOT_RATE, Findings, Search
 from consensus_bench.experiments.upgrades.scenarios import recorded_options
@@ -38,10 +40,7 @@ from consensus_bench.verification import Check
 
 Rows: TypeAlias = list[tuple[Any, ...]]
 ELECTIONS: Final = "elections"
-ELECTION_COLUMNS: Final = (
-    "protocol", "seed", "elections", "without_leader", "mean_ms", "min_ms", "p10_ms", "p50_ms", "p90_ms", "p99_ms",
-    "p999_ms", "max_ms",
-)  # fmt: skip
+ELECTION_COLUMNS: Final = ("protocol", "seed", "elections", "without_leader", *election_tables.TIMES)
 SEARCH_COLUMNS: Final = ("protocol", "seed", *Maximum._fields)
 SAMPLE_OPERATIONS: Final = 1000
 """The approximate number of operations simulated to estimate a run's speed."""
@@ -252,10 +251,10 @@ class ElectionBatch(msgspec.Struct, frozen=True):
 
     def do(self, stop: Callable[[], bool]) -> tuple[Rows, Sequence[Check]]:
         try:
-            elect_ns = [elections.elect_ns(self.prepared, number) for number in range(self.prepared.trials)]
+            times_ns = [elect_ns(self.prepared, number) for number in range(self.prepared.trials)]
         except Exception as error:  # report any protocol error without stopping the other runs
             return [], [Check(NO_ERROR, "violated", 0, f"{type(error).__name__}: {error}")]
-        found = election_tables.summary([None if t is None else t / 1e6 for t in elect_ns])
+        found = election_tables.summary([None if t is None else t / 1e6 for t in times_ns])
         return [(self.protocol, self.seed, *found.values())], []
 
     def shortened(self) -> Work:
@@ -297,7 +296,7 @@ def work_at(data: Mapping[str, Any], points: Iterable[Point], where: str) -> Ite
         return
     if data.get("kind") == throughput.KIND:
         for point, setup in setups(data, points, where, throughput.make_throughput):
-            yield point, [CapacitySearch(search) for search in throughput.searches(setup)]
+            yield point, [CapacitySearch(search) for search in searches(setup)]
         return
     for point, setup in setups(data, points, where):
         scenario = setup.scenario
@@ -315,7 +314,8 @@ def _elections_at(data: Mapping[str, Any], point: Point) -> list[Work]:
     common, per_protocol = dict(data.get("options", {}).get("*", {})), dict(data.get("options", {}))
     entries = data.get("protocols", ("raft", "multi-paxos"))
     protocols = {label or display_name(spec): spec for label, spec in map(split_entry, entries)}
-    settable = [name for name in elections.Elections.__struct_fields__ if name not in ("protocol", "seed", "options")]
+    fixed = ("protocol", "seed", "options", "jobs", "out")
+    settable = [name for name in elections.Elections.__struct_fields__ if name not in fixed]
     for key, value in {**given, **point}.items():
         protocol, dot, option = key.rpartition(".")
         name = {"replicas": "servers"}.get(key, key)

@@ -7,7 +7,9 @@ from pathlib import Path
 from statistics import fmean, mode
 from typing import Final, NamedTuple
 
-from consensus_bench.experiments.runs.tables import Row, write_csv
+from consensus_bench.experiments.metrics.definition import RATE, Metric
+from consensus_bench.experiments.runs.limits import Measurements
+from consensus_bench.experiments.runs.tables import Row, read_csv, write_csv
 from consensus_bench.experiments.throughput.tasks import Findings
 
 
@@ -28,6 +30,10 @@ THROUGHPUT: Final = ("protocol", *Maximum._fields)
 CAPACITY: Final = ("protocol", "seed", "variant", *Maximum._fields, "slowdown", "probes")
 PROBES: Final = ("protocol", "seed", "variant", "slowdown", "offered_ops", "throughput_ops", "utilisation", "saturated")
 CAPACITY_FILES: Final = ("capacity.csv", "probes.csv")
+MEASUREMENTS: Final = Measurements(
+    {"max_throughput_ops": RATE, "cpu_us_per_op": Metric("µs", "lower")},
+    lambda folder: read_csv(folder / "throughput.csv"),
+)
 
 
 def maximum(seeds: Sequence[Findings]) -> Maximum | None:

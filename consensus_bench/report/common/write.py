@@ -2,10 +2,44 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any, Protocol
 
+import msgspec
+
+from consensus_bench.contract.output import REPORT, check_output, writing
+from consensus_bench.contract.phases import phase
+from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.limits import limit_sections
 from consensus_bench.report.common.markdown import page_markdown
 from consensus_bench.report.common.page import Section, page_html
+
+
+class FinishedRun(Protocol):
+    """A run folder and its parsed manifest."""
+
+    folder: Path
+    manifest: dict[str, Any]
+
+
+def write_run_report(
+    run: FinishedRun, title: str, parts: list[Section], draw: Callable[[Path], dict[str, str]] = lambda _stage: {}
+) -> Path:
+    """Write a report that opens with the run's limits, and return the path of its HTML file.
+
+    ``draw`` saves the figures below the staging folder that it receives, and returns their SVG by name.
+    """
+    check_output(run.folder, *REPORT)
+    with phase("writing the report"), writing(run.folder) as stage:
+        write_page(stage, title, [*limit_sections(run.manifest), *parts], draw(stage))
+    return run.folder / "report.html"
+
+
+def write_summary(run: Folder) -> Path:
+    """Write a report that consists of the run's summary."""
+    section = run.summary_section()
+    return write_run_report(run, section.title, [msgspec.structs.replace(section, title="Summary")])
 
 
 def write_page(folder: Path, title: str, parts: list[Section], drawn: dict[str, str]) -> Path:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -24,13 +25,13 @@ from consensus_bench.report.common.caveats import (
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import display_name, percent, plural
-from consensus_bench.report.common.page import MISSING, Section, Table, number, print_section
+from consensus_bench.report.common.page import MISSING, Section, Table, number, print_lines, print_section
 from consensus_bench.report.common.settings import workload_reading
 from consensus_bench.report.common.style import PANEL, drawing, save
 from consensus_bench.report.common.write import write_page
 from consensus_bench.report.load import Frame
 from consensus_bench.report.study.curves import Curves, Lines, PlotSpec
-from consensus_bench.report.study.query import short_runs
+from consensus_bench.report.study.query import mean_latencies, short_runs
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -263,3 +264,18 @@ def print_study(folder: Path, console: Console) -> None:
     section = study.summary_section(MAX_PRINTED)
     section.tables = [study.table(each, MAX_PRINTED) for each in study.measures if each.column == "bottleneck"]
     print_section(section, console)
+
+
+def print_results(folder: Path, console: Console) -> None:
+    """Print the mean latencies of a study of comparisons, with any loss of availability, or else ``print_study``."""
+    means = mean_latencies(folder)
+    if means is None:
+        print_study(folder, console)
+        return
+    console.out(
+        "mean latency, ms", means.head(MAX_PRINTED).to_string(index=False, na_rep="-"), sep="\n", highlight=False
+    )
+    if len(means) > MAX_PRINTED:
+        print_lines([f"and {len(means) - MAX_PRINTED} more"], console)
+    for line in coordinated_omission((read_manifest(folder) or {}).get("scenario", {})):
+        print(line, file=sys.stderr)

@@ -1,0 +1,173 @@
+"""The table of the kinds of run folder. A kind's code is imported when its record is first needed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import msgspec
+
+from consensus_bench.contract.errors import ConfigError
+from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.page import print_section
+from consensus_bench.report.common.write import write_summary
+from consensus_bench.report.readers import kind_of
+
+if TYPE_CHECKING:
+    from rich.console import Console
+
+    from consensus_bench.api.results import BenchmarkResult
+    from consensus_bench.experiments.runs.job import Job, Notify
+    from consensus_bench.experiments.runs.limits import Measurements
+
+
+class Kind(msgspec.Struct, frozen=True, kw_only=True):
+    """How to open and present a run folder."""
+
+    read: Callable[[Path], Any]
+    """Returns what ``load`` returns."""
+    write_report: Callable[[Path], Path]
+    print_summary: Callable[[Path, Console], None]
+
+
+class Experiment(Kind, frozen=True, kw_only=True):
+    """A kind that ``run_experiment`` can run from a scenario."""
+
+    settings: type
+    plan: Callable[[Any, str, Notify], Job]
+    """Plans the tasks for a value of ``settings``. The second argument prefixes error messages."""
+    measurements: tuple[Measurements, ...]
+    """The tables to which limits apply, with the unit and direction of each metric."""
+    result: type[BenchmarkResult]
+
+
+def _compare() -> Experiment:
+    from consensus_bench import report
+    from consensus_bench.api.results import Comparison
+    from consensus_bench.experiments.comparison import limits, run
+    from consensus_bench.experiments.config.scenario import Scenario
+    from consensus_bench.report.readers import read_comparison
+
+    return Experiment(
+        settings=Scenario,
+        plan=run.plan_comparison,
+        measurements=(limits.BY_SITE, limits.BY_PROTOCOL),
+        result=Comparison,
+        read=read_comparison,
+        write_report=report.write_report,
+        print_summary=report.print_summary,
+    )
+
+
+def _throughput() -> Experiment:
+    from consensus_bench.api.results import ThroughputResult
+    from consensus_bench.experiments.throughput import run, settings, tables
+    from consensus_bench.report import throughput as report
+
+    return Experiment(
+        settings=settings.Throughput,
+        plan=run.plan_throughput,
+        measurements=(tables.MEASUREMENTS,),
+        result=ThroughputResult,
+        read=report.Throughput,
+        write_report=report.write_throughput_report,
+        print_summary=report.print_throughput,
+    )
+
+
+def _failover() -> Experiment:
+    from consensus_bench.api.results import FailoverResult
+    from consensus_bench.experiments.failover import run, scenario, tables
+    from consensus_bench.report.failover import sections
+    from consensus_bench.report.readers import FailoverRun
+
+    return Experiment(
+        settings=scenario.Failover,
+        plan=run.plan_failover,
+        measurements=(tables.MEASUREMENTS,),
+        result=FailoverResult,
+        read=FailoverRun,
+        write_report=sections.write_failover_report,
+        print_summary=sections.print_failover,
+    )
+
+
+def _elections() -> Experiment:
+    from consensus_bench.api.results import ElectionsResult
+    from consensus_bench.experiments.elections import run, settings, tables
+    from consensus_bench.report import elections as report
+
+    return Experiment(
+        settings=settings.Elections,
+        plan=run.plan_elections,
+        measurements=(tables.MEASUREMENTS,),
+        result=ElectionsResult,
+        read=report.ElectionTimes,
+        write_report=report.write_election_report,
+        print_summary=report.print_elections,
+    )
+
+
+def _study() -> Experiment:
+    from consensus_bench.api.results import StudyResult
+    from consensus_bench.experiments.study import run, settings, store
+    from consensus_bench.report.study import sections
+
+    return Experiment(
+        settings=settings.StudyOptions,
+        plan=run.plan_study,
+        measurements=(store.MEASUREMENTS,),
+        result=StudyResult,
+        read=store.read_results,
+        write_report=sections.write_study_report,
+        print_summary=sections.print_results,
+    )
+
+
+def _reproduce() -> Kind:
+    from consensus_bench.reproduce import report
+
+    return Kind(read=report.Reproduction, write_report=report.write_report, print_summary=report.print_report)
+
+
+def _soak() -> Kind:
+    from consensus_bench.checking.report.soak import Soak
+
+    return _with_one_section(Soak)
+
+
+def _with_one_section(reader: Callable[[Path], Folder]) -> Kind:
+    """Return the record of a kind whose report consists of its summary."""
+    return Kind(
+        read=reader,
+        write_report=lambda folder: write_summary(reader(folder)),
+        print_summary=lambda folder, console: print_section(reader(folder).summary_section(), console),
+    )
+
+
+KINDS: Final[dict[str, Callable[[], Kind]]] = {
+    "compare": _compare,
+    "throughput": _throughput,
+    "failover": _failover,
+    "elections": _elections,
+    "study": _study,
+    "reproduce": _reproduce,
+    "soak": _soak,
+}
+"""The records by the ``kind`` in a manifest or scenario file."""
+
+
+def kind_at(folder: Path) -> Kind:
+    """Return the record of the run in ``folder``."""
+    if (name := kind_of(folder)) not in KINDS:
+        raise ConfigError(f"{folder}: this version cannot read a run of kind '{name}'; it reads {', '.join(KINDS)}")
+    return KINDS[name]()
+
+
+def experiment(name: str) -> Experiment:
+    """Return the record of an experiment."""
+    found = KINDS[name]() if name in KINDS else None
+    if not isinstance(found, Experiment):
+        raise ConfigError(f"'{name}' is not a benchmark; expected compare, throughput, failover, elections or study")
+    return found

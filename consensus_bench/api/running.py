@@ -1,0 +1,68 @@
+"""Runs an experiment of any kind, and checks its limits."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Any, TypeVar
+
+import msgspec
+
+from consensus_bench.api.kinds import experiment
+from consensus_bench.api.progress import progress_or_default
+from consensus_bench.api.requests import kind_in, read_settings
+from consensus_bench.api.results import BenchmarkResult
+from consensus_bench.api.scenarios import ScenarioLike, read_scenario
+from consensus_bench.experiments.runs.checkpoints import read_manifest, write_manifest
+from consensus_bench.experiments.runs.job import Notify
+from consensus_bench.experiments.runs.limits import Limit, metrics_of, parse_limits, verdicts
+from consensus_bench.experiments.runs.manifest import ComparisonResult
+from consensus_bench.experiments.runs.runner import Progress
+from consensus_bench.experiments.study.store import unfinished_runs
+from consensus_bench.report.readers import kind_of
+
+_R = TypeVar("_R", bound=BenchmarkResult)
+
+
+def run_experiment(
+    kind: str | None,
+    scenario: ScenarioLike,
+    overrides: Mapping[str, Any],
+    progress: Progress | None = None,
+    notify: Notify = None,
+    *,
+    report: bool = False,
+) -> BenchmarkResult:
+    """Run or resume an experiment, check its limits, and write its report if ``report`` is set.
+
+    If ``kind`` is None, the scenario determines it. Invalid input raises ``ConfigError`` before anything is written,
+    and Ctrl-C raises ``Interrupted``.
+    """
+    source = read_scenario(scenario)
+    record = experiment(kind or kind_in(source))
+    settings, limit_texts = read_settings(record.settings, source, overrides)
+    job = record.plan(settings, source.where, notify)
+    limits = parse_limits(limit_texts, metrics_of(record.measurements), job.protocols)
+    job.check_limits(limits)
+    with progress_or_default(progress) as on_progress:
+        outcome = job.run(on_progress)
+    source.print_notes()
+    is_partial = job.is_shard and unfinished_runs(outcome.folder) > 0
+    result = with_limits(outcome, limits, save=not is_partial)
+    return msgspec.structs.replace(result, report=result.write_report()) if report and not is_partial else result
+
+
+def with_limits(outcome: ComparisonResult, limits: Collection[Limit], *, save: bool = True) -> BenchmarkResult:
+    """Check ``limits`` against a finished run. With ``save``, their verdicts replace those in the manifest."""
+    folder = outcome.folder
+    record, manifest = experiment(kind_of(folder)), read_manifest(folder) or {}
+    found = tuple(verdicts(folder, limits, record.measurements))
+    if save and msgspec.to_builtins(list(found)) != manifest.pop("limits", []):
+        write_manifest(folder, manifest | ({"limits": found} if found else {}))
+    exceeded = tuple(str(each) for each in found if each.verdict == "exceeded")
+    return record.result(**msgspec.structs.asdict(outcome), exceeded=exceeded, limits=found)
+
+
+def as_result(result_type: type[_R], result: BenchmarkResult) -> _R:
+    """Narrow the type of what ``run_experiment`` returned."""
+    assert isinstance(result, result_type)
+    return result

@@ -1,0 +1,33 @@
+"""Declares how a result column is compared with a limit or with an earlier run."""
+
+from __future__ import annotations
+
+import re
+from typing import Literal, NamedTuple
+
+
+class Metric(NamedTuple):
+    """The unit of a column ("" for a count or a share), and the direction in which it improves."""
+
+    unit: str
+    better: Literal["lower", "higher"]
+    empty_is_unbounded: bool = False
+    """Whether an empty cell means that an event never happened. Otherwise it means that nothing was measured."""
+
+
+TIME = Metric("ms", "lower")
+TIME_UNTIL = Metric("ms", "lower", empty_is_unbounded=True)
+RATE = Metric("ops/s", "higher")
+FAILURES = Metric("", "lower")
+
+
+def samples_needed(name: str) -> int:
+    """Return the fewest samples of which one lies above the percentile in a column's name, such as 100 for ``p99_ms``.
+
+    With fewer, the percentile is just the largest sample. Returns 0 if the column is not a percentile.
+    """
+    digits = re.search(r"(?:^|_)p(\d+)_ms$", name)
+    if digits is None:
+        return 0
+    whole: int = 10 ** len(digits[1])
+    return -(-whole // (whole - int(digits[1])))

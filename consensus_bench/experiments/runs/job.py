@@ -1,0 +1,70 @@
+"""Planned experiments, and the steps of running one that all kinds share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, NamedTuple, TypeAlias
+
+from consensus_bench.experiments.config.resolve import Setup
+from consensus_bench.experiments.config.scenario import scenario_toml
+from consensus_bench.experiments.runs.checkpoints import Checkpoints, R
+from consensus_bench.experiments.runs.limits import Limit
+from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, ComparisonResult, result_in
+from consensus_bench.experiments.runs.provenance import code_state
+from consensus_bench.experiments.runs.run_folder import Done, run_in_folder
+from consensus_bench.experiments.runs.runner import Progress, T, Work, execute
+
+Notify: TypeAlias = Callable[[str], None] | None
+"""Receives messages about the size of an experiment."""
+
+
+class Job(NamedTuple):
+    """An experiment whose settings are valid and whose tasks are planned. Nothing has been written yet."""
+
+    protocols: list[str]
+    """The labels to which a limit may refer."""
+    run: Callable[[Progress], ComparisonResult]
+    """Executes the unfinished tasks and writes the tables. Raises ``Interrupted`` after Ctrl-C."""
+    check_limits: Callable[[list[Limit]], None] = lambda _limits: None
+    """Raises ``ConfigError`` if these settings do not measure a limited metric."""
+    is_shard: bool = False
+    """Whether other processes may contribute runs to the folder."""
+
+
+def run_tasks(
+    batches: Iterable[list[T]],
+    work: Work[T, Checkpoints[R]],
+    jobs: int,
+    progress: Progress,
+    write: Callable[[Checkpoints[R]], Done],
+    parts: Checkpoints[R],
+) -> Done:
+    """Execute the unfinished tasks of each batch, then ``write`` the tables of the finished ones, also after Ctrl-C.
+
+    A generator of ``batches`` can plan each batch from the results of the previous ones.
+    """
+    try:
+        for tasks in batches:
+            execute(tasks, parts, work, jobs, progress)
+    except KeyboardInterrupt:
+        return write(parts)._replace(interrupted=True)
+    return write(parts)
+
+
+def run_scenario(
+    setup: Setup,
+    result_type: type[R],
+    do: Callable[[Checkpoints[R]], Done],
+    files: Sequence[str],
+    extra_keys: Mapping[str, Any] | None = None,
+) -> ComparisonResult:
+    """Call ``run_in_folder`` for a scenario, and save the scenario with any ``extra_keys`` in the folder."""
+    scenario = setup.scenario
+    identity = scenario.identity()
+
+    def save_and_do(parts: Checkpoints[R]) -> Done:
+        (parts.folder / SCENARIO_FILE).write_text(scenario_toml({**(extra_keys or {}), **identity}), encoding="utf-8")
+        return do(parts)
+
+    code = code_state(setup)
+    return result_in(run_in_folder(scenario.name, identity, code, result_type, save_and_do, scenario.out, files))

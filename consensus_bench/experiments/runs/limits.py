@@ -1,0 +1,124 @@
+"""Checks a finished run against ``--limit`` thresholds, for use in CI (docs/measures.md)."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from pathlib import Path
+from typing import Any, Final, Literal, NamedTuple
+
+import msgspec
+
+from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.experiments.metrics.definition import Metric, samples_needed
+
+_SEVERITY: Final = ("not measured", "passed", "inconclusive", "exceeded")
+
+
+class Measurements(NamedTuple):
+    """A table to which limits apply, and its metrics by column.
+
+    ``rows`` reads the table from a run folder. Besides the metrics, a row has a ``protocol``, a description of
+    ``where`` it was measured if the protocol has several rows, and the ``count`` of samples behind any percentiles.
+    """
+
+    metrics: Mapping[str, Metric]
+    rows: Callable[[Path], Iterable[Mapping[str, Any]]]
+
+
+class Limit(NamedTuple):
+    """A threshold on one metric: a minimum if higher values are better, and otherwise a maximum.
+
+    If ``protocol`` is empty, the limit applies to all protocols.
+    """
+
+    protocol: str
+    measure: str
+    value: float
+
+
+class LimitVerdict(msgspec.Struct, frozen=True):
+    """The verdict on one limit for one protocol. ``value`` is the measurement that decides it, taken at ``where``."""
+
+    protocol: str
+    measure: str
+    unit: str
+    bound: Literal["maximum", "minimum"]
+    limit: float
+    verdict: Literal["not measured", "passed", "inconclusive", "exceeded"]
+    value: float | Literal["unbounded"] | None = None
+    where: str = ""
+    reason: str = ""
+    """Why the verdict is inconclusive."""
+
+    def __str__(self) -> str:
+        value = f"{self.value:.6g}" if isinstance(self.value, float) else self.value or "unknown"
+        where = ", ".join(filter(None, (self.protocol, self.where)))
+        return f"{where}: {self.measure} is {value}, the limit is {self.limit:g}" + (self.reason and f"; {self.reason}")
+
+
+def parse_limits(lines: Iterable[str], measures: Collection[str], protocols: Collection[str]) -> list[Limit]:
+    """Parse ``--limit`` arguments of the form ``[PROTOCOL.]MEASURE=VALUE``."""
+    limits = []
+    for line in lines:
+        name, _, text = line.partition("=")
+        protocol, _, measure = name.strip().rpartition(".")
+        try:
+            value = float(text)
+        except ValueError:
+            value = math.nan
+        if math.isnan(value):
+            raise ConfigError(f"--limit {line}: write [PROTOCOL.]MEASURE=NUMBER, as in {next(iter(measures))}=300")
+        if measure not in measures:
+            hint = did_you_mean(measure, measures)
+            raise ConfigError(f"--limit {line}: unknown metric '{measure}'{hint}")
+        if protocol and protocol not in protocols:
+            raise ConfigError(f"--limit {line}: '{protocol}' is not in this run{did_you_mean(protocol, protocols)}")
+        limits.append(Limit(protocol, measure, value))
+    return limits
+
+
+def metrics_of(tables: Iterable[Measurements]) -> dict[str, Metric]:
+    """Return the metrics of all ``tables`` by name."""
+    return {name: metric for table in tables for name, metric in table.metrics.items()}
+
+
+def verdicts(folder: Path, limits: Iterable[Limit], tables: Collection[Measurements]) -> Iterator[LimitVerdict]:
+    """Yield the verdict on each limit for each protocol, which is the worst verdict of the protocol's rows.
+
+    A metric need not exist for every protocol, such as the election time without a leader. If no protocol has a value,
+    however, the limit is inconclusive.
+    """
+    for limit in limits:
+        table = next(each for each in tables if limit.measure in each.metrics)
+        metric = table.metrics[limit.measure]
+        bound: Literal["maximum", "minimum"] = "maximum" if metric.better == "lower" else "minimum"
+        blank = LimitVerdict(limit.protocol or "all", limit.measure, metric.unit, bound, limit.value, "not measured")
+        worst: dict[str, tuple[tuple[int, float], LimitVerdict]] = {}
+        for row in table.rows(folder):
+            if limit.protocol in ("", row["protocol"]):
+                judged = _judged(row, metric, blank)
+                worst[row["protocol"]] = max(worst.get(row["protocol"], judged), judged, key=lambda pair: pair[0])
+        found = [verdict for _, verdict in worst.values()]
+        if all(each.verdict == "not measured" for each in found):
+            found = [msgspec.structs.replace(blank, verdict="inconclusive", reason="nothing was measured")]
+        yield from found
+
+
+def _judged(row: Mapping[str, Any], metric: Metric, blank: LimitVerdict) -> tuple[tuple[int, float], LimitVerdict]:
+    """Return a key that sorts the worst row last, and the verdict on ``row``."""
+    cell = row.get(blank.measure)
+    value = math.nan if cell is None or cell == "" else float(cell)
+    value = math.inf if math.isnan(value) and metric.empty_is_unbounded else value
+    sign, needed = 1 if metric.better == "lower" else -1, samples_needed(blank.measure)
+    found: dict[str, Any] = {"verdict": "passed", "where": row.get("where", "")}
+    if sign * value > sign * blank.limit:
+        found["verdict"] = "exceeded"
+    elif needed and int(row["count"]) < needed:
+        found |= {"verdict": "inconclusive", "reason": f"{int(row['count']):,} samples, but {needed:,} are needed"}
+    elif math.isnan(value):
+        found = {"verdict": "not measured"}
+    if not math.isnan(value):
+        found["value"] = value if math.isfinite(value) else "unbounded"
+    key = _SEVERITY.index(found["verdict"]), -math.inf if math.isnan(value) else sign * value
+    return key, msgspec.structs.replace(blank, protocol=row["protocol"], **found)

@@ -1,0 +1,37 @@
+"""The section that lists each ``--limit`` with its verdict."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+
+from consensus_bench.experiments.runs.limits import LimitVerdict
+from consensus_bench.report.common.page import MISSING, Section, Table
+
+
+def limit_sections(manifest: Mapping[str, Any]) -> list[Section]:
+    """Return the section, or no section if the run had no limits."""
+    found = msgspec.convert(manifest.get("limits", []), list[LimitVerdict])
+    if not found:
+        return []
+    rows = [
+        [
+            "EXCEEDED" if each.verdict == "exceeded" else each.verdict,
+            f"{each.measure} {'≤' if each.bound == 'maximum' else '≥'} {_amount(each.limit, each.unit)}",
+            _amount(each.value, each.unit),
+            ", ".join(filter(None, (each.protocol, each.where))) + (each.reason and f" ({each.reason})"),
+        ]
+        for each in found
+    ]
+    counts = ", ".join(
+        f"{count} {verdict}" for verdict, count in sorted(Counter(each.verdict for each in found).items())
+    )
+    table = Table(f"Limits: {counts}.", ["verdict", "limit", "value", "worst at"], rows, texts=4)
+    return [Section("limits", "Limits", headline=[table])]
+
+
+def _amount(value: float | str | None, unit: str) -> str:
+    return f"{value:,.6g} {unit}".strip() if isinstance(value, float) else value or MISSING
