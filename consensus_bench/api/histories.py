@@ -88,7 +88,8 @@ class HistoryResult(msgspec.Struct, frozen=True):
     def __repr__(self) -> str:
         check = self.check
         counts = f"{check.checked} operations on {check.keys} keys, {check.open} without a response"
-        lines = [f"{self.file}: {self.verdict} ({counts}, model {self.recorded.model})"]
+        verdict = "inconclusive" if check.verdict == "not decided" else self.verdict
+        lines = [f"{self.file}: {verdict} ({counts}, model {self.recorded.model})"]
         if check.verdict == "not decided":
             lines.append(check.detail)
         if check.verdict == "violated":

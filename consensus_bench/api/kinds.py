@@ -137,6 +137,12 @@ def _soak() -> Kind:
     return _with_one_section(Soak)
 
 
+def _plan() -> Kind:
+    from consensus_bench.report.placement.folder import PlanFolder
+
+    return _with_one_section(PlanFolder)
+
+
 def _with_one_section(reader: Callable[[Path], Folder]) -> Kind:
     """Return the record of a kind whose report consists of its summary."""
     return Kind(
@@ -154,6 +160,7 @@ KINDS: Final[dict[str, Callable[[], Kind]]] = {
     "study": _study,
     "reproduce": _reproduce,
     "soak": _soak,
+    "plan": _plan,
 }
 """The records by the ``kind`` in a manifest or scenario file."""
 

@@ -1,18 +1,29 @@
-"""``load``: open a run folder."""
+"""``load`` and ``write_report``: open and report a run folder of any kind."""
 
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, Literal, overload
 
-from consensus_bench.report.readers import kind_of, read_run
+from consensus_bench.api.kinds import kind_at
+from consensus_bench.api.tables import AnyRun
+from consensus_bench.contract.errors import ConfigError
+from consensus_bench.report.readers import kind_of
+
+if TYPE_CHECKING:
+    from pandas import DataFrame
 
 
-def load(folder: str | Path) -> Any:
+@overload
+def load(folder: str | Path, kind: Literal["study"]) -> DataFrame: ...  # type: ignore[overload-overlap]
+@overload
+def load(folder: str | Path, kind: str | None = None) -> AnyRun: ...
+def load(folder: str | Path, kind: str | None = None) -> Any:
     """Open the folder of a finished run. Its tables are data frames, and a notebook shows its summary.
 
     The type depends on the command that wrote the folder: ``ComparisonRun``, ``Throughput``, ``FailoverRun``,
-    ``ElectionTimes``, ``Soak``, ``Reproduction``, or the data frame of a study.
+    ``ElectionTimes``, ``Soak``, ``Reproduction``, ``PlanFolder``, or the data frame of a study.
+    If ``kind`` names a command, other folders are rejected. Type checkers need ``kind="study"`` to see a data frame.
 
     >>> _ = consensus_bench.compare(protocols=["raft"], runs=1, clients=1, duration=2, no_sweeps=True, out="raft")
     >>> run = consensus_bench.load("raft")
@@ -20,12 +31,15 @@ def load(folder: str | Path) -> Any:
     (['raft'], True)
     """
     path = Path(folder)
-    if kind_of(path) == "soak":
-        from consensus_bench.checking.report.soak import Soak
+    run = kind_at(path).read(path)
+    if kind not in (None, found := kind_of(path)):
+        raise ConfigError(f"{path}: expected a run of `consensus-bench {kind}`, found one of `{found}`")
+    return run
 
-        return Soak(path)
-    if kind_of(path) == "reproduce":
-        from consensus_bench.reproduce.report import Reproduction
 
-        return Reproduction(path)
-    return read_run(path)
+def write_report(folder: str | Path) -> Path:
+    """Write ``report.html``, ``report.md`` and ``figures/`` for the run in ``folder``, and return the HTML's path.
+
+    The output is deterministic. Raises ``ConfigError`` if the folder contains no run.
+    """
+    return kind_at(Path(folder)).write_report(Path(folder))

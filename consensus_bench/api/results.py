@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 import msgspec
 
 from consensus_bench.api.tables import ComparisonTables, FailoverTables, ThroughputTables
+from consensus_bench.compat.structs import WithElectionTimes
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import CACHED
 from consensus_bench.experiments.elections.tables import summary
@@ -168,14 +169,14 @@ class FailoverResult(BenchmarkResult, FailoverTables, frozen=True):
         return write_failover_report(self.folder)
 
 
-class ElectionsResult(BenchmarkResult, frozen=True):
+class ElectionsResult(BenchmarkResult, frozen=True, metaclass=WithElectionTimes):
     """The result of ``elections``."""
 
     @cached_property
     def run(self) -> ElectionTimes:
         return ElectionTimes(self.folder)
 
-    @property
+    @cached_property
     def elect_ms(self) -> list[float | None]:
         """Each trial's election time, or None if it timed out."""
         return self.run.elect_ms

@@ -1,8 +1,9 @@
-"""Declares the tables of each kind of run for type checkers. The readers in ``report`` supply them on first use."""
+"""The typed tables of the results. The readers in ``report`` supply them on first use."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -11,80 +12,70 @@ if TYPE_CHECKING:
     from pandas import DataFrame
 
 
+def _from_reader(annotation: str, description: str) -> cached_property[Any]:
+    """Return a property with the value of the attribute of the same name in the result's ``run``."""
+
+    def read(result: Any) -> Any:
+        return getattr(result.run, str(attribute.attrname))
+
+    read.__doc__, read.__annotations__ = description, {"return": annotation}
+    attribute = cached_property(read)
+    return attribute
+
+
+_table: Callable[[str], cached_property[DataFrame]] = partial(_from_reader, "DataFrame")
+_names: Callable[[str], cached_property[list[str]]] = partial(_from_reader, "list[str]")
+
+
 class ThroughputTables:
     """The tables of a search for the maximum throughput."""
 
     __slots__ = ()
-    protocols: list[str]
-    """The protocols' labels."""
-    client_sites: list[str]
-    """The sites that have clients."""
-    throughput: DataFrame
-    """A row per protocol, with the maximum that ``throughput`` measured. It is empty in a comparison."""
-    capacity: DataFrame
-    """A row per search for the maximum throughput."""
-    probes: DataFrame
-    """A row per run of those searches."""
-    load: DataFrame
-    """Latency and throughput by offered load."""
-    checks: DataFrame
-    """Verdicts by protocol, seed, purpose of the run and property."""
+    protocols = _names("The protocols' labels.")
+    client_sites = _names("The sites that have clients.")
+    throughput = _table(
+        "A row per protocol, with the maximum that ``throughput`` measured. It is empty in a comparison."
+    )
+    capacity = _table("A row per search for the maximum throughput.")
+    probes = _table("A row per run of those searches.")
+    load = _table("Latency and throughput by offered load.")
+    checks = _table("Verdicts by protocol, seed, purpose of the run and property.")
 
 
 class ComparisonTables(ThroughputTables):
     """The tables of a comparison."""
 
     __slots__ = ()
-    scorecard: DataFrame
-    """A row per protocol, with its latency, maximum throughput and downtime."""
-    summary: DataFrame
-    """Latency and throughput by protocol, seed, site and metric. Rows marked "ALL" pool all seeds or all sites."""
-    operations: DataFrame
-    """A row per client operation, with times in ns."""
-    breakdown: DataFrame
-    """The p50 and p99 of latency by site and protocol, split by cause."""
-    timeline: DataFrame
-    """Completed operations by protocol, seed, site and simulated second."""
-    conflict: DataFrame
-    """Latency and fast-path share by conflict rate."""
-    costs: DataFrame
-    """Messages, bytes and fsyncs per committed command."""
-    resources: DataFrame
-    """The utilization of each replica's CPU, NIC and disk."""
-    bounds: DataFrame
-    """Latency computed from network delays alone."""
-    faults: DataFrame
-    """The injected faults."""
-    crash: DataFrame
-    """Downtime and latency around a leader crash, by protocol, seed and site."""
-    crash_timeline: DataFrame
-    """Throughput over time around that crash."""
-    metrics: DataFrame
-    """The samples that user processes recorded."""
+    scorecard = _table("A row per protocol, with its latency, maximum throughput and downtime.")
+    summary = _table(
+        'Latency and throughput by protocol, seed, site and metric. Rows marked "ALL" pool all seeds or all sites.'
+    )
+    operations = _table("A row per client operation, with times in ns.")
+    breakdown = _table("The p50 and p99 of latency by site and protocol, split by cause.")
+    timeline = _table("Completed operations by protocol, seed, site and simulated second.")
+    conflict = _table("Latency and fast-path share by conflict rate.")
+    costs = _table("Messages, bytes and fsyncs per committed command.")
+    resources = _table("The utilization of each replica's CPU, NIC and disk.")
+    bounds = _table("Latency computed from network delays alone.")
+    faults = _table("The injected faults.")
+    crash = _table("Downtime and latency around a leader crash, by protocol, seed and site.")
+    crash_timeline = _table("Throughput over time around that crash.")
+    metrics = _table("The samples that user processes recorded.")
 
 
 class FailoverTables:
     """The tables of a failover experiment."""
 
     __slots__ = ()
-    protocols: list[str]
-    """The protocols' labels."""
-    sites: list[str]
-    """The sites that have clients."""
-    faults: list[str]
-    """The faults that had an effect."""
-    summary: DataFrame
-    """Quantiles of detection time, election time, downtime and recovery time over the trials."""
-    failover: DataFrame
-    """Those times by trial and site."""
-    outages: DataFrame
-    """Latency, throughput and delayed operations around the outage, by trial and site."""
-    trials: DataFrame
-    """The columns of both ``failover`` and ``outages``."""
-    timeline: DataFrame
-    """Operations completed in each second."""
-    injected: DataFrame
-    """The injected faults with their actual targets and times."""
+    protocols = _names("The protocols' labels.")
+    sites = _names("The sites that have clients.")
+    faults = _names("The faults that had an effect.")
+    summary = _table("Quantiles of detection time, election time, downtime and recovery time over the trials.")
+    failover = _table("Those times by trial and site.")
+    outages = _table("Latency, throughput and delayed operations around the outage, by trial and site.")
+    trials = _table("The columns of both ``failover`` and ``outages``.")
+    timeline = _table("Operations completed in each second.")
+    injected = _table("The injected faults with their actual targets and times.")
 
 
 class AnyRun(ComparisonTables, FailoverTables):

@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeAlias
 
 import click
 
-if TYPE_CHECKING:
-    from rich.console import Console
-
-    Write: TypeAlias = Callable[[Path], Path]
-    Print: TypeAlias = Callable[[Path, Console], None]
+from consensus_bench.cli.running import print_folder, show_progress
 
 
 @click.command("report")
@@ -28,15 +23,16 @@ def command(folders: tuple[str, ...], out: str | None, as_json: bool, quiet: boo
     consensus-bench report results/reference
     consensus-bench report results/runs/a results/runs/b --out results/runs/a-and-b
     """
+    from consensus_bench.api.kinds import kind_at
     from consensus_bench.contract import ConfigError
     from consensus_bench.report import load, write_comparison
 
-    write_report, print_summary = _reporter(Path(folders[0])) if len(folders) == 1 else _comparison_reporter()
+    first = Path(folders[0])
     if len(folders) > 1 or out is not None:
         for folder in folders:
             load(folder)
     if len(folders) == 1 and out is None:
-        path = write_report(Path(folders[0]))
+        write = partial(kind_at(first).write_report, first)
     elif out is not None and Path(out).exists() and not Path(out).is_dir():
         raise ConfigError(f"--out {out}: is a file, not a folder")
     elif out is None:
@@ -44,46 +40,12 @@ def command(folders: tuple[str, ...], out: str | None, as_json: bool, quiet: boo
     elif (Path(out) / "manifest.json").exists():
         raise ConfigError(f"--out {out}: already holds a run; choose another folder")
     else:
-        path = write_comparison(folders, out)
+        write = partial(write_comparison, folders, out)
+    with show_progress(quiet or as_json):
+        path = write()
     if as_json:
         click.echo(json.dumps({"report": str(path), "runs": [str(Path(folder)) for folder in folders]}))
         return
     if not quiet and len(folders) == 1:
-        from rich.console import Console
-
-        print_summary(Path(folders[0]), Console(soft_wrap=True))
+        print_folder(first, kind_at(first).print_summary)
     click.echo(str(path))
-
-
-def _reporter(folder: Path) -> tuple[Write, Print]:
-    """Return the functions that write and print the report for the kind of run in ``folder``."""
-    from consensus_bench.experiments.runs.checkpoints import read_manifest
-
-    kind = (read_manifest(folder) or {}).get("kind")
-    if kind == "failover":
-        from consensus_bench.report.failover.sections import print_failover, write_failover_report
-
-        return write_failover_report, print_failover
-    if kind == "throughput":
-        from consensus_bench.report.throughput import print_throughput, write_throughput_report
-
-        return write_throughput_report, print_throughput
-    if kind == "study":
-        from consensus_bench.report.study.sections import print_study, write_study_report
-
-        return write_study_report, print_study
-    if kind == "reproduce":
-        from consensus_bench.reproduce.report import print_report, write_report
-
-        return write_report, print_report
-    if kind == "elections":
-        from consensus_bench.report.elections import write_election_report
-
-        return write_election_report, lambda _folder, _console: None
-    return _comparison_reporter()
-
-
-def _comparison_reporter() -> tuple[Write, Print]:
-    from consensus_bench.report import print_summary, write_report
-
-    return write_report, print_summary

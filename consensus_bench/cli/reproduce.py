@@ -7,7 +7,7 @@ import json
 import click
 
 from consensus_bench.cli.options import output_options
-from consensus_bench.cli.running import plain_console, show_progress
+from consensus_bench.cli.running import plain_console, resumable
 from consensus_bench.contract.errors import ConfigError
 
 
@@ -46,9 +46,9 @@ def command(
     from consensus_bench.reproduce.run import reproduce
     from consensus_bench.reproduce.values import COLUMNS
 
-    with show_progress(quiet or as_json) as progress:
+    with resumable(quiet or as_json) as progress:
         folder = reproduce([*(shipped() if run_all else ()), *names], out, jobs or 0, progress).path
-    report, run = write_report(folder), Reproduction(folder)
+        report, run = write_report(folder), Reproduction(folder)
     if as_json:
         rows = [{name: getattr(value, name) for name in COLUMNS} for value in run.compared]
         summary = {"folder": str(folder), "report": str(report), "ok": not run.violations}

@@ -5,9 +5,10 @@ from __future__ import annotations
 import json
 import math
 import sys
+import threading
 import time
 from collections.abc import Callable, Collection, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -17,6 +18,7 @@ import msgspec
 
 from consensus_bench.cli.options import changes_from_flags
 from consensus_bench.contract.output import CACHED as CACHED
+from consensus_bench.contract.phases import showing_phases
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -33,6 +35,8 @@ MIN_WIDTH = 80
 PIPE_WIDTH = 120
 MAX_LINES = 20
 """At most this many violations, and this many inconclusive checks, are printed."""
+_LONG_PHASE_S = 20
+"""Without a terminal, a phase is reported once it has lasted this long."""
 
 
 def print_error(line: str) -> None:
@@ -163,11 +167,12 @@ def log_progress(clock: Callable[[], float] = time.monotonic) -> Progress:
 
 @contextmanager
 def show_progress(hidden: bool) -> Iterator[Progress]:
-    """Show progress on standard error: a bar in a terminal, otherwise one line per minute."""
+    """Show the progress of runs and phases on standard error: bars in a terminal, otherwise occasional lines."""
     from consensus_bench.experiments.runs.runner import silent
 
     if hidden or not sys.stderr.isatty():
-        yield silent if hidden else log_progress()
+        with nullcontext() if hidden else showing_phases(_log_phase):
+            yield silent if hidden else log_progress()
         return
     from rich.console import Console
     from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
@@ -175,13 +180,34 @@ def show_progress(hidden: bool) -> Iterator[Progress]:
     columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.fields[runs]}"), TimeRemainingColumn())
     # Runs differ in length, so the estimate uses the average speed since the start.
     bar = Progress(*columns, console=Console(stderr=True), transient=True, speed_estimate_period=math.inf)
-    task = bar.add_task("running", total=1.0, runs="")
+    task = bar.add_task("running", total=1.0, runs="", visible=False)
     with ExitStack() as stack:
 
-        def update(finished: int, planned: int, fraction: float) -> None:
-            completed = max(fraction, 1e-9)  # rich does not start estimating at 0
-            bar.update(task, completed=completed, runs=f"{finished} of {planned} runs")
+        def start() -> None:
             if not bar.live.is_started:  # started late, so that input errors and notes are printed without a bar
                 stack.enter_context(bar)
 
-        yield update
+        def update(finished: int, planned: int, fraction: float) -> None:
+            completed = max(fraction, 1e-9)  # rich does not start estimating at 0
+            bar.update(task, completed=completed, runs=f"{finished} of {planned} runs", visible=True)
+            start()
+
+        @contextmanager
+        def show_phase(description: str) -> Iterator[None]:
+            step = bar.add_task(description, total=None, runs="")
+            start()
+            yield
+            bar.remove_task(step)
+
+        with showing_phases(show_phase):
+            yield update
+
+
+@contextmanager
+def _log_phase(description: str) -> Iterator[None]:
+    timer = threading.Timer(_LONG_PHASE_S, print_error, [f"still {description}"])
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()

@@ -6,6 +6,7 @@ break ``isinstance``.
 
 from __future__ import annotations
 
+import inspect
 from functools import cache
 from typing import Any
 
@@ -28,6 +29,22 @@ class RenamedFields(msgspec.StructMeta):
         if keywords and not (renamed := _renamed(self)).keys().isdisjoint(keywords):
             keywords = {renamed.get(name, name): value for name, value in keywords.items()}
         return super().__call__(*arguments, **keywords)
+
+
+class WithElectionTimes(msgspec.StructMeta):
+    """A metaclass that keeps the constructor ``ElectionsResult(folder, elect_ms, reused)``."""
+
+    @property
+    def __signature__(self) -> inspect.Signature:
+        return inspect.signature(self.__call__)
+
+    def __call__(self, folder: Any, elect_ms: Any = None, reused: Any = False, *others: Any, **fields: Any) -> Any:
+        if others:  # pickle passes all current fields in order
+            return super().__call__(folder, elect_ms, reused, *others)
+        result = super().__call__(folder, reused=reused, **fields)
+        if elect_ms is not None:
+            vars(result)["elect_ms"] = elect_ms
+        return result
 
 
 @cache

@@ -25,11 +25,12 @@ from consensus_bench.experiments.failover.scenario import KIND, Failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, cost
 from consensus_bench.experiments.metrics.intervals import more_seeds
 from consensus_bench.experiments.runs.checkpoints import Checkpoints, write_atomically
+from consensus_bench.experiments.runs.job import run_tasks
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, ComparisonResult, manifest_of, result_in
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.provenance import code_hash, code_state_of
 from consensus_bench.experiments.runs.run_folder import FAILOVER_FILES, Done, Interrupted, run_in_folder
-from consensus_bench.experiments.runs.runner import Progress, cores, execute, load_results, silent
+from consensus_bench.experiments.runs.runner import Progress, cores, load_results, silent
 from consensus_bench.experiments.runs.tables import write_csv, write_tables
 from consensus_bench.live.deviation import COLUMNS, deviations
 from consensus_bench.live.etcd.binary import Binary
@@ -111,17 +112,17 @@ def _simulate(setup: Setup, folder: Path) -> None:
 
 
 def _run_comparison(setup: Setup, progress: Progress, parts: Checkpoints[Result], work: _Work) -> Done:
-    runs, interrupted = plan(setup), False
-    try:
-        execute(runs, parts, work, setup.scenario.jobs, progress)
-    except KeyboardInterrupt:
-        interrupted = True
-    results = load_results(runs, parts)
-    if not results:
-        return Done(0, len(runs), None, interrupted)
-    write_tables(setup, runs, results, parts)
-    write_scorecard(parts.folder, setup, runs, results, ())
-    return Done(len(results), len(runs), manifest_of(setup, runs, results, command_line), interrupted)
+    runs = plan(setup)
+
+    def write(parts: Checkpoints[Result]) -> Done:
+        results = load_results(runs, parts)
+        if not results:
+            return Done(0, len(runs), None)
+        write_tables(setup, runs, results, parts)
+        write_scorecard(parts.folder, setup, runs, results, ())
+        return Done(len(results), len(runs), manifest_of(setup, runs, results, command_line))
+
+    return run_tasks([runs], work, setup.scenario.jobs, progress, write, parts)
 
 
 def _command(live: LiveSetup) -> str:

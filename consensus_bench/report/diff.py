@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from statistics import fmean, stdev
 from typing import Any, Final
@@ -12,19 +12,23 @@ import msgspec
 
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.comparison.limits import DOWNTIMES, MAXIMA, OF_THROUGHPUT
+from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, DOWNTIMES, MAXIMA, OF_FAILOVER, OF_THROUGHPUT
+from consensus_bench.experiments.metrics.definition import RATE
 from consensus_bench.experiments.metrics.intervals import CONFIDENCE, Interval, ratio
-from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.runs.limits import metrics_of
 from consensus_bench.experiments.runs.saved_settings import differences
+from consensus_bench.experiments.study.store import MEASUREMENTS as STUDY_MEASUREMENTS
+from consensus_bench.experiments.study.store import read_results
 from consensus_bench.report.elections import ElectionTimes
 from consensus_bench.report.failover.results import FailoverResults
-from consensus_bench.report.load import Frame, Run, read_table
-from consensus_bench.report.readers import read_run
+from consensus_bench.report.load import Frame, load, read_table
+from consensus_bench.report.readers import kind_of
 
-LESS_IS_WORSE: Final = ("throughput_ops", "in_time_share", *MAXIMA)
+_METRICS: Final = {"throughput_ops": RATE} | metrics_of((BY_PROTOCOL, STUDY_MEASUREMENTS))
+LESS_IS_WORSE: Final = tuple(name for name, metric in _METRICS.items() if metric.better == "higher")
 COMPARISON_METRICS: Final[tuple[str, ...]] = ("mean_ms", "p50_ms", "p99_ms", "throughput_ops", "in_time_share")
 """Columns of ``summary.csv``."""
-FAILOVER_METRICS: Final[tuple[str, ...]] = ("detect_ms", "elect_ms", "unavailable_ms", "recovered_ms", "failed")
+FAILOVER_METRICS: Final[tuple[str, ...]] = OF_FAILOVER
 """Columns of ``failover.csv``. Each trial contributes its worst site."""
 ELECTION_METRICS: Final[tuple[str, ...]] = ("elect_ms", "mean_ms", "p50_ms", "p99_ms")
 """``elect_ms`` is one trial's time in an ``elections`` folder. The others summarize a run in a study of elections."""
@@ -83,23 +87,30 @@ def changes(before: str | Path, after: str | Path) -> tuple[list[Change], list[s
     )
 
 
+def _elections(folder: Path) -> Frame:
+    times = ElectionTimes(folder)
+    frame = times.results.rename(columns={"trial": "seed"}).fillna(math.inf)
+    frame.insert(0, "protocol", times.manifest["scenario"]["protocol"])
+    return frame
+
+
+_RUNS: Final[dict[str, Callable[[Path], Frame]]] = {
+    "compare": lambda folder: load(folder).summary,
+    "throughput": lambda folder: read_table(folder / "capacity.csv", ()),
+    "failover": lambda folder: FailoverResults(folder).failover,
+    "elections": _elections,
+    "study": read_results,
+}
+"""Reads the table with a row per seed, for each kind that can be compared."""
+
+
 def _table(folder: Path) -> Frame:
     """Return a row per run, indexed by the varied settings, protocol and seed, with a column per metric."""
     import pandas as pd
 
-    is_search = (read_manifest(folder) or {}).get("kind") == "throughput"
-    found = read_table(folder / "capacity.csv", ()) if is_search else read_run(folder)
-    frame: Frame
-    if isinstance(found, ElectionTimes):
-        factor = [math.inf if each is None else each for each in found.elect_ms]
-        frame = pd.DataFrame({"protocol": found.manifest["scenario"]["protocol"], "elect_ms": factor})
-        frame["seed"] = frame.index
-    elif isinstance(found, FailoverResults):
-        frame = found.failover
-    else:
-        frame = found.summary if isinstance(found, Run) else found
-    if not isinstance(frame, pd.DataFrame):
+    if (kind := kind_of(folder)) not in _RUNS:
         raise ConfigError(f"diff: {folder}: give folders of compare, throughput, failover, elections or study")
+    frame = _RUNS[kind](folder)
     columns = list(frame)
     keys, measures = columns[: columns.index("protocol") + 1], ELECTION_METRICS
     if "metric" in frame:
@@ -114,26 +125,26 @@ def _table(folder: Path) -> Frame:
         frame = frame.fillna({"recovered_ms": math.inf})  # never recovered
     names = [name for name in measures if name in frame]
     table = frame.astype({"seed": int}).groupby([*keys, "seed"], sort=False, observed=True)[names].max()
-    return pd.concat([table, *_scorecard(found)], axis=1) if isinstance(found, Run) else table
+    return pd.concat([table, *_scorecard(folder)], axis=1)
 
 
-def _scorecard(run: Run) -> Iterator[Frame]:
+def _scorecard(folder: Path) -> Iterator[Frame]:
     """Yield each metric of the scorecard (the summary table of ``compare``), indexed by protocol and seed."""
 
     def by_seed(rows: Frame, column: str, name: str) -> Frame:
         return rows.astype({"seed": int}).groupby(["protocol", "seed"], sort=False)[column].max().rename(name)
 
-    if not (run.folder / "scorecard.csv").exists():
+    if not (folder / "scorecard.csv").exists():
         return
+    run = load(folder)
     for metric, rows in run.summary.query("site == 'ALL' and seed != 'ALL'").groupby("metric"):
         yield from (by_seed(rows, column, f"{metric}_{column}") for column in ("p50_ms", "p99_ms"))
-    if (run.folder / "capacity.csv").exists():
-        for variant, rows in read_table(run.folder / "capacity.csv", ()).groupby("variant", sort=False):
+    if len(run.capacity):
+        for variant, rows in run.capacity.groupby("variant", sort=False):
             yield by_seed(rows, "max_throughput_ops", MAXIMA[variant == "batched"])
-    if (run.folder / "crash.csv").exists():
-        trials = read_table(run.folder / "crash.csv", ())
-        yield by_seed(trials.query("site == 'ALL'"), "downtime_ms", "failover_ms")
-        yield by_seed(trials.query("site != 'ALL'"), "downtime_ms", "failover_worst_site_ms")
+    if len(run.crash):
+        yield by_seed(run.crash.query("site == 'ALL'"), "downtime_ms", "failover_ms")
+        yield by_seed(run.crash.query("site != 'ALL'"), "downtime_ms", "failover_worst_site_ms")
 
 
 def _finite(measure: str, old: list[float], new: list[float]) -> Iterator[tuple[str, list[float], list[float]]]:

@@ -9,13 +9,12 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.output import REPORT, check_output, writing
 from consensus_bench.experiments.elections.tables import read_elections, summary
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.page import Section, Table, print_lines
 from consensus_bench.report.common.style import BOUND, RC, drawing, line, literal_text, save, svg
-from consensus_bench.report.common.write import write_page
+from consensus_bench.report.common.write import write_run_report
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -99,11 +98,12 @@ class ElectionTimes(Folder):
 def write_election_report(folder: Path) -> Path:
     """Write ``report.html``, ``report.md`` and ``figures/`` for the run in ``folder``, and return the HTML's path."""
     times = ElectionTimes(folder)
-    check_output(folder, *REPORT)
-    with writing(folder) as stage:
-        drawn = draw_elections({times.label: times.elect_ms}, {}, stage / "figures", "elections", times.label)
-        write_page(stage, f"Leader election: {times.label}", [times.summary_section()], {"elections": drawn})
-    return folder / "report.html"
+
+    def draw(stage: Path) -> dict[str, str]:
+        series = {times.label: times.elect_ms}
+        return {"elections": draw_elections(series, {}, stage / "figures", "elections", times.label)}
+
+    return write_run_report(times, f"Leader election: {times.label}", [times.summary_section()], draw)
 
 
 def summary_sentence(numbers: Mapping[str, float | int | None]) -> str:

@@ -1,4 +1,4 @@
-"""Opens the folder of a finished benchmark, whatever its kind."""
+"""Identifies the kind of a run folder, and adds figures and summaries to the readers of two kinds."""
 
 from __future__ import annotations
 
@@ -11,15 +11,12 @@ from consensus_bench.report.common.page import Section
 from consensus_bench.report.common.style import RC, literal_text
 from consensus_bench.report.compare.figures import RunWithFigures
 from consensus_bench.report.compare.scorecard import summary
-from consensus_bench.report.elections import ElectionTimes
 from consensus_bench.report.failover import charts
 from consensus_bench.report.failover.sections import FailoverReport
 from consensus_bench.report.load import load
-from consensus_bench.report.throughput import Throughput
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
-    from pandas import DataFrame
 
 _FAILOVER_FIGURES: Final = {
     "timeline": charts.draw_timeline,
@@ -54,25 +51,12 @@ class FailoverRun(FailoverReport):
 
 def kind_of(folder: Path) -> str:
     """Return the kind of run in ``folder``, such as "failover". A manifest without a kind means "compare"."""
-    return str((read_manifest(folder) or {}).get("kind", "compare"))
+    manifest = read_manifest(folder)
+    if manifest is None and (folder / "plan.toml").is_file():  # `plan` writes no manifest
+        return "plan"
+    return str((manifest or {}).get("kind", "compare"))
 
 
 def read_comparison(folder: Path) -> ComparisonRun:
     """Open the folder of a comparison."""
     return ComparisonRun(folder, load(folder).manifest)
-
-
-def read_run(folder: Path) -> ComparisonRun | FailoverRun | Throughput | ElectionTimes | DataFrame:
-    """Open a run folder. A study is returned as its table of results."""
-    match kind_of(folder):
-        case "study":
-            import pandas as pd
-
-            return pd.read_parquet(folder / "results")
-        case "failover":
-            return FailoverRun(folder)
-        case "throughput":
-            return Throughput(folder)
-        case "elections":
-            return ElectionTimes(folder)
-    return read_comparison(folder)

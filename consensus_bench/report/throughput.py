@@ -6,14 +6,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.output import REPORT, check_output, writing
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.report.common.caveats import NOT_SATURATED
 from consensus_bench.report.common.checks import alerts, safety, verification
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import MISSING, Section, Table, number, print_section, print_table
 from consensus_bench.report.common.settings import settings
-from consensus_bench.report.common.write import write_page
+from consensus_bench.report.common.write import write_run_report
 from consensus_bench.report.compare.capacity import OPEN_LOOP, bottleneck, load_table
 from consensus_bench.report.compare.figures import RunWithFigures
 from consensus_bench.report.compare.write import draw_panels
@@ -107,10 +106,8 @@ def write_throughput_report(folder: Path) -> Path:
     """Write ``report.html``, ``report.md`` and ``figures/``, and return the HTML's path."""
     run = Throughput(folder)
     parts = [run.summary_section(), _load_section(run), verification(run), settings(run)]
-    check_output(folder, *REPORT)
-    with writing(folder) as stage:
-        write_page(stage, "Maximum throughput", parts, draw_panels(run, stage, [name for name, _ in parts[0].figures]))
-    return folder / "report.html"
+    names = [name for name, _ in parts[0].figures]
+    return write_run_report(run, "Maximum throughput", parts, lambda stage: draw_panels(run, stage, names))
 
 
 def print_throughput(folder: Path, console: Console) -> None:

@@ -10,6 +10,7 @@ import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import REPORT, check_output, writing
+from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.page import MISSING, Section, Table, print_lines, print_section, print_table
@@ -119,6 +120,7 @@ def _section(name: str, experiment: Experiment, values: Sequence[Value]) -> Sect
     return Section(name, experiment.title, [" ".join(text.split()) for text in paragraphs if text.strip()], [table])
 
 
+@phase("writing the report")
 def write_report(folder: Path) -> Path:
     """Write report.html, report.md and the figures, and return the path of the HTML page."""
     run = Reproduction(folder)

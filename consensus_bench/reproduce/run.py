@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Sequence
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
 from typing import Final
@@ -18,9 +19,10 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import REPORT, images
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
+from consensus_bench.experiments.runs.job import run_tasks
 from consensus_bench.experiments.runs.provenance import code_hash, code_state_of, sources_hash
 from consensus_bench.experiments.runs.run_folder import Done, RunFolder, run_in_folder
-from consensus_bench.experiments.runs.runner import Progress, execute, silent
+from consensus_bench.experiments.runs.runner import Progress, silent
 from consensus_bench.reproduce.cases import Task, prepare_case
 from consensus_bench.reproduce.experiment import Experiment, find_experiment, read_experiment, shipped
 from consensus_bench.reproduce.measures import Simulated, simulate
@@ -41,14 +43,16 @@ def reproduce(
     tasks = [task for group in groups.values() for task in group]
     command = shlex.join(["consensus-bench", KIND, *(["--all"] if list(names) == list(shipped()) else names)])
 
-    def run_cases(parts: Checkpoints[Simulated]) -> Done:
-        execute(tasks, parts, _run_case, jobs, progress)
+    def write(parts: Checkpoints[Simulated]) -> Done:
+        if (finished := sum(map(parts.holds, tasks))) < len(tasks):
+            return Done(finished, len(tasks), None)
         simulated = {name: [parts.result(task.key) for task in group] for name, group in groups.items()}
         manifest = {"kind": KIND, "command": command, "simulated": msgspec.to_builtins(simulated)}
         return Done(len(tasks), len(tasks), manifest)
 
     identity = {"kind": KIND, "experiments": {name: _digest(group) for name, group in groups.items()}}
     code = code_state_of(_code_hash(tasks))
+    run_cases = partial(run_tasks, [tasks], _run_case, jobs, progress, write)
     folder = run_in_folder(KIND, identity, code, Simulated, run_cases, out, FILES)
     write_values(folder.path, experiments, folder.manifest)
     return folder

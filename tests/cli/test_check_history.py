@@ -200,7 +200,7 @@ def test_exhausted_budget_exits_with_status_3(tmp_path: Path) -> None:
     assert exit_code(tmp_path, history) == 1
     result = run(tmp_path, history, "--budget", "2")
     assert result.exit_code == 3
-    assert "not decided" in result.output
+    assert "inconclusive" in result.output
 
 
 @pytest.mark.parametrize(

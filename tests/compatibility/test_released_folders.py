@@ -182,7 +182,8 @@ def test_released_command_writes_the_released_columns(kind, tmp_path, monkeypatc
             assert json.loads(invoke("diff", unpack(release, kind, tmp_path), out, "--json").stdout)["changes"]
     for file in out.glob("*.toml"):
         saved = tomllib.loads(file.read_text())
-        assert (saved["version"], saved["defaults"]["raft"]["pre_vote"]) == (VERSION, True)
+        pinned = saved["options"]["*"] if kind == "elections" else saved["defaults"]["raft"]
+        assert (saved["version"], pinned["pre_vote"]) == (VERSION, kind != "elections")  # elections turn it off
 
 
 def test_the_checks_that_are_not_safety_checks_keep_their_saved_names():

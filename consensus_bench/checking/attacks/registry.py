@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import multiprocessing
-import signal
 import time
-from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import ProcessPoolExecutor
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from consensus_bench.checking.attacks import epaxos, multi_paxos, paxos, raft, world
@@ -15,6 +12,7 @@ from consensus_bench.checking.attacks.scheduled import Scheduled
 from consensus_bench.checking.harness.execution import Execution
 from consensus_bench.checking.harness.trace import Trace, Violation
 from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.experiments.runs.pool import in_order
 
 ATTACKS: Final[dict[str, Attack]] = {
     attack.name: attack
@@ -51,16 +49,7 @@ def run_attacks(
 ) -> list[AttackResult]:
     """Run ``attacks`` on ``jobs`` processes, and call ``done`` with each result in order."""
     outcomes = []
-    for outcome in map(run_attack, attacks) if jobs == 1 else _in_parallel(attacks, jobs):
+    for outcome in map(run_attack, attacks) if jobs == 1 else in_order(run_attack, zip(attacks), jobs):
         done(outcome)
         outcomes.append(outcome)
     return outcomes
-
-
-def _in_parallel(attacks: Sequence[Attack], jobs: int) -> Iterator[AttackResult]:
-    context, quiet = multiprocessing.get_context("spawn"), (signal.SIGINT, signal.SIG_IGN)  # the parent handles Ctrl-C
-    pool = ProcessPoolExecutor(jobs, mp_context=context, initializer=signal.signal, initargs=quiet)
-    try:
-        yield from pool.map(run_attack, attacks)
-    finally:
-        pool.shutdown(wait=True, cancel_futures=True)

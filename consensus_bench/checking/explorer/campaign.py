@@ -16,9 +16,9 @@ from consensus_bench.checking.explorer.prefix import prefix_of
 from consensus_bench.checking.explorer.properties import Property, find_properties
 from consensus_bench.checking.explorer.search import Search
 from consensus_bench.checking.explorer.walks import Plan, random_walks
-from consensus_bench.checking.explorer.workers import cancelled, in_processes
 from consensus_bench.checking.harness.trace import Trace
 from consensus_bench.contract.registry import find_protocol, make_options
+from consensus_bench.experiments.runs.pool import cancelled, in_processes
 from consensus_bench.experiments.runs.runner import pool_size
 
 Extent = Literal["closed", "depth bound", "state bound", "64 bits are full", "interrupted", "violated", "random walks"]

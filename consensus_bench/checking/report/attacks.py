@@ -52,7 +52,7 @@ def table_rows(outcomes: Sequence[AttackResult]) -> list[list[str]]:
             outcome.attack.protocol,
             what_is_violated(outcome.found) + ("" if _expected(outcome) else f" (expected: {outcome.attack.expected})"),
             "" if outcome.found.steps is None else str(outcome.found.steps),
-            outcome.control.verdict,
+            verdict_text(outcome.control.verdict),
         ]
         for outcome in outcomes
     ]
@@ -62,11 +62,16 @@ def _expected(outcome: AttackResult) -> bool:
     return outcome.found.verdict == outcome.attack.expected
 
 
+def verdict_text(verdict: str) -> str:
+    """Return a verdict as it is printed."""
+    return "inconclusive" if verdict == UNDECIDED else verdict
+
+
 def what_is_violated(found: Finding) -> str:
     """Return the verdict with the violated property, or with the message of a failed protocol assertion."""
     if found.violated == OWN_INVARIANTS:
-        return f"{found.verdict}: {found.detail}"
-    return f"{found.verdict}: {found.violated}" if found.violated else found.verdict
+        return f"{verdict_text(found.verdict)}: {found.detail}"
+    return f"{verdict_text(found.verdict)}: {found.violated}" if found.violated else verdict_text(found.verdict)
 
 
 def step_descriptions(trace: Trace) -> list[str]:
@@ -157,8 +162,8 @@ def _section(outcome: AttackResult) -> Section:
     text = [
         f"Assumption: {attack.assumption}. Guarantee that depends on it: {attack.guarantee}.",
         f"Change: {attack.change}.",
-        f"Verdict: {found.verdict}{f' ({violated})' if violated else ''}. {_sentence(found.detail)}",
-        f"Control (assumption in place): {control.verdict}. {_sentence(control.detail)}",
+        f"Verdict: {verdict_text(found.verdict)}{f' ({violated})' if violated else ''}. {_sentence(found.detail)}",
+        f"Control (assumption in place): {verdict_text(control.verdict)}. {_sentence(control.detail)}",
         f"Source: {attack.source}.",
         f"Known occurrences: {attack.incident}." if attack.incident else "",
         *(paragraph for paragraph in attack.story if not paragraph[0].isdigit()),

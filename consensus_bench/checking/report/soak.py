@@ -15,6 +15,7 @@ from consensus_bench.checking.report.labels import readable
 from consensus_bench.checking.report.spacetime import write_space_time
 from consensus_bench.checking.soak.campaign import summary_sentence
 from consensus_bench.checking.soak.run import Recording, record
+from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import writing
 from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.experiments.runs.checkpoints import read_manifest
@@ -43,6 +44,8 @@ class Soak(Folder):
 
     def __init__(self, folder: Path) -> None:
         super().__init__(folder, read_manifest(folder) or {})
+        if missing := {"scenario", "summary", "violations"} - self.manifest.keys():
+            raise ConfigError(f"{folder}: holds no finished soak (manifest.json lacks {', '.join(sorted(missing))})")
 
     def summary_section(self) -> Section:
         """Return the summary, and each violation with the command that reproduces it."""

@@ -21,6 +21,7 @@ MODULES: Final = {
     "checking.random_runs.guide": "checking.random_runs.coverage",
     "checking.random_runs.journal": "checking.random_runs.recorder",
     "report.notebook": "api.benchmarks,loading,results,studies",
+    "checking.explorer.workers": "experiments.runs.pool",
     "report.changes": "report.diff",
     **_grouped("experiments.metrics", "intervals", "outage", statistics="latency", site_metrics="availability"),
     **_grouped(

@@ -349,6 +349,7 @@ NAMES: Final = {
         **_split_off("report.failover.charts", "draw_outage draw_timeline typical"),
         **_split_off("report.failover.tables", "METRICS AFTER COLUMNS shown rows_of"),
     },
+    "report.readers": {"read_run": "api.loading:load"},
     "report.study.curves": {
         **_split_off("report.study.export", "latex write"),
         **_split_off("report.study.query", "curves", mean_waits="mean_latencies"),

@@ -1,10 +1,13 @@
-"""Measures the downtime that ``compare`` reports, with a few short leader-crash trials at low load."""
+"""Plans the short failover trials at low load with which ``compare`` measures a leader crash, and writes their tables.
+
+They are measured by ``failover.trial.cost``, like the trials of the ``failover`` command.
+"""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -12,16 +15,16 @@ from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import TYPICAL_LATENCY_S, Run, run_settings
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.failover.scenario import Failover
+from consensus_bench.experiments.failover.trial import cost, fault_delay_ms
 from consensus_bench.experiments.metrics.intervals import more_seeds
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, column
-from consensus_bench.experiments.metrics.outage import outage
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import Result, window_of
 from consensus_bench.experiments.runs.tables import ALL, Row, write_csv
-from consensus_bench.simulation.faults.effects import NO_EFFECT
+from consensus_bench.simulation.faults.effects import Injected
 from consensus_bench.simulation.faults.kinds import Crash
 from consensus_bench.simulation.faults.times import time_text
-from consensus_bench.simulation.randomness import plain_stream
+from consensus_bench.simulation.world import Settings
 
 CRASH: Final = ("protocol", "seed", "site", "downtime_ms", "before_ms", "after_ms")
 CRASH_TIMELINE: Final = ("protocol", "time_s", "throughput_ops")
@@ -64,7 +67,7 @@ def crash_runs(setup: Setup) -> list[Run]:
         warmup_s = max(0.5, 2 * rtt_ms / 1000) + (elections_s if setup.first_leader is None else 0)
         after_s = min(MAX_AFTER_S, elections_s + config["client_timeout_ms"] / 1000 + 1)
         for seed in more_seeds(scenario.seeds, config["trials"]):
-            at_s = warmup_s + BEFORE_S + plain_stream(seed, "failover").random() * options.heartbeat_ms / 1000
+            at_s = warmup_s + BEFORE_S + fault_delay_ms(seed, options.heartbeat_ms) / 1000
             settings = replace(
                 run_settings(setup, entry, seed, workload, at_s + after_s, warmup_s),
                 faults=(Crash(target="leader", at=time_text(round(at_s * NS_PER_S))),),
@@ -74,6 +77,15 @@ def crash_runs(setup: Setup) -> list[Run]:
             weight = len(setup.client_sites) * CLIENTS / TYPICAL_LATENCY_S * settings.duration_s
             runs.append(Run(f"crash-{entry.label}-seed{seed}", "crash", entry.label, seed, None, settings, weight))
     return runs
+
+
+class _Observed(NamedTuple):
+    """Implements ``ObservedRun`` for a stored result."""
+
+    settings: Settings
+    fault_log: list[Injected]
+    suspicions: list[tuple[int, int]]
+    elections: list[tuple[int, int]]
 
 
 def write_crashes(setup: Setup, runs: Sequence[Run], results: Mapping[str, Result], parts: Checkpoints[Result]) -> None:
@@ -92,15 +104,15 @@ def write_crashes(setup: Setup, runs: Sequence[Run], results: Mapping[str, Resul
         if result.numbers is None:  # the protocol raised an exception, perhaps because it cannot handle a crash
             rows += [(run.protocol, run.seed, site, math.inf, None, None) for site in (*setup.client_sites, ALL)]
             continue
-        crash_ns = next((fault.start_ns for fault in result.numbers.faults if fault.outcome != NO_EFFECT), None)
-        if crash_ns is None:
+        numbers, table = result.numbers, parts.table(run.key)
+        observed = _Observed(run.settings, numbers.faults, numbers.suspicions, numbers.elections)
+        impact = cost(observed, table, setup.client_sites)
+        if impact is None:
             continue
-        table, window = parts.table(run.key), window_of(run.settings)
-        by_site = [(site, table[column(table, "site") == number]) for number, site in enumerate(setup.client_sites)]
-        for site, operations in (*by_site, (ALL, table)):
-            found = outage(operations, window, crash_ns)
+        for site, found in impact.outages.items():
             downtime_ms = math.inf if found.ongoing else found.unavailable_ms
             rows.append((run.protocol, run.seed, site, downtime_ms, found.before_ms, found.after_ms))
+        crash_ns, window = impact.fault_ns, window_of(run.settings)
         edges = np.arange(-BEFORE_S, (window.end_ns - crash_ns) / NS_PER_S, BIN_S)
         counts, _ = np.histogram((column(table, "answered_ns") - crash_ns) / NS_PER_S, edges)
         for start_s, count in zip(edges.tolist(), counts.tolist(), strict=False):

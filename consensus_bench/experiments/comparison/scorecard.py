@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from statistics import median
 from typing import Any, Final
 
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run, two_digits
+from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.runs.measure import ANSWERED, NO_ERROR, Result
 from consensus_bench.experiments.runs.tables import ALL, read_csv, write_csv
 from consensus_bench.experiments.throughput.search import Capacity
@@ -71,8 +71,10 @@ def flip_factor(winner: Capacity, runner_up_ops: float) -> float | None:
 
 
 def _downtime(trials: Sequence[Mapping[str, str]]) -> dict[str, Any]:
-    sites = dict.fromkeys(line["site"] for line in trials)
-    medians = {site: median(float(line["downtime_ms"]) for line in trials if line["site"] == site) for site in sites}
+    times: dict[str, list[float]] = {}
+    for line in trials:
+        times.setdefault(line["site"], []).append(float(line["downtime_ms"]))
+    medians = {site: quantile(sorted(values), 0.5) for site, values in times.items()}
     if not medians:
         return {}
     overall = medians.pop(ALL)

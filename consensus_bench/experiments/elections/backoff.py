@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from concurrent.futures import ProcessPoolExecutor
 from typing import Any, Final
 
 import msgspec
 
 from consensus_bench.contract import Ballot, Command, ConfigError, ns
 from consensus_bench.experiments.metrics.intervals import quantile
+from consensus_bench.experiments.runs.pool import in_order
 from consensus_bench.simulation.events import NORMAL, Alarm, Delivery
 from consensus_bench.simulation.hot_path import SimulatorContext
 from consensus_bench.simulation.machine import Machine
@@ -152,8 +152,8 @@ def decide(backoff: Backoff, seeds: Sequence[int], jobs: int = 1) -> list[Decisi
     """Simulate one run per seed. The results do not depend on ``jobs``."""
     if jobs == 1 or len(seeds) <= CHUNK:
         return [backoff.decide(seed) for seed in seeds]
-    with ProcessPoolExecutor(jobs) as pool:
-        return list(pool.map(backoff.decide, seeds, chunksize=CHUNK))
+    chunks = ((backoff, seeds[first : first + CHUNK]) for first in range(0, len(seeds), CHUNK))
+    return [decision for decisions in in_order(decide, chunks, jobs) for decision in decisions]
 
 
 # Closed forms.

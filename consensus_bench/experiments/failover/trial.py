@@ -87,7 +87,7 @@ def trials(setup: Setup) -> list[Trial]:
         for number, fault in enumerate(scenario.faults):
             for entry in setup.entries:
                 heartbeat_ms = entry.all_options(len(setup.sites)).heartbeat_ms
-                delayed = _delayed(fault, plain_stream(seed, "failover").random() * heartbeat_ms)
+                delayed = _delayed(fault, fault_delay_ms(seed, heartbeat_ms))
                 settings = main_settings(setup, entry, seed)
                 settings = msgspec.structs.replace(
                     settings, faults=(delayed, *scenario.background), reroute=reroute_pairs(setup, scenario)
@@ -99,6 +99,11 @@ def trials(setup: Setup) -> list[Trial]:
                     Trial(key, entry.label, seed, names[number], setup.client_sites, setup.sites, settings, weight)
                 )
     return found
+
+
+def fault_delay_ms(seed: int, heartbeat_ms: float) -> float:
+    """Return the random fraction of the heartbeat interval by which a trial's fault is delayed."""
+    return plain_stream(seed, "failover").random() * heartbeat_ms
 
 
 def _delayed(fault: Fault, delay_ms: float) -> Fault:

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
+from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario, merged
@@ -46,7 +47,12 @@ _MORE_SEEDS: Final = (2, 3, 4)
 
 
 def validate(
-    topology: Topology, demand: Demand, deployments: Sequence[Deployment], progress: Progress, timeout_factor: float = 1
+    topology: Topology,
+    demand: Demand,
+    deployments: Sequence[Deployment],
+    progress: Progress,
+    timeout_factor: float = 1,
+    jobs: int = 0,
 ) -> list[Validation]:
     """Simulate each of ``deployments`` with the first of its protocols, on the default machine profile.
 
@@ -60,11 +66,12 @@ def validate(
         tempfile.TemporaryDirectory() as folder,
         Checkpoints(Path(folder) / "validation", {}, "", TrialResult) as parts,
     ):
-        execute(all_trials, parts, do_trial, 0, progress)
+        execute(all_trials, parts, do_trial, jobs, progress)
         results = load_results(all_trials, parts)
     return [_validation(topology, demand, *pair, results) for pair in zip(deployments, planned, strict=True)]
 
 
+@phase("measuring election times")
 def tune_timeouts(topology: Topology, demand: Demand, deployment: Deployment) -> Elections:
     """Simulate the recommended timeouts, and double them while spurious or failed elections exceed ``TOLERATED_RATE``.
 

@@ -14,6 +14,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import Message
+from consensus_bench.contract.phases import phase
 from consensus_bench.contract.values import sizer
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
@@ -32,6 +33,7 @@ GB: Final = 1e9
 NO_HEARTBEATS: Final = {"heartbeat_ms": 1e6, "election_timeout_ms": [1e7, 2e7]}
 
 
+@phase("measuring traffic")
 def traffic_of(topology: Topology, demand: Demand, deployment: Deployment, size: int) -> list[Traffic]:
     """Measure the traffic of each of the deployment's protocols with values of ``size`` bytes."""
     total_share = sum(demand.users.values())

@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
-import multiprocessing
-import os
-import signal
 import sys
-import threading
-from collections.abc import Callable, Generator, Iterator
-from concurrent.futures import ProcessPoolExecutor, as_completed
-from concurrent.futures.process import BrokenProcessPool
-from contextlib import closing, contextmanager
-from types import ModuleType
+from collections.abc import Callable, Generator
+from concurrent.futures import as_completed
+from contextlib import closing, suppress
+from functools import partial
 from typing import Any, Final, Protocol, TypeAlias, TypeVar
 
 import msgspec
 
-from consensus_bench.contract import ConfigError
-from consensus_bench.contract.user_code import Snapshot, pinned, pinned_snapshots
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
+from consensus_bench.experiments.runs.pool import WorkerDied as WorkerDied
+from consensus_bench.experiments.runs.pool import cancelled, submitted
 
 MAX_WINDOWS_PROCESSES: Final = 61
 """The limit of ``ProcessPoolExecutor`` on Windows."""
@@ -80,10 +75,6 @@ class Stopped(Exception):
     """The run was cancelled, by Ctrl-C or because another run failed, and is discarded."""
 
 
-class WorkerDied(ConfigError):
-    """A worker process exited or was killed during a run."""
-
-
 def execute(runs: list[T], parts: S, work: Work[T, S], jobs: int, progress: Progress, *, apart: bool = False) -> None:
     """Execute the runs that are missing from the store ``parts``, saving each as it finishes.
 
@@ -122,103 +113,18 @@ def _serially(todo: list[T], parts: S, work: Work[T, S]) -> Generator[T, None, N
 
 
 def _in_processes(todo: list[T], parts: S, work: Work[T, S], jobs: int) -> Generator[T, None, None]:
-    # Spawn instead of fork: a forked child would inherit held locks and the random state.
-    context = multiprocessing.get_context("spawn")
-    stop = context.Event()
-    pool = ProcessPoolExecutor(
-        jobs, mp_context=context, initializer=_init_worker, initargs=(stop, parts, work, pinned_snapshots())
-    )
     # Urgent runs keep their order. The rest run longest first, which avoids a straggler at the end.
     ordered = sorted(todo, key=lambda run: (not run.urgent, 0 if run.urgent else -run.weight))
-    try:
-        # Workers ignore Ctrl-C, because the parent stops them.
-        with _sigint_deferred(), _main_module_hidden(work):
-            futures = {pool.submit(_work, run): run for run in ordered}
+    with submitted(partial(_work, work, parts), zip(ordered), jobs) as (futures, _):
+        runs = dict(zip(futures, ordered, strict=True))
         for future in as_completed(futures):
             future.result()
-            yield futures[future]
-    except BrokenProcessPool as error:
-        raise WorkerDied(
-            "a worker process ended abruptly, perhaps for lack of memory: use fewer jobs (jobs=1 starts no worker)"
-        ) from error
-    finally:
-        stop.set()
-        pool.shutdown(wait=True, cancel_futures=True)
+            yield runs[future]
 
 
-@contextmanager
-def _sigint_deferred() -> Iterator[None]:
-    """Defer Ctrl-C until the end of the block."""
-    ignored = signal.getsignal(signal.SIGINT) is signal.SIG_IGN  # as in a background job
-    if ignored or threading.current_thread() is not threading.main_thread():
-        yield
-        return
-    received: list[int] = []
-    before = signal.signal(signal.SIGINT, lambda number, _frame: received.append(number))
-    try:
-        with _sigint_blocked():
-            yield
-    finally:
-        signal.signal(signal.SIGINT, before)
-    if received:
-        raise KeyboardInterrupt
-
-
-@contextmanager
-def _main_module_hidden(work: Work[Any, Any]) -> Iterator[None]:
-    """Keep workers spawned in this block from importing the user's script, unless it defines ``work``.
-
-    Scripts therefore do not need an ``if __name__ == "__main__"`` guard.
-    """
-    main = sys.modules["__main__"]
-    if work.__module__ == "__main__":
-        yield
-        return
-    sys.modules["__main__"] = ModuleType("__main__")
-    try:
-        yield
-    finally:
-        sys.modules["__main__"] = main
-
-
-@contextmanager
-def _sigint_blocked() -> Iterator[None]:
-    """Block SIGINT. Workers spawned in this block inherit the mask, so Ctrl-C cannot kill them while they start."""
-    if not hasattr(signal, "pthread_sigmask"):  # Windows
-        yield
-        return
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
-    try:
-        yield
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
-
-
-# Worker processes.
-
-_worker: dict[str, Any] = {}
-
-
-def _exit_with_parent() -> None:
-    """Exit when the parent dies. An orphaned worker would otherwise wait forever."""
-    parent = multiprocessing.parent_process()
-    assert parent is not None
-    parent.join()
-    os._exit(1)
-
-
-def _init_worker(stop: Any, parts: Store, work: Work[Any, Any], code: dict[str, Snapshot]) -> None:
-    threading.Thread(target=_exit_with_parent, daemon=True).start()
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-    _worker.update(stop=stop, parts=parts, work=work, code=code)
-
-
-def _work(run: Any) -> None:
-    try:
-        with pinned(_worker["code"]):
-            _worker["work"](run, _worker["parts"], _worker["stop"].is_set)
-    except Stopped:
-        return
+def _work(work: Work[T, S], parts: S, run: T) -> None:
+    with suppress(Stopped):
+        work(run, parts, cancelled)
 
 
 def load_results(runs: list[T], parts: Checkpoints[R]) -> dict[str, R]:

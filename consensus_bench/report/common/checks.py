@@ -10,7 +10,7 @@ from consensus_bench.report.common.formatting import plural
 from consensus_bench.report.common.page import MISSING, Section, Table
 from consensus_bench.report.load import Run
 
-VERDICTS: Final = {"violated": "VIOLATED", "not decided": "not decided", "holds": "passed"}
+VERDICTS: Final = {"violated": "VIOLATED", "not decided": "inconclusive", "holds": "passed"}
 """The display text of each verdict, worst first."""
 
 
@@ -50,7 +50,8 @@ def interrupted(manifest: Mapping[str, Any]) -> list[str]:
 
 def tally(run: Run) -> str:
     """Summarize how many checks ran and how many did not pass."""
-    not_passed = [f"{count} {verdict}" for verdict in ("violated", "not decided") if (count := _count(run, verdict))]
+    counts = {"violated": _count(run, "violated"), "inconclusive": _count(run, "not decided")}
+    not_passed = [f"{count} {verdict}" for verdict, count in counts.items() if count]
     return (
         f"{len(run.checks)} checks, {', '.join(not_passed) or 'all passed'}" if len(run.checks) else "No run finished"
     )

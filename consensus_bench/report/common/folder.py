@@ -6,6 +6,7 @@ from io import StringIO
 from pathlib import Path
 from typing import Any
 
+from consensus_bench.report.common.limits import limit_sections
 from consensus_bench.report.common.page import WIDTH, Section, print_section, section_html
 
 
@@ -28,10 +29,13 @@ class Folder:
         from rich.console import Console
 
         title, section, out = f"{type(self).__name__} in {self.folder}:", self.summary_section(), StringIO()
-        if not section.headline:
+        limits = limit_sections(self.manifest)
+        if not (section.headline or limits):
             return f"{title} {section.text[0]}"
-        print_section(section, Console(file=out, width=WIDTH, force_jupyter=False, color_system=None))
+        for each in (*limits, section):
+            print_section(each, Console(file=out, width=WIDTH, force_jupyter=False, color_system=None))
         return f"{title}\n{out.getvalue().rstrip()}"
 
     def _repr_html_(self) -> str:
-        return section_html(self.summary_section(), self.pictures())
+        limits = "".join(section_html(section, {}) for section in limit_sections(self.manifest))
+        return limits + section_html(self.summary_section(), self.pictures())

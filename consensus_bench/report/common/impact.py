@@ -62,7 +62,7 @@ def downtime(ms: float) -> str:
 def crash_table(trials: Frame, sites: Mapping[str, str]) -> Table:
     """Tabulate the impact of a comparison's leader crash from the rows of ``crash.csv``."""
     rows = [
-        [protocol, sites[site], downtime(at_site["downtime_ms"].median()), _mean(at_site["before_ms"])]
+        [protocol, sites[site], downtime(median_trial(at_site["downtime_ms"])), _mean(at_site["before_ms"])]
         + [_mean(at_site["after_ms"]) if at_site["after_ms"].notna().mean() >= 0.5 else MISSING]
         for (protocol, site), at_site in trials.groupby(["protocol", "site"], sort=False)
         if site in sites

@@ -8,13 +8,17 @@ from typing import Any
 
 import msgspec
 
+from consensus_bench.contract import ConfigError, readable_error
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.report.common.page import MISSING, Section, Table
 
 
 def limit_sections(manifest: Mapping[str, Any]) -> list[Section]:
     """Return the section, or no section if the run had no limits."""
-    found = msgspec.convert(manifest.get("limits", []), list[LimitVerdict])
+    try:
+        found = msgspec.convert(manifest.get("limits", []), list[LimitVerdict])
+    except msgspec.ValidationError as error:
+        raise ConfigError(f"manifest.json: limits: {readable_error(error)}; repeat the run") from error
     if not found:
         return []
     rows = [

@@ -7,11 +7,12 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from consensus_bench.contract.output import REPORT, check_output, writing
+from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.report.common.formatting import percent
 from consensus_bench.report.common.page import Section, Table, number
 from consensus_bench.report.common.style import drawing, save
-from consensus_bench.report.common.write import write_page
+from consensus_bench.report.common.write import write_page, write_run_report
 from consensus_bench.report.compare.figures import FIGURES, panel
 from consensus_bench.report.compare.metrics import draw_metrics
 from consensus_bench.report.compare.scorecard import first_paragraph, scorecard
@@ -26,13 +27,12 @@ def write_report(folder: str | Path) -> Path:
     The output is deterministic. Raises ``ConfigError`` if the folder contains no run.
     """
     run = load(folder)
-    check_output(run.folder, *REPORT)
     parts = sections(run)
-    with writing(run.folder) as stage:
-        drawn = draw_panels(run, stage, [name for part in parts for name, _ in part.figures if name in FIGURES])
-        drawn |= draw_metrics(run, stage / "figures")
-        write_page(stage, f"Consensus protocols compared{_title_suffix(run)}", parts, drawn)
-    return run.folder / "report.html"
+    names = [name for part in parts for name, _ in part.figures if name in FIGURES]
+    title = f"Consensus protocols compared{_title_suffix(run)}"
+    return write_run_report(
+        run, title, parts, lambda stage: draw_panels(run, stage, names) | draw_metrics(run, stage / "figures")
+    )
 
 
 def _title_suffix(run: Run) -> str:
@@ -44,7 +44,7 @@ def write_comparison(folders: Sequence[str | Path], out: str | Path) -> Path:
     """Write a report to ``out`` that shows several runs side by side, and return the HTML file's path."""
     runs = [load(folder) for folder in folders]
     check_output(Path(out), *REPORT)
-    with writing(Path(out)) as stage:
+    with phase("writing the report"), writing(Path(out)) as stage:
         _write_side_by_side(runs, stage)
     return Path(out) / "report.html"
 

@@ -6,7 +6,6 @@ import json
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from consensus_bench.contract.output import REPORT, check_output, writing
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.caveats import coordinated_omission
@@ -19,7 +18,7 @@ from consensus_bench.report.common.page import Section, Table, print_lines, prin
 from consensus_bench.report.common.settings import workload_reading
 from consensus_bench.report.common.style import PANEL, drawing, save
 from consensus_bench.report.common.variants import variants
-from consensus_bench.report.common.write import write_page
+from consensus_bench.report.common.write import write_run_report
 from consensus_bench.report.failover.charts import draw_outage, draw_phases, draw_timeline
 from consensus_bench.report.failover.etcd_differences import etcd_caveats
 from consensus_bench.report.failover.fault_names import describe_fault
@@ -48,23 +47,25 @@ class FailoverReport(FailoverResults, Folder):
 def write_failover_report(folder: Path) -> Path:
     """Write ``report.html``, ``report.md`` and ``figures/``, and return the HTML's path."""
     run = FailoverResults(folder)
-    drawn = {}
     first, details = summary(run), [_fault(run, fault) for fault in run.faults]
     figures = (
         ("timeline", draw_timeline, "Throughput over time: median and range of the trials."),
         ("outage", draw_outage, "Distribution of downtime."),
         ("phases", draw_phases, "Distribution of detection and election time."),
     )
-    check_output(folder, *REPORT)
-    with writing(folder) as stage, drawing(PANEL):
+
+    @drawing(PANEL)
+    def draw_all(stage: Path) -> dict[str, str]:
+        drawn = {}
         for position, (fault, section) in enumerate(zip(run.faults, details, strict=True), 1):
             for kind, draw, caption in figures:
                 name = f"{kind}-{position}"
                 drawn[name] = save(draw(run, fault), stage / "figures", name)
                 (first if len(details) == 1 else section).figures.append((name, caption))
-        sections = [*live_sections(folder, run.manifest), first, *details, _checks(run), _settings(run)]
-        write_page(stage, _title(run), sections, drawn)
-    return folder / "report.html"
+        return drawn
+
+    sections = [*live_sections(folder, run.manifest), first, *details, _checks(run), _settings(run)]
+    return write_run_report(run, _title(run), sections, draw_all)
 
 
 def _title(run: FailoverResults) -> str:

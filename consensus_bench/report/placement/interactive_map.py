@@ -12,6 +12,7 @@ from io import BytesIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.placement.system_settings import SystemSettings
 from consensus_bench.report.common.maps import world_map
 from consensus_bench.report.common.page import Section
@@ -34,6 +35,7 @@ PLANE_GAP: Final = 30
 """Markers whose centres are closer than this are pushed apart."""
 
 
+@phase("writing the interactive map")
 def write_planner(
     topology: Topology,
     demand: Demand,
@@ -72,6 +74,7 @@ def write_planner(
 
 
 @literal_text()
+@phase("drawing the map")
 def draw_plan(topology: Topology, demand: Demand, deployment: Deployment, folder: Path) -> Path | None:
     """Draw the replicas and each client site's latency to ``map.png`` and ``map.svg``.
 

@@ -11,10 +11,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import msgspec
 
-from consensus_bench.contract import ConfigError
-from consensus_bench.contract.output import REPORT, check_output, writing
 from consensus_bench.experiments.runs.checkpoints import read_manifest
-from consensus_bench.experiments.study.store import RESULTS, unfinished_runs
+from consensus_bench.experiments.study.store import read_results, unfinished_runs
 from consensus_bench.report.common.caveats import (
     FULL_AVAILABILITY,
     NOT_SATURATED,
@@ -28,7 +26,7 @@ from consensus_bench.report.common.formatting import display_name, percent, plur
 from consensus_bench.report.common.page import MISSING, Section, Table, number, print_lines, print_section
 from consensus_bench.report.common.settings import workload_reading
 from consensus_bench.report.common.style import PANEL, drawing, save
-from consensus_bench.report.common.write import write_page
+from consensus_bench.report.common.write import write_run_report
 from consensus_bench.report.load import Frame
 from consensus_bench.report.study.curves import Curves, Lines, PlotSpec
 from consensus_bench.report.study.query import mean_latencies, short_runs
@@ -92,12 +90,8 @@ class StudyReport(Folder):
     """A study's folder. ``results`` is its table, and ``keys`` lists the varied settings."""
 
     def __init__(self, folder: Path) -> None:
-        import pandas as pd
-
         super().__init__(folder, read_manifest(folder) or {})
-        if not any((folder / RESULTS).glob("*.parquet")):
-            raise ConfigError(f"{folder}: the study has no results yet; run its command again")
-        self.results: Frame = pd.read_parquet(folder / RESULTS)
+        self.results: Frame = read_results(folder)
         rows, self.kind = self.results, self.manifest["scenario"].get("kind") or "study"
         self.keys: list[str] = list(rows.columns[: rows.columns.get_loc("protocol")])
         if "fault" in rows and "fault" not in self.keys and rows["fault"].nunique() > 1:
@@ -195,7 +189,7 @@ class StudyReport(Folder):
         if self.kind == "elections":
             return "Election trials have no client history to check."
         undecided = len(self.manifest["undecided"])
-        return "No safety violation found" + (f"; {undecided} checks were not decided." if undecided else ".")
+        return "No safety violation found" + (f"; {undecided} checks were inconclusive." if undecided else ".")
 
     def sections(self) -> list[Section]:
         """Build the report's sections, without figures."""
@@ -247,15 +241,18 @@ def _format_x_axis(axes: Any, values: Frame) -> None:
 def write_study_report(folder: Path) -> Path:
     """Write ``report.html``, ``report.md`` and ``figures/``, and return the HTML's path."""
     study = StudyReport(folder)
-    parts, drawn = study.sections(), {}
-    check_output(folder, *REPORT)
-    with writing(folder) as stage, drawing():
+    parts = study.sections()
+
+    @drawing()
+    def draw(stage: Path) -> dict[str, str]:
+        drawn = {}
         for index, (figure, caption) in enumerate(study.charts(), 1):
             name = f"study-{index}"
             drawn[name] = save(figure, stage / "figures", name)
             parts[0].figures.append((name, caption))
-        write_page(stage, f"Study: {', '.join(study.keys)}", parts, drawn)
-    return folder / "report.html"
+        return drawn
+
+    return write_run_report(study, f"Study: {', '.join(study.keys)}", parts, draw)
 
 
 def print_study(folder: Path, console: Console) -> None:

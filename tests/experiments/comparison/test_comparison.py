@@ -21,12 +21,12 @@ import consensus_bench
 from consensus_bench.cli.compare import command as compare_command
 from consensus_bench.cli.options import changes_from_flags
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.comparison import run as comparison
 from consensus_bench.experiments.comparison.run import as_data, compare
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.experiments.metrics.intervals import interval
+from consensus_bench.experiments.runs import job
 from consensus_bench.experiments.runs import measure as measuring
 from consensus_bench.experiments.runs.manifest import ComparisonResult
 from consensus_bench.experiments.runs.measure import NO_ERROR, measure
@@ -172,7 +172,7 @@ def test_seeds_are_added_until_the_precision_is_reached(tmp_path: Path) -> None:
 
 
 def test_a_finished_folder_is_not_run_again(done: ComparisonResult, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(comparison, "execute", lambda *_: pytest.fail("ran again"))
+    monkeypatch.setattr(job, "execute", lambda *_: pytest.fail("ran again"))
     again = compare(done.folder / "scenario.toml", out=done.folder)
     assert again == msgspec.structs.replace(done, reused=True)
 
@@ -263,8 +263,8 @@ def test_a_code_change_discards_checkpoints(tmp_path: Path, monkeypatch: pytest.
 
     with pytest.raises(Interrupted):
         compare(scenario, progress=interrupt_after_one)
-    state = comparison.code_state
-    monkeypatch.setattr(comparison, "code_state", lambda setup: {**state(setup), "sha256": "0" * 64})
+    state = job.code_state
+    monkeypatch.setattr(job, "code_state", lambda setup: {**state(setup), "sha256": "0" * 64})
     finished = []
     compare(scenario, progress=lambda done, planned, share: finished.append(done))
     assert finished == [0, 1, 2]

@@ -15,7 +15,7 @@ import pytest
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs import checkpoints as module
 from consensus_bench.experiments.runs.checkpoints import Checkpoints, acquire_lock, new_folder, unfinished
-from consensus_bench.experiments.runs.runner import _sigint_deferred
+from consensus_bench.experiments.runs.pool import _sigint_deferred
 
 SCENARIO: dict[str, Any] = {"name": "x"}
 

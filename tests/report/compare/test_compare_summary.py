@@ -16,7 +16,7 @@ from rich.console import Console
 from text_checks import mentions
 
 import consensus_bench
-from consensus_bench.cli.running import _number
+from consensus_bench.api.results import _json_value
 from consensus_bench.report import load, print_summary, write_report
 from consensus_bench.report.common.formatting import Places, joined, percent
 from consensus_bench.report.common.variants import variants
@@ -141,7 +141,7 @@ def test_unbounded_latency_is_never_printed_as_a_number(tmp_path: Path) -> None:
 
 
 def test_json_has_no_infinite_numbers() -> None:
-    assert [_number(text) for text in ("inf", "12", "1.5", "", "raft")] == ["unbounded", 12, 1.5, None, "raft"]
+    assert [_json_value(text) for text in ("inf", "12", "1.5", "", "raft")] == ["unbounded", 12, 1.5, None, "raft"]
 
 
 def test_identical_conflict_rows_are_merged(tmp_path: Path) -> None:

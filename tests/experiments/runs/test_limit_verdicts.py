@@ -1,0 +1,39 @@
+"""The verdict on a limit follows the metric's declared direction and the number of samples."""
+
+from pathlib import Path
+
+import pytest
+
+from consensus_bench.experiments.metrics.definition import TIME, TIME_UNTIL, Metric, samples_needed
+from consensus_bench.experiments.runs.limits import Limit, Measurements, verdicts
+
+
+def judge(name, metric, limit, *rows):
+    table = Measurements({name: metric}, lambda _: [{"protocol": "raft", **row} for row in rows])
+    return [(each.verdict, each.value, each.where) for each in verdicts(Path(), [Limit("", name, limit)], [table])]
+
+
+@pytest.mark.parametrize(("better", "expected"), [("lower", ("passed", 0.4, "b")), ("higher", ("exceeded", 0.0, "a"))])
+def test_the_direction_is_declared_and_not_guessed_from_the_name(better, expected):
+    rows = {"retried_share": "0.0", "where": "a"}, {"retried_share": "0.4", "where": "b"}
+    assert judge("retried_share", Metric("", better), 0.5, *rows) == [expected]
+
+
+def test_a_percentile_needs_one_sample_above_it():
+    names = ("mean_ms", "max_ms", "p10_ms", "p50_ms", "p95_ms", "commit_p99_ms", "p999_ms")
+    assert [*map(samples_needed, names)] == [0, 0, 2, 2, 20, 100, 1000]
+
+
+def test_the_worst_verdict_of_any_site_counts():
+    enough, few = {"p99_ms": 90, "count": 100, "where": "a"}, {"p99_ms": 10, "count": 99, "where": "b"}
+    assert judge("p99_ms", TIME, 90, enough) == [("passed", 90, "a")]
+    assert judge("p99_ms", TIME, 90, enough, few) == [("inconclusive", 10, "b")]
+    assert judge("p99_ms", TIME, 80, enough, few) == [("exceeded", 90, "a")]
+    assert judge("p99_ms", TIME, 5, few) == [("exceeded", 10, "b")]
+
+
+def test_a_missing_value_never_passes():
+    assert judge("elect_ms", TIME, 1) == judge("elect_ms", TIME, 1, {"elect_ms": ""}) == [("inconclusive", None, "")]
+    assert judge("elect_ms", TIME_UNTIL, 1, {"elect_ms": ""}) == [("exceeded", "unbounded", "")]
+    leaderless = {"protocol": "epaxos", "elect_ms": ""}
+    assert judge("elect_ms", TIME, 1, {"elect_ms": 1}, leaderless) == [("passed", 1, ""), ("not measured", None, "")]
