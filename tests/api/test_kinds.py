@@ -157,7 +157,7 @@ def test_mypy_knows_the_tables_and_rejects_misspelled_ones(tmp_path):
     lines += [f"assert_type(cb.{each}, DataFrame)" for each in valid]
     lines += [f"cb.{each}  # type: ignore[attr-defined]" for each in misspelled]  # --strict rejects an unused ignore
     (tmp_path / "pandas.pyi").write_text("class DataFrame: ...")  # the real packages take long to analyze
-    shutil.copy(Path(msgspec.__file__).with_suffix(".pyi"), tmp_path / "msgspec.pyi")
+    shutil.copytree(msgspec.__path__[0], tmp_path / "msgspec", ignore=shutil.ignore_patterns("*.so", "*.pyd", "*.py"))
     options = ["--strict", "--no-site-packages", "--ignore-missing-imports", "--follow-imports=silent"]
     command = [sys.executable, "-m", "mypy", *options, "-c", "\n".join(lines)]
     environment = os.environ | {"MYPYPATH": os.pathsep.join([str(tmp_path), str(Path(__file__).parents[2])])}

@@ -21,6 +21,7 @@ from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.limits import OF_SCORECARD, exceeded, parse_limits
 from consensus_bench.experiments.comparison.run import compare
+from consensus_bench.experiments.comparison.scorecard import write_scorecard
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.runs import measure as measuring
 from consensus_bench.experiments.runs.run_folder import Interrupted
@@ -54,6 +55,15 @@ def test_the_scorecard(compared: Path) -> None:
     assert set(card["safety"]) == {"passed"}
     timeline = pd.read_csv(compared / "crash_timeline.csv").query("protocol == 'raft'").set_index("time_s")
     assert (timeline["throughput_ops"][[-0.5, 0.5, 5.0]] > 0).tolist() == [True, False, True]
+
+
+def test_the_median_downtime_is_that_of_a_trial(tmp_path: Path) -> None:
+    """As in ``failover``, the median of an even number of trials is the lower of the two middle ones."""
+    trials = [("raft", seed, site, ms) for seed, ms in enumerate((400, 100, 200, 900)) for site in ("ALL", SITES[0])]
+    pd.DataFrame(trials, columns=["protocol", "seed", "site", "downtime_ms"]).to_csv(tmp_path / "crash.csv")
+    write_scorecard(tmp_path, prepare(small(protocols=["raft"])), [], {}, [])
+    card = pd.read_csv(tmp_path / "scorecard.csv").iloc[0]
+    assert (card["failover_ms"], card["failover_worst_site_ms"]) == (200, 200)
 
 
 @pytest.mark.parametrize(
