@@ -4,6 +4,7 @@ import inspect
 import json
 import os
 import pickle
+import re
 import shutil
 import subprocess
 import sys
@@ -155,14 +156,15 @@ def test_mypy_knows_the_tables_and_rejects_misspelled_ones(tmp_path):
     misspelled = ["compare().scorcard", "failover().outage", "elections().result", "load('x').sumary"]
     lines = ["import consensus_bench as cb", "from typing import assert_type", "from pandas import DataFrame"]
     lines += [f"assert_type(cb.{each}, DataFrame)" for each in valid]
-    lines += [f"cb.{each}  # type: ignore[attr-defined]" for each in misspelled]  # --strict rejects an unused ignore
+    lines += [f"cb.{each}" for each in misspelled]
     (tmp_path / "pandas.pyi").write_text("class DataFrame: ...")  # the real packages take long to analyze
-    shutil.copytree(msgspec.__path__[0], tmp_path / "msgspec", ignore=shutil.ignore_patterns("*.so", "*.pyd", "*.py"))
+    shutil.copytree(msgspec.__path__[0], tmp_path / "msgspec")
     options = ["--strict", "--no-site-packages", "--ignore-missing-imports", "--follow-imports=silent"]
     command = [sys.executable, "-m", "mypy", *options, "-c", "\n".join(lines)]
     environment = os.environ | {"MYPYPATH": os.pathsep.join([str(tmp_path), str(Path(__file__).parents[2])])}
     checked = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
-    assert checked.returncode == 0, checked.stdout
+    errors = [line.split(":")[1] for line in checked.stdout.splitlines() if re.match(r"<string>:\d+: error", line)]
+    assert [lines[int(number) - 1] for number in errors] == lines[-len(misspelled) :], checked.stdout + checked.stderr
 
 
 def test_a_percentile_of_too_few_samples_gives_status_3(tmp_path):

@@ -24,8 +24,8 @@ def limit_sections(manifest: Mapping[str, Any]) -> list[Section]:
     rows = [
         [
             "EXCEEDED" if each.verdict == "exceeded" else each.verdict,
-            f"{each.measure} {'≤' if each.bound == 'maximum' else '≥'} {_amount(each.limit, each.unit)}",
-            _amount(each.value, each.unit),
+            f"{each.measure} {'≤' if each.bound == 'maximum' else '≥'} {each.limit:,.6g}",
+            f"{each.value:,.6g} {each.unit}".strip() if isinstance(each.value, float) else each.value or MISSING,
             ", ".join(filter(None, (each.protocol, each.where))) + (each.reason and f" ({each.reason})"),
         ]
         for each in found
@@ -35,7 +35,3 @@ def limit_sections(manifest: Mapping[str, Any]) -> list[Section]:
     )
     table = Table(f"Limits: {counts}.", ["verdict", "limit", "value", "worst at"], rows, texts=4)
     return [Section("limits", "Limits", headline=[table])]
-
-
-def _amount(value: float | str | None, unit: str) -> str:
-    return f"{value:,.6g} {unit}".strip() if isinstance(value, float) else value or MISSING
