@@ -195,3 +195,10 @@ def test_a_folder_with_only_a_manifest_is_an_input_error(kind, tmp_path):
     (tmp_path / "manifest.json").write_text(json.dumps({"kind": kind}))
     with pytest.raises(ConfigError):
         write_report(tmp_path)
+
+
+@pytest.mark.slow
+def test_a_soak_loads_and_reports(tmp_path):
+    consensus_bench.soak("raft", runs=1, replicas=3, jobs=1, out=tmp_path)
+    assert len(consensus_bench.load(tmp_path).runs) == 1
+    assert invoke("report", tmp_path, "--quiet").stdout == f"{tmp_path / 'report.html'}\n"
