@@ -1,4 +1,4 @@
-"""Generates the reference pages cli.md, api.md and scenarios.md: ``python docs/generate.py``.
+"""Generates the reference pages cli.md, api.md and scenarios.md, and the keyword types in api/settings.py.
 
 The tables come from help texts, signatures and docstrings, and the surrounding text from docs/templates/.
 """
@@ -22,23 +22,21 @@ import msgspec
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from consensus_bench import cli
-from consensus_bench.api import settings
-from consensus_bench.api.keywords import REPEATABLE, documented_fields
+from consensus_bench.api.keywords import REPEATABLE, documented_fields, keyword_type, keywords_of
+from consensus_bench.checking.explorer.bounds import Exploration
 from consensus_bench.cli.options import help_sections
-from consensus_bench.experiments.config.command_line import defaults
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.config.setting_names import STORED_NAMES
+from consensus_bench.experiments.config.scenario import WORKLOAD_KEYS, Scenario
+from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import Failover
-from consensus_bench.experiments.throughput.run import Throughput
+from consensus_bench.experiments.placement.settings import Planning
+from consensus_bench.experiments.study.settings import StudyOptions
+from consensus_bench.experiments.throughput.settings import Throughput
+from consensus_bench.simulation.workload import Workload
 
 DOCS = Path(__file__).parent
 PAGES = ("cli.md", "api.md", "scenarios.md")
-BENCHMARKS = {
-    "compare": (settings.CompareSettings, Scenario),
-    "throughput": (settings.ThroughputSettings, Throughput),
-    "failover": (settings.FailoverSettings, Failover),
-    "study": (settings.StudySettings, Scenario),
-}
+KEYWORD_TYPES = DOCS.parent / "consensus_bench/api/settings.py"
+BENCHMARKS = (Scenario, Throughput, Failover, StudyOptions)
 
 
 def prose(text: str) -> str:
@@ -123,7 +121,12 @@ def function_section(name: str) -> str:
         f"### {name}",
         f"```python\n{name}(\n{lines}) -> {function.__annotations__['return']}\n```",
         *paragraphs(doc),
-        has_settings and "The settings are the [scenario keys](scenarios.md#keys).",
+        has_settings
+        and (
+            "The settings are the [scenario keys](scenarios.md#keys)."
+            if any(name == config.command for config in BENCHMARKS)
+            else f"The settings are the [flags of `{name}`](cli.md#{name}), [named as keywords](scenarios.md#names)."
+        ),
     )
 
 
@@ -161,18 +164,64 @@ def type_aliases(module: str) -> str:
 
 
 def scenario_keys() -> str:
-    fields = {command: documented_fields(keys) for command, (keys, _) in BENCHMARKS.items()}
-    values = {command: defaults(scenario()) for command, (_, scenario) in BENCHMARKS.items()}
+    offered = {config.command: {each.name: each for each in keywords_of(config)} for config in BENCHMARKS}
     rows = []
-    for key, field in {key: field for each in fields.values() for key, field in each.items()}.items():
-        commands = [command for command in fields if key in fields[command]]
-        stored = "preset" if key == "workload" else STORED_NAMES.get(key, key)
-        found = {command: values[command].get(stored) for command in commands}
-        first = found[commands[0]]
-        shown = [f"`{first}`"] if first else []
-        shown += [f"{command}: `{value}`" for command, value in found.items() if value not in (None, first)]
-        rows.append([f"`{key}`", field.doc, "; ".join(shown), "all" if commands == [*fields] else ", ".join(commands)])
+    for name in dict.fromkeys(name for settings in offered.values() for name in settings):
+        found = {command: settings[name] for command, settings in offered.items() if name in settings}
+        first = next(iter(found.values()))
+        shown = [f"`{first.shown_default}`"] if first.shown_default else []
+        shown += [
+            f"{command}: `{each.shown_default}`"
+            for command, each in found.items()
+            if each.shown_default != first.shown_default
+        ]
+        rows.append(
+            [
+                f"`{name}`",
+                first.help.replace(" (repeatable)", "").replace("repeatable; ", ""),
+                "; ".join(shown),
+                "all" if len(found) == len(offered) else ", ".join(found),
+            ]
+        )
     return table(["Key", "Description", "Default", "Commands"], rows)
+
+
+def keyword_types() -> str:
+    """Return the source of the TypedDicts with which type checkers verify the keywords of the public functions."""
+
+    def keywords(config: Any, *named: str) -> dict[str, str]:
+        settings = [each for each in keywords_of(config) if each.name not in named]
+        return {
+            name: keyword_type(each)
+            for each in settings
+            for name in (each.name, each.key)[: 1 + (config in BENCHMARKS)]
+        }
+
+    hints = {field.name: getattr(field.type, "__name__", "str") for field in msgspec.structs.fields(Workload)}
+    workload = {
+        key: hints.get(key, "str | float | Mapping[str, str]").replace("Literal", "str") for key in WORKLOAD_KEYS
+    }
+    compare, throughput, failover, study = (keywords(config, "vary") for config in BENCHMARKS)
+    common = {key: hint for key, hint in workload.items() if not Scenario.setting(key)} | {
+        key: hint for key, hint in compare.items() if key in throughput and key in failover
+    }
+    classes = {
+        "Common": ((), common),
+        "Compare": (("Common",), compare),
+        "Throughput": (("Common",), throughput),
+        "Failover": (("Common",), failover),
+        "Study": (("Compare", "Throughput", "Failover"), study),
+        "Elections": ((), keywords(Elections, "protocol")),
+        "Plan": ((), keywords(Planning, "users")),
+        "Explore": ((), keywords(Exploration)),
+    }
+    text = (DOCS / "templates/settings.py.txt").read_text(encoding="utf-8")
+    for name, (bases, keys) in classes.items():
+        inherited = {key for base in (*bases, *("Common",) * bool(bases)) for key in classes[base][1]}
+        parents = ", ".join(f"{base}Settings" for base in bases) or "TypedDict"
+        text += f"\n\nclass {name}Settings({parents}, total=False):\n"
+        text += "".join(f"    {key}: {hint}\n" for key, hint in keys.items() if key not in inherited)
+    return text
 
 
 def table_keys(path: str, show_defaults: bool = True, **descriptions: str) -> str:
@@ -206,12 +255,16 @@ def render(page: str) -> str:
         type_aliases,
     )
     text = environment.get_template(f"{page}.j2").render(
-        {helper.__name__: helper for helper in helpers}, cli=cli, repeatable=REPEATABLE, stored_names=STORED_NAMES
+        {helper.__name__: helper for helper in helpers},
+        cli=cli,
+        repeatable=REPEATABLE,
+        stored_names={each.name: key for key, each in Scenario.declared().items() if each.name != key},
     )
     body = re.sub(r"\n{3,}", "\n\n", text).strip()
     return f"<!-- Generated by `python docs/generate.py`. Do not edit. -->\n\n{body}\n"
 
 
 if __name__ == "__main__":
+    KEYWORD_TYPES.write_text(keyword_types(), encoding="utf-8")
     for page in PAGES:
         (DOCS / page).write_text(render(page), encoding="utf-8")

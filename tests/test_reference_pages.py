@@ -42,3 +42,8 @@ def test_the_example_scenario_is_valid():
     example = tomllib.loads(page("scenarios.md").split("```toml")[1].partition("```")[0])
     scenario = prepare(make_scenario(example)).scenario
     assert (len(scenario.seeds), scenario.workload.reads, scenario.load_rates) == (5, 0.5, ())
+
+
+def test_the_keyword_types_are_current():
+    generator = runpy.run_path(str(DOCS / "generate.py"))
+    assert generator["KEYWORD_TYPES"].read_text(encoding="utf-8") == generator["keyword_types"](), "run `make docs`"

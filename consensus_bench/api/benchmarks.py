@@ -10,10 +10,13 @@ from consensus_bench.api.results import Comparison, FailoverResult, ThroughputRe
 from consensus_bench.api.running import as_result, run_experiment
 from consensus_bench.api.scenarios import ScenarioLike
 from consensus_bench.api.settings import CompareSettings, FailoverSettings, ThroughputSettings
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.runs.runner import Progress
+from consensus_bench.experiments.throughput.settings import Throughput
 
 
-@expands(CompareSettings)
+@expands(Scenario)
 def compare(
     scenario: ScenarioLike = None,
     *,
@@ -35,7 +38,7 @@ def compare(
     return as_result(Comparison, run_experiment("compare", scenario, settings, progress, notify))
 
 
-@expands(ThroughputSettings)
+@expands(Throughput)
 def throughput(
     scenario: ScenarioLike = None, *, progress: Progress | None = None, **settings: Unpack[ThroughputSettings]
 ) -> ThroughputResult:
@@ -51,7 +54,7 @@ def throughput(
     return as_result(ThroughputResult, run_experiment("throughput", scenario, settings, progress))
 
 
-@expands(FailoverSettings)
+@expands(Failover)
 def failover(
     scenario: ScenarioLike = None, *, progress: Progress | None = None, **settings: Unpack[FailoverSettings]
 ) -> FailoverResult:

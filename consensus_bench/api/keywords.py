@@ -4,20 +4,24 @@ from __future__ import annotations
 
 import ast
 import inspect
+import json
 import sys
 from collections.abc import Callable, Mapping
 from functools import cache, wraps
 from itertools import pairwise
 from os import PathLike, fspath
 from textwrap import fill
-from typing import Any, Final, NamedTuple, ParamSpec, TypeVar
+from types import NoneType, UnionType
+from typing import Any, Final, Literal, NamedTuple, ParamSpec, TypeVar, get_args, get_origin
 
 import msgspec
 
 from consensus_bench.contract.errors import ConfigError, readable_error
+from consensus_bench.experiments.config.fields import Config, Setting
 
 P = ParamSpec("P")
 R = TypeVar("R")
+_C = TypeVar("_C", bound=Config)
 
 REPEATABLE: Final = {
     "fault": "faults",
@@ -76,6 +80,11 @@ def converted(kind: type[R], /, **fields: Any) -> R:
         raise ConfigError(readable_error(error)) from error
 
 
+def configured(config: type[_C], keywords: Mapping[str, Any]) -> _C:
+    """Return the validated settings of a function that takes no scenario file."""
+    return config.of(config.stored(plain(keywords), config.flag_of))
+
+
 class Field(NamedTuple):
     """An annotated class attribute and the docstring below it."""
 
@@ -106,15 +115,45 @@ def documented_fields(cls: type) -> dict[str, Field]:
     return collect(cls.__name__)
 
 
+def keyword_type(setting: Setting) -> str:
+    """Return the annotation of a setting's Python keyword, as source code."""
+
+    def written(hint: Any) -> str:
+        origin, arguments = get_origin(hint), get_args(hint)
+        if origin is Literal:
+            return f"Literal[{', '.join(map(json.dumps, setting.choices))}]"
+        if origin is dict:
+            return f"Mapping[{', '.join(map(written, arguments))}]"
+        if origin is tuple:
+            return f"Sequence[{written(arguments[0])}]"
+        if origin is UnionType:
+            return " | ".join(map(written, arguments))
+        return "None" if hint is NoneType else str(hint.__name__)
+
+    if setting.accepts:
+        return setting.accepts + " | None" * (NoneType in get_args(setting.type))
+    return written(setting.type)
+
+
+def keywords_of(config: type[Config]) -> list[Setting]:
+    """The settings that are documented as keywords. ``table`` and ``options`` replace their flags."""
+    return [each for each in config.offered() if each.key != "set" and not each.into.startswith("table.")]
+
+
 def expands(settings: type) -> Callable[[Callable[P, R]], Callable[P, R]]:
-    """Return a decorator that adds the keys of the TypedDict ``settings`` to a function's signature and docstring.
+    """Return a decorator that adds ``settings``, a ``Config`` or TypedDict, to a function's signature and docstring.
 
     Without it, ``help()`` and notebook completion would show only ``**settings``.
     """
 
     def decorate(function: Callable[P, R]) -> Callable[P, R]:
-        signature, fields = inspect.signature(function), documented_fields(settings)
+        signature = inspect.signature(function)
         *named, rest = signature.parameters.values()
+        if issubclass(settings, Config):
+            own = [each for each in keywords_of(settings) if each.name not in signature.parameters]
+            fields = {each.name: Field(keyword_type(each), each.described) for each in own}
+        else:
+            fields = documented_fields(settings)
         keywords = [
             inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=field.annotation)
             for name, field in fields.items()

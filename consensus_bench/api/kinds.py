@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from rich.console import Console
 
     from consensus_bench.api.results import BenchmarkResult
+    from consensus_bench.experiments.config.fields import Config
     from consensus_bench.experiments.runs.job import Job, Notify
     from consensus_bench.experiments.runs.limits import Measurements
 
@@ -34,7 +35,7 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
 class Experiment(Kind, frozen=True, kw_only=True):
     """A kind that ``run_experiment`` can run from a scenario."""
 
-    settings: type
+    settings: type[Config]
     plan: Callable[[Any, str, Notify], Job]
     """Plans the tasks for a value of ``settings``. The second argument prefixes error messages."""
     measurements: tuple[Measurements, ...]

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, Literal
+from typing import Unpack
 
 import msgspec
 
-from consensus_bench.api.keywords import accepts_flag_names, converted
+from consensus_bench.api.keywords import configured, expands
+from consensus_bench.api.settings import ExploreSettings
 from consensus_bench.api.traces import TraceResult, check_diagram_output, write_diagram
 from consensus_bench.api.uncompiled import call_uncompiled
 from consensus_bench.checking.explorer import campaign
-from consensus_bench.checking.explorer.bounds import Bounds
+from consensus_bench.checking.explorer.bounds import Bounds, Exploration
 from consensus_bench.checking.explorer.prefix import read_prefix
 from consensus_bench.checking.explorer.properties import property_label
 from consensus_bench.checking.explorer.walks import Plan
@@ -24,7 +24,7 @@ from consensus_bench.checking.report.labels import readable
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.output import check_trace_output
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.config.flag_values import make_folder, repeated, settings_of
+from consensus_bench.experiments.config.flag_values import make_folder, settings_of
 from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.experiments.upgrades.scenarios import print_note
 
@@ -102,42 +102,12 @@ class ExploreResult(TraceResult, frozen=True):
         return model_check.as_html(self.verdict, details, self.trace)
 
 
-@accepts_flag_names
-def explore(
-    protocol: str | type[Replica],
-    *,
-    replicas: int = 3,
-    proposers: int = 2,
-    commands: int = 2,
-    reads: int = 0,
-    requests: Literal["spread", "anywhere"] = "spread",
-    ballots: int = 2,
-    rounds: int | None = None,
-    crashes: int = 0,
-    damages: int = 0,
-    orders: Sequence[str] = (),
-    timeouts: int | None = None,
-    timers: Sequence[str] = (),
-    first_leader: int | None = None,
-    own_messages: Literal["at-once", "network"] = "at-once",
-    lost: Sequence[str] = (),
-    depth: int | None = None,
-    states: int = 5_000_000,
-    after: str | Path | None = None,
-    runs: int | None = None,
-    steps: int = 200,
-    seed: int = 1,
-    jobs: int | None = None,
-    properties: Sequence[str] = (),
-    options: Mapping[str, Any] | Sequence[str] | None = None,
-    trace: str | Path | None = None,
-    draw: bool = False,
-) -> ExploreResult:
+@expands(Exploration)
+def explore(protocol: str | type[Replica], **settings: Unpack[ExploreSettings]) -> ExploreResult:
     """Model-check ``protocol``: visit every reachable state within the bounds, or take ``runs`` random walks.
 
     ``protocol`` is a name, ``FILE.py:CLASS``, or a class, which may be defined in a notebook cell. A violation is
-    returned, not raised. The counterexample is written to a file only if ``trace`` or ``draw`` is given. The keywords
-    are the flags of ``consensus-bench explore``.
+    returned, not raised. The counterexample is written to a file only if ``trace`` or ``draw`` is given.
 
     >>> consensus_bench.explore("basic-paxos", commands=1, ballots=1).exhaustive
     True
@@ -147,12 +117,8 @@ def explore(
     'agreement'
     >>> result.figure().savefig("counterexample.svg")
     """
-    bounds = converted(
-        Bounds, replicas=replicas, proposers=proposers, commands=commands, reads=reads, requests=requests,
-        ballots=ballots, rounds=rounds, crashes=crashes, damages=damages, orders=repeated(orders), timeouts=timeouts,
-        timers=repeated(timers), first_leader=first_leader, own_messages=own_messages, lost=repeated(lost),
-        depth=depth, states=states,
-    )  # fmt: skip
+    given = configured(Exploration, settings)
+    bounds, after, trace, draw = given.bounds, given.after, given.trace, given.draw
     for name in SET_BY_TRACE if after is not None else ():
         if getattr(bounds, name) != getattr(Bounds(), name):
             raise ConfigError(f"{name}=... and after=... cannot be combined: the trace determines this setting")
@@ -162,10 +128,10 @@ def explore(
         if draw:
             check_diagram_output(Path(trace))
     spec = spec_of(protocol)
-    walks = None if runs is None else converted(Plan, walks=runs, steps=steps, seed=seed, jobs=jobs or 0)
-    prefix = None if after is None else call_uncompiled(partial(_read_prefix, str(after), spec))
+    walks = None if given.runs is None else Plan(given.runs, given.steps, given.seed, given.jobs)
+    prefix = None if after is None else call_uncompiled(partial(_read_prefix, after, spec))
     report = call_uncompiled(
-        partial(campaign.explore, spec, bounds, settings_of(spec, options), repeated(properties), walks, prefix)
+        partial(campaign.explore, spec, bounds, settings_of(spec, given.options), given.properties, walks, prefix)
     )
     result = ExploreResult(report.trace, report.trace.violation if report.trace else None, report, bounds, prefix)
     if result.violation and (trace or draw):

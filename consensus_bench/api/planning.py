@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
+import json
 import math
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Literal
+from typing import TYPE_CHECKING, Any, Final, Unpack
 
 import msgspec
 
 from consensus_bench.api import plan_inputs as inputs
-from consensus_bench.api.keywords import accepts_flag_names
+from consensus_bench.api.keywords import configured, expands
 from consensus_bench.api.progress import progress_or_default
-from consensus_bench.contract.errors import ConfigError, at_least
+from consensus_bench.api.settings import PlanSettings
+from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import check_output, images, writing
-from consensus_bench.experiments.config.flag_values import check_choice
-from consensus_bench.experiments.config.scenario import DEFAULT_TOPOLOGY, MIN_REPLICAS, merged, scenario_toml
+from consensus_bench.contract.phases import phase
+from consensus_bench.experiments.config.scenario import MIN_REPLICAS, merged, scenario_toml
 from consensus_bench.experiments.placement.results import Plan
+from consensus_bench.experiments.placement.settings import Planning
 from consensus_bench.experiments.placement.simulate import scenario_of, tune_timeouts, validate
 from consensus_bench.experiments.placement.timeouts import max_rtt_for, timeouts_for
 from consensus_bench.experiments.placement.traffic import traffic_of
@@ -95,71 +98,51 @@ class PlanResult(msgspec.Struct, frozen=True):
         return "".join(section_html(part, {}) for part in (text.latency_section(self.plan), *text.details(self.plan)))
 
 
-@accepts_flag_names
+@expands(Planning)
 def plan(
-    users: Mapping[str, float] | Sequence[str],
+    users: Mapping[str, float] | Sequence[str] | None = None,
     *,
-    replicas: int | Sequence[int] | str | None = None,
-    topology: str | Path = DEFAULT_TOPOLOGY,
-    table: Mapping[str, str] | None = None,
-    candidates: Sequence[str] | None = None,
-    avoid: Sequence[str] | None = None,
-    per_region: int = 1,
-    zone_rtt: float | None = None,
-    leader: str | None = None,
-    protocols: Sequence[str] = ("multi-paxos", "raft", "epaxos"),
-    objective: Literal["mean", "p99", "worst"] = "mean",
-    survive: Literal["region", "leader", "none"] = "none",
-    outage: float | None = None,
-    read_percent: float = 0,
-    read_by: Literal["log", "lease", "quorum"] = "log",
-    conflict: float = 2,
-    today: Sequence[str] | None = None,
-    size: int = 16,
-    prices: str | Path | None = None,
-    no_proof: bool = False,
-    out: str | Path | None = None,
     progress: Progress | None = None,
+    **settings: Unpack[PlanSettings],
 ) -> PlanResult:
     """Find the replica and leader placement with the lowest latency for ``users``.
 
     ``users`` lists the client sites, or maps each to its share of the load. Deployments are ranked by closed-form
     latency, and the best ones are then simulated unless ``no_proof`` is set. ``zone_rtt`` is in ms and ``outage`` in
-    seconds. The keywords are the flags of ``consensus-bench plan``.
+    seconds.
 
     >>> result = consensus_bench.plan({"Frankfurt": 5, "Tokyo": 1}, protocols=["raft"], no_proof=True,
     ...                               candidates=["Frankfurt", "Dublin", "London", "Tokyo"])
     >>> result.best.leader
     'eu-central-1'
     """
-    check_choice("--objective", objective, text.OBJECTIVES)
-    check_choice("--survive", survive, ("region", "leader", "none"))
-    check_choice("--read-by", read_by, ("log", "lease", "quorum"))
-    at_least(1, per_region=per_region)
-    at_least(0, size=size)
-    matrix = load_topology(str(topology), ZONE_RTT_MS if zone_rtt is None else zone_rtt, table)
+    shares = dict(users.items()) if users is not None and hasattr(users, "items") else users  # may be a pandas Series
+    given = configured(Planning, {"users": shares, **settings})
+    matrix = load_topology(given.topology, ZONE_RTT_MS if given.zone_rtt_ms is None else given.zone_rtt_ms, given.table)
     demand = Demand(
-        users=inputs.users(matrix, users),
-        reads=inputs.fraction("--read-percent", read_percent),
-        read_by=read_by,
-        conflict=inputs.fraction("--conflict", conflict),
+        users=inputs.users(matrix, given.users),
+        reads=inputs.fraction("--read-percent", given.read_percent),
+        read_by=given.read_by,
+        conflict=inputs.fraction("--conflict", given.conflict),
     )
-    protocols = inputs.protocols(protocols, demand)
-    leader = None if leader is None else inputs.leader(matrix, leader, protocols)
-    candidates, unmeasured = inputs.candidates(matrix, candidates, avoid, leader, list(demand.users))
-    sizes = inputs.cluster_sizes(replicas, len(candidates) * per_region)
-    today = None if today is None else inputs.regions(matrix, "--today", today)
-    price_list = load_prices(matrix, None if prices is None else Path(prices))
-    max_rtt_ms = math.inf if outage is None else max_rtt_for(1000 * outage)
-    folder = Path(out or "results/runs/plan")
-    check_output(folder, "plan.toml", RAFT_PLAN, "plan.html", *images("map"))
+    protocols = inputs.protocols(given.protocols, demand)
+    leader = None if given.leader is None else inputs.leader(matrix, given.leader, protocols)
+    candidates, unmeasured = inputs.candidates(matrix, given.candidates, given.avoid, leader, list(demand.users))
+    objective, per_region = given.objective, given.per_region
+    sizes = inputs.cluster_sizes(given.replicas, len(candidates) * per_region)
+    today = None if given.today is None else inputs.regions(matrix, "--today", given.today)
+    price_list = load_prices(matrix, None if given.prices is None else Path(given.prices))
+    max_rtt_ms = math.inf if given.outage is None else max_rtt_for(1000 * given.outage)
+    folder = Path(given.out or "results/runs/plan")
+    check_output(folder, "plan.toml", RAFT_PLAN, "plan.json", "plan.html", *images("map"))
 
     matrix = matrix.narrowed([*demand.users, *candidates, *(today or ())])
-    loss = None if survive == "none" else survive
+    loss = None if given.survive == "none" else given.survive
     placement = Placement(matrix, demand, objective, loss)
-    found = placement.search(candidates, sizes, protocols, leader, per_region, max_rtt_ms)
+    with phase("ranking the deployments"):
+        found = placement.search(candidates, sizes, protocols, leader, per_region, max_rtt_ms)
     raft = leader_based = next((each for each in found.best if each.leader is not None), None)
-    raft_demand = msgspec.structs.replace(demand, read_by="log") if read_by == "quorum" else demand
+    raft_demand = msgspec.structs.replace(demand, read_by="log") if given.read_by == "quorum" else demand
     if raft is None or not any(name.startswith("raft") for name in raft.protocols):
         for_raft = Placement(matrix, raft_demand, objective, loss)
         # --outage limits the RTT between replicas, to bound election time. If only EPaxos was requested, ignore that
@@ -175,25 +158,25 @@ def plan(
         led=leader_based,
         prices=price_list,
         timeouts=None if leader_based is None else timeouts_for(matrix, leader_based.replicas),
-        value_bytes=size,
-        outage_s=outage or 1.0,
+        value_bytes=given.size,
+        outage_s=given.outage or 1.0,
     )
-    if not no_proof:
+    if not given.no_proof:
         with progress_or_default(progress) as on_progress:
-            ranked = _simulated(ranked, demand, on_progress)
+            ranked = _simulated(ranked, demand, on_progress, given.jobs)
     scenarios = {"plan.toml": _scenario(ranked, demand, found.best[0]), RAFT_PLAN: _scenario(ranked, raft_demand, raft)}
     _write(ranked, demand, scenarios, folder)
     return PlanResult(folder, ranked, demand, unmeasured)
 
 
-def _simulated(plan: Plan, demand: Demand, progress: Progress) -> Plan:
+def _simulated(plan: Plan, demand: Demand, progress: Progress, jobs: int) -> Plan:
     """Add simulated latency, downtime, elections and traffic to ``plan``."""
     topology, rows = plan.topology, plan.rows
     current = [] if plan.today is None or len(plan.today.replicas) < MIN_REPLICAS else [plan.today]
     elections = None if plan.led is None else tune_timeouts(topology, demand, plan.led)
     # If the best deployment needs longer timeouts, lengthen those of the others too, so that downtimes are comparable.
     factor = elections.timeouts.heartbeat_ms / plan.timeouts.heartbeat_ms if elections and plan.timeouts else 1
-    validations = validate(topology, demand, [*rows, *current], progress, factor)
+    validations = validate(topology, demand, [*rows, *current], progress, factor, jobs)
     best = [next(row for row in rows if row.protocols == kind) for kind in dict.fromkeys(row.protocols for row in rows)]
     placements = [(set(row.replicas), row.leader) for row in best]
     best += [row for row in current if (set(row.replicas), row.leader) not in placements]
@@ -217,5 +200,6 @@ def _write(plan: Plan, demand: Demand, scenarios: Mapping[str, str], folder: Pat
     with writing(folder, obsolete=images("map")) as stage:
         for name, scenario in scenarios.items():
             (stage / name).write_text(scenario, encoding="utf-8")
+        (stage / "plan.json").write_text(json.dumps(text.plan_as_data(plan), indent=1), encoding="utf-8")
         write_planner(topology, demand, plan.rows, stage / "plan.html", plan.today, text.details(plan), plan.settings)
         draw_plan(topology, demand, best, stage)

@@ -9,7 +9,6 @@ import msgspec
 
 from consensus_bench.api.kinds import experiment
 from consensus_bench.api.progress import progress_or_default
-from consensus_bench.api.requests import kind_in, read_settings
 from consensus_bench.api.results import BenchmarkResult
 from consensus_bench.api.scenarios import ScenarioLike, read_scenario
 from consensus_bench.experiments.runs.checkpoints import read_manifest, write_manifest
@@ -38,10 +37,10 @@ def run_experiment(
     and Ctrl-C raises ``Interrupted``.
     """
     source = read_scenario(scenario)
-    record = experiment(kind or kind_in(source))
-    settings, limit_texts = read_settings(record.settings, source, overrides)
+    record = experiment(kind or ("study" if overrides.get("vary") else source.kind))
+    settings: Any = source.settings(record.settings, overrides)
     job = record.plan(settings, source.where, notify)
-    limits = parse_limits(limit_texts, metrics_of(record.measurements), job.protocols)
+    limits = parse_limits(settings.limits, metrics_of(record.measurements), job.protocols)
     job.check_limits(limits)
     with progress_or_default(progress) as on_progress:
         outcome = job.run(on_progress)

@@ -5,16 +5,21 @@ from __future__ import annotations
 from collections.abc import Mapping
 from os import PathLike
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 from consensus_bench.api.keywords import plain
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.run import as_data
+from consensus_bench.experiments.config.fields import Config, Flags
 from consensus_bench.experiments.config.flag_values import options_by_protocol
 from consensus_bench.experiments.config.scenario import Scenario, merged, read_toml
+from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import is_failover
+from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import is_study
 from consensus_bench.experiments.upgrades.scenarios import print_note
+
+_C = TypeVar("_C", bound=Config)
 
 
 class Source(NamedTuple):
@@ -29,16 +34,36 @@ class Source(NamedTuple):
         """The command that runs this scenario."""
         if is_study(self.data):
             return "study"
-        if self.data.get("kind") == "throughput":
-            return "throughput"
+        if self.data.get("kind") in ("throughput", "elections"):
+            return str(self.data["kind"])
         return "failover" if is_failover(self.data) else "compare"
 
-    def overridden(self, settings: Mapping[str, Any]) -> dict[str, Any]:
+    def settings(self, kind: type[_C], overrides: Mapping[str, Any]) -> _C:
+        """Return the validated settings of type ``kind``: those of the scenario, with ``overrides`` applied."""
+        if kind is Scenario and self.kind != Scenario.command:
+            raise ConfigError(f"{self.where or 'scenario'}: is not a comparison; run it with {self.kind}()")
+        try:
+            source = self._replace(data=dict(kind.from_file(self.data)))
+        except ConfigError as error:
+            raise ConfigError(f"{self.where}: {error}") from error
+        return kind.of(source.overridden(overrides, kind), self.where)
+
+    def overridden(self, settings: Mapping[str, Any], kind: type[Config] = StudyOptions) -> dict[str, Any]:
         """Return the scenario's data with ``settings`` applied."""
+        if isinstance(settings, Flags):
+            # `run` has --slo and --trials for the kinds that give them a meaning. For the others they are aliases.
+            aliases = {name: key for name, key in (("slo", "limits"), ("trials", "seeds")) if not kind.setting(name)}
+            settings = {
+                name if aliases.get(name, name) in settings else aliases[name]: value
+                for name, value in settings.items()
+            }
+            for name in (name for name in settings if name != "reads" and not kind.setting(name)):
+                raise ConfigError(f"{StudyOptions.flag_of(name)}: does not apply to `{kind.command}` scenarios")
+            return merged(self.data, kind.stored(settings, kind.flag_of))
         given = plain(settings)
         if given.get("options") is not None:
             given["options"] = options_by_protocol(given["options"])
-        return merged(self.data, as_data(given))
+        return merged(self.data, as_data(given, kind))
 
     def print_notes(self) -> None:
         """Print the assumptions made when reading the file.
@@ -59,11 +84,16 @@ def read_scenario(scenario: ScenarioLike) -> Source:
     if isinstance(scenario, Source):
         return scenario
     if isinstance(scenario, Scenario):
-        return Source({**scenario.identity(), "jobs": scenario.jobs, "out": scenario.out})
+        return Source(scenario.as_data())
     if not isinstance(scenario, str | PathLike):
         raise ConfigError(
             f"scenario: expected a file or a Scenario, got {type(scenario).__name__}; "
             "pass settings as keywords, such as protocols=[...]"
         )
     notes: list[str] = []
-    return Source(read_toml(Path(scenario), notes.append), f"scenario {scenario}", tuple(notes))
+    return Source(read_toml(Path(scenario), notes.append, _keys_of), f"scenario {scenario}", tuple(notes))
+
+
+def _keys_of(file: Mapping[str, Any]) -> type[Config]:
+    """A file may be passed to a command of another kind. A study's settings cover those of all other scenarios."""
+    return Elections if Source(dict(file)).kind == Elections.command else StudyOptions

@@ -1,10 +1,10 @@
-"""The settings of the benchmarks, as keywords and as scenario keys. docs/scenarios.md is generated from them."""
+"""The keywords of the public functions. ``make docs`` generates this file from the declared settings; do not edit."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, TypedDict
+from typing import Any, Literal, TypedDict
 
 from consensus_bench.contract import Replica
 from consensus_bench.simulation.faults import AnyFault, Nemesis
@@ -12,16 +12,8 @@ from consensus_bench.simulation.processes import Process
 from consensus_bench.simulation.profiles import Profile
 
 
-class _Aliases(TypedDict, total=False):
-    """Keywords that work but do not appear in ``help()``: the names that saved scenario files use for some settings,
-    and the ``[workload]`` keys."""
-
-    seeds: int | Sequence[int]
-    sweep_seeds: int
-    local_rtt_ms: float
-    zone_rtt_ms: float
-    client_timeout_ms: float
-    preset: str
+class CommonSettings(TypedDict, total=False):
+    preset: str | float | Mapping[str, str]
     think_ms: float
     keys: str
     records: int
@@ -30,160 +22,180 @@ class _Aliases(TypedDict, total=False):
     reads: float
     swaps: float
     inserts: bool
-    time_column: str | int
-    operation_column: str | int
-    key_column: str | int
-    size_column: str | int
-    site_column: str | int
-    count_column: str | int
-    time_unit: str
-    time_format: str
-    time_resolution: str | float
-    max_gap: str | float
-    size_unit: str | int
-    max_size: str | int
-    operation_map: str | Mapping[str, str]
-    site_map: str | Mapping[str, str]
-    key_pattern: str
-    row_filter: str | Mapping[str, str]
-    delimiter: str
-
-
-class CommonSettings(_Aliases, total=False):
-    """The settings that all scenarios share."""
-
+    time_column: str | float | Mapping[str, str]
+    operation_column: str | float | Mapping[str, str]
+    key_column: str | float | Mapping[str, str]
+    size_column: str | float | Mapping[str, str]
+    site_column: str | float | Mapping[str, str]
+    count_column: str | float | Mapping[str, str]
+    time_unit: str | float | Mapping[str, str]
+    time_format: str | float | Mapping[str, str]
+    time_resolution: str | float | Mapping[str, str]
+    max_gap: str | float | Mapping[str, str]
+    size_unit: str | float | Mapping[str, str]
+    max_size: str | float | Mapping[str, str]
+    operation_map: str | float | Mapping[str, str]
+    site_map: str | float | Mapping[str, str]
+    key_pattern: str | float | Mapping[str, str]
+    row_filter: str | float | Mapping[str, str]
+    delimiter: str | float | Mapping[str, str]
     name: str
-    """The name of the run, used in the default output folder."""
     topology: str | Path
-    """A built-in latency matrix, a file of round-trip times, or a folder of ping output."""
     table: Mapping[str, str]
-    """Overrides for reading the topology file, such as its ``unit``."""
     sites: Sequence[str]
-    """The replica sites: regions, cities or ``REGION:COUNT``. The default depends on the topology."""
     client_sites: Sequence[str]
-    """The client sites; by default the replica sites. ``SITE=5`` weights a site in averages."""
     leader: str
-    """The site of the initial leader, "best" for the lowest mean latency, or "none" to hold an election."""
     protocols: Sequence[str | type[Replica]]
-    """Protocol names, ``FILE.py:CLASS``, ``LABEL=PROTOCOL`` or, in Python, classes."""
-    options: Mapping[str, Any] | Sequence[str]
-    """Protocol options by protocol label. The label "*" applies to every protocol that has the option. Python also
-    accepts options without a label, and ``--set`` lines."""
-    profile: str | Path | Profile | Mapping[str, Any]
-    """CPU, network and disk costs: a built-in profile, a file or a table."""
-    jitter: str
-    """The variation of message delays: "none", "lognormal:CV" or "empirical"."""
-    local_rtt: float
-    """The round-trip time between a client and a replica at the same site, in ms."""
-    zone_rtt: float
-    """The round-trip time between two zones of a region, in ms; by default 1."""
     workload: str | Path | Mapping[str, Any]
-    """A built-in workload, a trace file, a YCSB properties file, or a table of workload keys."""
-    conflict: float
-    """The percentage of operations on the hot key."""
-    read_percent: float
-    """The percentage of operations that are reads."""
-    size: int | str
-    """The size of a written value in bytes, or text such as "64KB"."""
-    client_timeout: float
-    """The time after which a client retries at another replica, in ms."""
+    profile: str | Path | Profile | Mapping[str, Any]
+    jitter: str
     runs: int | Sequence[int]
-    """The number of runs per protocol, or a list of seeds."""
-    seed: int
-    """The seed of the first run. Without ``runs``, there is one run."""
+    seeds: int | Sequence[int]
     duration: float
-    """The simulated time of each run in seconds, including the warm-up."""
     warmup: float
-    """The simulated seconds at the start of a run that are not measured."""
+    client_timeout: float
+    client_timeout_ms: float
+    local_rtt: float
+    local_rtt_ms: float
+    zone_rtt: float
+    zone_rtt_ms: float
+    options: Mapping[str, Any] | Sequence[str]
     faults: Sequence[str | AnyFault | Mapping[str, Any]]
-    """The faults to inject, such as "crash:leader@10+5"."""
     jobs: int
-    """The number of worker processes; by default one per CPU."""
     out: str | Path
-    """The output folder; by default a new one in ``results/runs``."""
-
-
-class _Load(TypedDict, total=False):
-    clients: int
-    """The number of closed-loop clients per site."""
-    rate: float
-    """The open-loop load of all sites together, in operations per second; 0 selects closed-loop clients."""
-
-
-class _Limits(TypedDict, total=False):
     limits: Sequence[str] | Mapping[str, float]
-    """Limits to check after the run, such as "p99_ms=300" or "raft.p99_ms=300"."""
-
-
-class _LatencyRuns(TypedDict, total=False):
-    precision: float | str
-    """Runs are added until the confidence interval of each mean latency is within this percentage."""
-    nemesis: str | Sequence[str] | Nemesis | Mapping[str, Any]
-    """Random faults: "safe", a list of fault kinds, or a table of nemesis keys."""
-    processes: Sequence[str | Process]
-    """SimPy processes to run in the simulation: ``FILE.py:FUNCTION`` or, in Python, generator functions."""
-
-
-class _LoadSweep(TypedDict, total=False):
-    load_rates: Sequence[float] | str
-    """The offered loads of the load sweep in operations per second, "auto" or "off"."""
-    load_duration: float
-    """The simulated seconds per offered load."""
-    sweep_warmup: float
-    """The warm-up of each sweep run, in seconds."""
-    sweep_runs: int
-    """The number of runs per sweep level, up to ``runs``."""
-    no_sweeps: bool
-    """Whether to skip the sweeps. A comparison then measures only latency."""
-
-
-class _FaultTiming(TypedDict, total=False):
-    at: float
-    """The simulated second at which a fault starts, unless it has its own start time."""
-    restart_after: float
-    """The duration of the fault in seconds; by default it is permanent."""
-    election_timeout: Sequence[float] | str
-    """The range of the election timeout of every protocol, in ms."""
+    conflict: float
+    read_percent: float
+    read_by: Literal["log", "lease", "quorum", "index"]
+    size: int | str
+    seed: int
+    election_timeout: Sequence[float] | str | None
+    election_timeout_ms: Sequence[float] | str | None
     heartbeat: float
-    """The heartbeat interval of every protocol, in ms."""
-    background: Sequence[str | AnyFault | Mapping[str, Any]]
-    """Faults that last for the whole run."""
-    reroute: Mapping[str, str]
-    """For each client site, the site to retry at; by default the nearest other replica."""
+    heartbeat_ms: float
 
 
-class _Targets(TypedDict, total=False):
-    slo: Mapping[str, float]
-    """Latency targets of the throughput search, in ms by measure, such as ``p99_ms``."""
-
-
-class CompareSettings(CommonSettings, _Load, _Limits, _LatencyRuns, _LoadSweep, total=False):
-    """The settings of ``compare``."""
-
+class CompareSettings(CommonSettings, total=False):
+    precision: float | str
+    load_rates: Sequence[float] | str
+    load_duration: float
     conflict_levels: Sequence[float] | str
-    """The conflict percentages of the conflict sweep, "auto" or "off"."""
     conflict_duration: float
-    """The simulated seconds per conflict level."""
+    sweep_warmup: float
+    sweep_runs: int
+    sweep_seeds: int
+    nemesis: str | Sequence[str] | Nemesis | Mapping[str, Any] | None
+    processes: Sequence[str | Process]
+    clients: int
+    rate: float
+    no_sweeps: bool
 
 
-class ThroughputSettings(CommonSettings, _Limits, _LoadSweep, _Targets, total=False):
-    """The settings of ``throughput``."""
+class ThroughputSettings(CommonSettings, total=False):
+    load_rates: Sequence[float] | str
+    load_duration: float
+    sweep_warmup: float
+    sweep_runs: int
+    sweep_seeds: int
+    no_sweeps: bool
+    slo: Mapping[str, float]
 
 
-class FailoverSettings(CommonSettings, _Load, _Limits, _FaultTiming, total=False):
-    """The settings of ``failover``."""
+class FailoverSettings(CommonSettings, total=False):
+    clients: int
+    rate: float
+    background: Sequence[str | AnyFault | Mapping[str, Any]]
+    at: float
+    restart_after: float | None
+    reroute: Mapping[str, str]
 
 
-class StudySettings(CommonSettings, _Load, _LatencyRuns, _FaultTiming, _Targets, total=False):
-    """The settings of ``study``."""
-
-    kind: str
-    """The experiment to run: "compare", "throughput", "failover" or "elections" (studies only)."""
-    points: Sequence[Mapping[str, Any]]
-    """Explicit combinations of settings. Each is combined with every combination of ``vary``."""
-    sample: int
-    """The number of combinations to choose at random; by default all."""
+class StudySettings(CompareSettings, ThroughputSettings, FailoverSettings, total=False):
     shard: str
-    """The part of the study to run, as "I/N". It requires ``out``."""
     dask: str
-    """The address of a Dask scheduler to run on. It cannot be set in a scenario file."""
+    points: Sequence[Mapping[str, Any]]
+    sample: int
+    kind: Literal["compare", "throughput", "failover", "elections"]
+    trials: int
+    replicas: int | None
+    down: int
+    one_way: str | None
+    logs: Literal["equal", "staggered"]
+    vote_write: Sequence[float] | str
+    candidate_write: Sequence[float] | str
+    since: Literal["last-heartbeat", "crash"]
+
+
+class ElectionsSettings(TypedDict, total=False):
+    replicas: int | None
+    down: int
+    one_way: str | None
+    topology: str | Path | None
+    sites: Sequence[str]
+    zone_rtt: float | None
+    table: Mapping[str, str]
+    election_timeout: Sequence[float] | str
+    logs: Literal["equal", "staggered"]
+    vote_write: Sequence[float] | str
+    candidate_write: Sequence[float] | str
+    since: Literal["last-heartbeat", "crash"]
+    runs: int
+    seed: int
+    options: Mapping[str, Any] | Sequence[str]
+    jobs: int
+    out: str | Path
+    limits: Sequence[str] | Mapping[str, float]
+    heartbeat: float
+
+
+class PlanSettings(TypedDict, total=False):
+    replicas: int | Sequence[int] | str | None
+    topology: str | Path
+    table: Mapping[str, str]
+    candidates: Sequence[str] | None
+    avoid: Sequence[str] | None
+    per_region: int
+    zone_rtt: float | None
+    leader: str | None
+    protocols: Sequence[str]
+    objective: Literal["mean", "p99", "worst"]
+    survive: Literal["region", "leader", "none"]
+    outage: float | None
+    read_percent: float
+    read_by: Literal["log", "lease", "quorum"]
+    conflict: float
+    today: Sequence[str] | None
+    size: int | str
+    prices: str | Path | None
+    no_proof: bool
+    jobs: int
+    out: str | Path
+
+
+class ExploreSettings(TypedDict, total=False):
+    replicas: int
+    proposers: int
+    commands: int
+    reads: int
+    requests: Literal["spread", "anywhere"]
+    ballots: int
+    rounds: int | None
+    crashes: int
+    damages: int
+    orders: Sequence[str]
+    timeouts: int | None
+    timers: Sequence[str]
+    first_leader: int | None
+    own_messages: Literal["at-once", "network"]
+    lost: Sequence[str]
+    depth: int | None
+    states: int
+    after: str | Path | None
+    runs: int | None
+    steps: int
+    seed: int
+    jobs: int
+    properties: Sequence[str]
+    options: Mapping[str, Any] | Sequence[str]
+    trace: str | Path | None
+    draw: bool

@@ -16,6 +16,7 @@ from consensus_bench.api.settings import StudySettings
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.config.flag_values import check_choice
 from consensus_bench.experiments.runs.runner import Progress
+from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.store import unfinished_runs
 from consensus_bench.experiments.upgrades.scenarios import print_note
 from consensus_bench.report.common.style import svg
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
     from pandas import DataFrame
 
 
-@expands(StudySettings)
+@expands(StudyOptions)
 def study(
     vary: Mapping[str, Any] | str | Path | None = None,
     *,

@@ -7,15 +7,15 @@ from typing import Any
 
 import click
 
-from consensus_bench.cli.options import Command, limit_option, process_option, scenario_options
+from consensus_bench.cli.options import Command, flags_of, terminal_options
 from consensus_bench.cli.running import run_command
+from consensus_bench.experiments.config.scenario import Scenario
 
 
-@click.command("compare", cls=Command, scenario="config.scenario:Scenario")
+@click.command("compare", cls=Command)
 @click.argument("scenario", required=False, type=click.Path(path_type=Path))
-@limit_option
-@process_option
-@scenario_options
+@flags_of(Scenario)
+@terminal_options
 @click.pass_context
 def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: bool, **flags: Any) -> None:
     """Compare the latency, throughput and failover of several protocols, and verify every run.

@@ -8,70 +8,14 @@ from typing import Any
 import click
 import msgspec
 
-from consensus_bench.cli.options import Command, given, jobs_option, number, set_option
+from consensus_bench.checking.explorer.bounds import Exploration
+from consensus_bench.cli.options import Command, flags_of, given
 from consensus_bench.contract.errors import ConfigError, PropertyViolated
 
 
 @click.command("explore", cls=Command)
 @click.argument("protocol", required=False)
-@number("COUNT", "--replicas", default=3, help="Set the number of replicas.")
-@number("COUNT", "--proposers", default=2, help="Let this many replicas receive client requests and fire timers.")
-@number(
-    "COUNT", "--commands", default=2, help="Submit this many commands, all on one key and each from its own client."
-)
-@number("COUNT", "--reads", default=0, help="Set how many of the commands are reads.")
-@click.option(
-    "--requests",
-    type=click.Choice(["spread", "anywhere"]),
-    default="spread",
-    help="Assign commands to proposers round-robin, or let every command reach any number of proposers.",
-)
-@number("COUNT", "--ballots", default=2, help="Limit the total number of ballots; in Raft, the highest term.")
-@number("COUNT", "--rounds", help="Limit the round number of each (round, replica) ballot.  [default: --ballots]")
-@number("COUNT", "--crashes", default=0, help="Allow this many crashes in total, each followed by a restart.")
-@number("COUNT", "--damages", default=0, help="Allow this many of the crashes to erase the disk or corrupt a record.")
-@click.option(
-    "--order",
-    "orders",
-    multiple=True,
-    metavar="ORDER",
-    help="Allow a leadership transfer (hand-over:REPLICA) or a membership change (members:REPLICA,...) to be "
-    "requested once, at any replica (repeatable).",
-)
-@number("COUNT", "--timeouts", help="Limit the total number of timeouts.  [default: unlimited]")
-@click.option("--timer", "timers", multiple=True, metavar="NAME", help="Let only this timer fire (repeatable).")
-@number(
-    "REPLICA", "--first-leader", help="Make this replica campaign at startup.  [default: wait for an election timeout]"
-)
-@click.option(
-    "--own-messages",
-    type=click.Choice(["at-once", "network"]),
-    default="at-once",
-    help="Deliver self-addressed messages immediately, or through the unreliable network.",
-)
-@click.option("--lost", multiple=True, metavar="MESSAGE", help="Drop every message of this type (repeatable).")
-@number("COUNT", "--depth", help="Limit the number of steps in an execution.")
-@number("COUNT", "--states", default=5_000_000, help="Stop after about this many distinct states.")
-@click.option("--after", metavar="FILE[:STEPS]", help="Start from the end of a trace, or after its first STEPS steps.")
-@number("COUNT", "--runs", help="Take this many random walks instead of searching exhaustively.")
-@number("COUNT", "--steps", default=200, help="Limit the length of a random walk.")
-@number("SEED", "--seed", default=1, help="Set the seed of the random walks.")
-@jobs_option
-@click.option(
-    "--property",
-    "properties",
-    multiple=True,
-    metavar="NAME",
-    help="Check only this invariant or reachability property (repeatable). Selecting an invariant does not disable "
-    "the reachability checks, and vice versa.",
-)
-@set_option
-@click.option(
-    "--trace",
-    type=click.Path(dir_okay=False, path_type=Path),
-    metavar="FILE",
-    help="Write the counterexample to FILE.  [default: results/runs/traces/PROTOCOL-PROPERTY.json]",
-)
+@flags_of(Exploration)
 @click.option("--replay", type=click.Path(path_type=Path), metavar="FILE", help="Replay a trace instead of searching.")
 @click.option(
     "--world",
@@ -82,7 +26,6 @@ from consensus_bench.contract.errors import ConfigError, PropertyViolated
 @click.option(
     "--strict", is_flag=True, help="Exit with status 3 if a replay departs from its trace and finds no violation."
 )
-@click.option("--draw", is_flag=True, help="Write a space-time diagram (SVG and PNG) next to the trace.")
 @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
 @click.pass_context
 def command(ctx: click.Context, /, replay: Path | None, world: str, strict: bool, draw: bool, **flags: Any) -> None:
@@ -110,16 +53,16 @@ def command(ctx: click.Context, /, replay: Path | None, world: str, strict: bool
         _search(ctx, draw=draw, **flags)
 
 
-def _search(ctx: click.Context, as_json: bool, settings: tuple[str, ...], **flags: Any) -> None:
+def _search(ctx: click.Context, as_json: bool, **flags: Any) -> None:
     from consensus_bench.api.model_checking import SET_BY_TRACE, explore
     from consensus_bench.checking.explorer.properties import property_label
 
     if flags["after"] is not None and (flag := given(ctx, SET_BY_TRACE)):
         raise ConfigError(f"{flag} and --after cannot be combined: the trace determines this setting")
-    result = explore(options=settings, **flags)
+    result = explore(**flags)
     click.echo(msgspec.json.encode(result.report) if as_json else str(result))
     if result.violation is not None:
-        path = flags["trace"] or result.save()
+        path = Path(flags["trace"] or result.save())
         if not as_json:
             click.echo(f"trace: {path}")
         raise PropertyViolated(result.violation.property, result.violation.detail)

@@ -7,18 +7,11 @@ from typing import Any
 
 import click
 
-from consensus_bench.cli.options import (
-    SWEEPS,
-    Command,
-    given,
-    limit_option,
-    number,
-    scenario_options,
-)
+from consensus_bench.cli.options import SWEEPS, Command, flags_of, given, terminal_options
 from consensus_bench.cli.running import run_command
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.experiments.failover.scenario import Failover
 
-_HIDDEN = (*SWEEPS, "nemesis", "precision")
 _HELP = {
     "faults": "Inject this fault (repeatable). Each fault is measured in separate trials.",
     "limits": "Exit with status 1 if any site exceeds this limit in any trial (repeatable). For example, "
@@ -26,32 +19,10 @@ _HELP = {
 }
 
 
-@click.command("failover", cls=Command, scenario="failover.scenario:Failover", hidden=_HIDDEN, helps=_HELP)
+@click.command("failover", cls=Command, helps=_HELP)
 @click.argument("scenario", required=False, type=click.Path(path_type=Path))
-@number("SECONDS", "--at", help="Start the fault at this simulated time, unless it has its own start time.")
-@number(
-    "SECONDS",
-    "--restart-after",
-    help="End the fault this long after it starts, unless it has its own duration.  [default: never]",
-)
-@click.option(
-    "--election-timeout", metavar="LOW,HIGH", help="Set every protocol's election timeout in ms.  [default: 1000,2000]"
-)
-@number("MS", "--heartbeat", help="Set every protocol's heartbeat interval.  [default: 100]")
-@click.option(
-    "--background",
-    metavar="KIND:TARGET",
-    multiple=True,
-    help="Add a fault that lasts for the whole run, such as lossy-link:all,rate=0.01 (repeatable).",
-)
-@click.option(
-    "--reroute",
-    metavar="SITE=SITE",
-    multiple=True,
-    help="Make clients at the first site retry at the second site (repeatable).  [default: the nearest other replica]",
-)
-@limit_option
-@scenario_options
+@flags_of(Failover)
+@terminal_options
 @click.pass_context
 def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: bool, **flags: Any) -> None:
     """Inject a fault repeatedly under load, and measure each protocol's downtime.

@@ -7,19 +7,21 @@ from typing import Any
 
 import click
 
-from consensus_bench.cli.options import Command, given, limit_option, process_option, scenario_options
+from consensus_bench.cli.options import Command, flags_of, given, terminal_options
 from consensus_bench.cli.running import run_command
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.study.settings import StudyOptions
 
 
-@click.command("run", cls=Command, scenario="config.scenario:Scenario")
+@click.command("run", cls=Command)
 @click.argument("scenario", metavar="FILE", type=click.Path(path_type=Path))
 @click.option(
     "--strict", is_flag=True, help="Exit with status 3 if a replay departs from its trace and finds no violation."
 )
-@limit_option
-@process_option
-@scenario_options
+@flags_of(Scenario)
+@flags_of(StudyOptions)
+@terminal_options
 @click.pass_context
 def command(ctx: click.Context, /, scenario: Path, as_json: bool, quiet: bool, strict: bool, **flags: Any) -> None:
     """Run a scenario file (TOML), or replay a trace (JSON) written by `explore`, `soak` or `break`.

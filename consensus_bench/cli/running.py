@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 import click
 import msgspec
 
-from consensus_bench.cli.options import changes_from_flags
+from consensus_bench.cli.options import given_flags
 from consensus_bench.contract.output import CACHED as CACHED
 from consensus_bench.contract.phases import showing_phases
 
@@ -64,7 +64,7 @@ def run_command(kind: str | None, scenario: ScenarioLike, flags: dict[str, Any],
     from consensus_bench.api.kinds import kind_at
     from consensus_bench.api.running import run_experiment
 
-    overrides = changes_from_flags(flags)
+    overrides = given_flags(flags)
     with resumable(quiet or as_json, has_report=True) as progress:
         result = run_experiment(kind, scenario, overrides, progress, None if quiet else print_error, report=True)
     return print_result(result, kind_at(result.folder).print_summary, as_json, quiet)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 import msgspec
 
-from consensus_bench.cli.options import given, number, output_options, set_option
+from consensus_bench.cli.options import Command, given, number, output_options, set_option
 from consensus_bench.cli.running import CACHED, print_error, resumable
 from consensus_bench.contract.errors import ConfigError
 
@@ -23,7 +23,7 @@ SHOWN = [
 """The counters of the summary that are printed."""
 
 
-@click.command("soak")
+@click.command("soak", cls=Command)
 @click.argument("protocol", metavar="PROTOCOL|FILE")
 @number("COUNT", "--runs", default=200, help="Run this many random scenarios, with consecutive seeds.")
 @number("SEED", "--seed", default=1, help="Set the seed of the first run.")
@@ -107,7 +107,7 @@ def _print_failures(result: SoakResult) -> None:
     if len(result.failures) > len(first):
         print_error(f"details of all {len(result.failures)} runs: {result.folder / 'summary.md'}")
     for line in result.undecided:
-        print_error(f"not decided: {line}")
+        print_error(f"inconclusive: {line}")
 
 
 def _replay(path: Path, quiet: bool) -> int:
@@ -121,7 +121,7 @@ def _replay(path: Path, quiet: bool) -> int:
         if verdict.property:
             click.echo(f"violated: {verdict.property}: seed {verdict.seed}: {verdict.detail}", err=True)
         elif verdict.undecided:
-            click.echo(f"not decided: seed {verdict.seed}: {verdict.undecided}", err=True)
+            click.echo(f"inconclusive: seed {verdict.seed}: {verdict.undecided}", err=True)
         elif not quiet:
             click.echo(f"seed {verdict.seed}: no violation among {verdict.operations} operations")
     if any(verdict.property for verdict in verdicts):

@@ -7,38 +7,16 @@ from typing import Any
 
 import click
 
-from consensus_bench.cli.options import (
-    SWEEPS,
-    Command,
-    given,
-    limit_option,
-    number,
-    process_option,
-    scenario_options,
-)
+from consensus_bench.cli.options import SWEEPS, Command, flags_of, given, terminal_options
 from consensus_bench.cli.running import run_command
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.experiments.study.settings import StudyOptions
 
 
-@click.command("study", cls=Command, scenario="config.scenario:Scenario", hidden=SWEEPS)
+@click.command("study", cls=Command)
 @click.argument("scenario", metavar="[STUDY.toml]", required=False, type=click.Path(path_type=Path))
-@click.option(
-    "--vary",
-    metavar="KEY=VALUES",
-    multiple=True,
-    help="Vary a setting over a list or START:STOP:STEP, such as clients=1,10,100 or conflict=0:50:10 (repeatable).",
-)
-@number("COUNT", "--sample", help="Run a random sample of COUNT combinations.  [default: all]")
-@click.option(
-    "--kind",
-    type=click.Choice(["compare", "throughput", "failover", "elections"]),
-    help="Run this experiment for each combination of values.  [default: compare]",
-)
-@click.option("--shard", metavar="I/N", help="Split the study into N shards and run only shard I. This requires --out.")
-@click.option("--dask", metavar="ADDRESS", help="Run on a Dask cluster with this scheduler, such as tcp://HOST:8786.")
-@limit_option
-@process_option
-@scenario_options
+@flags_of(StudyOptions)
+@terminal_options
 @click.pass_context
 def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: bool, **flags: Any) -> None:
     """Run a benchmark over a grid of parameter values, and write a report and one table of all results.

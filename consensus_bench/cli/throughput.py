@@ -7,11 +7,10 @@ from typing import Any
 
 import click
 
-from consensus_bench.cli.options import Command, given, limit_option, scenario_options
+from consensus_bench.cli.options import Command, flags_of, given, terminal_options
 from consensus_bench.cli.running import print_error, run_command
+from consensus_bench.experiments.throughput.settings import Throughput
 
-_IGNORED_FLAGS = ("clients", "conflict_duration")
-_REJECTED_FLAGS = ("rate", "nemesis", "precision", "conflict_levels")
 _HELP = {
     "faults": "Inject a fault into each run of the search, but not into the latency sweep (repeatable; see "
     "docs/faults.md). Use a fault that lasts for the whole run.",
@@ -22,22 +21,10 @@ _HELP = {
 }
 
 
-@click.command(
-    "throughput",
-    cls=Command,
-    scenario="throughput.settings:Throughput",
-    hidden=(*_IGNORED_FLAGS, *_REJECTED_FLAGS),
-    helps=_HELP,
-)
+@click.command("throughput", cls=Command, helps=_HELP)
 @click.argument("scenario", required=False, type=click.Path(path_type=Path))
-@click.option(
-    "--slo",
-    metavar="MEASURE=MS",
-    multiple=True,
-    help="Find the highest load that meets a latency SLO, such as p99_ms=300 or commit_p50_ms=150 (repeatable).",
-)
-@limit_option
-@scenario_options
+@flags_of(Throughput)
+@terminal_options
 @click.pass_context
 def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: bool, **flags: Any) -> None:
     """Find each protocol's maximum sustainable throughput and its bottleneck.
@@ -54,6 +41,6 @@ def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: 
     resume.
     """
     status = run_command("throughput", scenario, flags, as_json, quiet)
-    for flag in filter(None, (given(ctx, [name]) for name in _IGNORED_FLAGS)):
+    for flag in filter(None, (given(ctx, [name]) for name in Throughput.unused)):
         print_error(f"note: {flag} has no effect on an open-loop search")
     ctx.exit(status)

@@ -1,7 +1,9 @@
 """Each setting has the same name and meaning as a flag, a keyword and a scenario key."""
 
 import inspect
+import shlex
 from pathlib import Path
+from typing import Annotated
 
 import click
 import numpy as np
@@ -11,14 +13,22 @@ from click.testing import CliRunner
 
 import consensus_bench
 from consensus_bench import ConfigError
-from consensus_bench.api.keywords import REPEATABLE
+from consensus_bench.api import settings as keyword_types
+from consensus_bench.api.keywords import REPEATABLE, keywords_of
+from consensus_bench.api.scenarios import Source
+from consensus_bench.checking.explorer.bounds import Exploration
 from consensus_bench.cli import COMMANDS, group
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.config.setting_names import STORED_NAMES
-from consensus_bench.experiments.study.grid import setups
+from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.fields import Setting
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.elections.settings import command_line as elections_command
+from consensus_bench.experiments.placement.settings import Planning
+from consensus_bench.experiments.study.grid import combinations, parse_vary, setups
+from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
+from consensus_bench.experiments.study.tasks import work_at
 
-BENCHMARKS = ("compare", "throughput", "failover", "study")
-OTHERS = ("elections", "plan", "plot", "soak", "explore", "check-history")
+DECLARED = {**SETTINGS, "study": StudyOptions, "plan": Planning, "explore": Exploration}
+OTHERS = ("plot", "soak", "check-history")
 NOT_SETTINGS = {"json", "quiet", "strict", "replay", "world"}
 """Flags without a Python keyword. They control the terminal output, or correspond to the function ``replay``."""
 VALUES = {
@@ -27,15 +37,15 @@ VALUES = {
     "read_percent": 25, "size": "2KB", "runs": 4, "seed": 9, "precision": 2, "duration": 12, "warmup": 0.25,
     "jitter": "none", "profile": "zero", "local_rtt": 0.5, "zone_rtt": 3, "client_timeout": 700, "load_rates": [1, 2.5],
     "load_duration": 6, "conflict_levels": [5, 50], "conflict_duration": 8, "sweep_warmup": 0.1, "sweep_runs": 2,
-    "no_sweeps": True, "set": ["raft.window=9"], "fault": ["pause:leader@3+1"], "nemesis": ["crash", "pause"],
+    "no_sweeps": True, "set": ["window=9"], "fault": ["pause:leader@3+1"], "nemesis": ["crash", "pause"],
     "process": ["mine.py:probe"], "jobs": 3, "out": "here", "at": 4, "restart_after": 2, "heartbeat": 40,
     "election_timeout": [300, 700], "background": ["lossy-link:all"], "reroute": {"a": "b"}, "slo": {"p99_ms": 300},
     "table_unit": "us", "table_latency": "one-way", "table_column": "3", "table_source": "from", "table_zero": "keep",
     "table_destination": "to", "table_decimal": "comma", "table_delimiter": "tab", "table_sheet": "links",
-    "vary": {"clients": "1,2"}, "sample": 2, "kind": "failover",
+    "read_by": "lease", "limit": ["p99_ms=300"], "protocol": "multi-paxos", "replicas": 7, "down": 2,
+    "one_way": "constant:5", "logs": "staggered", "vote_write": [1, 2], "candidate_write": [3, 4], "since": "crash",
 }  # fmt: skip
-NOT_STORED = {"limit": "speed=1", "shard": "3/2"}
-"""Settings that are not stored in a scenario, each with an invalid value."""
+"""A value other than the default for each flag."""
 
 
 def flags(command):
@@ -52,22 +62,17 @@ class Captured(Exception):
 def scenario_of(monkeypatch):
     """Return the scenario that a call would run, without running it."""
 
-    def capture(value, *_):
-        raise Captured(value)
+    def capture(*arguments):
+        raise Captured(read(*arguments))
 
-    def capture_study(data, *_):
-        design = [data.pop(key, None) for key in ("vary", "sample", "kind")]
-        capture((design, make_scenario({"name": "study", **data})))
+    read = Source.settings
 
     def call(function, *arguments, **keywords):
         with pytest.raises(Captured) as caught:
             function(*arguments, **keywords)
         return caught.value.args[0]
 
-    monkeypatch.setattr("consensus_bench.experiments.comparison.run.prepare", capture)
-    monkeypatch.setattr("consensus_bench.experiments.throughput.run.prepare", capture)
-    monkeypatch.setattr("consensus_bench.experiments.failover.run.plan_failover", capture)
-    monkeypatch.setattr("consensus_bench.experiments.study.run.prepare_study", capture_study)
+    monkeypatch.setattr(Source, "settings", capture)
     return call
 
 
@@ -76,10 +81,13 @@ def in_empty_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def as_flag(command, name, value):
+def as_arguments(name, value):
     items = [f"{key}={item}" for key, item in value.items()] if isinstance(value, dict) else np.atleast_1d(value)
-    args = [] if value is True else [",".join(map(str, items))]
-    CliRunner().invoke(group, [command, f"--{name.replace('_', '-')}", *args], catch_exceptions=False)
+    return [f"--{name.replace('_', '-')}", *([] if value is True else [",".join(map(str, items))])]
+
+
+def as_flag(command, name, value):
+    invoke(command, *as_arguments(name, value))
 
 
 def as_keyword(command, name, value):
@@ -90,37 +98,136 @@ def as_key(command, name, value):
     file = Path(f"{command}.toml")
     kind = "compare" if command == "study" else command
     file.write_text(tomli_w.dumps({"version": 2, "kind": kind, name: value}))
-    getattr(consensus_bench, command)(file)
+    getattr(consensus_bench, command)(scenario=file)
+
+
+def invoke(*args):
+    CliRunner().invoke(group, args, catch_exceptions=False, standalone_mode=False)
 
 
 FORMS = (as_flag, as_keyword, as_key)
 
 
-@pytest.mark.parametrize("command", BENCHMARKS)
+@pytest.mark.parametrize("command", SETTINGS)
 def test_flag_keyword_and_key_give_the_same_scenario(command, scenario_of):
     default = scenario_of(getattr(consensus_bench, command))
-    for name in sorted(flags(command).keys() - NOT_SETTINGS - {*NOT_STORED, "dask"}):
-        spellings = {name, STORED_NAMES.get(name, name)}
+    for name in sorted(flags(command).keys() - NOT_SETTINGS):
+        setting = SETTINGS[command].setting(name)
+        spellings = {name, setting.name, setting.key} - {"options"}  # in a file, `options` is a table
         first, *rest = [scenario_of(form, command, each, VALUES[name]) for form in FORMS for each in spellings]
         assert first != default and all(each == first for each in rest), name
 
 
+@pytest.mark.parametrize("kind", SETTINGS)
+def test_every_setting_of_a_kind_works_in_run_and_study(kind, scenario_of):
+    Path(f"{kind}.toml").write_text(f'version = 3\nkind = "{kind}"')
+    default = scenario_of(invoke, "study", "--kind", kind)
+    for name in sorted(flags(kind).keys() - NOT_SETTINGS):
+        args = as_arguments(name, VALUES[name])
+        assert scenario_of(invoke, "run", f"{kind}.toml", *args) == scenario_of(invoke, kind, *args), name
+        if SETTINGS[kind].setting(name).key not in StudyOptions.unused:
+            assert scenario_of(invoke, "study", "--kind", kind, *args) != default, name
+
+
+@pytest.mark.parametrize("kind", SETTINGS)
+@pytest.mark.slow
+def test_a_study_can_vary_every_setting_that_is_not_fixed(kind):
+    values = VALUES | {"sites": "Ohio,Dublin,Tokyo", "client_sites": "Ohio", "topology": "aws-2020"}
+    values |= {
+        "faults": "pause:leader@1.5+0.2",
+        "reroute": "Virginia=Dublin",
+        "slo": "p99_ms=300",
+        "profile": "t2-small",
+    }
+    values |= {"processes": "consensus_bench.examples:replication_lag", "background": "lossy-link:all"}
+    base = {"kind": kind} if kind != "compare" else {}
+    base |= {"protocols": ["raft"], "seeds": 1}
+    skipped = ("protocol", "runs", "seed", "options", "topology", "zone_rtt") if kind == "elections" else ()
+    for setting in SETTINGS[kind].offered():
+        if not setting.fixed and setting.name not in skipped:
+            points = combinations(parse_vary({setting.name: [values[setting.name]]}), ())
+            [(point, tasks)] = work_at(base, points, "")
+            assert ([*point], len(tasks)) == ([setting.name], 1)
+
+
+@pytest.mark.parametrize("kind", SETTINGS)
+def test_the_recorded_command_gives_the_same_settings(kind, scenario_of):
+    record = {"elections": elections_command}.get(kind, lambda given: command_line(given, kind, type(given)()))
+    for name in sorted(flags(kind).keys() - NOT_SETTINGS - {"set", "read_by", "heartbeat", "election_timeout"}):
+        given = scenario_of(as_flag, kind, name, VALUES[name])
+        assert scenario_of(invoke, *shlex.split(record(given))[1:]).identity() == given.identity(), name
+
+
+@pytest.mark.parametrize("command", DECLARED)
+def test_every_setting_is_a_flag_and_a_typed_keyword(command):
+    typed = getattr(keyword_types, f"{command.title()}Settings").__annotations__
+    function = getattr(consensus_bench, command)
+    names = {each.name for each in keywords_of(DECLARED[command])}
+    assert names <= inspect.signature(function).parameters.keys()
+    assert names <= {*typed, *function.__annotations__}, "run `make docs`"
+    assert {each.flag[2:].replace("-", "_") for each in DECLARED[command].offered() if each.has_flag} <= {
+        *flags(command)
+    }
+
+
+def test_a_new_setting_is_saved_only_if_earlier_runs_would_differ():
+    class Later(Scenario, frozen=True, kw_only=True):
+        drain: Annotated[float, Setting("Wait.", "SECONDS", least=0)] = 30.0
+
+    class Changed(Scenario, frozen=True, kw_only=True):
+        route: Annotated[str, Setting("Route.", "NAME", former=(3, "nearest"))] = "leader"
+
+    assert Later().identity() == Scenario().identity()
+    assert Later(drain=5).identity()["drain"] == 5
+    assert command_line(Later(drain=5)) == "consensus-bench compare --drain 5"
+    with pytest.raises(ConfigError, match="drain = -1"):
+        Later.of({"drain": -1})
+    assert Changed().identity()["route"] == "leader"
+    for version, route in ((3, "nearest"), (4, "leader")):
+        assert Changed.of(Changed.with_former_values({}, version)).route == route
+
+
+@pytest.mark.parametrize(
+    ("alias", "name"),
+    [("compare --users Ohio", "compare --client-sites Ohio"), ("failover --protocol raft", "failover --protocols raft"),
+     ("elections --protocols multi-paxos", "elections --protocol multi-paxos"),
+     ("compare --slo p99_ms=9", "compare --limit p99_ms=9"), ("compare --read-by lease", "compare --set reads=lease"),
+     ("compare --heartbeat 50 --options a=1", "compare --heartbeat-ms 50 --set a=1")],
+)  # fmt: skip
+def test_an_idea_has_the_same_names_in_every_command(alias, name, scenario_of):
+    assert scenario_of(invoke, *alias.split()) == scenario_of(invoke, *name.split())
+
+
+def test_plan_and_soak_accept_the_flags_of_the_benchmarks(monkeypatch):
+    def capture(*arguments):
+        raise Captured(*arguments)
+
+    monkeypatch.setattr(Planning, "validate", capture)
+    with pytest.raises(Captured) as caught:
+        invoke("plan", "--client-sites", "Tokyo", "--size", "1KB", "--jobs", "1")
+    assert caught.value.args[0] == Planning(users="Tokyo", size=1024, jobs=1)
+    with pytest.raises(ConfigError, match="no_such_option"):
+        invoke("soak", "raft", "--options", "no_such_option=1")
+
+
 @pytest.mark.parametrize("form", FORMS)
-def test_settings_outside_the_scenario_are_validated(form):
-    for command in BENCHMARKS:
-        for name in flags(command).keys() & NOT_STORED:
-            with pytest.raises(ConfigError, match=f"{name} {NOT_STORED[name]}"):
-                form(command, name, NOT_STORED[name])
+def test_a_shard_is_validated(form):
+    with pytest.raises(ConfigError, match="shard 3/2"):
+        form("study", "shard", "3/2")
 
 
-@pytest.mark.parametrize("command", [*BENCHMARKS, *OTHERS])
+@pytest.mark.parametrize("command", OTHERS)
 def test_every_flag_is_in_the_signature_with_the_same_default(command):
     parameters = inspect.signature(getattr(consensus_bench, command.replace("-", "_"))).parameters
     for name, flag in flags(command).items():
         if name not in NOT_SETTINGS and not flag.required:
-            default = parameters["table" if name.startswith("table_") else REPEATABLE.get(name, name)].default
-            default = ",".join(map(str, default)) if isinstance(default, tuple) else default
+            default = parameters[REPEATABLE.get(name, name)].default
             assert (default or None) == (flag.to_info_dict()["default"] or None), name
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_the_short_help_fits_in_70_lines(command):
+    assert len(CliRunner().invoke(group, [command, "-h"], terminal_width=78).stdout.splitlines()) <= 70
 
 
 @pytest.mark.parametrize("command", COMMANDS)
@@ -148,7 +255,7 @@ def test_a_study_varies_settings_by_their_names():
     assert setup.scenario.client_timeout_ms == 900
 
 
-@pytest.mark.parametrize("command", ["compare", "throughput", "failover"])
+@pytest.mark.parametrize("command", SETTINGS)
 @pytest.mark.parametrize("value", [5, -1.5, True, "?", [5], [[]], {"a": 5}], ids=repr)
 def test_a_value_of_the_wrong_type_is_never_an_internal_error(command, value, scenario_of):
     for name in (*VALUES, "options", "table", "limits"):

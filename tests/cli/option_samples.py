@@ -84,6 +84,9 @@ SHARED: dict[str, list[Sample]] = {
     "--conflict": [None, "100"],
     "--read-percent": [None, "50"],
     "--reads": [None, "0.5"],
+    "--read-by": [None, "lease"],
+    "--election-timeout": [None, "800,1600"],
+    "--heartbeat": [None, "50"],
     "--size": [None, "2000"],
     "--runs": ["1", "2"],
     "--seed": [None, "7"],
@@ -109,8 +112,37 @@ SHARED: dict[str, list[Sample]] = {
     "--jobs": ["1"],
     "--out": [None, "out"],
 }
+OF_OTHER_KINDS: dict[str, list[Sample]] = {
+    flag: [None]
+    for flag in (
+        *(
+            "--at",
+            "--restart-after",
+            "--background",
+            "--reroute",
+            "--slo",
+            "--replicas",
+            "--down",
+            "--one-way",
+            "--logs",
+        ),
+        *(
+            "--vote-write",
+            "--candidate-write",
+            "--trials",
+            "--since",
+            "--vary",
+            "--sample",
+            "--shard",
+            "--dask",
+            "--kind",
+        ),
+    )
+}
+"""Flags of `run` and `study` that need a kind of experiment. tests/api/test_setting_names.py tries each."""
 SWEEPS = "--load-rates --load-duration --conflict-levels --conflict-duration --sweep-warmup --sweep-runs"
 STUDY: dict[str, list[Sample]] = {
+    **OF_OTHER_KINDS,
     "--sample": [None, "1"],
     "--shard": [None, "1/2"],
     "--out": ["out"],
@@ -142,6 +174,7 @@ EXPLORE: dict[str, list[Sample]] = {
 }
 LEADERLESS = ("protocol=epaxos --order", "protocol=epaxos --timer", "protocol=epaxos --lost")
 ELECTIONS: dict[str, list[Sample]] = {
+    "scenario": [None],
     "--protocol": [None, "multi-paxos"],
     "--replicas": [None, "4"],
     "--sites": [ZONES],
@@ -168,6 +201,7 @@ MODES = {
             "--leader": [None, "Dublin"],
             "--protocols": ["raft", "multi-paxos,epaxos"],
             "--outage": [None, "3"],
+            "--read-by": [None, "lease", "quorum"],
             "--today": [None, "Virginia:2,Oregon"],
             "--prices": [None, "{prices}"],
         },
@@ -193,7 +227,9 @@ MODES = {
         rejects="--rate --nemesis --precision --conflict-levels --no-sweeps",
     ),
     "run": Mode(
-        "run", {"scenario": ["{scenario}"], "--no-sweeps": [True]}, rejects="--load-rates --conflict-levels --strict"
+        "run",
+        OF_OTHER_KINDS | {"scenario": ["{scenario}"], "--no-sweeps": [True]},
+        rejects="--load-rates --conflict-levels --strict",
     ),
     "failover": Mode(
         "failover",

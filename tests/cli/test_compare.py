@@ -72,7 +72,8 @@ def test_every_flag_reaches_the_scenario() -> None:
         "--precision 2% --warmup 2 --jitter none --profile zero --local-rtt 0.5 --zone-rtt 0.7 --client-timeout 700 "
         "--load-rates 1,2.5 --load-duration 6 --conflict-levels off --conflict-duration 8 --sweep-warmup 0.25 "
         "--sweep-runs 2 --set raft.pre_vote=true --set x.rules=sosp13 --set workload.think_ms=3 --jobs 4 "
-        "--out somewhere --fault crash:leader@3+1 --nemesis safe --table-unit us --process mine.py:probe"
+        "--out somewhere --fault crash:leader@3+1 --nemesis safe --table-unit us --process mine.py:probe "
+        "--limit p99_ms=9"
     )
     found = scenario_of(*args.split())
     workload = {
@@ -93,7 +94,7 @@ def test_every_flag_reaches_the_scenario() -> None:
             "load_rates": [1, 2.5], "load_duration": 6, "conflict_levels": [], "conflict_duration": 8,
             "sweep_warmup": 0.25, "sweep_seeds": 2, "jobs": 4, "out": "somewhere",
             "faults": ["crash:leader@3+1"], "nemesis": {"kinds": []}, "table": {"unit": "us"},
-            "processes": ["mine.py:probe"],
+            "processes": ["mine.py:probe"], "limits": ["p99_ms=9"],
             "options": {"raft": {"pre_vote": "true"}, "x": {"rules": "sosp13"}},
         }
     )  # fmt: skip
@@ -130,7 +131,7 @@ def test_runs_and_their_seeds() -> None:
     [
         ("compare --seeds 3,4 --reads 0.25 --sweep-seeds 2", {"seeds": "3,4", "reads": 0.25, "sweep_seeds": 2}),
         ("failover --trials 3", {"seeds": "3"}),
-        ("elections --trials 9 --servers 3", {"runs": 9, "replicas": 3}),
+        ("elections --trials 9 --servers 3", {"trials": "9", "servers": 3}),
         ("explore raft --walks 5", {"runs": 5}),
         ("liveness --ballots 2", {"rounds": 2}),
         ("plan --users Tokyo --reads 50", {"read_percent": 50.0}),

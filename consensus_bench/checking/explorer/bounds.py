@@ -3,63 +3,68 @@
 from __future__ import annotations
 
 from collections.abc import Hashable
-from typing import Literal
+from typing import Annotated, Any, ClassVar, Literal
 
 import msgspec
 
 from consensus_bench.contract import ChangeMembers, Command, ConfigError, HandOver, Message
-from consensus_bench.contract.errors import at_least
+from consensus_bench.experiments.config import shared_settings as shared
+from consensus_bench.experiments.config.fields import Config, Setting
 
 KEY = "x"
 """The key that all commands use, so that they conflict."""
 
 
-class Bounds(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class Bounds(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A bounded configuration. Message loss, duplication and reordering are unbounded."""
 
-    replicas: int = 3
-    proposers: int = 2
-    """Only the first ``proposers`` replicas receive requests and time out. The others just react to messages."""
-    commands: int = 2
-    reads: int = 0
-    """The number of commands that are reads. The rest are swaps: writes that return the previous value, which reveals
-    the execution order."""
-    requests: Literal["spread", "anywhere"] = "spread"
-    """With "spread", command i goes to proposer i modulo ``proposers``. With "anywhere", it may go to any number of
-    proposers, which models retries. Each incarnation of a proposer receives a command at most once."""
-    ballots: int = 2
-    """The total number of ballots started (Raft: the highest term). Steps that would exceed it are pruned. EPaxos
-    ballots of round 0 do not count."""
-    rounds: int | None = None
-    """The highest ballot round; defaults to ``ballots``."""
-    crashes: int = 0
-    """The total number of crashes. Each is followed by a restart from disk."""
-    damages: int = 0
-    """The number of crashes that may also erase the disk or corrupt one of its records."""
-    orders: tuple[str, ...] = ()
-    """Admin commands, each sent once to any replica: "hand-over:REPLICA" or "members:REPLICA,REPLICA,..."."""
-    timeouts: int | None = None
-    """The total number of timeouts, or None for no limit."""
-    timers: tuple[str, ...] = ()
-    """The names of the timers that may fire; all if empty."""
-    first_leader: int | None = None
-    own_messages: Literal["at-once", "network"] = "at-once"
-    """Whether self-addressed messages arrive immediately, or can be lost, duplicated and delayed like others."""
-    lost: tuple[str, ...] = ()
-    """The names of message types that are never delivered."""
-    depth: int | None = None
-    """The maximum number of steps in an execution, or None for no limit."""
-    states: int = 5_000_000
+    command: ClassVar[str] = "explore"
+
+    # fmt: off
+    replicas: Annotated[int, Setting("Set the number of replicas.", "COUNT", "Cluster", common=True, least=1)] = 3
+    proposers: Annotated[int, Setting(
+        "Let this many replicas receive client requests and fire timers.", "COUNT", "Cluster", common=True,
+        least=1)] = 2
+    commands: Annotated[int, Setting(
+        "Submit this many commands, all on one key and each from its own client.", "COUNT", "Load", common=True,
+        least=1)] = 2
+    reads: Annotated[int, Setting("Set how many of the commands are reads.", "COUNT", "Load", least=0)] = 0
+    """The other commands are swaps: writes that return the previous value, which reveals the execution order."""
+    requests: Annotated[Literal["spread", "anywhere"], Setting(
+        "Assign commands to proposers round-robin, or let every command reach any number of proposers.", "", "Load",
+    )] = "spread"
+    """The second models retries. Each incarnation of a proposer receives a command at most once."""
+    ballots: Annotated[int, Setting(
+        "Limit the total number of ballots; in Raft, the highest term.", "COUNT", common=True, least=1)] = 2
+    """Steps that would exceed the limit are pruned. EPaxos ballots of round 0 do not count."""
+    rounds: Annotated[int | None, Setting(
+        "Limit the round number of each (round, replica) ballot.", "COUNT", least=1, default_text="--ballots")] = None
+    crashes: Annotated[int, Setting(
+        "Allow this many crashes in total, each followed by a restart.", "COUNT", "Faults", common=True, least=0)] = 0
+    damages: Annotated[int, Setting(
+        "Allow this many of the crashes to erase the disk or corrupt a record.", "COUNT", "Faults", least=0)] = 0
+    orders: Annotated[tuple[str, ...], Setting(
+        "Allow a leadership transfer (hand-over:REPLICA) or a membership change (members:REPLICA,...) to be requested "
+        "once, at any replica (repeatable).", "ORDER", "Faults", repeated="order")] = ()
+    timeouts: Annotated[int | None, Setting(
+        "Limit the total number of timeouts.", "COUNT", least=0, default_text="unlimited")] = None
+    timers: Annotated[tuple[str, ...], Setting("Let only this timer fire (repeatable).", "NAME", repeated="timer")] = ()
+    first_leader: Annotated[int | None, Setting(
+        "Make this replica campaign at startup.", "REPLICA", default_text="wait for an election timeout")] = None
+    own_messages: Annotated[Literal["at-once", "network"], Setting(
+        "Deliver self-addressed messages immediately, or through the unreliable network.")] = "at-once"
+    lost: Annotated[tuple[str, ...], Setting(
+        "Drop every message of this type (repeatable).", "MESSAGE", "Faults", repeated="lost")] = ()
+    depth: Annotated[int | None, Setting("Limit the number of steps in an execution.", "COUNT", least=1)] = None
+    states: Annotated[int, Setting(
+        "Stop after about this many distinct states.", "COUNT", common=True, least=1)] = 5_000_000
     """The breadth-first search stops at the first depth at which it has visited this many states (about 80 bytes each).
     It stops earlier if completing the next depth would exceed four times this limit."""
+    # fmt: on
 
     def validate(self) -> None:
         """Raise ``ConfigError`` if a bound is invalid."""
-        at_least(
-            1, replicas=self.replicas, proposers=self.proposers, commands=self.commands, ballots=self.ballots,
-            rounds=self.rounds, depth=self.depth, states=self.states,
-        )  # fmt: skip
-        at_least(0, crashes=self.crashes, damages=self.damages, reads=self.reads, timeouts=self.timeouts)
+        super().validate()
         if self.damages > self.crashes:
             raise ConfigError(f"--damages {self.damages}: each needs a crash, but --crashes is {self.crashes}")
         self.make_orders()
@@ -105,6 +110,37 @@ class Bounds(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
         """The highest round that a message may carry. The default is ``ballots``, because each new ballot raises the
         round by at most one."""
         return self.ballots if self.rounds is None else self.rounds
+
+
+class Exploration(Bounds, frozen=True, kw_only=True):
+    """The settings of ``explore``: the bounds, and how to search within them."""
+
+    # fmt: off
+    after: Annotated[str | None, Setting(
+        "Start from the end of a trace, or after its first STEPS steps.", "FILE[:STEPS]", accepts="str | Path")] = None
+    runs: Annotated[int | None, Setting(
+        "Take this many random walks instead of searching exhaustively.", "COUNT", "Runs", common=True, least=1)] = None
+    steps: Annotated[int, Setting("Limit the length of a random walk.", "COUNT", "Runs")] = 200
+    seed: Annotated[int, Setting("Set the seed of the random walks.", "SEED", "Runs")] = 1
+    jobs: Annotated[int, shared.JOBS] = 0
+    properties: Annotated[tuple[str, ...], Setting(
+        "Check only this invariant or reachability property (repeatable). Selecting an invariant does not disable the "
+        "reachability checks, and vice versa.", "NAME", repeated="property")] = ()
+    options: Annotated[dict[str, Any], shared.OPTIONS] = msgspec.field(default_factory=dict)
+    trace: Annotated[str | None, Setting(
+        "Write the counterexample to FILE.", "FILE", "Output", common=True, accepts="str | Path",
+        default_text="results/runs/traces/PROTOCOL-PROPERTY.json")] = None
+    draw: Annotated[bool, Setting(
+        "Write a space-time diagram (SVG and PNG) next to the trace.", "", "Output", common=True)] = False
+    # fmt: on
+
+    @property
+    def bounds(self) -> Bounds:
+        return Bounds(**{name: getattr(self, name) for name in Bounds.__struct_fields__})
+
+    def validate(self) -> None:
+        """Check only the ranges. The search compares the bounds with each other, since ``after`` can change them."""
+        Config.validate(self)
 
 
 def round_of(message: Message) -> int:

@@ -179,7 +179,10 @@ NAMES: Final = {
     "cli.liveness": {name: f"api.livelocks:{name}" for name in ("NEVER", "EVENTUALLY", "LASSO_FILES")},
     "cli.compare": {"run": "cli.former:compare"},
     "cli.failover": {"run": "cli.former:failover"},
-    "cli.options": {"span_ms": "experiments.config.flag_values:range_ms"},
+    "cli.options": {
+        "process_option": "cli.former:process_option",
+        "span_ms": "experiments.config.flag_values:range_ms",
+    },
     "cli.run": {"run_file": "cli.former:run_file"},
     "cli.running": {"tell": "run_benchmark", "tell_verdicts": "print_verdicts", "line_a_minute": "log_progress"},
     "cli.study": {"run": "cli.former:study", "MAX_PRINTED": "report.study.sections:MAX_PRINTED"},
@@ -199,6 +202,7 @@ NAMES: Final = {
         "FORMAT": "experiments.runs.run_folder:FORMAT",
         "FAILURES": "experiments.runs.tables:FAILURES",
     },
+    "experiments.config.command_line": _split_off("api.former_settings", "defaults"),
     "experiments.config.resolve": {
         "Contestant": "ProtocolEntry",
         "check_orders": "check_admin_commands",
@@ -209,12 +213,17 @@ NAMES: Final = {
         "LONGEST_NAME": "MAX_NAME",
         "plain": "contract.errors:readable_error",
     },
+    "experiments.config.setting_names": _split_off(
+        "api.former_settings", "STORED_NAMES SHORTHANDS flag_of stored_form"
+    ),
     "experiments.elections.backoff": {"chance_outbid": "preemption_probability"},
     "experiments.elections.run": {
         **_split_off("experiments.metrics.intervals", "quantile"),
         **_split_off("experiments.elections.tables", "QUANTILES"),
         "Outcome": "ElectionsResult",
-        **_split_off("experiments.elections.settings", "BASIC LOGS SINCE MAX_TRIALS RANGES", MOST_TRIALS="MAX_TRIALS"),
+        **_split_off("experiments.elections.settings", "MAX_TRIALS", MOST_TRIALS="MAX_TRIALS"),
+        **_split_off("experiments.elections.resolve", "BASIC"),
+        **_split_off("api.former_settings", "LOGS SINCE RANGES"),
     },
     "experiments.elections.trial": {"disks_before": "initial_disks", "LEAST_LIMIT_NS": "MIN_LIMIT_NS"},
     "experiments.failover.run": _split_off(
@@ -257,7 +266,7 @@ NAMES: Final = {
     },
     "experiments.runs.measure": {"keep": "run_and_save", "judged": "run_and_check"},
     "experiments.study.dask_executor": {"PATIENCE_S": "CONNECT_TIMEOUT_S"},
-    "experiments.study.grid": {"words": "format_point"},
+    "experiments.study.grid": {"words": "format_point", "FAILOVER_KEYS": "api.former_settings:FAILOVER_KEYS"},
     "experiments.study.run": _split_off("experiments.study.store", "RESULTS StudyFolder write_results unfinished_runs"),
     "experiments.study.spec": _split_off("experiments.study.estimate", "BLOCK_BYTES", try_out="estimate_costs"),
     "experiments.study.tasks": {"ManyElections": "ElectionBatch", "TRIAL_OPERATIONS": "SAMPLE_OPERATIONS"},

@@ -14,10 +14,10 @@ from consensus_bench.experiments.comparison.leader_crash import CRASH_FILES, cra
 from consensus_bench.experiments.comparison.limits import check_measured
 from consensus_bench.experiments.comparison.scorecard import SCORECARD_FILE, write_scorecard
 from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.fields import Config
 from consensus_bench.experiments.config.resolve import Setup, prepare
 from consensus_bench.experiments.config.run_list import Run, plan, size_note
-from consensus_bench.experiments.config.scenario import Scenario, make_scenario, merged, read_toml
-from consensus_bench.experiments.config.setting_names import stored_form
+from consensus_bench.experiments.config.scenario import Scenario, merged, read_toml
 from consensus_bench.experiments.metrics.intervals import more_seeds, runs_for
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import Job, Notify, run_scenario, run_tasks
@@ -34,6 +34,7 @@ from consensus_bench.experiments.throughput.tasks import Search, do_task, scorec
 FILES: Final = (*COMPARE_FILES, *CAPACITY_FILES, *CRASH_FILES, SCORECARD_FILE)
 _SPEC_CONVERTERS: Final[dict[str, Callable[[Any], str]]] = {
     "protocols": spec_of,
+    "protocol": spec_of,
     "processes": process_spec,
     "process": process_spec,
 }
@@ -51,13 +52,13 @@ def compare(
 def _scenario(scenario: Scenario | Path | str | None, changes: dict[str, Any], where: str) -> Scenario:
     base: dict[str, Any] = {}
     if isinstance(scenario, Scenario):
-        base = {**scenario.identity(), "jobs": scenario.jobs, "out": scenario.out}
+        base = scenario.as_data()
     elif scenario is not None:
         base = read_toml(Path(scenario))
-    return make_scenario(merged(base, as_data(changes)), where)
+    return Scenario.of(merged(base, as_data(changes)), where)
 
 
-def as_data(changes: dict[str, Any]) -> dict[str, Any]:
+def as_data(changes: dict[str, Any], kind: type[Config] = Scenario) -> dict[str, Any]:
     """Convert keyword arguments to scenario data. Protocol classes and process functions become ``FILE.py:NAME``."""
     data = {}
     for key, value in changes.items():
@@ -67,7 +68,7 @@ def as_data(changes: dict[str, Any]) -> dict[str, Any]:
             data[key] = str(value) if isinstance(value, Path) else msgspec.to_builtins(value)
         except TypeError:
             raise ConfigError(f"{key} = {value!r}: a setting cannot have this type") from None
-    return stored_form(data)
+    return kind.stored(data)
 
 
 def plan_comparison(scenario: Scenario, where: str, notify: Notify) -> Job:

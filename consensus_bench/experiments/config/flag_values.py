@@ -80,8 +80,30 @@ def pairs(name: str, lines: str | Iterable[str], form: str) -> dict[str, str]:
     return found
 
 
+def assignments(name: str, value: object) -> list[str]:
+    """Return ``NAME=VALUE`` lines, given as such or as a table. TOML reads ``raft.p99_ms = 300`` as a nested table."""
+    if isinstance(value, Mapping):
+        return [
+            line
+            for key, item in value.items()
+            for line in (
+                [f"{key}.{inner}" for inner in assignments(name, item)]
+                if isinstance(item, Mapping)
+                else [f"{key}={','.join(map(str, item)) if isinstance(item, list | tuple) else item}"]
+            )
+        ]
+    if not isinstance(value, list | tuple) or not all(isinstance(line, str) for line in value):
+        raise ConfigError(f'{name} = {value!r}: expected a list of "NAME=VALUE" strings')
+    return list(value)
+
+
 _LISTS = ("workload.operation_map", "workload.site_map", "workload.row_filter")
 """Repeating one of these settings adds to it. Any other keeps its last value."""
+
+
+def split_target(target: str) -> tuple[str, str, str]:
+    """Split ``TABLE.KEY`` like ``str.partition``. Protocol labels and the keys of a profile may contain dots."""
+    return target.partition(".") if target.startswith("profile.") else target.rpartition(".")
 
 
 def option_tables(lines: str | Iterable[str]) -> dict[str, dict[str, str]]:
@@ -89,7 +111,7 @@ def option_tables(lines: str | Iterable[str]) -> dict[str, dict[str, str]]:
     tables: dict[str, dict[str, str]] = {}
     for line in repeated(lines):
         target, equals, value = str(line).partition("=")
-        protocol, dot, option = target.rpartition(".")
+        protocol, dot, option = split_target(target)
         if not (equals and option) or (dot and not protocol):
             raise ConfigError(
                 f"--set {line}: expected OPTION=VALUE or PROTOCOL.OPTION=VALUE, such as raft.pre_vote=true"

@@ -1,23 +1,27 @@
 """The scenario: every setting that a comparison depends on (docs/scenarios.md).
 
-Flags, keywords and TOML files all produce this structure. ``jobs`` and ``out`` do not affect the results, so they are
-left out of ``Scenario.identity()``, which decides whether saved results can be reused.
+Flags, keywords and TOML files all produce this structure. ``fields`` explains how a setting is declared.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import cache
 from pathlib import Path
-from typing import Any, ClassVar, Final, Literal, TypeAlias, TypeVar, get_type_hints
+from typing import Annotated, Any, ClassVar, Final, Literal, Self, TypeAlias, TypeVar, get_type_hints
 
 import msgspec
+from msgspec.structs import replace
 
-from consensus_bench.contract import ConfigError, did_you_mean, readable_error
+from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import named_in
+from consensus_bench.experiments.config import flag_values
+from consensus_bench.experiments.config import shared_settings as shared
+from consensus_bench.experiments.config.fields import Config, Setting, as_text
 from consensus_bench.experiments.config.profile_tables import inlined, overridden, parse_profile, resolved
-from consensus_bench.experiments.config.setting_names import SHORTHANDS, STORED_NAMES, stored_form
+from consensus_bench.experiments.config.setting_names import expand_shorthands
+from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY as DEFAULT_TOPOLOGY
 from consensus_bench.experiments.config.toml import load_toml, to_toml
 from consensus_bench.experiments.upgrades.scenarios import (
     check_version,
@@ -31,14 +35,13 @@ from consensus_bench.experiments.workloads.sources import is_workload_file, pars
 from consensus_bench.experiments.workloads.sources import parse_size as parse_size
 from consensus_bench.simulation.faults import AnyFault, Nemesis
 from consensus_bench.simulation.faults.nemesis import parse_nemesis, with_nemesis_kinds
-from consensus_bench.simulation.faults.parsing import parse_faults
+from consensus_bench.simulation.faults.parsing import fault_line, parse_faults
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.simulation.workload import PRESETS, Workload
-from consensus_bench.topology.deployment import split_share
+from consensus_bench.topology.deployment import abbreviate_zones, split_share
 from consensus_bench.topology.matrix import ZONE_RTT_MS
 from consensus_bench.topology.table_format import TableFormat
 
-DEFAULT_TOPOLOGY: Final = "aws-2025"
 DEFAULT_SITES: Final = ("us-east-1", "us-west-2", "eu-west-1", "ap-northeast-1", "ap-southeast-1")
 DEFAULT_SEEDS: Final = 3
 MIN_REPLICAS: Final = 3
@@ -51,58 +54,189 @@ MAX_DURATION_S: Final = 86_400
 Levels: TypeAlias = tuple[float, ...] | Literal["auto"]
 
 
-class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+_NO_SWEEPS: Final = "a study has no sweeps"
+_TIMEOUTS: Final = ("election_timeout_ms", "heartbeat_ms")
+FAULT_TYPES: Final = "Sequence[str | AnyFault | Mapping[str, Any]]"
+
+
+def _parse_kinds(_name: str, text: str) -> list[str]:
+    return [] if text == "safe" else flag_values.listed(text)
+
+
+def _show_sites(sites: tuple[str, ...]) -> str:
+    return as_text(abbreviate_zones(sites))
+
+
+def _show_seeds(seeds: tuple[int, ...]) -> str:
+    return str(len(seeds)) if seeds == tuple(range(1, len(seeds) + 1)) else as_text(seeds)
+
+
+class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The settings of a comparison, under the names that saved files use. docs/scenarios.md describes each one.
 
     Durations are simulated seconds unless the name ends in ``_ms``. Empty ``sites`` select the topology's default
     sites, and empty sweep levels turn that sweep off.
     """
 
+    command: ClassVar[str] = "compare"
     separate_faults: ClassVar[bool] = False
     """Whether each of ``faults`` has its own runs."""
 
-    name: str = "compare"
-    topology: str = DEFAULT_TOPOLOGY
-    table: TableFormat = TableFormat()
-    """Overrides for reading the latency table (docs/input-formats.md)."""
-    sites: tuple[str, ...] = ()
-    client_sites: tuple[str, ...] = ()
-    leader: str = "best"
-    protocols: tuple[str, ...] = ("multi-paxos", "raft", "epaxos")
-    workload: Workload = Workload(swaps=0.5)
-    profile: str | Profile = DEFAULT_PROFILE
+    # fmt: off
+    name: Annotated[str, Setting(
+        "Name the run and its default output folder.", "NAME", "Output", default_text="the command's or file's name",
+        fixed="does not affect a run", always_saved=True)] = "compare"
+    topology: Annotated[str, shared.TOPOLOGY] = DEFAULT_TOPOLOGY
+    table: Annotated[TableFormat, shared.TABLE] = TableFormat()
+    sites: Annotated[tuple[str, ...], Setting(
+        "Place the replicas in these regions or cities; us-east-1:2 means us-east-1a and us-east-1b.",
+        "SITE[:COUNT],...", "Cluster", common=True, parse=flag_values.names, show=_show_sites, always_saved=True)] = ()
+    client_sites: Annotated[tuple[str, ...], Setting(
+        "Place the clients at these sites; Frankfurt=5 gives that site a weight of 5 in averages.",
+        "SITE[:COUNT][=SHARE],...", "Cluster", common=True, aliases=("users",), parse=flag_values.names,
+        show=_show_sites, default_text="the replica sites", always_saved=True)] = ()
+    leader: Annotated[str, Setting(
+        "Choose the initial leader. 'best' minimizes the mean latency, and 'none' starts with an election.",
+        "SITE|best|none", "Cluster", always_saved=True)] = "best"
+    protocols: Annotated[tuple[str, ...], Setting(
+        "Run these protocols. Each is a name or FILE.py:CLASS, optionally preceded by LABEL=.", "NAME,...", "Protocols",
+        common=True, aliases=("protocol",), accepts="Sequence[str | type[Replica]]", parse=flag_values.names,
+        fixed="every protocol runs at every combination; list them with --protocols", always_saved=True,
+    )] = shared.DEFAULT_PROTOCOLS
+    workload: Annotated[Workload, Setting(
+        "Use a built-in workload, a trace (CSV or Parquet) or a YCSB properties file (docs/workloads.md). Adjust it "
+        "with --set workload.KEY=VALUE.", "NAME|FILE", "Load", accepts="str | Path | Mapping[str, Any]",
+        default_text="conflict", always_saved=True)] = Workload(swaps=0.5)
+    profile: Annotated[str | Profile, Setting(
+        "Use this hardware profile of CPU, NIC and disk overhead (docs/profiles.md). Adjust it with --set "
+        "profile.KEY=VALUE.", "NAME|FILE", "Cluster", accepts="str | Path | Profile | Mapping[str, Any]",
+        always_saved=True)] = DEFAULT_PROFILE
     # The default of 2% lies between the jitter measured with pings and that measured with HTTP requests. As one-way
     # coefficients of variation, the ICMP pings of aws-2020 give 0.43% (median of 342 pairs; 90th percentile 1.6%), and
     # a log-normal fit to the p50 and p90 of the HTTP requests in aws-2025 gives 4.3% (median pair).
-    jitter: str = "lognormal:0.02"
-    seeds: tuple[int, ...] = tuple(range(1, DEFAULT_SEEDS + 1))
-    precision: float = 0.0
-    """Seeds are added until the confidence interval of each mean latency is within this percentage; 0 adds none."""
-    duration: float = 16.0
-    warmup: float = 1.0
-    client_timeout_ms: float = 10_000.0
-    local_rtt_ms: float = 0.0
-    """The RTT between a client and a replica at the same site. The diagonal of the latency matrix is not used for this,
-    because in aws-2025 it measures HTTP handling rather than the network.
-    """
-    zone_rtt_ms: float = ZONE_RTT_MS
-    load_rates: Levels = "auto"
-    load_duration: float = 2.0
-    conflict_levels: Levels = "auto"
-    conflict_duration: float = 16.0
-    sweep_warmup: float = 0.5
-    sweep_seeds: int = 1
-    options: dict[str, dict[str, Any]] = {}
-    faults: tuple[AnyFault, ...] = ()
-    """Faults injected into every protocol's latency runs (docs/faults.md). Sweeps run without them."""
-    nemesis: Nemesis | None = None
-    """Additional random faults, determined by the seed."""
-    processes: tuple[str, ...] = ()
-    """SimPy processes added to the latency runs, as ``FILE.py:FUNCTION`` or ``module:function`` (docs/processes.md)."""
-    jobs: int = 0
-    """The number of worker processes; 0 means one per CPU."""
-    out: str = ""
-    """The output folder; by default ``results/runs/<time>-<name>``."""
+    jitter: Annotated[str, Setting(
+        "Choose the distribution of message delays; CV is the coefficient of variation.", "none|lognormal:CV|empirical",
+        "Cluster", always_saved=True)] = "lognormal:0.02"
+    seeds: Annotated[tuple[int, ...], Setting(
+        "Run each protocol COUNT times with different seeds, or once per listed seed.", "COUNT|SEED,...", "Runs",
+        common=True, name="runs", accepts="int | Sequence[int]", parse=flag_values.runs,
+        show=_show_seeds, fixed="every combination uses the same seeds; set their number with --runs",
+        always_saved=True)] = tuple(range(1, DEFAULT_SEEDS + 1))
+    precision: Annotated[float, Setting(
+        "Add runs until the confidence interval of each mean latency is within PERCENT of the mean. With 0, no runs "
+        "are added.", "PERCENT", "Runs", accepts="float | str", parse=flag_values.percent,
+        fixed="does not affect a run")] = 0.0
+    duration: Annotated[float, Setting(
+        "Set the simulated time of each run, including the warm-up.", "SECONDS", "Runs", common=True, above=0,
+        most=MAX_DURATION_S, always_saved=True)] = 16.0
+    warmup: Annotated[float, Setting(
+        "Exclude this much simulated time at the start from the measurements.", "SECONDS", "Runs",
+        always_saved=True)] = 1.0
+    client_timeout_ms: Annotated[float, Setting(
+        "Retry a request at another replica after this time.", "MS", "Load", name="client_timeout", least=1, most=1e9,
+        always_saved=True)] = 10_000.0
+    # The diagonal of the latency matrix is not used for this, because in aws-2025 it measures HTTP handling.
+    local_rtt_ms: Annotated[float, Setting(
+        "Set the round-trip time between a client and its local replica.", "MS", "Cluster", name="local_rtt", least=0,
+        most=1000, always_saved=True)] = 0.0
+    zone_rtt_ms: Annotated[float, replace(shared.ZONE_RTT, least=0, most=1000, always_saved=True)] = ZONE_RTT_MS
+    load_rates: Annotated[Levels, Setting(
+        "Sweep over these offered loads. Maximum throughput and downtime are measured only with 'auto'.",
+        "auto|off|OPS,...", "Sweeps", accepts="Sequence[float] | str", parse=flag_values.levels,
+        fixed=f"{_NO_SWEEPS}: vary rate", always_saved=True)] = "auto"
+    load_duration: Annotated[float, Setting(
+        "Set the simulated time per offered load. With --load-rates auto, runs may be shorter.", "SECONDS", "Sweeps",
+        above=0, most=MAX_DURATION_S, fixed=_NO_SWEEPS, always_saved=True)] = 2.0
+    conflict_levels: Annotated[Levels, Setting(
+        "Sweep over these conflict percentages.", "auto|off|PERCENT,...", "Sweeps", accepts="Sequence[float] | str",
+        parse=flag_values.levels, fixed=f"{_NO_SWEEPS}: vary conflict", always_saved=True)] = "auto"
+    conflict_duration: Annotated[float, Setting(
+        "Set the simulated time per conflict level. With --conflict-levels auto, runs may be shorter.", "SECONDS",
+        "Sweeps", above=0, most=MAX_DURATION_S, fixed=_NO_SWEEPS, always_saved=True)] = 16.0
+    sweep_warmup: Annotated[float, Setting(
+        "Set the warm-up time of each sweep run.", "SECONDS", "Sweeps", fixed=_NO_SWEEPS, always_saved=True)] = 0.5
+    sweep_seeds: Annotated[int, Setting(
+        "Set the number of runs per sweep level, up to --runs.", "COUNT", "Sweeps", name="sweep_runs", least=1,
+        most=1000, fixed=_NO_SWEEPS, always_saved=True)] = 1
+    options: Annotated[dict[str, dict[str, Any]], Setting(
+        'Set protocol options, by protocol label. The label "*" applies to every protocol that has the option. Python '
+        "also accepts options without a label, and --set lines.", has_flag=False, accepts=shared.OPTIONS.accepts,
+        fixed="name an option, as in raft.batch_size", always_saved=True)] = msgspec.field(default_factory=dict)
+    faults: Annotated[tuple[AnyFault, ...], Setting(
+        "Inject a fault (repeatable; see docs/faults.md). Sweeps run without it. For example, crash:leader@10+5 "
+        "crashes the leader at 10 s and restarts it 5 s later.", "KIND:TARGET@AT+DURATION", "Faults", common=True,
+        repeated="fault", accepts=FAULT_TYPES, show=fault_line)] = ()
+    nemesis: Annotated[Nemesis | None, Setting(
+        "Inject random faults of these kinds; 'safe' selects kinds that a crash-tolerant protocol must survive. Adjust "
+        "them with --set nemesis.KEY=VALUE.", "safe|KIND,...", "Faults",
+        accepts="str | Sequence[str] | Nemesis | Mapping[str, Any]", parse=_parse_kinds)] = None
+    processes: Annotated[tuple[str, ...], Setting(
+        "Add your own SimPy process (repeatable; see docs/processes.md). Sweeps run without it.", "FILE.py:FUNCTION",
+        "Faults", repeated="process", accepts="Sequence[str | Process]")] = ()
+    jobs: Annotated[int, shared.JOBS] = 0
+    out: Annotated[str, shared.OUT] = ""
+    limits: Annotated[tuple[str, ...], shared.LIMITS] = ()
+
+    shorthands: ClassVar[tuple[Setting, ...]] = (
+        Setting("Run this many clients per site, each with one operation in flight.", "COUNT", "Load", common=True,
+                key="clients", type=int, into="workload.clients"),
+        Setting("Offer this many operations per second in total (open loop). With 0, the load is closed-loop.", "OPS",
+                "Load", key="rate", type=float, into="workload.rate"),
+        replace(shared.CONFLICT, into="workload.conflict"),
+        shared.READ_PERCENT,
+        replace(shared.READ_BY, into="options.*.reads"),
+        replace(shared.SIZE, into="workload.size"),
+        Setting("Set the seed of the first run. With --seed but no --runs, only that seed is run.", "SEED", "Runs",
+                fixed="every combination uses the same seeds; set their number with --runs", key="seed", type=int),
+        Setting("Measure only latency; skip the throughput search, leader crash and sweeps.", "", "Sweeps", common=True,
+                fixed=_NO_SWEEPS, key="no_sweeps", type=bool),
+        replace(shared.OPTIONS, name="set", key="set", aliases=("options", "settings"), parse=flag_values.assignments,
+                fixed="name an option, as in raft.batch_size"),
+        shared.ELECTION_TIMEOUT,
+        shared.HEARTBEAT,
+        *shared.TABLE_KEYS,
+    )
+    # fmt: on
+
+    @classmethod
+    def stored(cls, given: Mapping[str, Any], format_key: Callable[[str], str] = str) -> dict[str, Any]:
+        return expand_shorthands(super().stored(given, format_key), format_key)
+
+    @classmethod
+    def _of(cls, values: dict[str, Any]) -> Self:
+        check_version(values.pop("version", None))
+        _require_tables(defaults := values.pop("defaults", {}), "defaults")
+        _require_tables(options := values.get("options", {}))
+        timeouts = {
+            key: list(value) if type(value) is tuple else value for key, value in values.items() if key in _TIMEOUTS
+        }
+        if timeouts:
+            values = _without(values, timeouts.keys() - set(cls.__struct_fields__))
+            values["options"] = {**options, "*": {**timeouts, **options.get("*", {})}}
+        values["workload"] = parse_workload(values.get("workload", {}))
+        for key, parse in (("profile", parse_profile), ("faults", parse_faults), ("nemesis", parse_nemesis)):
+            if key in values:
+                values[key] = parse(values[key])
+        values.update(_seeds(values.pop("seeds", None), values.pop("seed", None)))
+        for key in ("load_rates", "conflict_levels"):
+            if key in values and values[key] != "auto":
+                values[key] = _given_levels(key, values[key])
+        scenario = cls._converted(values)
+        if scenario.workload.keys == "trace" and "duration" not in values and 0 <= scenario.warmup < MAX_DURATION_S:
+            scenario.workload.validate()
+            scenario = replace(scenario, duration=scenario.trace_duration())
+        scenario.validate()
+        if defaults:
+            scenario = replace(scenario, options=recorded_options(scenario.protocols, scenario.options, defaults))
+        return scenario
+
+    @classmethod
+    def _known_names(cls) -> list[str]:
+        return [*super()._known_names(), *WORKLOAD_KEYS, "version", "defaults"]
+
+    @classmethod
+    def _quoted(cls, setting: Setting, value: str) -> str:
+        return f"{setting.key if setting.key.endswith('_ms') else setting.name} = {value}"  # the key shows the unit
 
     @property
     def shares(self) -> dict[str, float]:
@@ -111,11 +245,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     def identity(self) -> dict[str, Any]:
         """Return the settings that determine the results, as data that TOML can represent."""
-        data = with_nemesis_kinds(msgspec.json.decode(msgspec.json.encode(self)))
-        del data["jobs"], data["out"]
-        for name in ("faults", "nemesis", "processes", "precision", "table"):
-            if getattr(self, name) == getattr(_UNSET, name):
-                del data[name]
+        data = with_nemesis_kinds(super().identity())
         if isinstance(self.profile, Profile):
             data["profile"] = resolved(self.profile)
         data["workload"] = workload_table(self.workload)
@@ -137,9 +267,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
             raise ConfigError(f"name '{self.name}': use letters, digits, '.', '_' and '-' (it names the folder)")
         if len(self.name) > MAX_NAME:
             raise ConfigError(f"name: {len(self.name)} characters are too many; the limit is {MAX_NAME}")
-        _check_positive(self, ("duration", "load_duration", "conflict_duration"), MAX_DURATION_S)
-        if not 1 <= self.client_timeout_ms <= 1e9:
-            raise ConfigError(f"client_timeout_ms = {self.client_timeout_ms:g}: must be between 1 and 1e+09")
+        super().validate()
         for length in ("duration", "load_duration", "conflict_duration"):
             start = "warmup" if length == "duration" else "sweep_warmup"
             if not 0 <= getattr(self, start) < getattr(self, length):
@@ -147,19 +275,12 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
                     f"{start} = {getattr(self, start):g}: must be at least 0 and below {length} "
                     f"({getattr(self, length):g} s)"
                 )
-        for key in ("local_rtt_ms", "zone_rtt_ms"):
-            if not 0 <= getattr(self, key) <= 1000:
-                raise ConfigError(f"{key} = {getattr(self, key):g}: must be between 0 and 1000")
         if not self.seeds or len(set(self.seeds)) < len(self.seeds) or min(self.seeds) < 0:
             raise ConfigError(f"seeds = {list(self.seeds)}: expected one or more distinct, non-negative seeds")
         if max(self.seeds) > MAX_SEED:
             raise ConfigError(f"seeds: {max(self.seeds)} is too large: must be at most {MAX_SEED}")
         if not (self.precision == 0 or 0.01 <= self.precision <= 100):
             raise ConfigError(f"precision = {self.precision:g}: must be 0 (off) or between 0.01 and 100 percent")
-        if not 1 <= self.sweep_seeds <= 1000:
-            raise ConfigError(f"sweep_runs = {self.sweep_seeds}: must be between 1 and 1000")
-        if not 0 <= self.jobs <= 1024:
-            raise ConfigError(f"jobs = {self.jobs}: must be between 1 and 1024, or 0 for one per CPU")
         _check_levels("load_rates", self.load_rates, 1e-3, 1e7)
         _check_levels("conflict_levels", self.conflict_levels, 0, 100)
         if self.conflict_levels not in ((), "auto") and self.workload.keys != "conflict":
@@ -168,15 +289,6 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
                 "omit the levels or choose the workload 'conflict'"
             )
         self.workload.validate()
-
-
-_UNSET: Final = Scenario()
-
-
-def _check_positive(scenario: Scenario, names: Iterable[str], maximum: float) -> None:
-    for name in names:
-        if not 0 < getattr(scenario, name) <= maximum:
-            raise ConfigError(f"{name} = {getattr(scenario, name):g}: must be above 0 and at most {maximum:g}")
 
 
 def _check_levels(name: str, levels: Levels, low: float, high: float) -> None:
@@ -191,7 +303,7 @@ def _check_levels(name: str, levels: Levels, low: float, high: float) -> None:
 
 S = TypeVar("S", bound=Scenario)
 
-_NESTED: Final = ("workload", "options", "nemesis", "table")
+_NESTED: Final = ("workload", "options", "nemesis", "table", "vary")
 
 
 type_hints = cache(get_type_hints)
@@ -205,45 +317,12 @@ def make_scenario(data: Mapping[str, Any], where: str = "") -> Scenario:
 
 def make_scenario_of(kind: type[S], data: Mapping[str, Any], where: str = "") -> S:
     """Like ``make_scenario``, for a subclass of ``Scenario``."""
-    prefix = f"{where}: " if where else ""
-    try:
-        values = stored_form(data)
-        values.pop("limits", None)  # pass/fail thresholds, which the API checks after the run
-        if values.get("kind") == "compare":
-            del values["kind"]
-        check_version(values.pop("version", None))
-        defaults = values.pop("defaults", {})
-        _require_tables(defaults, "defaults")
-        _reject_unknown_keys(values, kind)
-        values["workload"] = parse_workload(values.get("workload", {}))
-        if "profile" in values:
-            values["profile"] = parse_profile(values["profile"])
-        if "faults" in values:
-            values["faults"] = parse_faults(values["faults"])
-        values["nemesis"] = parse_nemesis(values.get("nemesis"))
-        _require_tables(values.get("options", {}))
-        values.update(_seeds(values.pop("seeds", None), values.pop("seed", None)))
-        for key in ("load_rates", "conflict_levels"):
-            if key in values and values[key] != "auto":
-                values[key] = _given_levels(key, values[key])
-        scenario = msgspec.convert(values, kind, from_attributes=True)
-        if scenario.workload.keys == "trace" and "duration" not in values and 0 <= scenario.warmup < MAX_DURATION_S:
-            scenario.workload.validate()
-            scenario = msgspec.structs.replace(scenario, duration=scenario.trace_duration())
-        scenario.validate()
-        if defaults:
-            options = recorded_options(scenario.protocols, scenario.options, defaults)
-            scenario = msgspec.structs.replace(scenario, options=options)
-    except msgspec.ValidationError as error:
-        raise ConfigError(f"{prefix}{readable_error(error)}") from error
-    except ConfigError as error:
-        raise ConfigError(f"{prefix}{error}") from error
-    return scenario
+    return kind.of(kind.stored(data), where)
 
 
 def load_scenario(path: Path) -> Scenario:
     """Load a scenario from a TOML file. A ``ConfigError`` names the file and the offending line or key."""
-    return make_scenario(read_toml(path), f"scenario {path}")
+    return Scenario.of(read_toml(path), f"scenario {path}")
 
 
 def scenario_toml(data: Mapping[str, Any]) -> str:
@@ -254,11 +333,15 @@ def scenario_toml(data: Mapping[str, Any]) -> str:
     return to_toml(versioned(with_nemesis_kinds(data), data.get("protocols", Scenario().protocols)))
 
 
-def read_toml(path: Path, note: Callable[[str], None] = print_note) -> dict[str, Any]:
+def read_toml(
+    path: Path,
+    note: Callable[[str], None] = print_note,
+    kind_of: Callable[[Mapping[str, Any]], type[Config]] = lambda _: Scenario,
+) -> dict[str, Any]:
     """Read a scenario file and upgrade it to the current format. Relative paths are tried in its folder first.
 
     ``note`` receives a message if the file has no version and its meaning depends on the release, or if it lacks the
-    nemesis of the run that saved it.
+    nemesis of the run that saved it. ``kind_of`` selects the settings that the file's keys refer to.
     """
     if not path.exists():
         raise ConfigError(f"scenario {path}: there is no such file")
@@ -269,7 +352,10 @@ def read_toml(path: Path, note: Callable[[str], None] = print_note) -> dict[str,
     try:
         for key in ("options", "defaults"):
             _require_tables(data.get(key, {}), key)
-        data, notes = upgrade_scenario(stored_form(data), path, Scenario().protocols)
+        kind, version = kind_of(data), data.get("version")
+        data, notes = upgrade_scenario(kind.stored(data), path, shared.DEFAULT_PROTOCOLS)
+        if version or "defaults" in data:  # a handwritten file without a version gets the current defaults
+            data = kind.with_former_values(data, version or 1)
         if "profile" in data:
             data["profile"] = inlined(data["profile"], path.parent)
     except ConfigError as error:
@@ -283,9 +369,11 @@ def read_toml(path: Path, note: Callable[[str], None] = print_note) -> dict[str,
 def resolve_paths(data: dict[str, Any], path: Path) -> dict[str, Any]:
     """Resolve the files that a scenario names against the folder of ``path``."""
     folder = path.parent
+    if isinstance(data.get("protocol"), str):
+        data["protocol"] = [data["protocol"]]
     if isinstance(data.get("topology"), str):
         data["topology"] = _from_folder(folder, data["topology"])
-    for key in ("protocols", "processes"):
+    for key in ("protocols", "protocol", "processes"):
         if isinstance(data.get(key), list):
             data[key] = [_spec_from_folder(folder, spec) if isinstance(spec, str) else spec for spec in data[key]]
             named_in(path, data[key])
@@ -326,14 +414,6 @@ def _given_levels(key: str, given: Any) -> tuple[float, ...]:
         return msgspec.convert(given, tuple[float, ...])
     except msgspec.ValidationError:
         raise ConfigError(f'{key} = {given!r}: expected "auto", "off" or numbers such as [10, 100]') from None
-
-
-def _reject_unknown_keys(data: Mapping[str, Any], kind: type[Scenario]) -> None:
-    names = (*kind.__struct_fields__, "seed", "version", "defaults")
-    for key in data:
-        if key not in names:
-            known = {*names, *SHORTHANDS, *(name for name, stored in STORED_NAMES.items() if stored in names)}
-            raise ConfigError(f"key '{key}' is unknown{did_you_mean(key, sorted(known), '; see docs/scenarios.md')}")
 
 
 def _seeds(given: Any, first: Any) -> dict[str, Any]:

@@ -11,10 +11,11 @@ from typing import Final
 import msgspec
 
 from consensus_bench.contract.registry import display_name
+from consensus_bench.experiments.elections.resolve import Prepared as Prepared
+from consensus_bench.experiments.elections.resolve import prepare as prepare
+from consensus_bench.experiments.elections.resolve import scenario_text
 from consensus_bench.experiments.elections.settings import Elections as Elections
-from consensus_bench.experiments.elections.settings import Prepared as Prepared
-from consensus_bench.experiments.elections.settings import command_line, scenario_text
-from consensus_bench.experiments.elections.settings import prepare as prepare
+from consensus_bench.experiments.elections.settings import command_line
 from consensus_bench.experiments.elections.tables import read_elections, summary, write_elections
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import Job, Notify, run_tasks

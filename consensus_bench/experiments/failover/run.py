@@ -9,7 +9,7 @@ import msgspec
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.failover.scenario import KIND, Failover, prepare_failover
+from consensus_bench.experiments.failover.scenario import KIND, Failover, resolve_failover
 from consensus_bench.experiments.failover.tables import measured_trials, write_failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, do_trial, trials
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
@@ -26,7 +26,7 @@ from consensus_bench.experiments.runs.runner import Progress, Work, load_results
 
 def plan_failover(scenario: Failover, where: str, _notify: Notify) -> Job:
     """Resolve the scenario."""
-    setup = prepare_failover({**scenario.identity(), "jobs": scenario.jobs, "out": scenario.out}, where)
+    setup = resolve_failover(scenario, where)
     return Job([entry.label for entry in setup.entries], partial(run_failover, setup))
 
 

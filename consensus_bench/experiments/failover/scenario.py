@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, ClassVar, Final
+from typing import Annotated, Any, ClassVar, Final, Self
 
 import msgspec
+from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config import flag_values
+from consensus_bench.experiments.config import shared_settings as shared
+from consensus_bench.experiments.config.fields import Setting
 from consensus_bench.experiments.config.resolve import Setup, check_admin_commands, prepare
-from consensus_bench.experiments.config.scenario import Scenario, make_scenario_of
+from consensus_bench.experiments.config.scenario import FAULT_TYPES, Scenario, make_scenario_of
 from consensus_bench.experiments.metrics.latency import NS_PER_S
 from consensus_bench.experiments.workloads.sources import trace_end_s, with_default_clients
 from consensus_bench.simulation.faults import AnyFault, Fault
@@ -28,15 +32,29 @@ CLIENTS: Final = 4
 """The default number of clients per site. The load is low so that queueing does not mask the fault."""
 
 
+def _parse_reroute(name: str, value: Any) -> Any:
+    is_lines = isinstance(value, list | tuple)
+    return flag_values.pairs(name, value, "SITE=SITE, such as Virginia=Dublin") if is_lines else value
+
+
 class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A failover scenario, with one trial per seed, fault and protocol.
+    """A failover scenario, with one trial per seed, fault and protocol."""
 
-    ``at`` is the default start time of a fault and ``restart_after`` its default duration, both in simulated seconds.
-    ``election_timeout_ms`` and ``heartbeat_ms`` are defaults for all protocols. ``reroute`` maps a client site to the
-    site of the replica that its clients fail over to. By default, they use the next nearest replica.
-    """
-
+    command: ClassVar[str] = KIND
     separate_faults: ClassVar[bool] = True
+    unsupported: ClassVar[Mapping[str, str]] = {
+        "nemesis": "failover measures a single fault; use `consensus-bench soak` for random faults",
+        "processes": "failover measures a single fault; run processes with compare or study",
+        "precision": "not supported by failover; set the number of trials with --runs",
+        **dict.fromkeys(("load_rates", "conflict_levels"), "failover has no sweeps"),
+    }
+    unused: ClassVar[tuple[str, ...]] = (
+        "load_duration",
+        "conflict_duration",
+        "sweep_warmup",
+        "sweep_seeds",
+        "no_sweeps",
+    )
 
     name: str = "failover"
     workload: Workload = Workload(swaps=0.5, clients=CLIENTS)
@@ -46,17 +64,31 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
     load_rates: tuple[float, ...] = ()
     conflict_levels: tuple[float, ...] = ()
     faults: tuple[AnyFault, ...] = (Crash(target="leader"),)
-    background: tuple[AnyFault, ...] = ()
-    """Additional faults in every trial, such as lossy links. By default they last for the whole trial."""
-    at: float = 5.0
-    restart_after: float | None = None
-    election_timeout_ms: tuple[float, float] | None = None
-    heartbeat_ms: float | None = None
-    reroute: dict[str, str] = msgspec.field(default_factory=dict)
+    # fmt: off
+    background: Annotated[tuple[AnyFault, ...], Setting(
+        "Add a fault that lasts for the whole run, such as lossy-link:all,rate=0.01 (repeatable).", "KIND:TARGET",
+        "Faults", repeated="background", accepts=FAULT_TYPES, show=fault_line, always_saved=True)] = ()
+    at: Annotated[float, Setting(
+        "Start the fault at this simulated time, unless it has its own start time.", "SECONDS", "Faults",
+        always_saved=True)] = 5.0
+    restart_after: Annotated[float | None, Setting(
+        "End the fault this long after it starts, unless it has its own duration.", "SECONDS", "Faults",
+        default_text="never")] = None
+    election_timeout_ms: Annotated[tuple[float, float] | None, replace(shared.ELECTION_TIMEOUT, common=True)] = None
+    heartbeat_ms: Annotated[float | None, shared.HEARTBEAT] = None
+    reroute: Annotated[dict[str, str], Setting(
+        "Make clients at the first site retry at the second site (repeatable).", "SITE=SITE", "Faults",
+        repeated="reroute", parse=_parse_reroute, default_text="the nearest other replica", always_saved=True,
+    )] = msgspec.field(default_factory=dict)
+    # fmt: on
 
-    def identity(self) -> dict[str, Any]:
-        """Return the settings that determine the results, omitting those that are None."""
-        return {key: value for key, value in super().identity().items() if value is not None}
+    @classmethod
+    def _of(cls, values: dict[str, Any]) -> Self:
+        """A fault's start time defaults to ``at``, and its duration to ``restart_after``."""
+        values["background"] = [_from_the_start(fault) for fault in parse_faults(values.get("background", ()))]
+        values["workload"] = with_default_clients(values.get("workload", {}), CLIENTS)
+        scenario = super()._of(values)
+        return replace(scenario, faults=tuple(_with_default_timing(scenario, fault) for fault in scenario.faults))
 
     def trace_duration(self) -> float:
         """The default ``duration`` if the workload is a trace. A trial replays only the beginning of a long trace."""
@@ -65,14 +97,6 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def validate(self) -> None:
         """Raise ``ConfigError`` for invalid settings."""
         super().validate()
-        if self.nemesis is not None:
-            raise ConfigError("nemesis: failover measures a single fault; use `consensus-bench soak` for random faults")
-        if self.processes:
-            raise ConfigError("processes: failover measures a single fault; run processes with compare or study")
-        if self.precision:
-            raise ConfigError("precision: not supported by failover; set the number of trials with --runs")
-        if self.load_rates or self.conflict_levels:
-            raise ConfigError("load_rates, conflict_levels: failover has no sweeps")
         if not self.faults:
             raise ConfigError("faults: name at least one, as in crash-leader")
         if not self.warmup < self.at < self.duration - 1:
@@ -97,32 +121,17 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 def is_failover(data: Mapping[str, Any]) -> bool:
     """Whether ``data`` is a failover scenario, based on its ``kind`` or on keys that only failover has."""
-    return data.get("kind") == KIND or any(
-        key in Failover.__struct_fields__ and key not in Scenario.__struct_fields__ for key in data
-    )
+    own_keys = set(Failover.__struct_fields__) - set(Scenario.__struct_fields__)
+    return data.get("kind") == KIND or (data.get("kind") != Scenario.command and not own_keys.isdisjoint(data))
 
 
 def make_failover(data: Mapping[str, Any], where: str = "") -> Failover:
-    """Build a validated scenario from plain data.
-
-    ``election_timeout_ms`` and ``heartbeat_ms`` become options of every protocol. A fault's start time defaults to
-    ``at``, and its duration to ``restart_after``.
-    """
-    values = dict(data)
-    if values.pop("kind", KIND) != KIND:
-        raise ConfigError(f'{where + ": " if where else ""}kind = {data["kind"]!r}: must be "{KIND}" here')
-    options = dict(values.get("options", {}))
-    common = {key: values[key] for key in ("election_timeout_ms", "heartbeat_ms") if values.get(key) is not None}
-    values["options"] = {**options, "*": {**common, **options.get("*", {})}}
-    values["background"] = [_from_the_start(fault) for fault in parse_faults(values.get("background", ()))]
-    values["workload"] = with_default_clients(values.get("workload", {}), CLIENTS)
-    scenario = make_scenario_of(Failover, values, where)
-    timed = tuple(_with_default_timing(scenario, fault) for fault in scenario.faults)
-    return msgspec.structs.replace(scenario, faults=timed)
+    """Build a validated scenario from plain data."""
+    return make_scenario_of(Failover, data, where)
 
 
 def _from_the_start(fault: Fault) -> Fault:
-    return fault if fault.at or fault.when else msgspec.structs.replace(fault, at="0 s")
+    return fault if fault.at or fault.when else replace(fault, at="0 s")
 
 
 def _with_default_timing(scenario: Failover, fault: Fault) -> Fault:
@@ -131,7 +140,7 @@ def _with_default_timing(scenario: Failover, fault: Fault) -> Fault:
         changes["at"] = _seconds(scenario.at)
     if scenario.restart_after is not None and not fault.duration and not isinstance(fault, InstantaneousFault):
         changes["duration"] = _seconds(scenario.restart_after)
-    return msgspec.structs.replace(fault, **changes)
+    return replace(fault, **changes)
 
 
 def _seconds(value: float) -> str:
@@ -139,13 +148,18 @@ def _seconds(value: float) -> str:
 
 
 def prepare_failover(data: Mapping[str, Any], where: str = "") -> Setup:
+    """Like ``resolve_failover``, from plain data."""
+    return resolve_failover(make_failover(data, where), where)
+
+
+def resolve_failover(given: Failover, where: str = "") -> Setup:
     """Resolve and validate a failover scenario. Raises ``ConfigError`` for invalid settings."""
-    setup = prepare(make_failover(data, where), where)
+    setup = prepare(given, where)
     scenario = setup.scenario
     assert isinstance(scenario, Failover)
     background = resolve_site_names(scenario.background, setup.topology)
-    scenario = msgspec.structs.replace(scenario, background=background)
-    setup = msgspec.structs.replace(setup, scenario=scenario)
+    scenario = replace(scenario, background=background)
+    setup = replace(setup, scenario=scenario)
     check_faults(scenario.background, setup.sites, setup.client_sites, scenario.duration)
     check_admin_commands(scenario.background, setup.entries)
     reroute_pairs(setup, scenario)

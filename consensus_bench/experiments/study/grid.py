@@ -12,12 +12,21 @@ from typing import Any, Final, TypeAlias
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol
+from consensus_bench.experiments.config.fields import Config
+from consensus_bench.experiments.config.flag_values import split_target
 from consensus_bench.experiments.config.profile_tables import COST_KEYS, rebased
 from consensus_bench.experiments.config.resolve import Setup, prepare, split_entry, topology_of
-from consensus_bench.experiments.config.scenario import WORKLOAD_KEYS, Scenario, make_scenario, merged, parse_size
-from consensus_bench.experiments.config.setting_names import STORED_NAMES
-from consensus_bench.experiments.failover.scenario import is_failover, prepare_failover
+from consensus_bench.experiments.config.scenario import (
+    FAULT_TYPES,
+    WORKLOAD_KEYS,
+    Scenario,
+    merged,
+    parse_size,
+)
+from consensus_bench.experiments.failover.scenario import Failover, is_failover, resolve_failover
 from consensus_bench.experiments.study.replica_counts import sites_for
+from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
+from consensus_bench.experiments.study.settings import parse_lines as parse_lines
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.topology import load_topology
 
@@ -27,48 +36,8 @@ Point: TypeAlias = dict[str, Value]
 
 MAX_POINTS: Final = 100_000
 NO_SWEEPS: Final = {"load_rates": (), "conflict_levels": ()}
-FAILOVER_KEYS: Final = ("at", "restart_after", "background")
-"""The additional settings that a failover study can vary."""
-_LISTS: Final = (
-    "sites", "client_sites", "faults", "background", "nemesis", "kinds", "election_timeout_ms", "backoff_ms",
-    "election_timeout", "vote_write", "candidate_write",
-)  # fmt: skip
-"""Settings whose values contain commas. ``--vary`` separates their values with semicolons: "150,300;500,1000"."""
-_CANNOT_VARY: Final = {
-    "protocols": "every protocol runs at every combination; list them with --protocols",
-    "seeds": "every combination uses the same seeds; set their number with --runs",
-    "precision": "does not affect a run",
-    "name": "does not affect a run",
-    "jobs": "does not affect a run",
-    "table": "only controls how the latency file is read",
-    "out": "a study has one folder",
-    "limits": "a study does not check limits",
-    "sweep_seeds": "a study has no sweeps",
-    "load_rates": "a study has no sweeps: vary rate",
-    "conflict_levels": "a study has no sweeps: vary conflict",
-}
-_OTHER_NAMES: Final = {**STORED_NAMES, "workload": "preset", "seed": "seeds", "read_percent": "reads"}
-"""The scenario key of each setting that is stored under another name."""
-_SETTABLE: Final = tuple(
-    name
-    for name in Scenario.__struct_fields__
-    if name not in _CANNOT_VARY
-    and name not in ("workload", "options")
-    and not name.startswith(("load_", "conflict_", "sweep_"))
-)
-
-
-def parse_lines(lines: Iterable[str]) -> dict[str, str]:
-    """Split ``--vary KEY=VALUES`` arguments into a dict."""
-    found: dict[str, str] = {}
-    for line in lines:
-        key, equals, text = (part.strip() for part in line.partition("="))
-        if not (key and equals and text):
-            raise ConfigError(f"--vary {line}: write KEY=VALUES, as in clients=1,10,100 or conflict=0:50:10")
-        if key in found:
-            raise ConfigError(f"--vary {line}: {key} is already varied; give all its values at once")
-        found[key] = text
-    return found
+_COMMA_OPTIONS: Final = ("kinds", "backoff_ms")
+"""Options whose values contain commas. ``--vary`` separates such values with semicolons: "150,300;500,1000"."""
 
 
 def parse_vary(given: Any) -> dict[str, tuple[Value, ...]]:
@@ -93,8 +62,7 @@ def _values(key: str, given: Any) -> tuple[Value, ...]:
         items = [_text(value) for value in given]
     else:
         text = _text(given)
-        name = key.rpartition(".")[2]
-        separator = ";" if ";" in text or _OTHER_NAMES.get(name, name) in _LISTS else ","
+        separator = ";" if ";" in text or _has_commas(key.rpartition(".")[2]) else ","
         items = [word.strip() for word in text.split(separator) if word.strip()]
     values = [value for word in items for value in _range(key, word) or [_value(word)]]
     if key in ("size", "workload.size"):
@@ -106,6 +74,11 @@ def _values(key: str, given: Any) -> tuple[Value, ...]:
         if count > 1:
             raise ConfigError(f"vary {key}: {_text(value)} is given twice")
     return tuple(values)
+
+
+def _has_commas(name: str) -> bool:
+    setting = StudyOptions.setting(name)
+    return name in _COMMA_OPTIONS or bool(setting and ("," in setting.unit or setting.accepts == FAULT_TYPES))
 
 
 def _same_type(values: list[Value]) -> list[Value]:
@@ -200,18 +173,20 @@ def setups(
     data: Mapping[str, Any],
     points: Iterable[Point],
     where: str = "",
-    make: Callable[[Mapping[str, Any], str], Scenario] = make_scenario,
+    make: Callable[[Mapping[str, Any], str], Scenario] = Scenario.of,
 ) -> Iterator[tuple[Point, Setup]]:
     """Yield each point with the ``Setup`` that results from applying its values to the scenario ``data``.
 
     Raises ``ConfigError`` naming the invalid key or combination.
     """
     options = _options(data)
+    is_trial = is_failover({key: value for key, value in data.items() if key not in Scenario.declared()})
+    kind = Failover if is_trial else SETTINGS.get(data.get("kind", ""), Scenario)
     known: set[str] = set()
     load = cache(load_topology)
     for point in points:
         for key in point.keys() - known:
-            _check_key(key, options, FAILOVER_KEYS if is_failover(data) else ())
+            _check_key(key, options, kind)
             known.add(key)
         changed: dict[str, Any] = {**data, **NO_SWEEPS}
         error_prefix = f"{where}: " * bool(where) + f"at {format_point(point)}"
@@ -219,14 +194,14 @@ def setups(
             changed["profile"] = rebased(data.get("profile"), point["profile"])
         for key, value in point.items():
             if key not in ("profile", "replicas"):
-                changed = merged(changed, _change(key, value))
+                changed = merged(changed, _change(key, value, kind))
         if "replicas" in point:
-            cluster = make_scenario(
+            cluster = Scenario.of(
                 {key: changed[key] for key in ("topology", "table", "sites") if key in changed}, error_prefix
             )
             changed["sites"] = sites_for(point["replicas"], topology_of(cluster, load), cluster.sites)
-        if is_failover(data):
-            yield point, prepare_failover(changed, error_prefix)
+        if is_trial:
+            yield point, resolve_failover(Failover.of(changed, error_prefix), error_prefix)
         else:
             yield point, prepare(make(changed, error_prefix), error_prefix, load)
 
@@ -245,40 +220,29 @@ def _options(data: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
     return found
 
 
-def _check_key(key: str, options: Mapping[str, tuple[str, ...]], extra_keys: Sequence[str]) -> None:
+def _check_key(key: str, options: Mapping[str, tuple[str, ...]], kind: type[Config]) -> None:
     """Raise ``ConfigError`` unless ``key`` is a setting that can be varied."""
-    name = _OTHER_NAMES.get(key, key)
-    if name in _CANNOT_VARY:
-        raise ConfigError(f"vary {key}: {_CANNOT_VARY[name]}")
+    if (setting := kind.setting(key)) and setting.fixed:
+        raise ConfigError(f"vary {key}: {setting.fixed}")
     tables = {**options, "workload": WORKLOAD_KEYS, "nemesis": Nemesis.__struct_fields__, "profile": COST_KEYS}
-    settings = [f"{table}.{option}" for table, names in tables.items() for option in names]
+    dotted = [f"{table}.{option}" for table, names in tables.items() for option in names]
     option_names = [option for names in options.values() for option in names]
-    plain = [*_SETTABLE, "replicas", *extra_keys, *WORKLOAD_KEYS, *_OTHER_NAMES, *option_names]
-    if name not in plain and name not in settings:
-        known = settings if "." in key else plain
+    plain = [*(each.name for each in kind.offered() if not each.fixed), "replicas", *WORKLOAD_KEYS, *option_names]
+    if not (setting or key in plain or key in dotted or key.startswith("profile.sites.")):
+        known = dotted if "." in key else plain
         hint = did_you_mean(key, known, "; see the flags of `consensus-bench study --help` and `consensus-bench list`")
         raise ConfigError(f"vary {key}: no such setting{hint}")
 
 
-def _change(key: str, value: Value) -> dict[str, Any]:
+def _change(key: str, value: Value, kind: type[Config]) -> dict[str, Any]:
     """Return the scenario data that sets ``key`` to ``value``."""
-    name = _OTHER_NAMES.get(key, key)
-    table, dot, option = name.rpartition(".")
+    table, dot, option = split_target(key)
     if dot:
         change = {table: {option: value}}
         return change if table in ("workload", "nemesis", "profile") else {"options": change}
-    if name in WORKLOAD_KEYS:
-        return {"workload": {name: value / 100 if key == "read_percent" and not isinstance(value, str) else value}}
-    if name not in (*_SETTABLE, *FAILOVER_KEYS):
-        return {"options": {"*": {name: value}}}
-    text = _text(value)
-    listed = [word.strip() for word in text.split(",")]
-    changes: dict[str, Any] = {
-        "sites": listed,
-        "client_sites": listed,
-        "faults": [] if text == "none" else [text],
-        "processes": [] if text == "none" else listed,
-        "background": [] if text == "none" else [text],
-        "nemesis": {"kinds": [] if text == "safe" else listed},
-    }
-    return {name: changes.get(name, value)}
+    setting, text = kind.setting(key), _text(value)
+    if setting is None:
+        return {"workload": {key: value}} if key in WORKLOAD_KEYS else {"options": {"*": {key: value}}}
+    if setting.repeated:
+        return kind.stored({key: [] if text == "none" else [text] if _has_commas(key) else text.split(",")})
+    return kind.stored({key: text if setting.parse else value})

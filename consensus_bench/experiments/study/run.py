@@ -240,7 +240,8 @@ def _has_users_scenario(folder: Path, study: Study) -> bool:
         check_output(folder, SCENARIO_FILE)
     except ConfigError:
         with suppress(ConfigError):
-            written = identity_of(read_toml(folder / SCENARIO_FILE, note=lambda _text: None))
+            saved = read_toml(folder / SCENARIO_FILE, lambda _text: None, lambda _data: StudyOptions)
+            written = identity_of(StudyOptions.of(saved).data)
             file_profile, study_profile = (
                 resolved(data.get("profile", DEFAULT_PROFILE)) for data in (written, study.data)
             )

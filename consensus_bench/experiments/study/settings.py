@@ -1,32 +1,137 @@
-"""The settings of a study."""
+"""The settings of a study: its own, and those of every kind of experiment that it can run."""
 
 from __future__ import annotations
 
 import re
-from typing import Any
+from collections.abc import Callable, Iterable, Mapping
+from typing import Annotated, Any, ClassVar, Final, Literal, Self
 
-import msgspec
+from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config import shared_settings as shared
+from consensus_bench.experiments.config.fields import Config, Setting
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.config.setting_names import expand_shorthands
+from consensus_bench.experiments.elections.settings import Elections
+from consensus_bench.experiments.failover.scenario import Failover
+from consensus_bench.experiments.throughput.settings import Throughput
+
+SETTINGS: Final[dict[str, type[Config]]] = {each.command: each for each in (Scenario, Throughput, Failover, Elections)}
+"""The settings type of each kind of experiment that a study can run."""
 
 
-class StudyOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """A study, and where to run it. ``data`` holds the base scenario, ``vary``, ``points`` and ``sample``."""
+def parse_lines(lines: Iterable[str]) -> dict[str, str]:
+    """Split ``--vary KEY=VALUES`` arguments into a dict."""
+    found: dict[str, str] = {}
+    for line in lines:
+        key, equals, text = (part.strip() for part in line.partition("="))
+        if not (key and equals and text):
+            raise ConfigError(f"--vary {line}: write KEY=VALUES, as in clients=1,10,100 or conflict=0:50:10")
+        if key in found:
+            raise ConfigError(f"--vary {line}: {key} is already varied; give all its values at once")
+        found[key] = text
+    return found
 
-    data: dict[str, Any]
-    jobs: int = 0
-    out: str = ""
-    shard: tuple[int, int] = (1, 1)
-    dask: str = ""
+
+def _parse_vary(_name: str, given: Any) -> Any:
+    if isinstance(given, list | tuple) and all(isinstance(line, str) for line in given):
+        return parse_lines(given)
+    if not isinstance(given, Mapping):
+        raise ConfigError("vary: expected a table of settings and their values, such as clients = [1, 10]")
+    return given
 
 
-def parse_shard(text: str | None, out: str | None) -> tuple[int, int]:
-    """Parse ``I/N``."""
-    if text is None:
-        return 1, 1
-    match = re.fullmatch(r"(\d+)/(\d+)", str(text))
+def _parse_shard(_name: str, text: str) -> tuple[int, int]:
+    match = re.fullmatch(r"(\d+)/(\d+)", text)
     if match is None or not 1 <= int(match[1]) <= int(match[2]):
         raise ConfigError(f"--shard {text}: expected I/N with I between 1 and N, such as 2/3")
-    if not out:
-        raise ConfigError(f"--shard {text}: requires --out DIR; the shards may share one folder")
     return int(match[1]), int(match[2])
+
+
+def _own_settings(kind: type[Config]) -> dict[str, Setting]:
+    """The settings that ``kind`` has and a comparison lacks, by their key in a study."""
+    found = {}
+    for each in kind.offered():
+        if each.key not in Scenario.declared() and (kind is not Elections or not Scenario.setting(each.name)):
+            setting = replace(each, help=f"Only for {kind.command}: {each.help}", common=False, aliases=())
+            # A study saves the settings of elections as they were given.
+            found[each.name] = replace(setting, key=each.name, parse=None) if kind is Elections else setting
+    return found
+
+
+_OWN_SETTINGS: Final = {name: _own_settings(kind) for name, kind in SETTINGS.items()}
+
+
+class StudyOptions(Config, frozen=True, kw_only=True):
+    """A study, and where to run it. ``data`` holds the base scenario, ``vary``, ``points`` and ``sample``."""
+
+    command: ClassVar[str] = "study"
+    unused: ClassVar[tuple[str, ...]] = tuple(
+        key for key, each in Scenario.declared().items() if each.group == "Sweeps"
+    )
+
+    data: dict[str, Any]
+    # fmt: off
+    shard: Annotated[tuple[int, int], Setting(
+        "Split the study into N shards and run only shard I. This requires --out.", "I/N", "Runs", accepts="str",
+        parse=_parse_shard, default_text="1/1", affects_results=False)] = (1, 1)
+    dask: Annotated[str, Setting(
+        "Run on a Dask cluster with this scheduler, such as tcp://HOST:8786. A scenario file cannot set it.", "ADDRESS",
+        "Runs", affects_results=False)] = ""
+    jobs: Annotated[int, shared.JOBS] = 0
+    out: Annotated[str, shared.OUT] = ""
+    limits: Annotated[tuple[str, ...], shared.LIMITS] = ()
+
+    shorthands: ClassVar[tuple[Setting, ...]] = (
+        Setting("Vary a setting over a list or START:STOP:STEP, such as clients=1,10,100 or conflict=0:50:10 "
+                "(repeatable).", "KEY=VALUES", common=True, repeated="vary", parse=_parse_vary, key="vary"),
+        Setting("List combinations of settings. Each is combined with every combination of `vary`.", has_flag=False,
+                accepts="Sequence[Mapping[str, Any]]", key="points"),
+        Setting("Run a random sample of COUNT combinations.", "COUNT", default_text="all", key="sample", type=int),
+        Setting("Run this experiment for each combination of values.", common=True, default_text="compare", key="kind",
+                type=Literal["compare", "throughput", "failover", "elections"]),
+        Setting("Only for elections: Set the number of elections per seed.", "COUNT", "Runs", default_text="1000",
+                key="trials", type=int),
+        *(replace(each, common=each.common and each.group not in ("Load", "Faults"))
+          for each in Scenario.declared().values()),
+        *(each for own in _OWN_SETTINGS.values() for each in own.values()),
+    )
+    # fmt: on
+
+    @classmethod
+    def stored(cls, given: Mapping[str, Any], format_key: Callable[[str], str] = str) -> dict[str, Any]:
+        if given.get("dask") and given.get("jobs") is not None:
+            raise ConfigError("--jobs and --dask cannot be combined: the cluster determines the number of workers")
+        data = expand_shorthands(super().stored(given, format_key), format_key)
+        if given.get("kind") == "elections" and given.get("election_timeout") is not None:
+            data["election_timeout_ms"] = given["election_timeout"]
+        return data
+
+    @classmethod
+    def from_file(cls, data: Mapping[str, Any]) -> Mapping[str, Any]:
+        if "dask" in data:  # an untrusted file could otherwise send the user's code and data to any host
+            raise ConfigError("dask cannot be set in a file; use --dask")
+        return data
+
+    @classmethod
+    def _of(cls, values: dict[str, Any]) -> Self:
+        own = {key: values.pop(key) for key in cls.__struct_fields__ if key in values and key != "data"}
+        if values.get("kind") in ("compare", "study"):
+            del values["kind"]
+        kind = values.get("kind", "compare")
+        if "replicas" in values and kind != "elections":
+            raise ConfigError("replicas: use --vary replicas=COUNT,... or --sites")
+        for other, settings in _OWN_SETTINGS.items():
+            for name in (name for name in settings if name in values and other != kind):
+                raise ConfigError(f'{name}: a study with {other} settings requires kind = "{other}"')
+        key, meaning = ("election_timeout_ms", "election_timeout") if kind == "elections" else ("trials", "seeds")
+        if key in values:
+            values[meaning] = values.pop(key)
+        for key, each in SETTINGS.get(str(kind), Scenario).declared().items():
+            if each.former:  # the saved study must not be mistaken for one that predates the setting
+                values.setdefault(key, each.default)
+        study = super()._of({**own, "data": values})
+        if "shard" in own and not study.out:
+            raise ConfigError("--shard {}/{}: requires --out DIR; the shards may share one folder".format(*study.shard))
+        return study

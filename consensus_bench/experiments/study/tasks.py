@@ -11,7 +11,7 @@ from typing import Any, Final, Protocol, TypeAlias
 
 import msgspec
 
-from consensus_bench.contract import ConfigError, did_you_mean, readable_error
+from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol, user_digest
 from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.resolve import split_entry
@@ -19,6 +19,8 @@ from consensus_bench.experiments.config.run_list import Run, plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 from consensus_bench.experiments.elections import settings as elections
 from consensus_bench.experiments.elections import tables as election_tables
+from consensus_bench.experiments.elections.resolve import Prepared
+from consensus_bench.experiments.elections.resolve import prepare as prepare_elections
 from consensus_bench.experiments.elections.run import elect_ns
 from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.failover.run import trial_command
@@ -235,7 +237,7 @@ class ElectionBatch(msgspec.Struct, frozen=True):
 
     protocol: str
     settings: elections.Elections
-    prepared: elections.Prepared
+    prepared: Prepared
 
     @property
     def seed(self) -> int:
@@ -269,7 +271,7 @@ class ElectionBatch(msgspec.Struct, frozen=True):
 
 
 def _elections(label: str, settings: elections.Elections) -> ElectionBatch:
-    return ElectionBatch(label, settings, elections.prepare(settings))
+    return ElectionBatch(label, settings, prepare_elections(settings))
 
 
 def shares_of(work: Work) -> dict[str, float]:
@@ -295,7 +297,7 @@ def work_at(data: Mapping[str, Any], points: Iterable[Point], where: str) -> Ite
                 raise ConfigError(f"{f'{where}: ' if where else ''}at {format_point(point)}: {error}") from error
         return
     if data.get("kind") == throughput.KIND:
-        for point, setup in setups(data, points, where, throughput.make_throughput):
+        for point, setup in setups(data, points, where, throughput.Throughput.of):
             yield point, [CapacitySearch(search) for search in searches(setup)]
         return
     for point, setup in setups(data, points, where):
@@ -314,22 +316,21 @@ def _elections_at(data: Mapping[str, Any], point: Point) -> list[Work]:
     common, per_protocol = dict(data.get("options", {}).get("*", {})), dict(data.get("options", {}))
     entries = data.get("protocols", ("raft", "multi-paxos"))
     protocols = {label or display_name(spec): spec for label, spec in map(split_entry, entries)}
-    fixed = ("protocol", "seed", "options", "jobs", "out")
-    settable = [name for name in elections.Elections.__struct_fields__ if name not in fixed]
-    for key, value in {**given, **point}.items():
+    varied = {}
+    for key, value in [*given.items(), *point.items()]:
         protocol, dot, option = key.rpartition(".")
-        name = {"replicas": "servers"}.get(key, key)
+        setting = None if key in (*others, "runs", "protocol") else elections.Elections.setting(key)
         if dot and protocol in protocols:
             per_protocol[protocol] = {**per_protocol.get(protocol, {}), option: value}
-        elif name in settable:
-            given[name] = (
-                _parse_range(value) if name in elections.RANGES else _listed(value) if name == "sites" else value
-            )
-        elif any(key in find_protocol(spec).options_type.__struct_fields__ for spec in protocols.values()):
-            common[key] = value
+        elif setting and setting.fixed and key in point:
+            raise ConfigError(f"vary {key}: {setting.fixed}")
+        elif setting and not setting.into:
+            varied[setting.key] = setting.parsed(key, value)
+        elif setting or any(key in find_protocol(spec).options_type.__struct_fields__ for spec in protocols.values()):
+            common[setting.key if setting else key] = value
         else:
+            settable = [each.name for each in elections.Elections.offered() if not each.fixed]
             raise ConfigError(f"'{key}' is not a setting of elections{did_you_mean(key, settable)}")
-    given.pop("replicas", None)
     per_protocol = recorded_options(entries, {**per_protocol, "*": common}, data.get("defaults", {}))
     seeds = make_scenario({key: data[key] for key in ("seed", "seeds") if key in data}).seeds
     found: list[Work] = []
@@ -337,22 +338,6 @@ def _elections_at(data: Mapping[str, Any], point: Point) -> list[Work]:
         for label, spec in protocols.items():
             known = find_protocol(spec).options_type.__struct_fields__
             options = {key: value for key, value in common.items() if key in known} | per_protocol.get(label, {})
-            try:
-                settings = msgspec.convert(
-                    {**given, "protocol": spec, "seed": seed, "options": options}, elections.Elections, strict=False
-                )
-            except msgspec.ValidationError as error:
-                raise ConfigError(readable_error(error)) from error
+            settings = elections.Elections.of({**varied, "protocol": spec, "seed": seed, "options": options})
             found.append(_elections(label, settings))
     return found
-
-
-def _parse_range(value: Any) -> Any:
-    try:
-        return [float(word) for word in value.split(",")] if isinstance(value, str) else value
-    except ValueError:
-        raise ConfigError(f"{value}: write LOW,HIGH in ms, as in 150,300") from None
-
-
-def _listed(value: Any) -> Any:
-    return [word.strip() for word in value.split(",")] if isinstance(value, str) else value

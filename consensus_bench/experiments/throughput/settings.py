@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from typing import Any, Final
+from typing import Annotated, Any, ClassVar, Final, Self
 
+import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.fields import Setting
+from consensus_bench.experiments.config.flag_values import pairs
 from consensus_bench.experiments.config.scenario import Levels, Scenario, make_scenario_of
 from consensus_bench.experiments.metrics.latency import Latencies
 
@@ -22,6 +25,18 @@ _COMPARE_ONLY_KEYS: Final = (
 )  # fmt: skip
 
 
+def _parse_targets(name: str, lines: Any) -> Any:
+    form = "MEASURE=MS, such as p99_ms=300"
+    try:
+        return (
+            {key: float(ms) for key, ms in pairs(name, lines, form).items()}
+            if isinstance(lines, list | tuple)
+            else lines
+        )
+    except ValueError:
+        raise ConfigError(f"{name} {' '.join(map(str, lines))}: expected {form}") from None
+
+
 class Throughput(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A throughput scenario, with one search per protocol and seed.
 
@@ -30,17 +45,41 @@ class Throughput(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True
     all operations, to targets in ms.
     """
 
+    command: ClassVar[str] = KIND
+    unsupported: ClassVar[Mapping[str, str]] = {
+        "rate": "the search chooses the offered load; omit it, or give --load-rates",
+        "nemesis": "the search needs steady conditions; give a --fault that lasts the whole run",
+        "processes": "the search needs steady conditions; run processes with compare or study",
+        "precision": "not supported by throughput; set the number of searches with --runs",
+        "conflict_levels": "use `consensus-bench study --kind throughput --vary conflict=...`",
+    }
+    unused: ClassVar[tuple[str, ...]] = ("clients", "conflict_duration")
+
     name: str = KIND
     seeds: tuple[int, ...] = (1,)
     duration: float = 2.0
     warmup: float = 0.5
     conflict_levels: Levels = ()
-    slo: dict[str, float] = {}  # noqa: RUF012  # msgspec copies it
+    slo: Annotated[dict[str, float], Setting(
+        "Find the highest load that meets a latency SLO, such as p99_ms=300 or commit_p50_ms=150 (repeatable).",
+        "MEASURE=MS", "Load", common=True, repeated="slo", parse=_parse_targets,
+    )] = msgspec.field(default_factory=dict)  # fmt: skip
+
+    @classmethod
+    def from_file(cls, data: Mapping[str, Any]) -> Mapping[str, Any]:
+        return from_file(data)
+
+    @classmethod
+    def _of(cls, values: dict[str, Any]) -> Self:
+        scenario = super()._of(values)
+        if scenario.workload.from_trace:
+            return replace(scenario, workload=replace(scenario.workload, keys="trace-mix"))
+        return scenario
 
     def identity(self) -> dict[str, Any]:
         """Return the settings that determine the results. They include ``kind``, so that a cached ``compare`` run is
         never mistaken for this one."""
-        return {"kind": KIND} | {key: value for key, value in super().identity().items() if value or key != "slo"}
+        return {"kind": KIND} | super().identity()
 
     def trace_duration(self) -> float:
         """Return ``duration`` unchanged. Probes use a workload trace's operations but not its arrival times."""
@@ -50,15 +89,7 @@ class Throughput(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True
         """Raise ``ConfigError`` for settings that a search does not support."""
         super().validate()
         if self.workload.rate:
-            raise ConfigError("rate: the search chooses the offered load; omit it, or give --load-rates")
-        if self.nemesis is not None:
-            raise ConfigError("nemesis: the search needs steady conditions; give a --fault that lasts the whole run")
-        if self.processes:
-            raise ConfigError("processes: the search needs steady conditions; run processes with compare or study")
-        if self.precision:
-            raise ConfigError("precision: not supported by throughput; set the number of searches with --runs")
-        if self.conflict_levels not in ((), "auto"):
-            raise ConfigError("conflict_levels: use `consensus-bench study --kind throughput --vary conflict=...`")
+            raise ConfigError(f"rate: {self.unsupported['rate']}")
         for name, target in self.slo.items():
             if name not in SLO_MEASURES:
                 raise ConfigError(f"slo: unknown metric '{name}'{did_you_mean(name, SLO_MEASURES)}")
@@ -79,17 +110,9 @@ def from_file(data: Mapping[str, Any]) -> dict[str, Any]:
 
 def make_throughput(data: Mapping[str, Any], where: str = "") -> Throughput:
     """Build a validated scenario from plain data."""
-    values = dict(data)
-    if values.pop("kind", KIND) != KIND:
-        raise ConfigError(f'{where + ": " if where else ""}kind = {data["kind"]!r}: must be "{KIND}" here')
-    scenario = make_scenario_of(Throughput, values, where)
-    if scenario.workload.from_trace:
-        return replace(scenario, workload=replace(scenario.workload, keys="trace-mix"))
-    return scenario
+    return make_scenario_of(Throughput, data, where)
 
 
 def throughput_command(scenario: Scenario) -> str:
     """Return the command that reproduces ``scenario``."""
-    assert isinstance(scenario, Throughput)
-    targets = "".join(f" --slo {name}={target:.15g}" for name, target in scenario.slo.items())
-    return command_line(scenario, KIND, Throughput()) + targets
+    return command_line(scenario, KIND, Throughput())

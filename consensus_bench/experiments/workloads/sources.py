@@ -12,6 +12,7 @@ from typing import Any, Final, get_args, get_type_hints
 import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean, readable_error
+from consensus_bench.experiments.workloads.sizes import parse_size as parse_size
 from consensus_bench.experiments.workloads.trace_file import TraceFile, parse_trace
 from consensus_bench.experiments.workloads.trace_layout import NONE, TRACE_KEYS, TraceLayout, as_text
 from consensus_bench.experiments.workloads.ycsb import is_ycsb, parse_ycsb
@@ -102,14 +103,6 @@ def _settable(workload: Workload) -> tuple[str, ...]:
         return _FIELDS
     closed_loop = ("clients", "think_ms") if workload.keys == "trace-mix" else ()
     return ("keys", "rate", *closed_loop, *(("size",) if trace_of(workload).mean_size is None else ()))
-
-
-def parse_size(text: str) -> int:
-    """Convert "16", "1KB" or "1.5MiB" to bytes. KB and KiB are both 1,024 bytes."""
-    match = re.fullmatch(r"(-?\d{1,15}(?:\.\d+)?) ?(?:([kmg])i?)?b?", text.strip().lower())
-    if match is None or not (match[2] or float(match[1]).is_integer()):
-        raise ConfigError(f"size = {text!r}: expected a number of bytes, such as 16, 1KB or 2MB")
-    return round(float(match[1]) * (1 << 10 * " kmg".index(match[2] or " ")))
 
 
 def trace_of(workload: Workload) -> TraceFile:

@@ -1,0 +1,140 @@
+"""Resolves an election experiment's delays and options, and writes its scenario file."""
+
+from __future__ import annotations
+
+import math
+from typing import Any, Final
+
+import msgspec
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.contract.registry import find_protocol, make_options
+from consensus_bench.experiments.config.toml import to_toml
+from consensus_bench.experiments.elections.settings import DEFAULT_ONE_WAY, Elections
+from consensus_bench.experiments.elections.trial import Range, Trial
+from consensus_bench.experiments.upgrades.scenarios import VERSION
+from consensus_bench.topology import load_topology
+from consensus_bench.topology.deployment import resolve_sites
+from consensus_bench.topology.matrix import ZONE_RTT_MS
+
+BASIC: Final = {"pre_vote": False, "check_quorum": False}
+"""PreVote and CheckQuorum are off by default here, to match the election experiments in the Raft paper and thesis."""
+
+
+class Prepared(msgspec.Struct, frozen=True):
+    """A validated experiment with all defaults resolved."""
+
+    identity: dict[str, Any]
+    trial: Trial
+    since_crash_ns: int
+    """The maximum time from the leader's last heartbeat to its crash. The actual time is drawn uniformly.
+
+    If this is 0, election time is measured from the heartbeat.
+    """
+    trials: int
+    seed: int
+
+
+def prepare(e: Elections) -> Prepared:
+    """Validate ``e`` and resolve its defaults. Raises ``ConfigError`` for invalid settings."""
+    e.validate()
+    for name, bounds in (("election-timeout", e.election_timeout), ("vote-write", e.vote_write),
+                         ("candidate-write", e.candidate_write)):  # fmt: skip
+        _check_range(f"--{name}", bounds)
+    if e.election_timeout[0] <= 0:
+        raise ConfigError(f"--election-timeout {_pair(e.election_timeout)}: must be above 0")
+    sites, delay_ns, one_way = _delays(e)
+    size = len(delay_ns)
+    if size - e.down < size // 2 + 1:
+        max_down = size - (size // 2 + 1)
+        raise ConfigError(
+            f"--down {e.down}: a majority of {size} servers must be up, so at most {max_down} can be down"
+        )
+    options = _options(e, size)
+    since = e.since or ("crash" if e.logs == "staggered" else "last-heartbeat")
+    resolved = {
+        **e.identity(), "servers": size, "sites": sites, "since": since, "options": options,
+        "one_way": None if sites else e.one_way or DEFAULT_ONE_WAY,
+    }  # fmt: skip
+    identity = msgspec.json.decode(msgspec.json.encode(resolved))  # tuples become lists, as in a saved manifest
+    trial = Trial(
+        protocol=e.protocol,
+        survivors=size - e.down,
+        delay_ns=delay_ns,
+        one_way=one_way,
+        staggered=e.logs == "staggered",
+        vote_write=e.vote_write,
+        candidate_write=e.candidate_write,
+        options=options,
+    )
+    window = round(options["heartbeat_ms"] * 1e6) if since == "crash" else 0
+    return Prepared(identity, trial, window, e.trials, e.seed)
+
+
+def scenario_text(prepared: Prepared) -> str:
+    """Return the scenario file that repeats the experiment. It omits what follows from other settings in the file."""
+    data = {key: value for key, value in prepared.identity.items() if value not in (None, [])}
+    options = {name: value for name, value in data["options"].items() if value is not None}
+    if options["heartbeat_ms"] == options.pop("election_timeout_ms")[0] / 2:
+        del options["heartbeat_ms"]
+    if "sites" in data:
+        del data["servers"]
+    protocols = [data.pop("protocol")]
+    return to_toml({"version": VERSION, "kind": "elections", "protocols": protocols, **data, "options": {"*": options}})
+
+
+def _pair(bounds: Range) -> str:
+    return ",".join(f"{value:g}" for value in bounds)
+
+
+def _check_range(name: str, bounds: Range) -> None:
+    low, high = bounds
+    if not (math.isfinite(low) and math.isfinite(high) and low >= 0):
+        raise ConfigError(f"{name} {_pair(bounds)}: must be two times in ms, neither negative")
+    if low > high:
+        raise ConfigError(f"{name} {_pair(bounds)}: the lower bound must come first, as in {_pair((high, low))}")
+
+
+def _delays(e: Elections) -> tuple[tuple[str, ...], tuple[tuple[int, ...], ...], Range | None]:
+    """Return the sites, the matrix of one-way delays in ns, and the range of random delays that overrides it."""
+    if e.topology is None and not e.sites and not e.table:
+        size = 5 if e.servers is None else e.servers
+        bounds = _one_way(e.one_way or DEFAULT_ONE_WAY)
+        mean = round((bounds[0] + bounds[1]) / 2 * 1e6)
+        return (), tuple(tuple(0 if a == b else mean for b in range(size)) for a in range(size)), bounds
+    if e.one_way is not None:
+        raise ConfigError(f"--one-way {e.one_way}: give either this or --topology and --sites")
+    topology = load_topology(e.topology or "aws-2025", ZONE_RTT_MS if e.zone_rtt_ms is None else e.zone_rtt_ms, e.table)
+    if not e.sites:
+        raise ConfigError(f"--topology {topology.name}: give --sites too, one for each server")
+    sites, _ = resolve_sites(topology, e.sites)
+    if e.servers is not None and e.servers != len(sites):
+        raise ConfigError(f"--replicas {e.servers}: {len(sites)} sites are given; omit --replicas")
+    return sites, topology.select(sites).delays_ns(), None
+
+
+def _one_way(text: str) -> Range:
+    kind, _, rest = text.partition(":")
+    try:
+        values = [float(word) for word in rest.split(",")]
+    except ValueError:
+        values = []
+    if len(values) != {"constant": 1, "uniform": 2}.get(kind):
+        raise ConfigError(f"--one-way {text}: write constant:MS or uniform:LOW,HIGH, as in uniform:30,40")
+    bounds = (values[0], values[-1])
+    _check_range("--one-way", bounds)
+    return bounds
+
+
+def _options(e: Elections, size: int) -> dict[str, Any]:
+    protocol = find_protocol(e.protocol)
+    known = protocol.options_type.__struct_fields__
+    if protocol.decides != "log":
+        raise ConfigError(f"--protocol {e.protocol}: has no leader to elect; choose raft or multi-paxos")
+    if "election_timeout_ms" in e.options:
+        raise ConfigError("--set election_timeout_ms: give --election-timeout instead")
+    low, high = e.election_timeout
+    basic = {name: value for name, value in BASIC.items() if name in known}
+    options = {**basic, "heartbeat_ms": low / 2, **e.options, "election_timeout_ms": (low, high)}
+    complete: dict[str, Any] = msgspec.to_builtins(make_options(protocol, options, size))
+    return complete

@@ -1,0 +1,61 @@
+"""The settings of ``plan``."""
+
+from __future__ import annotations
+
+from typing import Annotated, ClassVar, Literal
+
+import msgspec
+from msgspec.structs import replace
+
+from consensus_bench.experiments.config import shared_settings as shared
+from consensus_bench.experiments.config.fields import Config, Setting
+from consensus_bench.experiments.config.flag_values import names
+
+
+class Planning(Config, frozen=True, kw_only=True):
+    """A request to place replicas. Sites are resolved later, against the topology."""
+
+    command: ClassVar[str] = "plan"
+    shorthands: ClassVar[tuple[Setting, ...]] = shared.TABLE_KEYS
+
+    # fmt: off
+    users: Annotated[str | tuple[str, ...] | dict[str, float], Setting(
+        "Set the client sites and their relative request rates. This is required.", "SITE=SHARE,...", "Cluster",
+        common=True, aliases=("client_sites",), accepts="Mapping[str, float] | Sequence[str]")] = ()
+    replicas: Annotated[int | tuple[int, ...] | str | None, Setting(
+        "Try these cluster sizes.", "COUNT,...", "Cluster", common=True, default_text="3,5")] = None
+    topology: Annotated[str, shared.TOPOLOGY] = shared.DEFAULT_TOPOLOGY
+    table: Annotated[dict[str, str], shared.TABLE] = msgspec.field(default_factory=dict)
+    candidates: Annotated[tuple[str, ...] | None, Setting(
+        "Place replicas only at these sites.", "SITE,...", "Cluster", common=True, parse=names,
+        default_text="all sites")] = None
+    avoid: Annotated[tuple[str, ...] | None, Setting(
+        "Place no replica at these sites.", "SITE,...", "Cluster", common=True, parse=names)] = None
+    per_region: Annotated[int, Setting("Allow up to COUNT replicas in one region.", "COUNT", "Cluster", least=1)] = 1
+    zone_rtt_ms: Annotated[float | None, shared.ZONE_RTT] = None
+    leader: Annotated[str | None, Setting(
+        "Consider only deployments with the leader at SITE.", "SITE", "Cluster")] = None
+    protocols: Annotated[tuple[str, ...], Setting(
+        "Plan for these protocols.", "NAME,...", "Protocols", common=True, aliases=("protocol",), parse=names,
+    )] = shared.DEFAULT_PROTOCOLS
+    objective: Annotated[Literal["mean", "p99", "worst"], Setting(
+        "Minimize the mean latency, the p99 latency, or the mean latency of the slowest site.", common=True)] = "mean"
+    survive: Annotated[Literal["region", "leader", "none"], Setting(
+        "Rank deployments by their latency after the worst region failure, or after a leader crash.", common=True,
+    )] = "none"
+    outage: Annotated[float | None, Setting(
+        "Keep replicas close enough to elect a new leader within this time.", "SECONDS", "Cluster")] = None
+    read_percent: Annotated[float, replace(shared.READ_PERCENT, aliases=("reads",))] = 0.0
+    read_by: Annotated[Literal["log", "lease", "quorum"], Setting(
+        "Serve reads through the log, under a leader lease, or from a quorum.", "", "Load")] = "log"
+    conflict: Annotated[float, replace(shared.CONFLICT, common=False)] = 2.0
+    today: Annotated[tuple[str, ...] | None, Setting(
+        "Compare with an existing deployment at these sites.", "SITE,...", "Cluster", common=True, parse=names)] = None
+    size: Annotated[int, shared.SIZE] = 16
+    prices: Annotated[str | None, Setting(
+        "Read traffic prices from a table with the columns source,destination,usd_per_gb.", "FILE",
+        accepts="str | Path", default_text="AWS in 2022")] = None
+    no_proof: Annotated[bool, Setting("Do not validate the best deployments by simulation.", common=True)] = False
+    jobs: Annotated[int, shared.JOBS] = 0
+    out: Annotated[str, replace(shared.OUT, default_text="results/runs/plan")] = ""
+    # fmt: on
