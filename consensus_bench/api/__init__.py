@@ -10,8 +10,8 @@ __all__ = [
     "BreakResult", "Comparison", "ComparisonResult", "ConfigError", "DiffResult", "ElectionsResult", "ExploreResult",
     "FailoverResult", "HistoryResult", "LivenessResult", "PlanResult", "Plot", "ReplayResult", "Scenario", "Simulation",
     "SoakResult", "StudyResult", "ThroughputResult", "break_", "check_history", "compare", "diff", "elections",
-    "explore", "failover", "liveness", "load", "load_topology", "plan", "plot", "replay", "soak", "study", "throughput",
-    "write_report",
+    "explore", "failover", "liveness", "load", "load_topology", "plan", "plot", "replay", "run_live", "soak", "study",
+    "throughput", "write_report",
 ]  # fmt: skip
 
 _MODULES = {
@@ -20,8 +20,9 @@ _MODULES = {
     "api.fault_injection": ("SoakResult", "soak"),
     "api.histories": ("HistoryResult", "check_history"),
     "api.leader_election": ("ElectionsResult", "elections"),
+    "api.live_runs": ("run_live",),
     "api.livelocks": ("LivenessResult", "liveness"),
-    "api.loading": ("load",),
+    "api.loading": ("load", "write_report"),
     "api.model_checking": ("ExploreResult", "explore"),
     "api.planning": ("PlanResult", "plan"),
     "api.regressions": ("DiffResult", "diff"),
@@ -31,7 +32,6 @@ _MODULES = {
     "contract": ("ConfigError",),
     "experiments.runs.manifest": ("ComparisonResult",),
     "experiments.config.scenario": ("Scenario",),
-    "report": ("write_report",),
     "simulation.processes": ("Simulation",),
     "topology": ("load_topology",),
 }
@@ -42,8 +42,9 @@ if TYPE_CHECKING:
     from consensus_bench.api.fault_injection import SoakResult, soak
     from consensus_bench.api.histories import HistoryResult, check_history
     from consensus_bench.api.leader_election import ElectionsResult, elections
+    from consensus_bench.api.live_runs import run_live
     from consensus_bench.api.livelocks import LivenessResult, liveness
-    from consensus_bench.api.loading import load
+    from consensus_bench.api.loading import load, write_report
     from consensus_bench.api.model_checking import ExploreResult, explore
     from consensus_bench.api.planning import PlanResult, plan
     from consensus_bench.api.regressions import DiffResult, diff
@@ -53,7 +54,6 @@ if TYPE_CHECKING:
     from consensus_bench.contract import ConfigError
     from consensus_bench.experiments.config.scenario import Scenario
     from consensus_bench.experiments.runs.manifest import ComparisonResult
-    from consensus_bench.report import write_report
     from consensus_bench.simulation.processes import Simulation
     from consensus_bench.topology import load_topology
 else:

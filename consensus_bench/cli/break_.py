@@ -57,12 +57,14 @@ def command(name: str | None, as_list: bool, run_all: bool, out: Path | None) ->
 
 
 def _print_verdict(outcome: AttackResult) -> None:
+    from consensus_bench.checking.report.attacks import verdict_text
+
     mark = "as expected" if outcome.as_expected else "NOT AS EXPECTED"
-    click.echo(f"{outcome.attack.name:<42} {outcome.found.verdict:<16} {mark}, {outcome.seconds:.1f} s")
+    click.echo(f"{outcome.attack.name:<42} {verdict_text(outcome.found.verdict):<16} {mark}, {outcome.seconds:.1f} s")
 
 
 def _print_details(outcome: AttackResult) -> None:
-    from consensus_bench.checking.report.attacks import step_descriptions, what_is_violated
+    from consensus_bench.checking.report.attacks import step_descriptions, verdict_text, what_is_violated
     from consensus_bench.checking.report.labels import readable
 
     attack, found, control = outcome.attack, outcome.found, outcome.control
@@ -75,6 +77,6 @@ def _print_details(outcome: AttackResult) -> None:
         f"verdict:    {what_is_violated(found)}" + (f" (counterexample of {found.steps} steps)" if found.steps else "")
     )
     click.echo(f"            {readable(found.detail)}")
-    click.echo(f"control:    {control.verdict}: {control.detail}")
+    click.echo(f"control:    {verdict_text(control.verdict)}: {control.detail}")
     if not outcome.as_expected:
         click.echo(f"expected:   {attack.expected}, and a control without a violation")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -18,12 +17,11 @@ from consensus_bench.cli.options import (
     number,
     scenario_options,
 )
-from consensus_bench.cli.running import run_benchmark
+from consensus_bench.cli.running import report_result, resumable
 from consensus_bench.contract.errors import ConfigError
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.runs.manifest import ComparisonResult
-    from consensus_bench.experiments.runs.runner import Progress
+    from consensus_bench.api.scenarios import Source
     from consensus_bench.live.scenario import LiveSetup
 
 _SIMULATION_ONLY: Final = (*SWEEPS, "nemesis", "precision")
@@ -82,44 +80,30 @@ def command(
 
     The exit status is 1 if a property is violated or a limit is exceeded.
     """
-    if os.name != "posix":
-        raise ConfigError("live needs POSIX signals and process groups; on Windows, use WSL")
     if flag := given(ctx, set(_SIMULATION_ONLY) - {"no_sweeps"}):
         raise ConfigError(f"{flag}: is available only in simulation")
-    from consensus_bench.experiments.config.scenario import read_toml
+    from consensus_bench.api.scenarios import read_scenario
     from consensus_bench.live.calibration import DEFAULTS
     from consensus_bench.live.scenario import prepare_live
 
     as_json, quiet = flags.pop("as_json"), flags.pop("quiet")
-    file, where = (read_toml(scenario), f"scenario {scenario}") if scenario else ({}, "")
-    live = prepare_live(file if calibrate is None else DEFAULTS | file, changes_from_flags(flags), where, etcd)
+    source, changes = read_scenario(scenario), changes_from_flags(flags)
     if calibrate is None:
-        ctx.exit(_run(live, as_json, quiet))
-    _calibrate(live, calibrate, as_json, quiet)
+        ctx.exit(_run(source, changes, etcd, as_json, quiet))
+    _calibrate(prepare_live(DEFAULTS | source.data, changes, source.where, etcd), calibrate, as_json, quiet)
 
 
-def _run(live: LiveSetup, as_json: bool, quiet: bool) -> int:
-    from consensus_bench.experiments.comparison.limits import OF_COMPARISON, OF_FAILOVER, parse_limits
-    from consensus_bench.experiments.failover.scenario import Failover
+def _run(source: Source, changes: dict[str, Any], etcd: str | None, as_json: bool, quiet: bool) -> int:
+    from consensus_bench.api.kinds import kind_at
+    from consensus_bench.api.live_runs import run_changed
     from consensus_bench.experiments.runs.checkpoints import read_manifest
-    from consensus_bench.live.experiment import run_live
-    from consensus_bench.report import print_summary, write_report
-    from consensus_bench.report.failover.sections import print_failover, write_failover_report
     from consensus_bench.report.live import busy_warning
 
-    def run(progress: Progress) -> ComparisonResult:
-        result = run_live(live, progress)
-        if (as_json or quiet) and (warning := busy_warning(read_manifest(result.folder) or {})):
-            click.echo(f"warning: {warning}", err=True)  # normally the printed summary includes this warning
-        return result
-
-    labels = [entry.label for entry in live.simulated.entries]
-    if isinstance(live.simulated.scenario, Failover):
-        parsed = parse_limits(live.limits, OF_FAILOVER, labels)
-        return run_benchmark(run, write_failover_report, print_failover, as_json, quiet, parsed)
-    return run_benchmark(
-        run, write_report, print_summary, as_json, quiet, parse_limits(live.limits, OF_COMPARISON, labels)
-    )
+    with resumable(quiet or as_json, has_report=True) as progress:
+        result = run_changed(source, changes, etcd, progress)
+    if (as_json or quiet) and (warning := busy_warning(read_manifest(result.folder) or {})):
+        click.echo(f"warning: {warning}", err=True)  # normally the printed summary includes this warning
+    return report_result(result, kind_at(result.folder).print_summary, as_json, quiet)
 
 
 def _calibrate(live: LiveSetup, file: str, as_json: bool, quiet: bool) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
@@ -45,6 +46,8 @@ def prepare_live(
     file: Mapping[str, Any], changes: Mapping[str, Any], where: str = "", etcd_path: str | None = None
 ) -> LiveSetup:
     """Apply ``changes`` (flags) to a scenario ``file``. Raise ``ConfigError`` for anything that cannot run live."""
+    if os.name != "posix":
+        raise ConfigError("live needs POSIX signals and process groups; on Windows, use WSL")
     if IS_COMPILED:  # the codec needs messages to be structs, and the replicas' processes must agree on their types
         raise ConfigError("live runs need uncompiled protocols; set CONSENSUS_BENCH_PURE=1 before Python starts")
     data = merged(file, changes)

@@ -1,4 +1,4 @@
-"""``diff``, ``break_`` and ``liveness`` as Python functions."""
+"""``diff``, ``break_``, ``liveness`` and ``run_live`` as Python functions."""
 
 import json
 
@@ -56,3 +56,18 @@ def test_the_schedule_of_epaxos_is_a_livelock():
 def test_liveness_refuses_bad_settings(settings):
     with pytest.raises(ConfigError):
         consensus_bench.liveness(**settings)
+
+
+@pytest.mark.slow
+def test_a_live_run_returns_its_tables_and_limits(tmp_path):
+    sites = ["Virginia", "Ohio", "Montreal"]
+    result = consensus_bench.run_live(protocols=["raft"], sites=sites, duration=2, limits={"p50_ms": 1}, out=tmp_path)
+    assert (result.ok, result.exit_status, list(result.scorecard["protocol"])) == (True, 1, ["raft"])
+    assert (tmp_path / "deviation.csv").exists()
+
+
+@pytest.mark.parametrize("settings", [{"nemesis": "safe"}, {"limits": {"max_throughput_ops": 1}}, {"etcd": "etcd"}])
+def test_a_live_run_refuses_bad_settings_before_it_starts(settings, tmp_path):
+    with pytest.raises(ConfigError):
+        consensus_bench.run_live(**settings, out=tmp_path / "out")
+    assert not (tmp_path / "out").exists()

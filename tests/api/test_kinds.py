@@ -18,10 +18,9 @@ from blank_figures import skip_rendering
 from click.testing import CliRunner
 
 import consensus_bench
-from consensus_bench import ConfigError
+from consensus_bench import ConfigError, write_report
 from consensus_bench.api import tables
 from consensus_bench.api.kinds import KINDS, Experiment, experiment
-from consensus_bench.api.loading import write_report
 from consensus_bench.api.running import run_experiment
 from consensus_bench.cli import group
 from consensus_bench.experiments.runs.limits import metrics_of
@@ -202,3 +201,11 @@ def test_a_soak_loads_and_reports(tmp_path):
     consensus_bench.soak("raft", runs=1, replicas=3, jobs=1, out=tmp_path)
     assert len(consensus_bench.load(tmp_path).runs) == 1
     assert invoke("report", tmp_path, "--quiet").stdout == f"{tmp_path / 'report.html'}\n"
+
+
+@pytest.mark.slow
+def test_a_plan_loads_and_reports(tmp_path):
+    plan = consensus_bench.plan(["Dublin"], candidates=SITES, replicas=3, no_proof=True, out=tmp_path)
+    assert list(consensus_bench.load(tmp_path).deployments["mean_ms"]) == list(plan.deployments["mean_ms"])
+    assert invoke("report", tmp_path, "--quiet").stdout == f"{tmp_path / 'report.html'}\n"
+    assert "eu-west-1" in (tmp_path / "report.md").read_text(encoding="utf-8")

@@ -186,7 +186,7 @@ def test_no_pair_of_options_ends_in_an_internal_error(
     if mode.command == "run":  # the "compare" mode already tests the same report
         monkeypatch.setattr("consensus_bench.report.write_report", lambda _: None)
     if mode.command == "live":  # only the settings are validated; tests/live starts real clusters
-        monkeypatch.setattr("consensus_bench.cli.live.run_benchmark", lambda *_: 0)
+        monkeypatch.setattr("consensus_bench.live.experiment.run_live", lambda *_: click.get_current_context().exit(0))
     values, excluded = samples(mode), conflicts(mode)
     rejected = [{option: values.pop(option)[-1]} for option in mode.rejects.split()]
     plain = {option: each[0] for option, each in values.items()}

@@ -1,0 +1,55 @@
+"""``run_live``: run protocols and etcd as real processes."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+from typing import Any, Unpack
+
+import consensus_bench
+from consensus_bench.api.kinds import experiment
+from consensus_bench.api.progress import progress_or_default
+from consensus_bench.api.results import BenchmarkResult, Comparison, FailoverResult
+from consensus_bench.api.running import with_limits
+from consensus_bench.api.scenarios import ScenarioLike, Source, read_scenario
+from consensus_bench.api.settings import FailoverSettings
+from consensus_bench.api.uncompiled import call_uncompiled
+from consensus_bench.experiments.failover.scenario import Failover
+from consensus_bench.experiments.runs.limits import metrics_of, parse_limits
+from consensus_bench.experiments.runs.runner import Progress, silent
+from consensus_bench.live import experiment as live
+from consensus_bench.live.scenario import prepare_live
+
+
+def run_live(
+    scenario: ScenarioLike = None,
+    *,
+    etcd: str | Path | None = None,
+    progress: Progress | None = None,
+    **settings: Unpack[FailoverSettings],
+) -> Comparison | FailoverResult:
+    """Run protocols and etcd as real processes on this host, and the same scenario in simulation.
+
+    This is the command ``live``, with its flags as keywords. With ``faults``, the result is that of ``failover``, and
+    otherwise that of ``compare``. The folder's ``deviation.csv`` compares it with the simulation. With the compiled
+    engine, the run is in a child process and reports no progress.
+
+    >>> result = consensus_bench.run_live(protocols=["raft"], sites=["Virginia", "Ohio", "Montreal"], duration=2)
+    >>> result.ok, (result.folder / "deviation.csv").exists()
+    (True, True)
+    """
+    source = read_scenario(scenario)
+    changes = Source({}).overridden(settings, Failover)
+    with progress_or_default(silent if consensus_bench.IS_COMPILED else progress) as on_progress:
+        result = call_uncompiled(partial(run_changed, source, changes, str(etcd) if etcd else None, on_progress))
+    assert isinstance(result, Comparison | FailoverResult)
+    return result
+
+
+def run_changed(source: Source, changes: dict[str, Any], etcd: str | None, progress: Progress) -> BenchmarkResult:
+    """Run ``source`` live with ``changes``, which are in their stored form, and check its limits."""
+    setup = prepare_live(source.data, changes, source.where, etcd)
+    by_site = experiment(setup.simulated.scenario.command).measurements[:1]  # a live run has no sweeps
+    limits = parse_limits(setup.limits, metrics_of(by_site), [entry.label for entry in setup.simulated.entries])
+    source.print_notes()
+    return with_limits(live.run_live(setup, progress), limits)
