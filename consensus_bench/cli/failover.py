@@ -3,26 +3,15 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
-from consensus_bench.cli.options import (
-    SWEEPS,
-    Command,
-    changes_from_flags,
-    given,
-    limit_option,
-    number,
-    scenario_options,
-)
-from consensus_bench.cli.running import report_result, resumable
+from consensus_bench.cli.options import SWEEPS, Command, flags_of, given, terminal_options
+from consensus_bench.cli.running import run_command
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.experiments.failover.scenario import Failover
 
-if TYPE_CHECKING:
-    from consensus_bench.api.scenarios import ScenarioLike
-
-_HIDDEN = (*SWEEPS, "nemesis", "precision")
 _HELP = {
     "faults": "Inject this fault (repeatable). Each fault is measured in separate trials.",
     "limits": "Exit with status 1 if any site exceeds this limit in any trial (repeatable). For example, "
@@ -30,32 +19,10 @@ _HELP = {
 }
 
 
-@click.command("failover", cls=Command, scenario="failover.scenario:Failover", hidden=_HIDDEN, helps=_HELP)
+@click.command("failover", cls=Command, helps=_HELP)
 @click.argument("scenario", required=False, type=click.Path(path_type=Path))
-@number("SECONDS", "--at", help="Start the fault at this simulated time, unless it has its own start time.")
-@number(
-    "SECONDS",
-    "--restart-after",
-    help="End the fault this long after it starts, unless it has its own duration.  [default: never]",
-)
-@click.option(
-    "--election-timeout", metavar="LOW,HIGH", help="Set every protocol's election timeout in ms.  [default: 1000,2000]"
-)
-@number("MS", "--heartbeat", help="Set every protocol's heartbeat interval.  [default: 100]")
-@click.option(
-    "--background",
-    metavar="KIND:TARGET",
-    multiple=True,
-    help="Add a fault that lasts for the whole run, such as lossy-link:all,rate=0.01 (repeatable).",
-)
-@click.option(
-    "--reroute",
-    metavar="SITE=SITE",
-    multiple=True,
-    help="Make clients at the first site retry at the second site (repeatable).  [default: the nearest other replica]",
-)
-@limit_option
-@scenario_options
+@flags_of(Failover)
+@terminal_options
 @click.pass_context
 def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: bool, **flags: Any) -> None:
     """Inject a fault repeatedly under load, and measure each protocol's downtime.
@@ -77,14 +44,4 @@ def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: 
     """
     if sweep := given(ctx, SWEEPS):
         raise ConfigError(f"{sweep}: failover has no sweeps")
-    ctx.exit(run(scenario, flags, as_json, quiet))
-
-
-def run(scenario: ScenarioLike, flags: dict[str, Any], as_json: bool, quiet: bool) -> int:
-    """Run the trials, print their summary and return the exit status."""
-    from consensus_bench.api.benchmarks import failover
-    from consensus_bench.report.failover.sections import print_failover
-
-    with resumable(quiet or as_json, has_report=True) as progress:
-        result = failover(scenario, progress=progress, **changes_from_flags(flags))
-    return report_result(result, print_failover, as_json, quiet)
+    ctx.exit(run_command("failover", scenario, flags, as_json, quiet))

@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
-from consensus_bench.cli.options import Command, changes_from_flags, given, limit_option, scenario_options
-from consensus_bench.cli.running import print_error, report_result, resumable
+from consensus_bench.cli.options import Command, flags_of, given, terminal_options
+from consensus_bench.cli.running import print_error, run_command
+from consensus_bench.experiments.throughput.settings import Throughput
 
-if TYPE_CHECKING:
-    from consensus_bench.api.scenarios import ScenarioLike
-
-_IGNORED_FLAGS = ("clients", "conflict_duration")
-_REJECTED_FLAGS = ("rate", "nemesis", "precision", "conflict_levels")
 _HELP = {
     "faults": "Inject a fault into each run of the search, but not into the latency sweep (repeatable; see "
     "docs/faults.md). Use a fault that lasts for the whole run.",
@@ -25,22 +21,10 @@ _HELP = {
 }
 
 
-@click.command(
-    "throughput",
-    cls=Command,
-    scenario="throughput.run:Throughput",
-    hidden=(*_IGNORED_FLAGS, *_REJECTED_FLAGS),
-    helps=_HELP,
-)
+@click.command("throughput", cls=Command, helps=_HELP)
 @click.argument("scenario", required=False, type=click.Path(path_type=Path))
-@click.option(
-    "--slo",
-    metavar="MEASURE=MS",
-    multiple=True,
-    help="Find the highest load that meets a latency SLO, such as p99_ms=300 or commit_p50_ms=150 (repeatable).",
-)
-@limit_option
-@scenario_options
+@flags_of(Throughput)
+@terminal_options
 @click.pass_context
 def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: bool, **flags: Any) -> None:
     """Find each protocol's maximum sustainable throughput and its bottleneck.
@@ -56,17 +40,7 @@ def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: 
     The exit status is 1 if a property is violated or a limit is exceeded. After an interruption, repeat the command to
     resume.
     """
-    status = run(scenario, flags, as_json, quiet)
-    for flag in filter(None, (given(ctx, [name]) for name in _IGNORED_FLAGS)):
+    status = run_command("throughput", scenario, flags, as_json, quiet)
+    for flag in filter(None, (given(ctx, [name]) for name in Throughput.unused)):
         print_error(f"note: {flag} has no effect on an open-loop search")
     ctx.exit(status)
-
-
-def run(scenario: ScenarioLike, flags: dict[str, Any], as_json: bool, quiet: bool) -> int:
-    """Run the search, print its summary and return the exit status."""
-    from consensus_bench.api.benchmarks import throughput
-    from consensus_bench.report.throughput import print_throughput
-
-    with resumable(quiet or as_json, has_report=True) as progress:
-        result = throughput(scenario, progress=progress, **changes_from_flags(flags))
-    return report_result(result, print_throughput, as_json, quiet)

@@ -77,6 +77,7 @@ SHARED: dict[str, list[Sample]] = {
     "--sites": [THREE, ZONES],
     "--client-sites": [None, "Frankfurt=3,Virginia"],
     "--leader": [None, "Dublin"],
+    "--route": [None, "leader", "direct"],
     "--protocols": ["raft", "mine=multi-paxos,epaxos"],
     "--workload": [None, "ycsb-f"],
     "--clients": ["1", "2"],
@@ -84,6 +85,9 @@ SHARED: dict[str, list[Sample]] = {
     "--conflict": [None, "100"],
     "--read-percent": [None, "50"],
     "--reads": [None, "0.5"],
+    "--read-by": [None, "lease"],
+    "--election-timeout": [None, "800,1600"],
+    "--heartbeat": [None, "50"],
     "--size": [None, "2000"],
     "--runs": ["1", "2"],
     "--seed": [None, "7"],
@@ -109,8 +113,37 @@ SHARED: dict[str, list[Sample]] = {
     "--jobs": ["1"],
     "--out": [None, "out"],
 }
+OF_OTHER_KINDS: dict[str, list[Sample]] = {
+    flag: [None]
+    for flag in (
+        *(
+            "--at",
+            "--restart-after",
+            "--background",
+            "--reroute",
+            "--slo",
+            "--replicas",
+            "--down",
+            "--one-way",
+            "--logs",
+        ),
+        *(
+            "--vote-write",
+            "--candidate-write",
+            "--trials",
+            "--since",
+            "--vary",
+            "--sample",
+            "--shard",
+            "--dask",
+            "--kind",
+        ),
+    )
+}
+"""Flags of `run` and `study` that need a kind of experiment. tests/api/test_setting_names.py tries each."""
 SWEEPS = "--load-rates --load-duration --conflict-levels --conflict-duration --sweep-warmup --sweep-runs"
 STUDY: dict[str, list[Sample]] = {
+    **OF_OTHER_KINDS,
     "--sample": [None, "1"],
     "--shard": [None, "1/2"],
     "--out": ["out"],
@@ -142,6 +175,7 @@ EXPLORE: dict[str, list[Sample]] = {
 }
 LEADERLESS = ("protocol=epaxos --order", "protocol=epaxos --timer", "protocol=epaxos --lost")
 ELECTIONS: dict[str, list[Sample]] = {
+    "scenario": [None],
     "--protocol": [None, "multi-paxos"],
     "--replicas": [None, "4"],
     "--sites": [ZONES],
@@ -165,9 +199,11 @@ MODES = {
             "--candidates": [f"{THREE},Frankfurt"],
             "--avoid": [None, "Oregon"],
             "--per-region": [None, "2"],
+            "--route": [None, "leader"],
             "--leader": [None, "Dublin"],
             "--protocols": ["raft", "multi-paxos,epaxos"],
             "--outage": [None, "3"],
+            "--read-by": [None, "lease", "quorum"],
             "--today": [None, "Virginia:2,Oregon"],
             "--prices": [None, "{prices}"],
         },
@@ -193,7 +229,9 @@ MODES = {
         rejects="--rate --nemesis --precision --conflict-levels --no-sweeps",
     ),
     "run": Mode(
-        "run", {"scenario": ["{scenario}"], "--no-sweeps": [True]}, rejects="--load-rates --conflict-levels --strict"
+        "run",
+        OF_OTHER_KINDS | {"scenario": ["{scenario}"], "--no-sweeps": [True]},
+        rejects="--load-rates --conflict-levels --strict",
     ),
     "failover": Mode(
         "failover",
@@ -237,7 +275,7 @@ MODES = {
         },
         rejects=f"{SWEEPS} --no-sweeps --nemesis scenario --client-sites --leader --workload --clients --rate "
         "--conflict --read-percent --reads --size --duration --warmup --jitter --profile --local-rtt "
-        "--client-timeout --fault --precision --process",
+        "--client-timeout --fault --precision --process --route",
     ),
     "elections": Mode(
         "elections",

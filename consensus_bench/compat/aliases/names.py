@@ -15,6 +15,7 @@ def _split_off(module: str, names: str, **renamed: str) -> dict[str, str]:
 
 NAMES: Final = {
     "": {"Outcome": "ComparisonResult"},
+    "api.benchmarks": {"R": "api.running:_R"},
     "api.results": {"NotebookRun": "report.readers:ComparisonRun"},
     "checking.attacks.attack": {"Outcome": "AttackResult"},
     "checking.attacks.deposed": {
@@ -156,7 +157,7 @@ NAMES: Final = {
     "checking.soak.campaign": {
         "Outcome": "SoakResult",
         "RUNS_CSV": "checking.soak.tables:RUNS_CSV",
-        "first_violation": "compat.former:first_violation",
+        "first_violation": "api.former:first_violation",
         "in_short": "summary_sentence",
         "MOST_RUNS": "MAX_RUNS",
     },
@@ -175,11 +176,21 @@ NAMES: Final = {
     "checking.soak.schedules": {"MOST_REPLICAS": "MAX_REPLICAS"},
     "checking.soak.shrink": {"MOST_RUNS": "MAX_RUNS"},
     "cli.check_history": {"MAX_SHOWN": "api.histories:MAX_SHOWN"},
-    "cli.options": {"span_ms": "experiments.config.flag_values:range_ms"},
+    "cli.liveness": {name: f"api.livelocks:{name}" for name in ("NEVER", "EVENTUALLY", "LASSO_FILES")},
+    "cli.compare": {"run": "cli.former:compare"},
+    "cli.failover": {"run": "cli.former:failover"},
+    "cli.options": {
+        "process_option": "cli.former:process_option",
+        "span_ms": "experiments.config.flag_values:range_ms",
+    },
+    "cli.run": {"run_file": "cli.former:run_file"},
     "cli.running": {"tell": "run_benchmark", "tell_verdicts": "print_verdicts", "line_a_minute": "log_progress"},
+    "cli.study": {"run": "cli.former:study", "MAX_PRINTED": "report.study.sections:MAX_PRINTED"},
+    "cli.throughput": {"run": "cli.former:throughput"},
     "cli.topology": {"MOST_PRINTED": "MAX_PRINTED"},
     "contract": {"Place": "Position"},
     "contract.values": {"Place": "Position"},
+    "experiments.comparison.limits": {"exceeded": "api.former:exceeded"},
     "experiments.comparison.run": {
         **_split_off(
             "experiments.runs.manifest",
@@ -191,6 +202,7 @@ NAMES: Final = {
         "FORMAT": "experiments.runs.run_folder:FORMAT",
         "FAILURES": "experiments.runs.tables:FAILURES",
     },
+    "experiments.config.command_line": _split_off("api.former_settings", "defaults"),
     "experiments.config.resolve": {
         "Contestant": "ProtocolEntry",
         "check_orders": "check_admin_commands",
@@ -201,12 +213,17 @@ NAMES: Final = {
         "LONGEST_NAME": "MAX_NAME",
         "plain": "contract.errors:readable_error",
     },
+    "experiments.config.setting_names": _split_off(
+        "api.former_settings", "STORED_NAMES SHORTHANDS flag_of stored_form"
+    ),
     "experiments.elections.backoff": {"chance_outbid": "preemption_probability"},
     "experiments.elections.run": {
         **_split_off("experiments.metrics.intervals", "quantile"),
         **_split_off("experiments.elections.tables", "QUANTILES"),
         "Outcome": "ElectionsResult",
-        "MOST_TRIALS": "MAX_TRIALS",
+        **_split_off("experiments.elections.settings", "MAX_TRIALS", MOST_TRIALS="MAX_TRIALS"),
+        **_split_off("experiments.elections.resolve", "BASIC"),
+        **_split_off("api.former_settings", "LOGS SINCE RANGES"),
     },
     "experiments.elections.trial": {"disks_before": "initial_disks", "LEAST_LIMIT_NS": "MIN_LIMIT_NS"},
     "experiments.failover.run": _split_off(
@@ -249,7 +266,7 @@ NAMES: Final = {
     },
     "experiments.runs.measure": {"keep": "run_and_save", "judged": "run_and_check"},
     "experiments.study.dask_executor": {"PATIENCE_S": "CONNECT_TIMEOUT_S"},
-    "experiments.study.grid": {"words": "format_point"},
+    "experiments.study.grid": {"words": "format_point", "FAILOVER_KEYS": "api.former_settings:FAILOVER_KEYS"},
     "experiments.study.run": _split_off("experiments.study.store", "RESULTS StudyFolder write_results unfinished_runs"),
     "experiments.study.spec": _split_off("experiments.study.estimate", "BLOCK_BYTES", try_out="estimate_costs"),
     "experiments.study.tasks": {"ManyElections": "ElectionBatch", "TRIAL_OPERATIONS": "SAMPLE_OPERATIONS"},
@@ -267,7 +284,7 @@ NAMES: Final = {
         "MAX_FETCHED": "protocols.epaxos.catch_up:MAX_FETCHED",
         "MAX_REPEATED": "protocols.epaxos.retransmission:MAX_REPEATED",
     },
-    "protocols.epaxos.messages": {"begun": "pre_accepted", "GivenUp": "compat.former:GivenUp"},
+    "protocols.epaxos.messages": {"begun": "pre_accepted", "GivenUp": "api.former:GivenUp"},
     "protocols.epaxos.recovery": {"MOST_ATTEMPTS": "protocols.epaxos.core:MAX_ATTEMPTS"},
     "protocols.epaxos.repair": {**_REPAIR_MESSAGES, "Forgotten": "LostInstances", "Refetch": "RepairFetch"},
     "protocols.leadership": {"MAX_SILENCE": "ACTIVE_HEARTBEATS"},
@@ -282,6 +299,9 @@ NAMES: Final = {
     "protocols.raft.core": {"CHUNK": "MAX_ENTRIES", "RaftElection": "RaftCore"},
     "protocols.raft.log": {"RaftLog": "Log"},
     "protocols.raft.membership": {"PATIENCE": "MAX_TIMEOUTS"},
+    "experiments.throughput.run": _split_off(
+        "experiments.throughput.settings", "SLO_MEASURES from_file make_throughput"
+    ),
     "report.backoff": {"MOST_BALLOTS": "MAX_BALLOTS", "LEAST_SHARE": "MIN_SHARE"},
     "report.common.faults": {
         "kind_meanings": "kind_descriptions",
@@ -292,6 +312,9 @@ NAMES: Final = {
     "report.common.maps": {
         "MOST_SITES_WITH_LINKS": "MAX_SITES_WITH_LINKS",
         "MOST_SITES_WITH_PLACES": "MAX_SITES_WITH_PLACES",
+    },
+    "report.compare.figures": {
+        name: f"api.former:{name}" for name in ("latency_by_site", "distribution", "load_curve", "conflict_curve")
     },
     "report.compare.sections": {
         "overall": "report.compare.summary:overall",
@@ -335,6 +358,7 @@ NAMES: Final = {
         **_split_off("report.failover.charts", "draw_outage draw_timeline typical"),
         **_split_off("report.failover.tables", "METRICS AFTER COLUMNS shown rows_of"),
     },
+    "report.readers": {"read_run": "api.loading:load"},
     "report.study.curves": {
         **_split_off("report.study.export", "latex write"),
         **_split_off("report.study.query", "curves", mean_waits="mean_latencies"),

@@ -89,7 +89,7 @@ def trials(setup: Setup) -> list[Trial]:
                 options = entry.all_options(len(setup.sites))
                 left_ms = 1000 * scenario.duration - fault.time_ns("at") / NS_PER_MS
                 spread_ms = max(options.heartbeat_ms, min(options.cycle_ms(), left_ms / 2))
-                delayed = _delayed(fault, plain_stream(seed, "failover").random() * spread_ms)
+                delayed = _delayed(fault, fault_delay_ms(seed, spread_ms))
                 settings = main_settings(setup, entry, seed)
                 settings = msgspec.structs.replace(
                     settings, faults=(delayed, *scenario.background), reroute=reroute_pairs(setup, scenario)
@@ -101,6 +101,11 @@ def trials(setup: Setup) -> list[Trial]:
                     Trial(key, entry.label, seed, names[number], setup.client_sites, setup.sites, settings, weight)
                 )
     return found
+
+
+def fault_delay_ms(seed: int, spread_ms: float) -> float:
+    """Return the random fraction of ``spread_ms`` by which a trial's fault is delayed."""
+    return plain_stream(seed, "failover").random() * spread_ms
 
 
 def _delayed(fault: Fault, delay_ms: float) -> Fault:

@@ -11,14 +11,17 @@ from typing import Any, Final, Protocol, TypeAlias
 
 import msgspec
 
-from consensus_bench.contract import ConfigError, did_you_mean, readable_error
+from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol, user_digest
 from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.resolve import split_entry
 from consensus_bench.experiments.config.run_list import Run, plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
-from consensus_bench.experiments.elections import run as elections
+from consensus_bench.experiments.elections import settings as elections
 from consensus_bench.experiments.elections import tables as election_tables
+from consensus_bench.experiments.elections.resolve import Prepared
+from consensus_bench.experiments.elections.resolve import prepare as prepare_elections
+from consensus_bench.experiments.elections.run import elect_ns
 from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.failover.run import trial_command
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
@@ -29,7 +32,8 @@ from consensus_bench.experiments.runs.measure import NO_ERROR, measure
 from consensus_bench.experiments.runs.provenance import package_hash, process_digest
 from consensus_bench.experiments.runs.tables import SUMMARY, rows_of_run
 from consensus_bench.experiments.study.grid import Point, format_point, setups
-from consensus_bench.experiments.throughput import run as throughput
+from consensus_bench.experiments.throughput import settings as throughput
+from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.tables import Maximum, maximum
 from consensus_bench.experiments.throughput.tasks import PILOT_RATE, Findings, Search
 from consensus_bench.experiments.upgrades.scenarios import recorded_options
@@ -38,10 +42,7 @@ from consensus_bench.verification import Check
 
 Rows: TypeAlias = list[tuple[Any, ...]]
 ELECTIONS: Final = "elections"
-ELECTION_COLUMNS: Final = (
-    "protocol", "seed", "elections", "without_leader", "mean_ms", "min_ms", "p10_ms", "p50_ms", "p90_ms", "p99_ms",
-    "p999_ms", "max_ms",
-)  # fmt: skip
+ELECTION_COLUMNS: Final = ("protocol", "seed", "elections", "without_leader", *election_tables.TIMES)
 SEARCH_COLUMNS: Final = ("protocol", "seed", *Maximum._fields)
 SAMPLE_OPERATIONS: Final = 1000
 """The approximate number of operations simulated to estimate a run's speed."""
@@ -236,7 +237,7 @@ class ElectionBatch(msgspec.Struct, frozen=True):
 
     protocol: str
     settings: elections.Elections
-    prepared: elections.Prepared
+    prepared: Prepared
 
     @property
     def seed(self) -> int:
@@ -252,10 +253,10 @@ class ElectionBatch(msgspec.Struct, frozen=True):
 
     def do(self, stop: Callable[[], bool]) -> tuple[Rows, Sequence[Check]]:
         try:
-            elect_ns = [elections.elect_ns(self.prepared, number) for number in range(self.prepared.trials)]
+            times_ns = [elect_ns(self.prepared, number) for number in range(self.prepared.trials)]
         except Exception as error:  # report any protocol error without stopping the other runs
             return [], [Check(NO_ERROR, "violated", 0, f"{type(error).__name__}: {error}")]
-        found = election_tables.summary([None if t is None else t / 1e6 for t in elect_ns])
+        found = election_tables.summary([None if t is None else t / 1e6 for t in times_ns])
         return [(self.protocol, self.seed, *found.values())], []
 
     def shortened(self) -> Work:
@@ -270,7 +271,7 @@ class ElectionBatch(msgspec.Struct, frozen=True):
 
 
 def _elections(label: str, settings: elections.Elections) -> ElectionBatch:
-    return ElectionBatch(label, settings, elections.prepare(settings))
+    return ElectionBatch(label, settings, prepare_elections(settings))
 
 
 def shares_of(work: Work) -> dict[str, float]:
@@ -296,8 +297,8 @@ def work_at(data: Mapping[str, Any], points: Iterable[Point], where: str) -> Ite
                 raise ConfigError(f"{f'{where}: ' if where else ''}at {format_point(point)}: {error}") from error
         return
     if data.get("kind") == throughput.KIND:
-        for point, setup in setups(data, points, where, throughput.make_throughput):
-            yield point, [CapacitySearch(search) for search in throughput.searches(setup)]
+        for point, setup in setups(data, points, where, throughput.Throughput.of):
+            yield point, [CapacitySearch(search) for search in searches(setup)]
         return
     for point, setup in setups(data, points, where):
         scenario = setup.scenario
@@ -315,21 +316,21 @@ def _elections_at(data: Mapping[str, Any], point: Point) -> list[Work]:
     common, per_protocol = dict(data.get("options", {}).get("*", {})), dict(data.get("options", {}))
     entries = data.get("protocols", ("raft", "multi-paxos"))
     protocols = {label or display_name(spec): spec for label, spec in map(split_entry, entries)}
-    settable = [name for name in elections.Elections.__struct_fields__ if name not in ("protocol", "seed", "options")]
-    for key, value in {**given, **point}.items():
+    varied = {}
+    for key, value in [*given.items(), *point.items()]:
         protocol, dot, option = key.rpartition(".")
-        name = {"replicas": "servers"}.get(key, key)
+        setting = None if key in (*others, "runs", "protocol") else elections.Elections.setting(key)
         if dot and protocol in protocols:
             per_protocol[protocol] = {**per_protocol.get(protocol, {}), option: value}
-        elif name in settable:
-            given[name] = (
-                _parse_range(value) if name in elections.RANGES else _listed(value) if name == "sites" else value
-            )
-        elif any(key in find_protocol(spec).options_type.__struct_fields__ for spec in protocols.values()):
-            common[key] = value
+        elif setting and setting.fixed and key in point:
+            raise ConfigError(f"vary {key}: {setting.fixed}")
+        elif setting and not setting.into:
+            varied[setting.key] = setting.parsed(key, value)
+        elif setting or any(key in find_protocol(spec).options_type.__struct_fields__ for spec in protocols.values()):
+            common[setting.key if setting else key] = value
         else:
+            settable = [each.name for each in elections.Elections.offered() if not each.fixed]
             raise ConfigError(f"'{key}' is not a setting of elections{did_you_mean(key, settable)}")
-    given.pop("replicas", None)
     per_protocol = recorded_options(entries, {**per_protocol, "*": common}, data.get("defaults", {}))
     seeds = make_scenario({key: data[key] for key in ("seed", "seeds") if key in data}).seeds
     found: list[Work] = []
@@ -337,22 +338,6 @@ def _elections_at(data: Mapping[str, Any], point: Point) -> list[Work]:
         for label, spec in protocols.items():
             known = find_protocol(spec).options_type.__struct_fields__
             options = {key: value for key, value in common.items() if key in known} | per_protocol.get(label, {})
-            try:
-                settings = msgspec.convert(
-                    {**given, "protocol": spec, "seed": seed, "options": options}, elections.Elections, strict=False
-                )
-            except msgspec.ValidationError as error:
-                raise ConfigError(readable_error(error)) from error
+            settings = elections.Elections.of({**varied, "protocol": spec, "seed": seed, "options": options})
             found.append(_elections(label, settings))
     return found
-
-
-def _parse_range(value: Any) -> Any:
-    try:
-        return [float(word) for word in value.split(",")] if isinstance(value, str) else value
-    except ValueError:
-        raise ConfigError(f"{value}: write LOW,HIGH in ms, as in 150,300") from None
-
-
-def _listed(value: Any) -> Any:
-    return [word.strip() for word in value.split(",")] if isinstance(value, str) else value
