@@ -8,11 +8,12 @@ from typing import Any, Final, NamedTuple
 
 from consensus_bench import IS_COMPILED
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.registry import refuse_hosted
+from consensus_bench.contract.registry import find_protocol, refuse_hosted
 from consensus_bench.experiments.config.resolve import Setup, prepare, split_entry
 from consensus_bench.experiments.config.scenario import make_scenario, merged
 from consensus_bench.experiments.failover.scenario import KIND, Failover, is_failover, prepare_failover
 from consensus_bench.experiments.notices import warn_once
+from consensus_bench.experiments.upgrades.releases import default_values
 from consensus_bench.experiments.workloads.sources import with_default_clients
 from consensus_bench.live.etcd.binary import ETCD, MODEL, Binary, find_etcd, option_flags
 from consensus_bench.live.faults import check_supported
@@ -136,7 +137,7 @@ def _with_etcd_timeouts(file: Mapping[str, Any], running: list[str], labels: lis
         **file,
         "options": {name: table for name, table in options.items() if name not in replaced},
         # etcd must not inherit the option defaults that the file recorded for Raft.
-        "defaults": {**file.get("defaults", {}), **{label: {} for label in labels}},
+        "defaults": {**file.get("defaults", {}), **dict.fromkeys(labels, default_values(find_protocol(MODEL)))},
     }
 
 
