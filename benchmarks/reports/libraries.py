@@ -1,0 +1,75 @@
+"""Benchmark and soak the production libraries. Writes results/libraries and the tables in docs/libraries.md.
+
+Interrupted runs resume from results/runs/. The exit status is 1 if the current release of etcd's library fails a seed,
+or if no seed finds the stale read of release 3.6.0.
+"""
+
+from __future__ import annotations
+
+import re
+import shutil
+from collections import defaultdict
+from pathlib import Path
+from typing import Final
+
+import consensus_bench
+from benchmarks.reports.pages import RESULTS, ROOT, replace_block, run_parts, table
+from benchmarks.reports.runs import checked
+from consensus_bench.checking.soak.campaign import Soak, run_soak
+from consensus_bench.checking.soak.failures import Failure
+from consensus_bench.contract.registry import find_protocol
+from consensus_bench.experiments.comparison.run import run_prepared
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.runs.tables import write_csv
+from consensus_bench.report.compare.scorecard import scorecard
+
+PAGE: Final = ROOT / "docs" / "libraries.md"
+WORK: Final = RESULTS / "runs" / "libraries"
+PROTOCOLS: Final = ("raft", "lib-etcd-raft", "lib-raft-rs", "lib-omnipaxos")
+FIXED: Final = "lib-etcd-raft"
+REGRESSION: Final = "lib-etcd-raft@3.6.0"
+SEEDS: Final = {FIXED: 200, REGRESSION: 50, "lib-raft-rs": 50, "lib-omnipaxos": 50}
+
+
+def compare(folder: Path) -> None:
+    """Run the default comparison with one seed, and keep its scorecard."""
+    settings = {"protocols": PROTOCOLS, "seeds": 1, "conflict_levels": "off", "out": str(WORK / "compare")}
+    out = checked(run_prepared(prepare(make_scenario(settings))))
+    shutil.copy(out / "scorecard.csv", folder)
+    card = scorecard(consensus_bench.load(out))
+    note = f"\n\n*{card.footnote}*" if card.footnote else ""
+    replace_block(PAGE, "scorecard", (table(card.columns, card.rows, card.texts) + note).replace("~", r"\~"))
+
+
+def soak(folder: Path) -> None:
+    """Soak each library with default settings, and keep the failed seeds."""
+    failed, rows = {}, []
+    for spec, runs in SEEDS.items():
+        failed[spec] = run_soak(Soak(protocol=spec, runs=runs, shrink=0), WORK / spec).failures
+        library = find_protocol(spec).implementation()
+        assert library is not None
+        rows.append((f"`{spec}`", library.version, _by_check(failed[spec]) or "none", f"{len(failed[spec])} of {runs}"))
+    lines = [(spec, each.seed, each.property, each.detail) for spec in failed for each in failed[spec]]
+    write_csv(folder / "failures.csv", ("protocol", "seed", "property", "detail"), lines)
+    replace_block(PAGE, "soak", table(["Protocol", "Version", "Violated checks and seeds", "Failed seeds"], rows, 3))
+    if failed[FIXED] or not any(_check(failure) == "reads" for failure in failed[REGRESSION]):
+        raise SystemExit(f"expected {FIXED} to pass and {REGRESSION} to serve a stale read; see {folder}/failures.csv")
+
+
+def _check(failure: Failure) -> str:
+    """Return the violated invariant, or else the property."""
+    named = re.search(r"\(invariant '([^']+)'", failure.detail)
+    return named[1] if named else failure.property
+
+
+def _by_check(failures: list[Failure]) -> str:
+    seeds = defaultdict(list)
+    for failure in failures:
+        seeds[_check(failure)].append(str(failure.seed))
+    return "; ".join(f"`{check}`: {', '.join(numbers)}" for check, numbers in seeds.items())
+
+
+if __name__ == "__main__":
+    (RESULTS / "libraries").mkdir(exist_ok=True)
+    run_parts(__doc__, {"compare": compare, "soak": soak}, RESULTS / "libraries")
