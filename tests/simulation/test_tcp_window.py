@@ -55,6 +55,7 @@ def run(protocol: str, rtt_ms: float, workload: Workload, costs: dict[str, float
     return world
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 @pytest.mark.parametrize("batch_size", [1, 20])
 def test_overload_fills_the_default_window_without_an_election(protocol: str, batch_size: int) -> None:
