@@ -85,9 +85,11 @@ def _with_paths(data: dict[str, Any], path: Path) -> dict[str, Any]:
     """Resolve the files that a scenario names against the folder of the experiment file."""
     if "profile" in data:
         data["profile"] = inlined(data["profile"], path.parent)
-    if "protocol" in data:  # an election scenario has "protocol" instead of "protocols"
-        (data["protocol"],) = resolve_paths({"protocols": [data["protocol"]]}, path)["protocols"]
-    return resolve_paths(data, path)
+    has_one_protocol = isinstance(data.get("protocol"), str)  # as in an election scenario, which takes no list
+    data = resolve_paths(data, path)
+    if has_one_protocol:
+        (data["protocol"],) = data["protocol"]
+    return data
 
 
 def _setup(kind: Kind, data: dict[str, Any]) -> Setup:
