@@ -245,7 +245,15 @@ class Hosted(Replica):
         if (kind := self.packets.get(effect.kind)) is None:
             raise HostError(f"host {self.name}: sent the message type {effect.kind!r}, which its description lacks")
         packet = kind(effect.term, effect.size, effect.body, tuple(map(command_of, effect.payloads)))
-        (ctx.send if effect.synced else ctx.send_unsynced)(self._replica(effect.to), packet)
+        if packet.commands and self._is_catch_up(packet) and effect.to != self.me:
+            ctx.send_catch_up(self._replica(effect.to), packet, effect.synced)
+        else:
+            (ctx.send if effect.synced else ctx.send_unsynced)(self._replica(effect.to), packet)
+
+    def _is_catch_up(self, packet: Packet) -> bool:
+        """Whether ``packet`` starts with an executed command. Backpressure must not hold clients back for it."""
+        first = next((command for command in packet.commands if command.kind != "noop"), None)
+        return first is not None and not packet.is_request and self._sessions.executed(first)
 
     def _replica(self, number: int) -> ReplicaId:
         if number >= self.cluster.size:
