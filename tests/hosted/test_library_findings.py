@@ -6,7 +6,8 @@ import pytest
 
 from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.checking.random_runs.recorder import execution_of
-from consensus_bench.checking.soak.run import Verdict
+from consensus_bench.checking.soak.liveness_scenarios import EVERY, KINDS, draw_liveness
+from consensus_bench.checking.soak.run import Verdict, run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed, draw
 from consensus_bench.checking.soak.schedules import schedule_violated, with_schedules
 from consensus_bench.contract import Command
@@ -94,3 +95,9 @@ def test_a_follower_catches_up_and_restarts_with_all_writes(library, spec, misse
         network.crash(behind)
     executed = [write for step in network.execution.steps if step.replica == behind for write in step.executed]
     assert (WRITES[1] in executed) == (missed == 1)
+
+
+@pytest.mark.slow
+def test_catch_up_on_a_slow_link_does_not_hold_clients_back(library):
+    scenario = draw_liveness(library("lib-etcd-raft"), EVERY * list(KINDS).index("catch-up-on-slow-link"))
+    assert run_scenario(scenario).property == ""
