@@ -12,7 +12,6 @@ from collections import defaultdict
 from pathlib import Path
 from typing import Final
 
-import consensus_bench
 from benchmarks.reports.pages import RESULTS, ROOT, replace_block, run_parts, table
 from benchmarks.reports.runs import checked
 from consensus_bench.checking.soak.campaign import Soak, run_soak
@@ -23,6 +22,7 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.runs.tables import write_csv
 from consensus_bench.report.compare.scorecard import scorecard
+from consensus_bench.report.load import load
 
 PAGE: Final = ROOT / "docs" / "libraries.md"
 WORK: Final = RESULTS / "runs" / "libraries"
@@ -37,7 +37,7 @@ def compare(folder: Path) -> None:
     settings = {"protocols": PROTOCOLS, "seeds": 1, "conflict_levels": "off", "out": str(WORK / "compare")}
     out = checked(run_prepared(prepare(make_scenario(settings))))
     shutil.copy(out / "scorecard.csv", folder)
-    card = scorecard(consensus_bench.load(out))
+    card = scorecard(load(out))
     note = f"\n\n*{card.footnote}*" if card.footnote else ""
     replace_block(PAGE, "scorecard", (table(card.columns, card.rows, card.texts) + note).replace("~", r"\~"))
 
