@@ -168,5 +168,7 @@ def _write(folder: Path, result: LivenessResult, livelock: Repetition | None) ->
         (stage / "verdicts.txt").write_text(f"{result}\n", encoding="utf-8")
         (stage / "verdicts.json").write_bytes(msgspec.json.encode(result.summary) + b"\n")
         if livelock is not None:
-            write_trace(stage / "lasso.json", livelock.trace)
+            write_trace(
+                stage / "lasso.json", livelock.trace.with_cycle(livelock.begins, livelock.ends, livelock.changed)
+            )
             write_repetition(livelock, stage, "lasso")

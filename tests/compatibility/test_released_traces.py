@@ -104,7 +104,7 @@ BAD = {
     "empty": " \n",
     "nested": "[" * 5000 + "]" * 5000,
     "64 levels": '{"options": {"a": ' + "[" * 300 + "]" * 300 + "}}",
-    "version=3": '{"version": 3, "new": 1}',
+    "version=4": '{"version": 4, "new": 1}',
     "not a trace": "[]",
 }
 

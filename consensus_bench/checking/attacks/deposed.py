@@ -19,7 +19,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.checking.attacks.attack import HOLDS, LIVENESS, UNDECIDED, Finding
-from consensus_bench.checking.attacks.scheduled import finding, swap, unless_violated
+from consensus_bench.checking.attacks.scheduled import finding, swap, unless_violated, with_cycle
 from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.checking.harness.trace import Trace
 
@@ -69,6 +69,7 @@ class Deposed(msgspec.Struct, frozen=True):
             f"steps {begins + 1} to {ends} can repeat forever, and the request is never committed; each iteration only "
             "raises the terms and adds a no-op to the leader's log"
         )
+        found = with_cycle(found, begins, ends, "higher terms and another no-op in the log")
         return msgspec.structs.replace(
             found, verdict=LIVENESS, violated="progress", detail=detail, picture=self._picture()
         )

@@ -15,7 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.checking.attacks.attack import HOLDS, LIVENESS, SAFETY, UNDECIDED, Finding
-from consensus_bench.checking.attacks.scheduled import finding, swap, unless_violated
+from consensus_bench.checking.attacks.scheduled import finding, swap, unless_violated, with_cycle
 from consensus_bench.checking.explorer.subjects import rounds_in, shift_rounds, subject_of
 from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.checking.harness.trace import Trace
@@ -110,6 +110,7 @@ def _livelock(network: ManualNetwork, begins: int, ends: int) -> Finding:
     if found.verdict == SAFETY or _decided(found):
         return found
     detail = f"steps {begins + 1} to {ends} can repeat forever with higher ballots, and no value is chosen"
+    found = with_cycle(found, begins, ends, "higher ballots")
     return msgspec.structs.replace(found, verdict=LIVENESS, violated="termination", detail=detail)
 
 

@@ -15,7 +15,7 @@ import msgspec
 
 from consensus_bench.checking.attacks.attack import HOLDS, UNDECIDED, Finding, finding_of
 from consensus_bench.checking.explorer.bounds import KEY
-from consensus_bench.checking.harness.execution import Execution
+from consensus_bench.checking.harness.execution import Execution, length_of
 from consensus_bench.checking.harness.manual import ManualNetwork, ViolationFound
 from consensus_bench.checking.harness.trace import Violation
 from consensus_bench.compat.structs import RenamedFields
@@ -33,6 +33,14 @@ def finding(network: ManualNetwork, extra_violation: Violation | None = None) ->
     trace = network.execution.trace(network.spec, network.settings, violation)
     skipped = f" ({network.skipped_steps} more were impossible and skipped)" if network.skipped_steps else ""
     return finding_of(trace, f"checked the {trace.length} steps of the schedule{skipped}")
+
+
+def with_cycle(found: Finding, before: int, last: int, changed: str) -> Finding:
+    """Mark the cycle that ``ManualNetwork.find_cycle`` returned in the trace of ``found``."""
+    assert found.trace is not None
+    steps = found.trace.steps
+    starts = [*(step.number for step in steps if length_of([step])), len(steps) + 1]
+    return msgspec.structs.replace(found, trace=found.trace.with_cycle(starts[before], starts[last] - 1, changed))
 
 
 def unless_violated(network: ManualNetwork, play: Callable[[ManualNetwork], Finding]) -> Finding:

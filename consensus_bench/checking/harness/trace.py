@@ -49,6 +49,8 @@ from consensus_bench.experiments.upgrades.releases import (
 
 VERSION: Final = 2
 """Version 1 records only the options that were set, so its meaning depends on the release that wrote it."""
+CYCLE_VERSION: Final = 3
+"""Version 3 adds ``cycle``. Only livelocks are written in it, so that earlier releases can read all other traces."""
 MAX_BYTES: Final = 256_000_000
 MAX_REPLICAS: Final = 1000
 
@@ -189,6 +191,14 @@ class Violation(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     detail: str
 
 
+class Cycle(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The steps with the numbers ``first`` to ``last`` can repeat forever. Only ``changed`` differs each time."""
+
+    first: int
+    last: int
+    changed: str
+
+
 class Trace(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A recorded execution."""
 
@@ -209,6 +219,8 @@ class Trace(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     """The commands that clients may submit. Validity is checked against them."""
     violation: Violation | None = None
     """The violation that ends the trace, if any."""
+    cycle: Cycle | msgspec.UnsetType = msgspec.UNSET
+    """The cycle of a livelock."""
     length: int
     """The number of steps, excluding starts, restarts and self-addressed messages."""
     messages: tuple[Envelope, ...] = ()
@@ -218,6 +230,11 @@ class Trace(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     def cluster(self) -> Cluster:
         """The cluster description given to the replicas."""
         return Cluster(self.replicas, self.delay_ns, self.first_leader, self.write_ns or 0)
+
+    def with_cycle(self, first: int, last: int, changed: str) -> Trace:
+        """Return this trace as a livelock."""
+        cycle = Cycle(first=first, last=last, changed=changed)
+        return msgspec.structs.replace(self, version=CYCLE_VERSION, cycle=cycle)
 
     def with_defaults_of(self, release: str, protocol: type[Replica]) -> Trace:
         """Return this version 1 trace with the defaults of ``release`` made explicit where they have since changed."""
@@ -267,8 +284,8 @@ def read_trace(path: Path) -> Trace:
     try:
         check_nesting(path, data := msgspec.json.decode(text))
         version = data.get("version", 1) if isinstance(data, dict) else VERSION
-        if version not in range(1, VERSION + 1):
-            raise ConfigError(f"{path}: not a trace of a supported version (1 to {VERSION}): {version=}")
+        if version not in range(1, CYCLE_VERSION + 1):
+            raise ConfigError(f"{path}: not a trace of a supported version (1 to {CYCLE_VERSION}): {version=}")
         trace = _from_version_1(data) if version == 1 else msgspec.convert(data, Trace)
     except msgspec.DecodeError as error:
         raise ConfigError(f"{path}: not a trace: {error}") from error
@@ -318,6 +335,8 @@ def _check(path: Path, trace: Trace) -> None:
         raise ConfigError(f"{path}: release '{trace.release}': choose from {', '.join(FORMER_DEFAULTS)}")
     if trace.delay_ns and [len(row) for row in trace.delay_ns] != [trace.replicas] * trace.replicas:
         raise ConfigError(f"{path}: delay_ns: expected a {trace.replicas} by {trace.replicas} matrix")
+    if trace.cycle and not 1 <= trace.cycle.first <= trace.cycle.last <= len(trace.steps):
+        raise ConfigError(f"{path}: the cycle from step {trace.cycle.first} to {trace.cycle.last} is not in the trace")
     by_id = {(command.client, command.sequence): command for command in trace.commands}
     for command in trace.commands:
         if by_id[command.client, command.sequence] != command:
