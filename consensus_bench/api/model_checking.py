@@ -16,6 +16,7 @@ from consensus_bench.checking.explorer import campaign
 from consensus_bench.checking.explorer.bounds import Bounds, Exploration
 from consensus_bench.checking.explorer.prefix import read_prefix
 from consensus_bench.checking.explorer.properties import property_label
+from consensus_bench.checking.explorer.reachability import witness
 from consensus_bench.checking.explorer.walks import Plan
 from consensus_bench.checking.harness.replay import rerun
 from consensus_bench.checking.harness.trace import Trace, write_trace
@@ -75,9 +76,10 @@ class ExploreResult(TraceResult, frozen=True):
 
     def save(self, path: str | Path | None = None, *, draw: bool = False) -> Path:
         """Write the counterexample as JSON and return its path. ``draw`` adds the diagram as SVG and PNG."""
-        if self.trace is None or self.violation is None:
+        if self.trace is None:
             raise ConfigError("there is no counterexample to save")
-        file = Path(path or f"results/runs/traces/{self._name}-{self.violation.property.replace(' ', '-')}.json")
+        outcome = self.violation.property if self.violation else "reachable"
+        file = Path(path or f"results/runs/traces/{self._name}-{outcome.replace(' ', '-')}.json")
         write_trace(file, self.trace)
         if draw:
             write_diagram(self.trace, file)
@@ -107,7 +109,8 @@ def explore(protocol: str | type[Replica], **settings: Unpack[ExploreSettings]) 
     """Model-check ``protocol``: visit every reachable state within the bounds, or take ``runs`` random walks.
 
     ``protocol`` is a name, ``FILE.py:CLASS``, or a class, which may be defined in a notebook cell. A violation is
-    returned, not raised. The counterexample is written to a file only if ``trace`` or ``draw`` is given.
+    returned, not raised. The counterexample is written to a file only if ``trace`` or ``draw`` is given. Without a
+    violation, ``draw`` writes a shortest execution that satisfies the last reachability property.
 
     >>> consensus_bench.explore("basic-paxos", commands=1, ballots=1).exhaustive
     True
@@ -135,7 +138,10 @@ def explore(protocol: str | type[Replica], **settings: Unpack[ExploreSettings]) 
         partial(campaign.explore, spec, bounds, settings_of(spec, given.options), given.properties, walks, prefix)
     )
     result = ExploreResult(report.trace, report.trace.violation if report.trace else None, report, bounds, prefix)
-    if result.violation and (trace or draw):
+    if draw and not result.violation and report.reached:
+        search = campaign.campaign_of(spec, bounds, settings_of(spec, given.options), given.properties, prefix)
+        result = msgspec.structs.replace(result, trace=call_uncompiled(partial(witness, search, report)))
+    if result.trace and (trace or draw):
         result.save(trace, draw=draw)
     return result
 

@@ -61,10 +61,17 @@ def _search(ctx: click.Context, as_json: bool, **flags: Any) -> None:
         raise ConfigError(f"{flag} and --after cannot be combined: the trace determines this setting")
     result = explore(**flags)
     click.echo(msgspec.json.encode(result.report) if as_json else str(result))
-    if result.violation is not None:
+    if result.trace is not None:
         path = Path(flags["trace"] or result.save())
         if not as_json:
-            click.echo(f"trace: {path}")
+            shows = "" if result.violation else f" (shortest in which {property_label(result.report.reached[-1])})"
+            click.echo(f"trace: {path}{shows}")
+    elif flags["draw"]:
+        reason = "the search for a shortest execution is too large" if result.report.reached else "nothing is reachable"
+        click.echo(f"note: nothing is drawn: there is no violation, and {reason}", err=True)
+    elif flags["trace"]:
+        click.echo("note: no trace is written, because there is no violation; --draw writes a correct one", err=True)
+    if result.violation is not None:
         raise PropertyViolated(result.violation.property, result.violation.detail)
     if result.inconclusive:
         ctx.exit(3)

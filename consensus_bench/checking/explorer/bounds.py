@@ -131,7 +131,8 @@ class Exploration(Bounds, frozen=True, kw_only=True):
         "Write the counterexample to FILE.", "FILE", "Output", common=True, accepts="str | Path",
         default_text="results/runs/traces/PROTOCOL-PROPERTY.json")] = None
     draw: Annotated[bool, Setting(
-        "Write a space-time diagram (SVG and PNG) next to the trace.", "", "Output", common=True)] = False
+        "Write a space-time diagram (SVG and PNG) next to the trace. Without a violation, both show a shortest "
+        "execution that satisfies the last reachability property.", "", "Output", common=True)] = False
     # fmt: on
 
     @property

@@ -100,12 +100,7 @@ def explore(
     initial leader, commands and options from the trace; ``settings`` override those options. Raises ``ConfigError`` for
     an invalid configuration.
     """
-    settings = settings or {}
-    if after is not None:
-        settings = {**after[0].options, **settings}
-        bounds = msgspec.structs.replace(bounds, replicas=after[0].replicas, first_leader=after[0].first_leader)
-    bounds.validate()
-    campaign = Campaign(spec, bounds, settings, tuple(properties), after)
+    campaign = campaign_of(spec, bounds, settings or {}, properties, after)
     search, start = campaign.search(), time.process_time()
     if walks is not None:
         return _walk(campaign, search, walks)
@@ -117,6 +112,17 @@ def explore(
         choices = choices_along(search, path_to(search, search.result.violating_state))
     report = _report(campaign, search, choices, _extent(search))
     return msgspec.structs.replace(report, seconds=time.process_time() - start)
+
+
+def campaign_of(
+    spec: str, bounds: Bounds, settings: dict[str, Any], properties: Iterable[str], after: tuple[Trace, int] | None
+) -> Campaign:
+    """Combine the arguments of ``explore``."""
+    if after is not None:
+        settings = {**after[0].options, **settings}
+        bounds = msgspec.structs.replace(bounds, replicas=after[0].replicas, first_leader=after[0].first_leader)
+    bounds.validate()
+    return Campaign(spec, bounds, settings, tuple(properties), after)
 
 
 def _report(campaign: Campaign, search: Search, choices: list[Choice], extent: Extent) -> Report:
