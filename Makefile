@@ -3,6 +3,8 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
+ESLINT := $(VENV)/node/node_modules/.bin/eslint
+ESLINT_PACKAGES := eslint@10.16.0 @eslint/js@10.0.1 globals@17.14.0
 UV = $$(command -v uv || echo $(BIN)/uv)
 
 # Container images often set this. Without cached bytecode, every worker process compiles pandas and matplotlib again.
@@ -53,6 +55,11 @@ lint: $(STAMP) lint-hosts ## Check style, types and import layers
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports
+	@test -x $(ESLINT) || npm install --silent --no-audit --no-fund --ignore-scripts --prefix $(VENV)/node \
+		$(ESLINT_PACKAGES) 2>/dev/null || true
+	@if $(ESLINT) --version >/dev/null 2>&1; \
+	then echo eslint; NODE_PATH=$(VENV)/node/node_modules $(ESLINT) consensus_bench/report/player tests/report/player; \
+	else echo "SKIPPED: ESLint needs npm and a current Node.js"; fi
 
 lint-hosts: ## Check the hosts with gofmt, go vet, cargo fmt and clippy
 	@$(call NEEDS,go); echo "go: $(HOSTS)/etcd-raft"; cd $(HOSTS)/etcd-raft && ! gofmt -l . | grep . && CGO_ENABLED=0 go vet -trimpath .

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 __all__ = [
     "BreakResult", "Comparison", "ComparisonResult", "ConfigError", "DiffResult", "ElectionsResult", "ExploreResult",
     "FailoverResult", "HistoryResult", "LivenessResult", "PlanResult", "Plot", "ReplayResult", "Scenario", "Simulation",
-    "SoakResult", "StudyResult", "ThroughputResult", "break_", "check_history", "compare", "diff", "elections",
-    "explore", "failover", "liveness", "load", "load_topology", "plan", "plot", "replay", "run_live", "soak", "study",
-    "throughput", "write_report",
+    "SoakResult", "StudyResult", "ThroughputResult", "ViewResult", "break_", "check_history", "compare", "diff",
+    "elections", "explore", "failover", "liveness", "load", "load_topology", "plan", "plot", "replay", "run_live",
+    "soak", "study", "throughput", "view", "write_report",
 ]  # fmt: skip
 
 _MODULES = {
@@ -29,6 +29,7 @@ _MODULES = {
     "api.results": ("Comparison", "FailoverResult", "ThroughputResult"),
     "api.studies": ("Plot", "StudyResult", "plot", "study"),
     "api.traces": ("ReplayResult", "replay"),
+    "api.viewing": ("ViewResult", "view"),
     "contract": ("ConfigError",),
     "experiments.runs.manifest": ("ComparisonResult",),
     "experiments.config.scenario": ("Scenario",),
@@ -51,6 +52,7 @@ if TYPE_CHECKING:
     from consensus_bench.api.results import Comparison, FailoverResult, ThroughputResult
     from consensus_bench.api.studies import Plot, StudyResult, plot, study
     from consensus_bench.api.traces import ReplayResult, replay
+    from consensus_bench.api.viewing import ViewResult, view
     from consensus_bench.contract import ConfigError
     from consensus_bench.experiments.config.scenario import Scenario
     from consensus_bench.experiments.runs.manifest import ComparisonResult

@@ -1,0 +1,162 @@
+"""``view``: step through a trace, a correct run of a protocol, or a part of a comparison."""
+
+from __future__ import annotations
+
+import glob
+import re
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Literal
+
+import msgspec
+
+from consensus_bench.api.uncompiled import call_uncompiled
+from consensus_bench.contract import ConfigError, Replica
+from consensus_bench.contract.output import check_output, writing
+from consensus_bench.contract.registry import protocol_names
+from consensus_bench.experiments.config.flag_values import check_choice, names
+from consensus_bench.experiments.runs.user_protocols import spec_of
+from consensus_bench.report.common.style import displayable
+from consensus_bench.report.player.figure import operations_figure
+from consensus_bench.report.player.page import notebook_player, player_page
+from consensus_bench.report.player.scene import Scene
+from consensus_bench.reruns.selection import Selection, perfetto_trace, scenes_of
+from consensus_bench.simulation.faults.times import parse_ns
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+    from pandas import DataFrame
+
+    from consensus_bench.checking.harness.trace import Trace
+
+
+class ViewResult(msgspec.Struct, frozen=True):
+    """The result of ``view``. A notebook shows the player."""
+
+    scenes: list[Scene]
+    """The player's tabs; empty for an export."""
+    file: Path | None = None
+    """The page or the export, if ``out`` was given."""
+
+    @property
+    def critical_paths(self) -> DataFrame:
+        """A row per part of each critical path. ``site`` is where a wait occurs, and empty for a message."""
+        from pandas import DataFrame
+
+        rows = [
+            (scene.key, panel.title, leg.text, "" if leg.lane is None else panel.lanes[leg.lane], leg.t0, leg.t1)
+            for scene in self.scenes
+            for panel in scene.panels
+            for leg in panel.path
+        ]
+        return DataFrame(rows, columns=["scene", "protocol", "part", "site", "start_ms", "end_ms"])
+
+    def figure(self, width: float = 10.0) -> Figure:
+        """Draw the first operation under each protocol side by side. ``width`` is in inches."""
+        for scene in self.scenes:
+            if scene.compact:
+                return displayable(operations_figure(scene, width))
+        raise ConfigError("this view shows no single operation; for a trace, use replay(FILE).figure()")
+
+    def __repr__(self) -> str:
+        return f"<ViewResult {', '.join(scene.title for scene in self.scenes) or self.file}>"
+
+    def _repr_html_(self) -> str | None:
+        return notebook_player(self.scenes) if self.scenes else None
+
+
+def view(
+    source: str | Path | Trace | type[Replica],
+    *,
+    protocols: str | Sequence[str] = (),
+    seed: int | None = None,
+    site: str | None = None,
+    percentile: float | None = None,
+    operation: str | tuple[int, int] | None = None,
+    window: str | tuple[float, float] | None = None,
+    format: Literal["html", "perfetto"] = "html",
+    out: str | Path | None = None,
+) -> ViewResult:
+    """Open a trace, a correct run of a protocol or the folder of a comparison in the step-through player.
+
+    The other keywords select a part of a comparison, which is rerun: an operation by ``site`` and ``percentile`` or as
+    (client, sequence), or a ``window`` in simulated seconds. A file is written only if ``out`` is given. Raises
+    ``ConfigError`` if the rerun does not reproduce the stored run.
+
+    >>> consensus_bench.view("raft", out="raft.html").file.name
+    'raft.html'
+    """
+    check_choice("--format", format, ("html", "perfetto"))
+    selection = _selection(protocols, seed, site, percentile, operation, window)
+    file = None if out is None else Path(out)
+    if file is not None:
+        check_output(file.parent, glob.escape(file.name))
+    elif format == "perfetto":
+        raise ConfigError("--format perfetto: requires --out FILE")
+    if isinstance(source, str | Path) and Path(source).is_dir():
+        if format == "perfetto" and file is not None:
+            _write(file, msgspec.json.encode(call_uncompiled(partial(perfetto_trace, Path(source), selection))))
+            return ViewResult([], file)
+        scenes = call_uncompiled(partial(scenes_of, Path(source), selection))
+    else:
+        scenes = [_single_scene(source, selection != Selection() or format != "html")]
+    if file is not None:
+        _write(file, player_page(scenes).encode())
+    return ViewResult(scenes, file)
+
+
+def _write(file: Path, content: bytes) -> None:
+    with writing(file.parent) as stage:
+        (stage / file.name).write_bytes(content)
+
+
+def _single_scene(source: str | Path | Trace | type[Replica], has_options: bool) -> Scene:
+    from consensus_bench.checking.harness.trace import Trace
+    from consensus_bench.checking.report.trace_scene import trace_scene
+    from consensus_bench.checking.report.trace_views import lesson_scene, replayed_scene
+
+    is_file = isinstance(source, str | Path) and Path(source).exists()
+    if isinstance(source, str | Path) and not (is_file or source in protocol_names() or ":" in str(source)):
+        raise ConfigError(f"{source}: there is no such trace, run folder or protocol")
+    if has_options:
+        raise ConfigError("only --out applies to a trace or a protocol; the other options select from a run folder")
+    if isinstance(source, Trace):
+        return trace_scene(source)
+    if isinstance(source, type):
+        return call_uncompiled(partial(lesson_scene, spec_of(source)))
+    return call_uncompiled(partial(replayed_scene, Path(source)) if is_file else partial(lesson_scene, str(source)))
+
+
+def _selection(
+    protocols: str | Sequence[str], seed: int | None, site: str | None, percentile: Any, operation: Any, window: Any
+) -> Selection:
+    given = {"--operation": operation, "--window": window, "--site": site, "--percentile": percentile}
+    flags = [flag for flag, value in given.items() if value is not None]
+    if len(flags) > 1 and flags[0] != "--site":
+        raise ConfigError(f"{flags[0]} and {flags[1]} cannot be combined")
+    if percentile is not None and not (isinstance(percentile, int | float) and 0 <= percentile <= 100):
+        raise ConfigError(f"--percentile {percentile}: must be a number from 0 to 100")
+    labels = tuple(names("--protocols", protocols)) if protocols else ()
+    return Selection(labels, seed, site, percentile, _operation(operation), _window_ns(window))
+
+
+def _joined(value: object) -> str:
+    return ":".join(map(str, value)) if isinstance(value, tuple | list) else str(value)
+
+
+def _operation(value: object) -> tuple[int, int] | None:
+    if value is None:
+        return None
+    if not (found := re.fullmatch(r"(\d{1,18}):(\d{1,18})", _joined(value))):
+        raise ConfigError(f"--operation {_joined(value)}: expected CLIENT:SEQUENCE, such as 3:12")
+    return int(found[1]), int(found[2])
+
+
+def _window_ns(value: object) -> tuple[int, int] | None:
+    if value is None:
+        return None
+    times = [parse_ns(part, "--window") for part in _joined(value).split(":")]
+    if len(times) != 2 or not 0 <= times[0] < times[1]:
+        raise ConfigError(f"--window {_joined(value)}: expected START:END in seconds, such as 2:2.3")
+    return times[0], times[1]

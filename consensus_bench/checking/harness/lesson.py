@@ -1,0 +1,50 @@
+"""Records a correct execution for teaching: an election, if the protocol has one, and the commit of one command."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+from consensus_bench.checking.harness.execution import length_of
+from consensus_bench.checking.harness.manual import ManualNetwork, ViolationFound
+from consensus_bench.checking.harness.trace import Trace
+from consensus_bench.contract import Command, ConfigError
+
+_REPLICAS: Final = 3
+_MAX_TIMEOUTS: Final = 60
+_MAX_STEPS: Final = 500
+
+
+def correct_run(spec: str) -> Trace:
+    """Deliver all messages in order, and fire timers only while the protocol makes no progress without them."""
+    command = Command(0, 1, "swap", "x", 1)
+    network = ManualNetwork(spec, {}, _REPLICAS, [command])
+    execution = network.execution
+
+    def has_leader() -> bool:
+        return network.replica(0).view().leader is not None
+
+    def has_responded() -> bool:
+        return any(step.answered for step in execution.steps)
+
+    with suppress(ViolationFound):
+        if execution.protocol.decides == "log":
+            _advance(network, has_leader)
+        network.submit(network.replica(0).view().leader or 0, command)
+        _advance(network, has_responded)
+        if not has_responded():
+            raise ConfigError(f"{spec}: the client gets no response, although no message is lost")
+    return execution.trace(spec, {}, execution.violation)
+
+
+def _advance(network: ManualNetwork, is_done: Callable[[], bool]) -> None:
+    """Fire the timers of replica 0 in turn until ``is_done``. The others' fire only if replica 0 cannot get there."""
+    execution = network.execution
+    for turn in range(_MAX_TIMEOUTS):
+        network.settle(lambda _: length_of(execution.steps) < _MAX_STEPS)
+        if is_done():
+            return
+        for replica in range(1 if turn < _MAX_TIMEOUTS // 2 else _REPLICAS):
+            if timers := sorted(execution.servers[replica].timers, key=lambda name: (name != "election", str(name))):
+                network.fire(replica, timers[turn % len(timers)])

@@ -1,0 +1,58 @@
+"""``consensus-bench view``: write a step-through page for a trace, a protocol or a comparison."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any
+
+import click
+
+from consensus_bench.cli.options import number
+
+
+@click.command("view")
+@click.argument("source", metavar="TRACE|RUN_FOLDER|PROTOCOL")
+@click.option("--site", metavar="SITE", help="Show operations from this site.  [default: where protocols differ most]")
+@click.option(
+    "--percentile", type=float, metavar="P", help="Show an operation at this latency percentile.  [default: 50 and 99]"
+)
+@click.option("--operation", metavar="CLIENT:SEQUENCE", help="Show this operation of operations.parquet.")
+@click.option("--window", metavar="START:END", help="Show all events between these times, in simulated seconds.")
+@click.option("--protocols", metavar="LIST", default="", show_default=False, help="Show only these protocols.")
+@number("SEED", "--seed", help="Use the run with this seed.  [default: any for a percentile, otherwise the first]")
+@click.option(
+    "--format",
+    type=click.Choice(["html", "perfetto"]),
+    default="html",
+    help="Write a page, or export all events during the operation or window for Perfetto.",
+)
+@click.option(
+    "--out",
+    type=click.Path(dir_okay=False, path_type=Path),
+    metavar="FILE",
+    help="Write to FILE.  [default: results/runs/views/NAME.html or NAME.perfetto.json]",
+)
+def command(source: str, out: Path | None, **flags: Any) -> None:
+    """Write an offline page that steps through a trace, a correct run of a protocol, or a part of a comparison.
+
+    A comparison is rerun up to the chosen operation or window. By default, the page shows a median and a tail operation
+    under each protocol with their critical paths, and the leader crash.
+
+    \b
+    consensus-bench view results/break/traces/raft-figure-8.json
+    consensus-bench view raft
+    consensus-bench view results/reference --site Tokyo --percentile 99.9
+    consensus-bench view results/reference --window 2:2.1 --format perfetto
+    """
+    from consensus_bench.api.viewing import view
+
+    if out is None:
+        path = Path(source).resolve()
+        name = re.sub(r"[^\w.-]+", "-", path.stem if path.is_file() else path.name)
+        out = Path("results/runs/views") / f"{name}.{'html' if flags['format'] == 'html' else 'perfetto.json'}"
+    result = view(source, out=out, **flags)
+    for scene in result.scenes:
+        if scene.notice:
+            click.echo(f"note: {scene.notice}", err=True)
+    click.echo(result.file)

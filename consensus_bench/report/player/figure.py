@@ -1,0 +1,74 @@
+"""Draws a side-by-side scene as a static figure, for Markdown and print."""
+
+from __future__ import annotations
+
+import textwrap
+from typing import TYPE_CHECKING, Final
+
+from consensus_bench.report.common.style import PALETTE, RC, literal_text
+from consensus_bench.report.player.scene import LEADER, Panel, Scene
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
+
+_INK, _FAINT, _LEAD = "#1d2328", "#b9c1c8", "#e9dcc0"
+_MARKERS: Final = {"request": ("v", 7), "answer": ("^", 7), "commit": ("*", 11)}
+_CHARACTER_INCHES: Final = 0.068
+
+
+def operations_figure(scene: Scene, width: float = 10.0) -> Figure:
+    """Draw each panel's messages, with its critical path as a bar below them. ``width`` is in inches."""
+    from matplotlib.figure import Figure
+
+    end = max(panel.path[-1].t1 for panel in scene.panels)
+    heights = [0.75 + 0.2 * len(panel.lanes) for panel in scene.panels]
+    with literal_text(RC):
+        figure = Figure(figsize=(width, 0.8 + sum(heights)), layout="constrained")
+        grid = figure.subplots(len(heights), sharex=True, squeeze=False, height_ratios=heights)
+        for axes, panel in zip(grid[:, 0], scene.panels, strict=True):
+            axes.set_xlim(-0.01 * end, 1.02 * end)
+            _draw_lanes(axes, panel)
+            _draw_events(axes, panel)
+            _draw_path(axes, panel, (width - 1.5) / end / _CHARACTER_INCHES)
+            title = textwrap.fill(f"{panel.title}: {panel.result}. {panel.summary}", int(11.5 * width))
+            axes.set_title(title, loc="left", fontsize=10, color=PALETTE[panel.tone - 1])
+        axes.set_xlabel("time since the request (ms)")
+        figure.suptitle(scene.title, x=0.01, ha="left", fontweight="bold")
+    return figure
+
+
+def _draw_lanes(axes: Axes, panel: Panel) -> None:
+    rows = len(panel.lanes)
+    axes.set_ylim(rows + 0.75, -0.6)
+    axes.set_yticks([*range(rows), rows + 0.15], [*panel.lanes, "critical path"], fontsize=8.5)
+    axes.tick_params(axis="y", length=0)
+    axes.grid(axis="y", visible=False)
+    axes.spines["left"].set_visible(False)
+    leaders = {change.lane for change in panel.initial if change.role == LEADER}
+    for lane in range(rows):
+        axes.axhline(lane, color=_LEAD if lane in leaders else _FAINT, lw=7 if lane in leaders else 1, zorder=1)
+
+
+def _draw_events(axes: Axes, panel: Panel) -> None:
+    end = panel.path[-1].t1
+    for arrow in sorted(panel.arrows, key=lambda arrow: arrow.hot):
+        if arrow.t1 is not None and arrow.t1 <= end:
+            color, weight = (PALETTE[panel.tone - 1], 2.0) if arrow.hot else (_FAINT, 0.8)
+            style = {"arrowstyle": "-|>", "color": color, "lw": weight, "shrinkA": 0, "shrinkB": 1}
+            axes.annotate("", (arrow.t1, arrow.to), (arrow.t0, arrow.source), arrowprops=style)
+    for step in panel.steps:
+        if step.t <= end:
+            marker, size = _MARKERS.get(step.mark, ("o", 3))
+            axes.plot(step.t, step.lane, marker=marker, ms=size, color=_INK, mew=0, zorder=4)
+
+
+def _draw_path(axes: Axes, panel: Panel, characters_per_ms: float) -> None:
+    y = len(panel.lanes) + 0.15
+    for leg in panel.path:
+        length = leg.t1 - leg.t0
+        color = PALETTE[panel.tone - 1] if leg.lane is None else _INK
+        axes.barh(y, length, left=leg.t0, height=0.85, color=color, edgecolor="white", lw=0.5)
+        labels = (f"{leg.text.partition(':')[0]} {length:.0f} ms", f"{length:.0f} ms")
+        if label := next((each for each in labels if len(each) < length * characters_per_ms), ""):
+            axes.text(leg.t0 + length / 2, y, label, ha="center", va="center_baseline", color="white", fontsize=8)

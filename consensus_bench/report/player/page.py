@@ -1,0 +1,58 @@
+"""Embeds scenes in HTML. A page needs ``player_script`` once, however many players it has."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from html import escape
+from importlib.resources import files
+from typing import Final
+
+import msgspec
+
+from consensus_bench.report.player.scene import Scene
+
+_NO_SCRIPT: Final = "<p>The step-through player needs JavaScript.</p>"
+
+
+def player(scenes: Sequence[Scene], fallback: str = "", mode: str = "section") -> str:
+    """Return a player with a tab for each scene. The HTML ``fallback`` is shown if scripts do not run.
+
+    In the ``mode`` "page", the player has the page to itself and takes all keys. In a "section" of a report, it takes
+    them while it has the focus. In a "notebook", it also leaves the address alone.
+    """
+    data = escape(msgspec.json.encode(scenes).decode(), quote=False).replace("'", "&#39;")
+    return f"<trace-player data-mode=\"{mode}\" data-scenes='{data}'>{fallback or _NO_SCRIPT}</trace-player>"
+
+
+def player_script() -> str:
+    """Return the script element that brings the players of a page to life."""
+    folder = files("consensus_bench.report.player")
+    style, script = ((folder / name).read_text(encoding="utf-8") for name in ("player.css", "player.js"))
+    return f"<script>\n(() => {{\nconst STYLE = `{style}`;\n{script}}})();\n</script>"
+
+
+def notebook_player(scenes: Sequence[Scene], fallback: str = "") -> str:
+    """Return a player with its own script, because a notebook may show each output in a separate frame."""
+    return player(scenes, fallback, "notebook") + player_script()
+
+
+def player_page(scenes: Sequence[Scene]) -> str:
+    """Return a self-contained page."""
+    return f"""<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>{escape(scenes[0].title)}</title>
+<style>
+:root {{ color-scheme: light dark; background: #fff; }}
+@media (prefers-color-scheme: dark) {{ :root {{ background: #14181b; }} }}
+body {{ max-width: 1400px; margin: 0 auto; padding: 12px clamp(12px, 2vw, 24px); font-family: system-ui, sans-serif; }}
+</style>
+</head>
+<body>
+{player(scenes, mode="page")}
+{player_script()}
+</body>
+</html>
+"""

@@ -1,0 +1,148 @@
+"""The player's input format. Python selects and words the events; the script lays them out and knows no protocol.
+
+Times are step numbers or milliseconds, depending on ``Scene.unit``. A *lane* is the line of a replica or a client site.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Literal, TypeAlias
+
+import msgspec
+
+LEADER: Final = "leader"
+DOWN: Final = "down"
+TONES: Final = 6
+"""The number of colours, which count from 1. Tone 0 is grey."""
+
+Mark: TypeAlias = Literal["", "request", "timer", "crash", "elected", "commit", "answer", "conflict"]
+
+
+class _Record(msgspec.Struct, omit_defaults=True):
+    """Fields at their default are left out of the JSON."""
+
+
+class Cell(msgspec.Struct, frozen=True, array_like=True):
+    """The log entry at position ``at``. ``status`` is that of ``contract.Entry``."""
+
+    at: str
+    text: str
+    status: str
+    note: str = ""
+    tone: int = 0
+
+
+class Change(_Record):
+    """The difference between two states of ``lane``. ``gone`` lists log positions, and None deletes a disk record."""
+
+    lane: int
+    role: str = ""
+    ballot: str = ""
+    log: list[Cell] = []
+    gone: list[str] = []
+    disk: list[tuple[str, str | None]] = []
+    unsynced: list[str] = []
+
+
+class State(msgspec.Struct, frozen=True):
+    """One replica. ``log`` is keyed by position, and ``disk`` by the key of each record."""
+
+    role: str = ""
+    ballot: str = ""
+    log: dict[str, Cell] = {}
+    disk: dict[str, str] = {}
+    unsynced: list[str] = []
+
+    def since(self, before: State, lane: int) -> Change:
+        """Return the change that turns ``before`` into this state."""
+        log = [cell for at, cell in self.log.items() if before.log.get(at) != cell]
+        gone = [at for at in before.log if at not in self.log]
+        keys = [key for key in before.disk | self.disk if before.disk.get(key) != self.disk.get(key)]
+        disk = [(key, self.disk.get(key)) for key in keys]
+        return Change(lane, self.role, self.ballot, log, gone, disk, self.unsynced)
+
+
+class Step(_Record):
+    """An event at ``lane``. ``tag`` is written next to its ``mark``, and ``detail`` is shown on demand."""
+
+    t: float
+    lane: int
+    caption: str
+    changes: list[Change] = []
+    mark: Mark = ""
+    tag: str = ""
+    detail: str = ""
+
+
+class Arrow(msgspec.Struct, array_like=True):
+    """A message. ``t1`` is None if it is never delivered; a ``lost`` one gets as far as ``t1``.
+
+    ``hot`` marks the critical path.
+    """
+
+    source: int
+    to: int
+    t0: float
+    t1: float | None
+    kind: str
+    fields: str = ""
+    tone: int = 0
+    hot: bool = False
+    lost: bool = False
+
+
+class Leg(_Record):
+    """A part of the critical path: a message or, if ``lane`` is set, a wait there."""
+
+    t0: float
+    t1: float
+    text: str
+    lane: int | None = None
+
+
+class Passage(_Record):
+    """A text about the steps ``first`` to ``last``."""
+
+    first: int
+    last: int
+    text: str
+
+
+class Panel(_Record):
+    """One execution. ``initial`` holds the changes from empty states."""
+
+    lanes: list[str]
+    initial: list[Change] = []
+    steps: list[Step] = []
+    arrows: list[Arrow] = []
+    title: str = ""
+    result: str = ""
+    summary: str = ""
+    tone: int = 1
+    path: list[Leg] = []
+    story: list[Passage] = []
+    cycle: Passage | None = None
+    violation: str = ""
+    disputed: str = ""
+    """The position at which two commands were committed."""
+
+
+class Scene(_Record):
+    """Panels on a shared axis. ``key`` names the scene in links, and ``tab`` in a player that has several.
+
+    With ``compact``, each panel follows one operation, and a replica's card shows only the status of that operation.
+    """
+
+    title: str
+    unit: Literal["step", "ms"]
+    panels: list[Panel]
+    subtitle: str = ""
+    key: str = ""
+    tab: str = ""
+    compact: bool = False
+    notice: str = ""
+    footnote: str = ""
+
+
+def tone_of(number: int) -> int:
+    """Return the tone of the command or protocol at index ``number``."""
+    return number % TONES + 1

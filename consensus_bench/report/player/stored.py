@@ -1,0 +1,46 @@
+"""The scenes that a comparison stores, so that its report can be regenerated without a simulation."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from consensus_bench.contract.output import writing
+from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.report.player.scene import Scene
+
+SCENES_FILE: Final = "scenes.json"
+LIVE: Final = "a live run cannot be repeated step by step; view its folder simulated/ instead"
+_FORMAT: Final = 1
+
+
+class StoredScenes(msgspec.Struct):
+    """``notes`` say why scenes are missing. ``run`` identifies the results to which the scenes belong."""
+
+    scenes: list[Scene] = []
+    notes: list[str] = []
+    run: str = ""
+    format: int = _FORMAT
+
+
+def _identity(folder: Path) -> str:
+    manifest = read_manifest(folder) or {}
+    code = manifest.get("code")
+    return f"{code.get('sha256') if isinstance(code, dict) else code} {manifest.get('runs')}"
+
+
+def save_scenes(folder: Path, scenes: StoredScenes) -> None:
+    """Write ``scenes.json``."""
+    with writing(folder) as stage:
+        (stage / SCENES_FILE).write_bytes(msgspec.json.encode(msgspec.structs.replace(scenes, run=_identity(folder))))
+
+
+def read_scenes(folder: Path) -> StoredScenes | None:
+    """Read ``scenes.json``, or return None if it is missing, damaged or left over from other results."""
+    try:
+        found = msgspec.json.decode((folder / SCENES_FILE).read_bytes(), type=StoredScenes)
+    except (OSError, ValueError, RecursionError, msgspec.MsgspecError):
+        return None
+    return found if (found.format, found.run) == (_FORMAT, _identity(folder)) else None

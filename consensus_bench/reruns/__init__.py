@@ -1,0 +1,1 @@
+"""Reruns parts of a finished comparison, and turns them into scenes for the player (docs/player.md)."""

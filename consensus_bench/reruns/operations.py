@@ -1,0 +1,136 @@
+"""Chooses one stored operation under each protocol, and shows them side by side."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from typing import Final, NamedTuple
+
+from consensus_bench.contract import Command, ConfigError
+from consensus_bench.report.common.formatting import joined, plural
+from consensus_bench.report.load import Frame
+from consensus_bench.report.player.scene import Panel, Scene
+from consensus_bench.reruns.critical_path import Path, carries, handlers_of, operation_path
+from consensus_bench.reruns.panels import PanelBuilder
+from consensus_bench.reruns.stored_run import StoredRun
+from consensus_bench.simulation.calls import CLIENT, Call, Sent
+
+_MAX_POINTS: Final = 2.0
+_MAX_DEVIATION: Final = 0.03
+"""An operation stands for a percentile if it is within these percentile points and this fraction of its latency."""
+
+
+class Operation(NamedTuple):
+    """The columns of ``operations.parquet`` that identify an operation."""
+
+    protocol: str
+    seed: int
+    site: str
+    client: int
+    sequence: int
+    kind: str
+    due_ns: int
+    answered_ns: int
+
+
+def _operation(row: Frame) -> Operation:
+    return Operation._make(value if isinstance(value, str) else int(value) for value in row[[*Operation._fields]])
+
+
+def _measured(table: Frame) -> Frame:
+    """Return the measured writes, or the reads if there are no writes, with their ``latency_ns``."""
+    table = table[table["measured"]]
+    writes = table[table["kind"] != "get"]
+    table = writes if len(writes) else table
+    return table.assign(latency_ns=table["answered_ns"] - table["due_ns"])
+
+
+def telling_site(table: Frame) -> str:
+    """Return the site at which the protocols' medians differ most or, for a single protocol, the slowest site."""
+    medians = _measured(table).groupby(["site", "protocol"], observed=True)["latency_ns"].median().unstack()
+    if not len(medians):
+        raise ConfigError("no measured operation has completed")
+    ratios = medians.max(axis=1) / medians.min(axis=1) if len(medians.columns) > 1 else medians.max(axis=1)
+    return str(ratios.idxmax())
+
+
+def at_percentile(table: Frame, protocols: Sequence[str], site: str, percentile: float) -> list[Operation]:
+    """Choose an operation from ``site`` under each protocol that has completed one.
+
+    Of those near the percentile, the earliest is chosen, because its rerun is the shortest.
+    """
+    table, chosen = _measured(table[table["site"] == site]), []
+    for protocol in protocols:
+        if len(rows := table[table["protocol"] == protocol]):
+            points = min(_MAX_POINTS, percentile / 2, (100 - percentile) / 2)
+            shares = [(percentile + offset) / 100 for offset in (-points, 0, points)]
+            low, wanted, high = rows["latency_ns"].quantile(shares, interpolation="nearest")
+            low, high = max(low, wanted * (1 - _MAX_DEVIATION)), min(high, wanted * (1 + _MAX_DEVIATION))
+            near = rows[rows["latency_ns"].between(low, high)]
+            chosen.append(_operation(near.loc[near["due_ns"].idxmin()]))
+    if not chosen:
+        raise ConfigError(f"site {site}: no measured operation has completed there")
+    return chosen
+
+
+def by_number(table: Frame, protocols: Sequence[str], client: int, sequence: int) -> list[Operation]:
+    """Find an operation under each protocol that has completed it."""
+    table = table[(table["client"] == client) & (table["sequence"] == sequence) & table["answered_ns"].notna()]
+    found = [table[table["protocol"] == protocol] for protocol in protocols]
+    if not any(map(len, found)):
+        raise ConfigError(f"--operation {client}:{sequence}: operations.parquet has no such completed operation")
+    return [_operation(rows.iloc[0]) for rows in found if len(rows)]
+
+
+def operation_scene(stored: StoredRun, chosen: Sequence[Operation], percentile: float | None) -> Scene:
+    """Show the operations on one axis, which starts when each is issued."""
+    span_ns = max(each.answered_ns - each.due_ns for each in chosen)
+    which = "One" if percentile is None else "A median" if percentile == 50 else f"A p{percentile:g}"
+    title = f"{which} {'read' if chosen[0].kind == 'get' else 'write'} from {stored.city(chosen[0].site)}"
+    sources = (f"{each.client}:{each.sequence} with seed {each.seed} at {each.due_ns / 1e9:.3f} s" for each in chosen)
+    footnote = f"Other traffic is simulated but not drawn. Operations (client:sequence): {joined(sources)}."
+    panels = [_panel(stored, each, each.due_ns + span_ns) for each in chosen]
+    return Scene(title, "ms", panels, compact=True, footnote=footnote)
+
+
+def _panel(stored: StoredRun, operation: Operation, until_ns: int) -> Panel:
+    subject = stored.latency_run(operation.protocol, operation.seed)
+    world = stored.record(subject, operation.due_ns, until_ns)
+    response = next(
+        sent
+        for sent in world.messages
+        if sent.is_response
+        and sent.arrive_ns == operation.answered_ns
+        and (sent.message.client, sent.message.sequence) == (operation.client, operation.sequence)
+    )
+    command = response.message
+    calls = [call for call in world.calls if operation.due_ns <= call.at_ns <= until_ns]
+    handlers = handlers_of(command, calls)
+    path = operation_path(response, operation.due_ns, handlers, subject.replicas)
+    messages = [sent for sent in _related(command, handlers, path) if sent.leave_ns >= operation.due_ns]
+    shown = {*handlers, *(sent.handled for sent in messages if sent.handled and sent.handled.at_ns <= until_ns)}
+    builder = PanelBuilder(subject, world, operation.due_ns, path, command)
+    panel = builder.build(shown, messages, [response])
+    stops = [panel.lanes[lane] for part in path.parts if part.message for lane in builder.ends(part.message)]
+    route = [name for name, _ in groupby(stops)]
+    panel.summary = f"{plural(len(route) - 1, 'hop')}: {' → '.join(route)}." if len(route) > 1 else "Served locally."
+    for leg in panel.path:
+        if leg.text in (*path.waits, "client retry", "backpressure") or leg.text.endswith(" timer"):
+            panel.summary += f" Waits {leg.t1 - leg.t0:,.1f} ms ({leg.text})."
+    latency_ms = builder.ms(operation.answered_ns)
+    panel.result = f"{latency_ms:,.{0 if latency_ms >= 20 else 2}f} ms"
+    return panel
+
+
+def _related(command: Command, handlers: list[Call], path: Path) -> Iterator[Sent]:
+    """Yield the messages that carry or commit ``command``, the other copies of the path's broadcasts, and replies."""
+    for call in handlers:
+        if isinstance(call.cause, Sent) and (carries(call.given, command) or command in call.committed + call.executed):
+            yield call.cause
+    on_path = [part.message for part in path.parts if part.message]
+    for call in dict.fromkeys([*handlers, *path.calls]):
+        kinds = {sent.kind for sent in on_path if sent.by is call}
+        for sent in call.sent:
+            if sent.to != CLIENT and (sent.kind in kinds or carries(sent.message, command)):
+                yield sent
+                yield from (reply for reply in (sent.handled.sent if sent.handled else ()) if reply.to == sent.source)

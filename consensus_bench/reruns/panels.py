@@ -1,0 +1,225 @@
+"""Words recorded calls as a panel of the player.
+
+The cost of ``view()`` grows with the log, so a second rerun reads it only at the calls that are drawn.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from typing import Any, Final
+
+from consensus_bench.contract import Command, Entry, View
+from consensus_bench.report.common.formatting import display_name, joined
+from consensus_bench.report.player.scene import DOWN, Arrow, Cell, Leg, Mark, Panel, State, Step
+from consensus_bench.report.player.wording import NO_VOTE, listed, role_of, sends, transitions
+from consensus_bench.reruns.critical_path import Path, name_of, timer_name
+from consensus_bench.reruns.stored_run import Subject
+from consensus_bench.simulation.calls import CLIENT, Call, RecordedWorld, Sent
+
+_ENTRIES: Final = 8
+"""The number of log entries in a replica's state."""
+
+
+def _text(value: Any) -> str:
+    """Format a position or a ballot."""
+    return ".".join(map(str, value)) if isinstance(value, tuple) else str(value)
+
+
+def _view(world: RecordedWorld, me: int) -> View | None:
+    """Return a copy of a replica's view, or None if it is down."""
+    if not world.machines[me].alive:
+        return None
+    view = world.machines[me].replica.view()
+    return View(dict(view.entries), view.ballot, view.leader)
+
+
+class PanelBuilder:
+    """Builds the panel of a recorded ``world``, with times in ms since ``origin_ns``.
+
+    If ``focus`` is given, the logs show only that command. Otherwise they show their last entries or, since the
+    instances of a dependency graph have no order, those that the drawn calls changed last.
+    """
+
+    def __init__(
+        self, subject: Subject, world: RecordedWorld, origin_ns: int, path: Path | None, focus: Command | None = None
+    ) -> None:
+        self._subject, self._world, self._origin_ns, self._focus = subject, world, origin_ns, focus
+        self._path = path or Path(origin_ns, [], [])
+        self._lanes = [*subject.replicas]
+        self._client_lanes: dict[int, int] = {}
+        self._states: dict[int, list[State]] = {}  # before and after each call, by number
+        self._instances: list[Any] = []
+        self._panel = Panel(self._lanes, title=display_name(subject.run.protocol), tone=subject.tone)
+
+    def build(self, calls: Collection[Call], messages: Iterable[Sent], responses: Iterable[Sent] = ()) -> Panel:
+        """Draw ``calls``, ``messages``, the arrival of ``responses``, and the path."""
+        panel, path = self._panel, self._path
+        ordered = sorted({*calls, *path.calls}, key=lambda call: call.number)
+        on_path = [part.message for part in path.parts if part.message is not None]
+        drawn = [sent for sent in dict.fromkeys([*messages, *responses, *on_path]) if sent.has_left]
+        current = self._read_states(ordered)
+        panel.initial = [state.since(State(), lane) for lane, state in enumerate(current)]
+        drawn_set = set(drawn)
+        for call in ordered:
+            if step := self._step(call, drawn_set):
+                after = self._states[call.number][1]
+                if after != current[call.replica]:
+                    step.changes, current[call.replica] = [after.since(current[call.replica], call.replica)], after
+                panel.steps.append(step)
+        self._add_clients(drawn, responses)
+        panel.steps.sort(key=lambda step: step.t)
+        panel.arrows = [arrow for sent in drawn if (arrow := self._arrow(sent, sent in on_path))]
+        start_ns = path.start_ns
+        for part in path.parts:
+            lane = None if part.message else self._wait_lane(part.replica)
+            panel.path.append(Leg(self.ms(start_ns), self.ms(part.end_ns), part.text, lane))
+            start_ns = part.end_ns
+        return panel
+
+    def ms(self, at_ns: int) -> float:
+        """Convert a simulated time to a position on the axis."""
+        return (at_ns - self._origin_ns) / 1e6
+
+    def ends(self, sent: Sent) -> tuple[int, int]:
+        """Return the lanes of the sender and the receiver."""
+        source, to = (self._client_lane(sent.message) if end == CLIENT else end for end in (sent.source, sent.to))
+        return source, to
+
+    def _client_lane(self, command: Command) -> int:
+        """Return the lane of the replica at the client's site. A site without a replica gets a lane of its own."""
+        geography, site = self._world.settings.geography, self._world.site_of(command)
+        if geography.clients[site] in geography.replicas:
+            return geography.replicas.index(geography.clients[site])
+        if site not in self._client_lanes:
+            self._client_lanes[site] = len(self._lanes)
+            self._lanes.append(self._subject.clients[site])
+        return self._client_lanes[site]
+
+    def _wait_lane(self, replica: int) -> int:
+        return self._client_lane(self._focus) if replica == CLIENT and self._focus else replica
+
+    def _name(self, command: Command) -> str:
+        if command == self._focus:
+            return "the read" if command.kind == "get" else "the write"
+        return name_of(command)
+
+    # States.
+
+    def _read_states(self, calls: list[Call]) -> list[State]:
+        """Fill ``_states``, and return the state of each replica before the first call."""
+        initial: list[State] = []
+        by_number = {call.number: call for call in calls}
+
+        before: list[View | None] = []
+
+        def watch(world: RecordedWorld, number: int) -> None:
+            if not initial:
+                initial.extend(self._state(me, _view(world, me)) for me in range(len(world.machines)))
+            call = by_number[number]
+            view = _view(world, call.replica)
+            if not before:
+                before.append(view)
+            else:
+                views = before.pop(), view
+                self._follow_instances(call, *views)
+                self._states[number] = [self._state(call.replica, each) for each in views]
+
+        if calls:
+            self._subject.watch(by_number, calls[-1].at_ns + 1, watch)
+        if len(self._states) < len(calls):
+            raise self._subject.differs("two reruns differ from each other")
+        return initial
+
+    def _follow_instances(self, call: Call, before: View | None, after: View | None) -> None:
+        """Note the instances that ``call`` changes. If there is a path, only its calls count."""
+        is_followed = not self._path.calls or call in self._path.calls
+        if before and after and is_followed and self._focus is None and self._world.protocol.decides == "graph":
+            changed = [at for at, entry in after.entries.items() if before.entries.get(at) != entry]
+            self._instances = [*(at for at in self._instances if at not in changed), *changed][-_ENTRIES:]
+
+    def _state(self, me: int, view: View | None) -> State:
+        if view is None:
+            return State(DOWN)
+        is_graph = self._world.protocol.decides == "graph"
+        if self._focus is not None:
+            positions = [at for at, entry in view.entries.items() if entry.command == self._focus]
+        else:
+            positions = (
+                [at for at in self._instances if at in view.entries] if is_graph else [*view.entries][-_ENTRIES:]
+            )
+        cells = [self._cell(at, view.entries[at]) for at in positions]
+        role = role_of(me, view.leader, self._lanes, bool(self._world.elections))
+        return State(role, "" if is_graph else self._ballot(view.ballot), {cell.at: cell for cell in cells})
+
+    def _cell(self, position: Any, entry: Entry) -> Cell:
+        command = entry.command
+        tone = 0 if command is None or command.kind == "noop" else self._subject.tone
+        text = NO_VOTE if command is None else self._name(command)
+        return Cell(_text(position), text, entry.status, self._ballot(entry.promised or entry.ballot), tone)
+
+    def _ballot(self, ballot: Any) -> str:
+        if not isinstance(ballot, tuple) or not ballot or not ballot[0]:
+            return ""
+        return f"term {ballot[0]}" if self._world.protocol.adopts == "log" else f"ballot {_text(ballot)}"
+
+    # Steps and arrows.
+
+    def _step(self, call: Call, drawn: set[Sent]) -> Step | None:
+        """Word a call, or return None for a timer or self-addressed message without a visible effect."""
+        me, (before, after) = call.replica, self._states[call.number]
+        cause, mark, tag = self._input(call)
+        said = [] if call.kind == "crash" else transitions(before, after)
+        said += ["suspects a failure"] * ("suspected" in call.notes)
+        committed = [command for command in call.committed if self._focus in (None, command)]
+        said += listed("commits", [*map(self._name, committed)])
+        if self._focus in call.executed:
+            said.append(f"executes {'it' if committed else self._name(self._focus)}")
+        if committed and call in self._path.calls:
+            mark, tag = "commit", "commit"
+        if "elected" in call.notes:
+            mark, tag = "elected", "elected"
+        sent = [each for each in call.sent if each in drawn and each.to != me]
+        said += sends(((s.kind, s.to) for s in sent if s.to != CLIENT), self._lanes, len(self._subject.replicas))
+        said += ["responds to the client"] * any(each.is_response for each in sent)
+        is_local = call.kind == "timer" or (isinstance(call.cause, Sent) and call.cause.source == me)
+        if is_local and not said:
+            return None
+        return Step(self.ms(call.at_ns), me, f"{self._lanes[me]} {joined([cause, *said])}.", mark=mark, tag=tag)
+
+    def _input(self, call: Call) -> tuple[str, Mark, str]:
+        """Return the verb phrase, mark and tag of a call's input."""
+        if call.kind == "request":
+            return f"receives {self._name(call.given)} from a client", "request", "request" * (call in self._path.calls)
+        if call.kind == "timer":
+            return f"times out ({timer_name(call.given)})", "timer", "timeout" * ("suspected" in call.notes)
+        if call.kind == "crash":
+            return "crashes", "crash", "crash"
+        if call.kind != "deliver":
+            return f"{call.kind}s", "", call.kind
+        if not isinstance(call.cause, Sent):
+            return f"receives {type(call.given).__name__}", "", ""
+        if call.cause.source == call.replica:
+            return f"receives its own {call.cause.kind}", "", ""
+        return f"receives {call.cause.kind} from {self._lanes[call.cause.source]}", "", ""
+
+    def _add_clients(self, drawn: list[Sent], responses: Iterable[Sent]) -> None:
+        """Add the steps at which a client sends the focused request or receives a response."""
+        for sent in drawn:
+            if sent.source == CLIENT and sent.message == self._focus:
+                lane = self._client_lane(sent.message)
+                caption = (
+                    f"The client at {self._lanes[lane]} sends {self._name(sent.message)} to {self._lanes[sent.to]}."
+                )
+                self._panel.steps.insert(0, Step(self.ms(sent.leave_ns), lane, caption, mark="request"))
+        for sent in responses:
+            lane = self._client_lane(sent.message)
+            caption = f"The client at {self._lanes[lane]} receives the response to {self._name(sent.message)}."
+            tag = "response" * bool(self._path.parts)
+            self._panel.steps.append(Step(self.ms(sent.arrive_ns), lane, caption, mark="answer", tag=tag))
+
+    def _arrow(self, sent: Sent, hot: bool) -> Arrow | None:
+        source, to = self.ends(sent)
+        if source == to:
+            return None
+        lost = sent.to != CLIENT and sent.handled is None and sent.arrive_ns < self._world.env.now
+        return Arrow(source, to, self.ms(sent.leave_ns), self.ms(sent.arrive_ns), sent.kind, hot=hot, lost=lost)

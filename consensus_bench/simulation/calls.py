@@ -1,0 +1,230 @@
+"""Reruns a simulation and records each handler call with its cause.
+
+The recorder wraps the replicas, the links and the event queue of its own world, so ordinary runs pay nothing for it.
+Compiled classes cannot be wrapped: it needs the SimPy engine, which gives the same results.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from functools import partial
+from typing import Any, Final
+
+import msgspec
+
+from consensus_bench.contract import Command, Replica
+from consensus_bench.simulation.events import Arrival, Incarnation, Response
+from consensus_bench.simulation.network import Link
+from consensus_bench.simulation.world import Settings, World
+
+CLIENT: Final = -1
+_HANDLERS: Final = {"on_start": "start", "recover": "restart", "on_request": "request", "on_timer": "timer"}
+
+
+class Sent(msgspec.Struct, eq=False):
+    """A message, request or response, sent ``by`` a call unless it comes from a client or a snapshot transfer.
+
+    If it is lost, ``arrive_ns`` is when it was due.
+    """
+
+    by: Call | None
+    sender: Incarnation
+    to: int
+    message: Any
+    leave_ns: int
+    arrive_ns: int
+    kind: str
+    """The type of the message, "request", "response", or "refusal" for a connection that a host closes."""
+    handled: Call | None = None
+
+    @property
+    def is_response(self) -> bool:
+        """Whether this is a response that reaches its client, unless the network loses it."""
+        return self.kind == "response" and self.has_left
+
+    @property
+    def source(self) -> int:
+        """The sending replica, or ``CLIENT``."""
+        return self.sender.me
+
+    @property
+    def has_left(self) -> bool:
+        """Whether the sender lived until the departure."""
+        return self.leave_ns <= self.sender.died_ns
+
+
+class Call(msgspec.Struct, eq=False):
+    """A "start", "restart", "request", "timer" or "deliver" handler call, or a "crash".
+
+    ``given`` is the input. ``cause`` is the message, or the call that last set the timer. ``done_ns`` is when the CPU
+    has finished the work.
+    """
+
+    number: int
+    at_ns: int
+    replica: int
+    kind: str
+    given: Any
+    cause: Sent | Call | None
+    done_ns: int
+    sent: list[Sent] = []
+    committed: list[Command] = []
+    executed: list[Command] = []
+    notes: list[str] = []
+
+    @property
+    def parent(self) -> Call | None:
+        """The call that sent the message or set the timer."""
+        return self.cause.by if isinstance(self.cause, Sent) else self.cause
+
+
+class _NotingContext:
+    """Passes a handler's effects on to the real context, and notes some of them."""
+
+    def __init__(self, context: Any, call: Call, armed: dict[tuple[int, Any], Call]) -> None:
+        self._context, self._call, self._armed = context, call, armed
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._context, name)
+
+    def commit(self, position: Any, command: Command, decision: Any = None) -> None:
+        self._call.committed.append(command)
+        self._context.commit(position, command, decision)
+
+    def execute(self, command: Command) -> None:
+        self._call.executed.append(command)
+        self._context.execute(command)
+
+    def note(self, fact: str, about: Any = None) -> None:
+        self._call.notes.append(fact)
+        self._context.note(fact, about)
+
+    def set_timer(self, name: Any, low_ns: int, high_ns: int | None = None) -> None:
+        self._armed[self._call.replica, name] = self._call
+        self._context.set_timer(name, low_ns, high_ns)
+
+
+class _Tap:
+    """Stands in for a replica, and routes the calls of its handlers through ``handle``."""
+
+    def __init__(self, replica: Replica, handle: Callable[..., None]) -> None:
+        self._replica = replica
+        for name, kind in (dict.fromkeys(replica.handlers.values(), "deliver") | _HANDLERS).items():
+            setattr(self, name, partial(handle, replica.me, kind, getattr(replica, name)))
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._replica, name)
+
+
+class RecordedWorld(World):
+    """A world that records its ``calls`` and ``messages`` from ``since_ns`` on.
+
+    Calls are numbered from the start of the run. ``watch`` is called before and after each of the ``watched`` calls,
+    with the world and the call's number.
+    """
+
+    def __init__(
+        self,
+        settings: Settings,
+        since_ns: int,
+        watched: Collection[int] = (),
+        watch: Callable[[RecordedWorld, int], None] = lambda _world, _number: None,
+    ) -> None:
+        self.calls: list[Call] = []
+        self.messages: list[Sent] = []
+        self._since_ns, self._watched, self._watch = since_ns, watched, watch
+        self._count = 0
+        self._on_link: dict[tuple[int, int, int], Sent] = {}  # by receiver, id of the message and departure time
+        self._arrived: dict[tuple[int, int], Sent] = {}  # by receiver and id of the message
+        self._armed: dict[tuple[int, Any], Call] = {}
+        super().__init__(settings)
+        self._receivers = {link.callback: to for to, link in self._links()}  # faults have wrapped the callbacks by now
+        vars(self.env)["push"] = partial(self._push, self.env.push)
+        for machine in self.machines:
+            self._tap_driver(machine.me)
+
+    def run_until(self, at_ns: int) -> None:
+        """Stop early. A shorter ``duration_s`` would change the run, because clients stop at that time."""
+        self._start()
+        self.env.run(until=self.env.before(at_ns))
+
+    def site_of(self, command: Command) -> int:
+        """Return the client site that issued ``command``."""
+        return self.population.clients[command.client].site.index
+
+    def crash(self, replica: int) -> None:
+        self._handle(replica, "crash", lambda _: World.crash(self, replica), self.machines[replica].context)
+
+    def restart(self, replica: int) -> None:
+        super().restart(replica)
+        self._tap_driver(replica)
+
+    def _tap_driver(self, me: int) -> None:
+        """Also record the messages that the driver handles for a replica."""
+        handlers = self.machines[me].handlers
+        for kind in handlers.keys() - self.protocol.handlers.keys():
+            handlers[kind] = partial(self._handle, me, "deliver", handlers[kind])
+
+    def _replica(self, me: int) -> Any:
+        return _Tap(super()._replica(me), self._handle)
+
+    def _links(self) -> Iterator[tuple[int, Link]]:
+        """Yield each link once, with its receiver."""
+        for site in self.sites:
+            yield from enumerate(site.links)
+        for machine in self.machines:
+            yield from enumerate(machine.links)
+            yield from ((CLIENT, link) for link in dict.fromkeys(machine.response_links))
+
+    def _connect(self) -> None:
+        super()._connect()
+        for to, link in self._links():
+            link.callback = partial(self._arrive, to, link.callback)
+
+    def _push(self, push: Callable[[int, Any], None], at_ns: int, event: Any) -> None:
+        is_recorded = self.env.now >= self._since_ns and isinstance(event, Arrival)
+        if is_recorded and (to := self._receivers.get(event.callback)) is not None:  # else a fault is delaying it
+            # The driver may send on a handler's behalf just after it has returned.
+            message, last = _payload(event), self.calls[-1] if self.calls else None
+            by = last if last and (last.replica, last.at_ns) == (event.sender.me, self.env.now) else None
+            sent = Sent(by, event.sender, to, message, event.leave_ns, at_ns, _kind(event))
+            self._on_link[to, id(message), event.leave_ns] = sent
+            self.messages.append(sent)
+            if by is not None:
+                by.sent.append(sent)
+        push(at_ns, event)
+
+    def _arrive(self, to: int, deliver: Callable[[Any], None], event: Any) -> None:
+        if self._on_link and (sent := self._on_link.get((to, id(_payload(event)), event.leave_ns))):
+            if self._arrived.get((to, id(sent.message))) is not sent:  # else it is a duplicate
+                sent.arrive_ns = self.env.now
+            self._arrived[to, id(sent.message)] = sent
+        deliver(event)
+
+    def _handle(self, me: int, kind: str, handler: Callable[..., None], context: Any, *arguments: Any) -> None:
+        number = self._count = self._count + 1
+        if number in self._watched:
+            self._watch(self, number)
+        if (now := self.env.now) < self._since_ns:
+            handler(context, *arguments)
+        else:
+            given = arguments[-1] if arguments and kind != "restart" else None
+            cause = self._armed.get((me, given)) if kind == "timer" else self._arrived.get((me, id(given)))
+            call = Call(number, now, me, kind, given, cause, now)
+            if isinstance(cause, Sent) and cause.handled is None:
+                cause.handled = call
+            self.calls.append(call)
+            handler(_NotingContext(context, call, self._armed), *arguments)
+            call.done_ns = max(now, context._cpu_free)
+        if number in self._watched:
+            self._watch(self, number)
+
+
+def _kind(event: Any) -> str:
+    if isinstance(event, Response):
+        return "refusal" if event.refused else "response"
+    return "request" if isinstance(event.message, Command) else type(event.message).__name__
+
+
+def _payload(event: Any) -> Any:
+    return event.command if isinstance(event, Response) else event.message
