@@ -30,7 +30,7 @@ os.environ["CONSENSUS_BENCH_PURE"] = "1"  # step through the Python classes, eve
 
 from IPython.display import HTML
 
-from consensus_bench import explore
+from consensus_bench import explore, view
 from consensus_bench.checking.attacks.scheduled import finding, swap
 from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.checking.report.model_check import as_html
@@ -51,7 +51,14 @@ from consensus_bench.protocols.multi_paxos import MultiPaxos
 # | 2b | `Accepted` | An acceptor accepts the value, unless it has promised a higher ballot. |
 #
 # A value is *chosen* when a majority has accepted it at one ballot. **Agreement** means that at most one value is ever
-# chosen. `explore` checks this for every way in which the network can delay, reorder, duplicate and drop messages.
+# chosen. First, step through a run in which nothing goes wrong: use the buttons, or click the player and press the
+# arrow keys. Each card shows a replica's ballot, its accepted value and its disk.
+
+# %%
+view("basic-paxos")
+
+# %% [markdown]
+# `explore` checks agreement for every way in which the network can delay, reorder, duplicate and drop messages.
 # Here, one client asks replica 0 for `x=1`, and another asks replica 1 for `x=2`. Traces call these writes `swap`.
 
 # %%
@@ -88,8 +95,8 @@ chosen = {commit.command.value for step in duel.steps for commit in step.committ
 HTML(as_html(f"chosen: {chosen or 'nothing'}", [], duel))
 
 # %% [markdown]
-# Time runs from left to right, and brown text is a write to disk. A proposer also sends each message to itself. These
-# messages are not drawn, so one reply completes a majority.
+# Time runs from left to right. A proposer also sends each message to itself. These messages are not drawn, so one reply
+# completes a majority. Where scripts do not run, a static diagram replaces the player; its brown text is a disk write.
 #
 # Each `Accept` (steps 6 and 10) reaches an acceptor that has already promised a higher ballot. After step 12 the
 # proposers are where they were after step 4, two rounds higher, so the duel can continue forever. This is a *livelock*.

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar
 
 import msgspec
 
 from consensus_bench.api.tables import ComparisonTables, FailoverTables, ThroughputTables
+from consensus_bench.api.uncompiled import call_uncompiled
 from consensus_bench.compat.structs import WithElectionTimes
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import CACHED
+from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.elections.tables import summary
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.experiments.runs.manifest import ComparisonResult
@@ -22,6 +24,7 @@ from consensus_bench.report import write_report
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.elections import ElectionTimes, write_election_report
 from consensus_bench.report.failover.sections import write_failover_report
+from consensus_bench.report.player.stored import read_scenes
 from consensus_bench.report.readers import ComparisonRun, FailoverRun, read_comparison
 from consensus_bench.report.study.sections import StudyReport, write_study_report
 from consensus_bench.report.throughput import Throughput, write_throughput_report
@@ -127,6 +130,11 @@ class Comparison(BenchmarkResult, ComparisonTables, frozen=True):
         return self.run.figure(name, width, font_size)
 
     def write_report(self) -> Path:
+        if "live" not in self.manifest and read_scenes(self.folder) is None:
+            from consensus_bench.reruns.selection import store_report_scenes
+
+            with phase("rerunning operations for the player"):
+                call_uncompiled(partial(store_report_scenes, self.folder))
         return write_report(self.folder)
 
 

@@ -285,6 +285,22 @@ MODES = {
     "elections-synthetic": Mode("elections", ELECTIONS, rejects=" ".join(["--topology --sites", *TABLE])),
     "report": Mode("report", {"folders": ["{compared}", "{failed_over}"]}, conflicts=("folders={failed_over} --out",)),
     "report-several": Mode("report", {"folders": [("{compared}", "{slower}")], "--out": ["out"]}),
+    "view": Mode(
+        "view",
+        {
+            "source": ["{slower}"],
+            "--site": [None, "Dublin"],
+            "--percentile": [None, "99.9"],
+            "--operation": [None, "0:3"],
+            "--window": [None, "0.5:0.7"],
+            "--protocols": [None, "epaxos"],
+            "--seed": [None, "2"],
+        },
+        conflicts=(
+            "--operation --window",
+            *(f"{one} {other}" for one in ("--operation", "--window") for other in ("--site", "--percentile")),
+        ),
+    ),
     "plot": Mode(
         "plot",
         {

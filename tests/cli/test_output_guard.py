@@ -41,6 +41,7 @@ OTHER_WRITERS = {
     "report": (f"{SAVED}/reference --out .", "report.md"),
     "plot": (f"{SAVED}/break-even --x conflict --where clients=10 --out .", "mean_ms-by-conflict.tex"),
     "live": ("--protocols raft --sites us-east-1:3 --clients 1 --duration 0.5 --warmup 0 --out .", "summary.csv"),
+    "view": ("raft --out page.html", "page.html"),
     "topology": ("paxi-wan --out .", "heat-map.svg"),
     "explore": ("basic-paxos --trace notes.json", "notes.json"),
 }

@@ -15,6 +15,7 @@ COMMANDS = {
     "explore": ("explore", "--replay", ".json"),
     "check-history": ("check-history", ".edn"),
     "report": ("report", ""),
+    "view": ("view", ".json"),
 }
 CONTENTS = {
     "binary": bytes(range(256)),
@@ -31,7 +32,7 @@ def error_message(arguments: tuple[str, ...], file: Path) -> str:
     return str(caught.value)
 
 
-@pytest.mark.parametrize("command", ["soak a trace", "explore", "check-history", "report"])
+@pytest.mark.parametrize("command", ["soak a trace", "explore", "check-history", "report", "view"])
 def test_an_empty_file_is_rejected_unless_it_is_a_scenario(tmp_path: Path, command: str) -> None:
     *arguments, suffix = COMMANDS[command]
     file = tmp_path / f"empty{suffix}"

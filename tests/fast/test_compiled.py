@@ -79,6 +79,7 @@ COMMAND_LINES = {
     "run": [f"run {ROOT}/results/plan/plan.toml --runs 1 --duration 2 --no-sweeps --jobs 1", "run trace.json"],
     "report": [COMPARE, "report compare"],
     "plot": [STUDY, "plot study --x conflict"],
+    "view": [COMPARE, "view compare --out run.html", "view trace.json --out trace.html", "view raft --out raft.html"],
     "diff": [COMPARE, "diff compare compare"],
     "failover": [f"failover {SMALL} --clients 1 --at 2 --duration 6"],
     "elections": ["elections --trials 3 --jobs 1"],

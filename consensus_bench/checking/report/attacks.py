@@ -8,15 +8,19 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
+from msgspec.structs import replace
+
 from consensus_bench.checking.attacks.attack import HOLDS, LIVENESS, SAFETY, UNDECIDED
 from consensus_bench.checking.harness.events import OWN_INVARIANTS
 from consensus_bench.checking.report.labels import readable
 from consensus_bench.checking.report.model_check import counted, numbered_steps
 from consensus_bench.checking.report.spacetime import write_space_time
+from consensus_bench.checking.report.trace_views import attack_scene
 from consensus_bench.contract.output import writing
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.page import Section, Table
 from consensus_bench.report.common.write import write_page
+from consensus_bench.report.player.page import player, player_script
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -41,7 +45,7 @@ NOTATION: Final = (
     "nanoseconds."
 )
 MAX_DRAWN_STEPS: Final = 16
-"""The number of steps up to which a diagram is legible at 1200 pixels."""
+"""The number of steps up to which a diagram is legible at 1200 pixels. Only the player shows longer traces."""
 
 
 def table_rows(outcomes: Sequence[AttackResult]) -> list[list[str]]:
@@ -114,7 +118,23 @@ def _write_report(outcomes: Sequence[AttackResult], folder: Path) -> Path:
         if outcome.found.trace is not None:
             write_trace(folder / "traces" / f"{outcome.attack.name}.json", outcome.found.trace)
     parts = [_summary(outcomes), *map(_section, outcomes)]
+    if len(outcomes) == 1:
+        parts.reverse()
+    elif first := next((outcome for outcome in outcomes if outcome.found.trace), None):
+        parts[0].player = _player(first, "example", f"Example: {first.attack.name}")
+    parts[0].script = player_script()
     return write_page(folder, "Broken protocol variants", parts, drawn)
+
+
+def _player(outcome: AttackResult, key: str, title: str = "") -> str:
+    """Return a player for the counterexample and any shortened schedule, or "" if there is no single execution."""
+    traces = [(f"{key}-short", "Shortened schedule", outcome.found.picture), (key, "Full trace", outcome.found.trace)]
+    scenes = [
+        replace(attack_scene(outcome.attack, trace), key=key, tab=tab, title=title)
+        for key, tab, trace in traces
+        if trace
+    ]
+    return player(scenes) if scenes else ""
 
 
 def _size(svg: str) -> str:
@@ -172,12 +192,15 @@ def _section(outcome: AttackResult) -> Section:
         text.append("The diagram and its walkthrough show a shortened schedule, numbered separately from the trace.")
     tables = []
     if walkthrough := [paragraph.split(": ", 1) for paragraph in attack.story if paragraph[0].isdigit()]:
-        tables.append(Table("Walkthrough of the diagram", ["steps", "explanation"], walkthrough, texts=2))
+        tables.append(
+            Table("Walkthrough of the diagram", ["steps", "explanation"], walkthrough, 2, collapsed="Walkthrough")
+        )
     if found.trace is not None:
         rows = [[str(number), line] for number, line in enumerate(step_descriptions(found.trace), 1)]
         tables.append(Table("", ["step", "event"], rows, texts=2, collapsed=f"Trace ({counted(len(rows), 'step')})"))
     caption = "A shortened schedule" if found.picture else "The counterexample"
-    return Section(attack.name, attack.name, [line for line in text if line], tables, [(attack.name, caption)])
+    section = Section(attack.name, attack.name, [line for line in text if line], tables)
+    return replace(section, player=_player(outcome, attack.name), stills=[(attack.name, caption)])
 
 
 def _sentence(detail: str) -> str:

@@ -119,9 +119,11 @@ def step_lines(trace: Trace) -> Iterator[str]:
 
 
 def as_html(verdict: str, details: Sequence[str], trace: Trace | None) -> str:
-    """Render a verdict for a notebook, with the space-time diagram and the steps of ``trace``."""
+    """Render a verdict for a notebook, with ``trace`` in the player. Where scripts do not run, a diagram is shown."""
     from consensus_bench.checking.report.spacetime import space_time
+    from consensus_bench.checking.report.trace_scene import trace_scene
     from consensus_bench.report.common.style import svg
+    from consensus_bench.report.player.page import notebook_player
 
     html = f"<p><strong>{escape(readable(verdict))}</strong></p><p>{'<br>'.join(map(escape, details))}</p>"
     if trace is None:
@@ -130,8 +132,9 @@ def as_html(verdict: str, details: Sequence[str], trace: Trace | None) -> str:
     figure, steps = space_time(trace), escape("\n".join(step_lines(trace)))
     source = f"data:image/svg+xml;base64,{b64encode(svg(figure).encode()).decode()}"
     size = f"max-width:100%;min-width:{66 * figure.get_figwidth():.0f}px"
+    still = f'<div style="overflow-x:auto"><img alt="Space-time diagram" style="{size}" src="{source}"></div>'
     return (
-        f'{html}<div style="overflow-x:auto"><img alt="Space-time diagram" style="{size}" src="{source}"></div>'
+        f"{html}{notebook_player([trace_scene(trace)], still)}"
         f'<details><summary>{counted(trace.length, "step")}</summary><pre style="overflow-x:auto">{steps}</pre>'
         "</details>"
     )

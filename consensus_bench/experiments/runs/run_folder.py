@@ -34,7 +34,8 @@ COMPARE_FILES: Final = (
     *_SIMULATED, "load.csv", "conflict.csv", "costs.csv", "resources.csv", "bounds.csv", "timeline.parquet",
     *images("figures/latency_by_site", "figures/world", "figures/distribution"),
     *images("figures/load", "figures/conflict", "figures/timeline", "figures/crash"),
-    *images("figures/breakdown", "figures/breakdown_p99", "figures/fast_path"),
+    *images("figures/breakdown", "figures/breakdown_p99", "figures/fast_path", "figures/critical_path"),
+    "scenes.json",
 )  # fmt: skip
 PROCESS_FILES: Final = ("metrics.csv", *images("figures/metric-[0-9]", "figures/metric-[0-9][0-9]"))
 FAILOVER_FILES: Final = (

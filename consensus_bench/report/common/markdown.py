@@ -30,7 +30,7 @@ def page_markdown(title: str, parts: Sequence[Section]) -> str:
         lines += _paragraphs(part.text)
         for table in part.tables:
             lines += table_markdown(table)
-        for name, caption in part.figures:
+        for name, caption in (*part.figures, *part.stills):
             lines += [f"![{escaped(caption)}](figures/{quote(name)}.png)", ""]
         if part.notes:
             lines += ["<details><summary>Notes</summary>", "", *_paragraphs(part.notes), "</details>", ""]

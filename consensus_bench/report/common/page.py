@@ -40,6 +40,9 @@ class Section(msgspec.Struct):
     """A report section.
 
     ``figures`` holds (name, caption) pairs. ``headline`` tables precede the text, and ``notes`` are collapsed.
+
+    ``player`` is the HTML of a step-through player, which leads the section and needs ``script``. The figures
+    ``stills`` stand in for it in Markdown and without JavaScript.
     """
 
     key: str
@@ -49,6 +52,9 @@ class Section(msgspec.Struct):
     figures: list[tuple[str, str]] = []
     headline: list[Table] = []
     notes: list[str] = []
+    player: str = ""
+    script: str = ""
+    stills: list[tuple[str, str]] = []
 
 
 def number(value: float | None, digits: int = 1, infinite: str = "unbounded") -> str:

@@ -46,6 +46,7 @@ def write_page(folder: Path, title: str, parts: list[Section], drawn: dict[str, 
     """Write ``report.html`` and ``report.md``, and return the former's path. ``drawn`` maps figure names to SVG."""
     for part in parts:
         part.figures = [(name, caption) for name, caption in part.figures if name in drawn]
+        part.stills = [(name, caption) for name, caption in part.stills if name in drawn]
     html = folder / "report.html"
     html.write_text(page_html(title, parts, drawn), encoding="utf-8")
     (folder / "report.md").write_text(page_markdown(title, parts), encoding="utf-8")

@@ -16,16 +16,18 @@ from consensus_bench.report.compare.latency import latency_section
 from consensus_bench.report.compare.metrics import metrics_section
 from consensus_bench.report.compare.scorecard import summary
 from consensus_bench.report.compare.significance import percentile
+from consensus_bench.report.compare.step_by_step import step_by_step
 from consensus_bench.report.live import live_sections
 from consensus_bench.report.load import Run
 
 
 def sections(run: Run) -> list[Section]:
     """Build the report of one comparison. Runs that failed a check are excluded from the results."""
-    measured = (latency_section, throughput_section, _failover, _conflict, _resources) if len(run.summary) else ()
+    measured = (latency_section, step_by_step, throughput_section, _failover, _conflict, _resources)
     recorded = (metrics_section,) if len(run.metrics) else ()
     return live_sections(run.folder, run.manifest) + [
-        section(run) for section in (summary, *recorded, *measured, verification, settings)
+        section(run)
+        for section in (summary, *recorded, *(measured if len(run.summary) else ()), verification, settings)
     ]
 
 

@@ -17,6 +17,7 @@ from consensus_bench.report.compare.figures import FIGURES, panel
 from consensus_bench.report.compare.metrics import draw_metrics
 from consensus_bench.report.compare.scorecard import first_paragraph, scorecard
 from consensus_bench.report.compare.sections import sections
+from consensus_bench.report.compare.step_by_step import draw_critical_path
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.load import Run, load
 
@@ -29,10 +30,12 @@ def write_report(folder: str | Path) -> Path:
     run = load(folder)
     parts = sections(run)
     names = [name for part in parts for name, _ in part.figures if name in FIGURES]
-    title = f"Consensus protocols compared{_title_suffix(run)}"
-    return write_run_report(
-        run, title, parts, lambda stage: draw_panels(run, stage, names) | draw_metrics(run, stage / "figures")
-    )
+
+    def draw(stage: Path) -> dict[str, str]:
+        figures = stage / "figures"
+        return draw_panels(run, stage, names) | draw_metrics(run, figures) | draw_critical_path(run, figures)
+
+    return write_run_report(run, f"Consensus protocols compared{_title_suffix(run)}", parts, draw)
 
 
 def _title_suffix(run: Run) -> str:

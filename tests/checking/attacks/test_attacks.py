@@ -196,7 +196,8 @@ def test_the_report_has_a_diagram_and_a_replayable_trace(tmp_path: Path, golden:
     harmless = AttackResult(attack=ATTACKS["flexible-quorums"], found=passed, control=passed, seconds=0)
     page = write_attack_report([broken, harmless], tmp_path)
     golden("break_report.md", page.with_name("report.md").read_text(encoding="utf-8"))
-    assert page.read_text(encoding="utf-8").count("<svg") == 1
+    html = page.read_text(encoding="utf-8")
+    assert (html.count("<noscript><figure>"), html.count("<trace-player "), html.count("<script>")) == (1, 2, 1)
     assert sorted(path.name for path in (tmp_path / "figures").iterdir()) == ["no-phase-1.png", "no-phase-1.svg"]
     file = tmp_path / "traces" / "no-phase-1.json"
     assert str(Path.cwd()) not in file.read_text(encoding="utf-8")

@@ -43,7 +43,16 @@ def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_section_order(written: Path) -> None:
     titles = re.findall("<h2>(.*)</h2>", (written / "report.html").read_text())
-    assert titles == ["Latency", "Throughput", "Failover", "Conflicts", "Resource use", "Verification", "Configuration"]
+    assert titles == [
+        "Latency",
+        "Step by step",
+        "Throughput",
+        "Failover",
+        "Conflicts",
+        "Resource use",
+        "Verification",
+        "Configuration",
+    ]
 
 
 def test_the_report_matches_the_summary(written: Path) -> None:

@@ -2,39 +2,20 @@
 
 from __future__ import annotations
 
-import os
 import re
-import shutil
-import subprocess
 from pathlib import Path
 
 import pytest
+from browser import BROWSER, browse
 
 from consensus_bench.report.placement.interactive_map import write_planner
 from consensus_bench.topology import load_topology, summarise
 from consensus_bench.topology.placement import Demand, Placement
 
-BROWSER = shutil.which("chromium") or shutil.which("google-chrome") or shutil.which("chromium-browser")
 CLICK = "document.querySelector('[data-site=\"{}\"]').dispatchEvent(new MouseEvent('click', {{bubbles: true}}));"
 USERS = {"eu-central-1": 1.0, "us-east-1": 1.0, "ap-south-1": 1.0}
 
 pytestmark = pytest.mark.skipif(BROWSER is None, reason="Chromium is not installed")
-
-
-def browse(address: str, *flags: str) -> str:
-    """Return the DOM of the page at ``address`` after Chromium has run its scripts."""
-    if hasattr(os, "geteuid") and os.geteuid() == 0:
-        flags += ("--no-sandbox",)  # Chromium does not start as root otherwise
-    command = [
-        str(BROWSER),
-        "--headless",
-        "--disable-gpu",
-        "--disable-background-networking",
-        *flags,
-        "--dump-dom",
-        address,
-    ]
-    return subprocess.run(command, capture_output=True, text=True, check=True, timeout=120).stdout
 
 
 def shown(page: Path, clicks: str, fragment: str = "") -> dict[str, str]:

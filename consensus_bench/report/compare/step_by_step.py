@@ -1,0 +1,43 @@
+"""The section of a comparison's report in which the player explains the latency and the downtime."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from consensus_bench.report.common.page import Section
+from consensus_bench.report.common.style import drawing, save
+from consensus_bench.report.load import Run
+from consensus_bench.report.player.figure import operations_figure
+from consensus_bench.report.player.page import player, player_script
+from consensus_bench.report.player.stored import LIVE, read_scenes
+
+FIGURE = "critical_path"
+
+
+def step_by_step(run: Run) -> Section:
+    """Embed the stored scenes, or say why there are none."""
+    section = Section("why", "Step by step")
+    if "live" in run.manifest:
+        section.text.append(f"Not shown: {LIVE}.")
+    elif (stored := read_scenes(run.folder)) is None:
+        section.text.append("This run has no stored scenes. The command 'consensus-bench view' reruns it to make them.")
+    else:
+        section.text += stored.notes
+        if stored.scenes:
+            section.player, section.script = player(stored.scenes), player_script()
+            section.stills = [(FIGURE, "The messages of one operation, and its critical path.")]
+            section.notes.append(
+                "The critical path is the chain of messages and waits that ends in the response. Its parts add up to "
+                "the latency. The command 'consensus-bench view' shows other sites, percentiles and time windows."
+            )
+    return section
+
+
+def draw_critical_path(run: Run, folder: Path) -> dict[str, str]:
+    """Save the first side-by-side scene as a figure, if there is one, and return its SVG by name."""
+    stored = read_scenes(run.folder)
+    for scene in stored.scenes if stored else ():
+        if scene.compact:
+            with drawing():
+                return {FIGURE: save(operations_figure(scene), folder, FIGURE)}
+    return {}

@@ -1,0 +1,63 @@
+// Loads each page in a frame of each width, uses its players as a reader would, and reports what went wrong.
+/* exported inspect */
+
+function checkScene(frame, player, problems) {
+  const [window, root] = [frame.contentWindow, player.shadowRoot];
+  const find = (selector) => root.querySelector(selector);
+  const expect = (holds, problem) => holds || problems.add(`${player.scene.key} ${problem}`);
+  const press = (key) =>
+    find(".player").dispatchEvent(new window.KeyboardEvent("keydown", { key, bubbles: true, composed: true }));
+  const shown = () => find(".position").textContent + [...root.querySelectorAll(".say")].map((say) => say.textContent);
+  const visited = new Map();
+  const tops = new Set();
+  press("Home");
+  for (let more = true; more; press("ArrowRight")) {
+    more = find(".next").ariaDisabled !== "true";
+    if (visited.has(window.location.hash)) return expect(false, "the right arrow does not advance");
+    visited.set(window.location.hash, shown());
+    tops.add(Math.round(find(".diagram").getBoundingClientRect().top - player.getBoundingClientRect().top));
+    expect(find(".position").hash === window.location.hash, "the link differs from the address");
+    expect(window.document.documentElement.scrollWidth <= frame.clientWidth, "scrolls sideways");
+    expect(!/NaN|undefined|Infinity|\[object/.test(find(".player").innerHTML), "shows a missing value");
+    expect(!root.querySelector("img, script, u"), "has injected markup");
+  }
+  expect(Math.max(...tops) - Math.min(...tops) <= 1, "the diagram moves between steps");
+  const links = [...visited.keys()];
+  const summary = { steps: links.length - 1, text: find(".player").textContent };
+  Object.assign(summary, { violation: find(".violation") !== null, cycle: find(".diagram .cycle") !== null });
+  press("ArrowLeft");
+  expect(window.location.hash === links.at(-2), "the left arrow does not go back");
+  window.location.hash = links[1];
+  window.dispatchEvent(new window.Event("hashchange"));
+  expect(shown() === visited.get(links[1]), "a link does not lead to its step");
+  press("End");
+  expect(window.location.hash === links.at(-1), "End does not go to the last step");
+  find(".slider").value = find(".slider").min;
+  find(".slider").dispatchEvent(new window.Event("input", { bubbles: true }));
+  find(".next").click();
+  expect(window.location.hash === links[1], "the slider or the button does not work");
+  press(" ");
+  expect(window.location.hash === (links[2] ?? links[0]) && find(".play").ariaLabel === "Pause", "space does not play");
+  press("Home");
+  return summary;
+}
+
+async function inspect(pages, widths) {
+  const results = [];
+  for (const width of widths) {
+    for (const page of pages) {
+      const frame = Object.assign(document.createElement("iframe"), { src: page, width, height: 800 });
+      await new Promise((resolve) => document.body.appendChild(frame).addEventListener("load", resolve));
+      const [problems, scenes] = [new Set(), []];
+      for (const player of frame.contentDocument.querySelectorAll("trace-player")) {
+        player.scenes.forEach((_, i) => {
+          player.shadowRoot.querySelector(`[data-tab="${i}"]`)?.click();
+          scenes.push(checkScene(frame, player, problems));
+        });
+      }
+      results.push({ page, width, scenes, problems: [...problems, ...frame.contentWindow.errors] });
+      frame.remove();
+    }
+  }
+  document.querySelector("output").textContent = JSON.stringify(results);
+}

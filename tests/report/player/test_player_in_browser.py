@@ -1,0 +1,78 @@
+"""Steps through the player in Chromium, at the widths of a desktop and a phone."""
+
+from __future__ import annotations
+
+import json
+import re
+from html import unescape
+from pathlib import Path
+
+import msgspec
+import pytest
+from blank_figures import skip_rendering
+from browser import BROWSER, browse
+
+import consensus_bench
+from consensus_bench.checking.harness.manual import ManualNetwork
+from consensus_bench.checking.harness.trace import Violation, read_trace
+from consensus_bench.contract import Command
+
+HERE = Path(__file__).parent
+TRACES = sorted((HERE.parents[2] / "results/break/traces").glob("*.json"))
+MARKUP = "</script><u>'&amp;\"<img>"
+CATCH_ERRORS = "<head><script>var errors = []; addEventListener('error', (e) => errors.push(e.message));</script>"
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(BROWSER is None, reason="Chromium is not installed")]
+
+
+def stepped(folder: Path, pages: list[Path]) -> dict[str, list[dict]]:
+    """Return what each scene of each page shows at its last step, after checking all steps at both widths."""
+    names = [f"{number}.html" for number in range(len(pages))]
+    for name, page in zip(names, pages, strict=True):
+        (folder / name).write_text(page.read_text(encoding="utf-8").replace("<head>", CATCH_ERRORS), encoding="utf-8")
+    script = f"{(HERE / 'step_through.js').read_text()}\ninspect({json.dumps(names)}, [1280, 390]);"
+    (frame := folder / "frames.html").write_text(f"<!doctype html><body><output></output><script>{script}</script>")
+    flags = ("--allow-file-access-from-files", "--force-prefers-reduced-motion", "--virtual-time-budget=600000")
+    dom = browse(frame.as_uri(), *flags, "--disable-ipc-flooding-protection")
+    results = json.loads(unescape(re.search(r"<output>(.*?)</output>", dom, re.DOTALL)[1]))
+    assert len(results) == 2 * len(pages)
+    stems = {name: page.stem for name, page in zip(names, pages, strict=True)}
+    assert {(stems[each["page"]], each["width"]): each["problems"] for each in results if each["problems"]} == {}
+    return {stems[each["page"]]: each["scenes"] for each in results}
+
+
+def test_every_attack_trace_plays_to_its_end(tmp_path):
+    shown = stepped(tmp_path, [consensus_bench.view(file, out=tmp_path / f"{file.stem}.html").file for file in TRACES])
+    assert len(shown) > 30
+    for file in TRACES:
+        trace, [scene] = read_trace(file), shown[file.stem]
+        assert (scene["steps"], scene["violation"]) == (trace.length, trace.violation is not None), file.stem
+
+
+def test_benchmark_views_play_and_site_names_stay_text(tmp_path, monkeypatch):
+    skip_rendering(monkeypatch)
+    name = "<script><u>'&<img>"  # a slash would separate two names of the site
+    (table := tmp_path / "sites.csv").write_text(f",{name},b,c,d\n{name},,40,60,80\nb,,,50,70\nc,,,,90\n")
+    run = consensus_bench.compare(
+        topology=str(table), sites=[name, "b", "c"], client_sites=[name, "d"], protocols=["raft", "epaxos"], runs=1,
+        duration=2, clients=2, conflict_levels=[], profile={"receive_us": 5000}, jobs=1, out=tmp_path / "run",
+    )  # fmt: skip
+    window = consensus_bench.view(run.folder, window=(1.5, 1.6), out=tmp_path / "window.html").file
+    shown = stepped(tmp_path, [run.write_report(), window])
+    assert [len(shown[page]) for page in ("report", "window")] == [4, 2]
+    assert all(name in scene["text"] and scene["steps"] > 3 for scenes in shown.values() for scene in scenes)
+
+
+def test_livelocks_are_marked_and_values_stay_text(tmp_path, monkeypatch):
+    skip_rendering(monkeypatch)
+    command = Command(0, 1, "swap", MARKUP, 1)
+    network = ManualNetwork("basic-paxos", {}, 3, [command])
+    network.submit(0, command)
+    network.settle(lambda _: True)
+    trace = network.execution.trace("basic-paxos", {}, Violation(property=MARKUP, detail=MARKUP))
+    values = consensus_bench.view(msgspec.structs.replace(trace, protocol=MARKUP), out=tmp_path / "values.html").file
+    report = consensus_bench.break_(["dueling-proposers", "one-vote"], out=tmp_path / "break").report
+    shown = stepped(tmp_path, [values, report])
+    assert f"{MARKUP}=1" in shown["values"][0]["text"]
+    assert [scene["cycle"] for scene in shown["report"]] == [False, True, False, True, False]
+    assert report.read_text(encoding="utf-8").count("customElements.define") == 1

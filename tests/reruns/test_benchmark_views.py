@@ -1,0 +1,204 @@
+"""The views of a comparison show what its folder holds."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from itertools import pairwise
+from pathlib import Path
+
+import pandas as pd
+import pytest
+from blank_figures import skip_rendering
+from click.testing import CliRunner
+
+import consensus_bench
+from consensus_bench import ConfigError, view
+from consensus_bench.cli import group
+from consensus_bench.report.compare.step_by_step import step_by_step
+from consensus_bench.report.load import load
+from consensus_bench.report.player.stored import read_scenes
+from consensus_bench.reruns import selection
+
+ROOT = Path(__file__).parents[2]
+SMALL = {"runs": 1, "duration": 1.5, "warmup": 0.5, "clients": 1, "no_sweeps": True, "jobs": 1}
+VARIANTS = {
+    "batching": ({"options": ["batch_ms=20", "batch_size=50"], "clients": 4}, "batch timer"),
+    "dependencies": ({"protocols": ["epaxos"], "conflict": 100, "clients": 2}, "dependency"),
+    "reads": ({"protocols": ["raft"], "read_percent": 100, "options": ["reads=index"]}, "Confirm"),
+    "relayed responses": ({"protocols": ["raft"], "route": "nearest"}, "Relayed"),
+    "clients at the leader": ({"protocols": ["raft"], "route": "leader"}, "request"),
+    "a host": ({"protocols": [f"exec:{ROOT}/docs/examples/raft_host.py"], "duration": 2.5, "warmup": 1.5}, "Appended"),
+    "remote clients": ({"client_sites": ["Sydney", "Frankfurt"]}, "request"),
+    "faults": (
+        {
+            "faults": ["crash-leader@1+1", "lossy-link:Tokyo|Dublin@0.5+2,rate=0.2"],
+            "duration": 4,
+            "client_timeout": 800,
+        },
+        "client retry",
+    ),
+    "own protocol": ({"protocols": [f"{ROOT}/docs/examples/fixed_primary.py:FixedPrimary"]}, "Append"),
+}
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    return consensus_bench.compare(**SMALL, protocols=["raft", "epaxos"], out=tmp_path_factory.mktemp("run")).folder
+
+
+@pytest.fixture
+def copy(folder, tmp_path):
+    return shutil.copytree(folder, tmp_path / "copy")
+
+
+def operations(folder):
+    table = pd.read_parquet(folder / "operations.parquet").dropna(subset="answered_ns")
+    return table.assign(ms=(table["answered_ns"] - table["due_ns"]) / 1e6)
+
+
+def assert_covers(panel, latency_ms):
+    assert (panel.path[0].t0, panel.path[-1].t1) == (0, latency_ms)
+    assert all(a.t0 < a.t1 == b.t0 for a, b in pairwise(panel.path))
+    assert sum(leg.t1 - leg.t0 for leg in panel.path) == pytest.approx(latency_ms, abs=1e-9)
+    assert [step.t for step in panel.steps if step.mark == "answer"] == [latency_ms]
+    assert {(a.t0, a.t1) for a in panel.arrows if a.hot} <= {(leg.t0, leg.t1) for leg in panel.path if leg.lane is None}
+
+
+def test_a_path_takes_the_stored_latency_and_the_hops_of_its_protocol(folder):
+    table = operations(folder).query("site == 'ap-northeast-1' and measured")
+    result = view(folder, site="Tokyo", percentile=100)
+    for panel, protocol in zip(result.scenes[0].panels, ("raft", "epaxos"), strict=True):
+        assert_covers(panel, table[table["protocol"] == protocol]["ms"].max())
+    messages = result.critical_paths.query("site == ''").groupby("protocol")["part"].agg(list)
+    assert messages["Raft"][:3] == ["Forward", "AppendEntries", "Appended"]
+    assert messages["EPaxos"] == ["PreAccept", "PreAcceptOk"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", VARIANTS)
+def test_paths_add_up_and_name_their_waits(name, tmp_path):
+    settings, expected = VARIANTS[name]
+    table = operations(consensus_bench.compare(**SMALL | settings, out=tmp_path).folder)
+    parts = set()
+    for protocol, rows in table.groupby("protocol", observed=True):
+        for row in pd.concat([rows.nlargest(2, "ms"), rows.sample(2, random_state=1)]).itertuples():
+            [panel] = view(tmp_path, protocols=[protocol], operation=(row.client, row.sequence)).scenes[0].panels
+            assert_covers(panel, row.ms)
+            parts |= {leg.text.partition(":")[0] for leg in panel.path}
+    assert expected in parts
+    assert "earlier events" not in parts
+
+
+def test_a_window_has_every_stored_response(folder):
+    table = operations(folder).query("1e9 <= answered_ns <= 1.2e9")
+    for scene in view(folder, window="1:1200ms").scenes:
+        times = [step.t for step in scene.panels[0].steps if step.mark == "answer"]
+        assert times == sorted(table[table["protocol"] == scene.key]["answered_ns"] / 1e6) != []
+
+
+def test_the_export_has_a_slice_per_call_and_flows_that_go_forward(folder, tmp_path):
+    file = view(folder, window=(1, 1.2), format="perfetto", out=tmp_path / "trace.json").file
+    events = pd.DataFrame(json.loads(file.read_text())["traceEvents"])
+    slices = events.query("ph == 'X'")
+    assert slices.groupby("pid")["tid"].nunique().tolist() == [5, 5]
+    for _, track in slices.groupby("tid"):
+        assert ((track["ts"] + track["dur"]).to_numpy()[:-1] <= track["ts"].to_numpy()[1:] + 1e-6).all()
+    flows = events.query("ph in ('s', 'f')").pivot(index="id", columns="ph", values="ts")
+    assert len(flows) > 20 and (flows["s"] < flows["f"]).all()
+
+
+@pytest.mark.slow
+def test_the_report_shows_each_crash_with_its_stored_downtime(tmp_path, monkeypatch):
+    skip_rendering(monkeypatch)
+    settings = SMALL | {"no_sweeps": False, "conflict_levels": [], "profile": {"receive_us": 5000}}
+    result = consensus_bench.compare(**settings, protocols=["raft", "epaxos"], out=tmp_path)
+    page = result.write_report()
+    scenes = {scene.key: scene for scene in read_scenes(tmp_path).scenes}
+    assert [*scenes] == ["median", "tail", "crash-raft", "crash-epaxos"]
+    for protocol, message in (("raft", "RequestVote"), ("epaxos", "Recover")):
+        [panel] = scenes[f"crash-{protocol}"].panels
+        stored = result.crash.query("protocol == @protocol and site == 'ALL'")["downtime_ms"]
+        assert panel.result in [f"Downtime {ms:,.0f} ms" for ms in stored]
+        assert message in [leg.text for leg in panel.path]
+        assert all(a.t1 == b.t0 for a, b in pairwise(panel.path))
+    assert page.stat().st_size < 1_000_000
+    assert "figures/critical_path.png" in (tmp_path / "report.md").read_text(encoding="utf-8")
+    assert view(tmp_path).scenes == [*scenes.values()]
+
+
+def test_the_figure_has_a_bar_for_each_part(folder):
+    result = view(folder, percentile=50)
+    totals = [sum(bars[0].get_width() for bars in axes.containers) for axes in result.figure().axes]
+    assert totals == pytest.approx([panel.path[-1].t1 for panel in result.scenes[0].panels])
+
+
+@pytest.mark.slow
+def test_a_process_with_the_compiled_engine_reruns_in_a_child(folder, monkeypatch):
+    expected = view(folder, percentile=50).scenes
+    monkeypatch.setattr(consensus_bench, "IS_COMPILED", True)
+    assert view(folder, percentile=50).scenes == expected
+
+
+def test_a_rerun_that_differs_is_refused_and_the_report_says_so(copy):
+    table = pd.read_parquet(copy / "operations.parquet")
+    table.loc[0, "answered_ns"] += 1
+    table.to_parquet(copy / "operations.parquet")
+    with pytest.raises(ConfigError, match="rerun of raft with seed 1 does not reproduce"):
+        view(copy)
+    selection.store_report_scenes(copy)
+    section = step_by_step(load(copy))
+    assert (section.player, len(section.text), "does not reproduce" in section.text[0]) == ("", 1, True)
+
+
+def test_a_live_run_is_not_rerun(copy):
+    manifest = json.loads((copy / "manifest.json").read_text())
+    (copy / "manifest.json").write_text(json.dumps(manifest | {"live": {}}))
+    with pytest.raises(ConfigError, match="live run"):
+        view(copy)
+    assert "live run" in step_by_step(load(copy)).text[0]
+
+
+def test_a_report_skips_long_reruns_and_ignores_the_scenes_of_other_results(copy, monkeypatch):
+    monkeypatch.setattr(selection, "MAX_REPORT_OPERATIONS", 1)
+    selection.store_report_scenes(copy)
+    assert (read_scenes(copy).scenes, len(read_scenes(copy).notes)) == ([], 2)
+    manifest = json.loads((copy / "manifest.json").read_text())
+    (copy / "manifest.json").write_text(json.dumps(manifest | {"code": {"sha256": "other"}}))
+    assert read_scenes(copy) is None
+
+
+@pytest.mark.parametrize(
+    ("flags", "cause"),
+    [
+        ("--site Atlantis", "Atlantis"),
+        ("--percentile 101", "0 to 100"),
+        ("--percentile nan", "0 to 100"),
+        ("--operation 3", "CLIENT:SEQUENCE"),
+        ("--operation 99:1", "no such"),
+        ("--window 2:1", "START:END"),
+        ("--window 1:x", "--window"),
+        ("--window 1:99", "ends at"),
+        ("--window 1:2 --site Tokyo", "cannot be combined"),
+        ("--protocols paxos", "raft"),
+        ("--seed 7", "--seed"),
+    ],
+)
+def test_a_bad_selection_names_its_cause(flags, cause, folder, tmp_path):
+    result = CliRunner().invoke(group, ["view", str(folder), *flags.split(), "--out", str(tmp_path / "page.html")])
+    assert isinstance(result.exception, ConfigError) and cause in str(result.exception)
+    assert [*tmp_path.iterdir()] == []
+
+
+def test_bad_sources_are_refused_and_a_users_file_is_kept(folder, tmp_path):
+    (mine := tmp_path / "mine.html").write_text("mine")
+    for source, keywords, cause in [
+        (tmp_path / "missing.json", {}, "no such trace"),
+        (mine, {}, "not a trace"),
+        (tmp_path, {}, "not a run folder"),
+        ("raft", {"site": "Tokyo"}, "run folder"),
+        (folder, {"out": mine}, "mine.html"),
+    ]:
+        with pytest.raises(ConfigError, match=cause):
+            view(source, **keywords)
+    assert mine.read_text() == "mine"
