@@ -47,6 +47,7 @@ class Packet(Message, frozen=True):
     size: int
     body: str
     commands: tuple[Command, ...]
+    is_request: ClassVar[bool] = False
 
     def wire_bytes(self) -> int:
         """Return the size that the host reported, plus that of the commands. ``sizer`` looks for this method."""
