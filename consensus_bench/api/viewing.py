@@ -74,21 +74,21 @@ def view(
     site: str | None = None,
     percentile: float | None = None,
     operation: str | tuple[int, int] | None = None,
-    window: str | tuple[float, float] | None = None,
+    between: str | tuple[float, float] | None = None,
     format: Literal["html", "perfetto"] = "html",
     out: str | Path | None = None,
 ) -> ViewResult:
     """Open a trace, a correct run of a protocol or the folder of a comparison in the step-through player.
 
     The other keywords select a part of a comparison, which is rerun: an operation by ``site`` and ``percentile`` or as
-    (client, sequence), or a ``window`` in simulated seconds. A file is written only if ``out`` is given. Raises
+    (client, sequence), or all ``between`` two simulated seconds. A file is written only if ``out`` is given. Raises
     ``ConfigError`` if the rerun does not reproduce the stored run.
 
     >>> consensus_bench.view("raft", out="raft.html").file.name
     'raft.html'
     """
     check_choice("--format", format, ("html", "perfetto"))
-    selection = _selection(protocols, seed, site, percentile, operation, window)
+    selection = _selection(protocols, seed, site, percentile, operation, between)
     file = None if out is None else Path(out)
     if file is not None:
         check_output(file.parent, glob.escape(file.name))
@@ -131,7 +131,7 @@ def _single_scene(source: str | Path | Trace | type[Replica], has_options: bool)
 def _selection(
     protocols: str | Sequence[str], seed: int | None, site: str | None, percentile: Any, operation: Any, window: Any
 ) -> Selection:
-    given = {"--operation": operation, "--window": window, "--site": site, "--percentile": percentile}
+    given = {"--operation": operation, "--between": window, "--site": site, "--percentile": percentile}
     flags = [flag for flag, value in given.items() if value is not None]
     if len(flags) > 1 and flags[0] != "--site":
         raise ConfigError(f"{flags[0]} and {flags[1]} cannot be combined")
@@ -156,7 +156,7 @@ def _operation(value: object) -> tuple[int, int] | None:
 def _window_ns(value: object) -> tuple[int, int] | None:
     if value is None:
         return None
-    times = [parse_ns(part, "--window") for part in _joined(value).split(":")]
+    times = [parse_ns(part, "--between") for part in _joined(value).split(":")]
     if len(times) != 2 or not 0 <= times[0] < times[1]:
-        raise ConfigError(f"--window {_joined(value)}: expected START:END in seconds, such as 2:2.3")
+        raise ConfigError(f"--between {_joined(value)}: expected START:END in seconds, such as 2:2.3")
     return times[0], times[1]

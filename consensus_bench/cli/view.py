@@ -18,8 +18,8 @@ from consensus_bench.cli.options import number
     "--percentile", type=float, metavar="P", help="Show an operation at this latency percentile.  [default: 50 and 99]"
 )
 @click.option("--operation", metavar="CLIENT:SEQUENCE", help="Show this operation of operations.parquet.")
-@click.option("--window", metavar="START:END", help="Show all events between these times, in simulated seconds.")
-@click.option("--protocols", metavar="LIST", default="", show_default=False, help="Show only these protocols.")
+@click.option("--between", metavar="START:END", help="Show all events between these times, in simulated seconds.")
+@click.option("--protocols", metavar="NAME,...", default="", show_default=False, help="Show only these protocols.")
 @number("SEED", "--seed", help="Use the run with this seed.  [default: any for a percentile, otherwise the first]")
 @click.option(
     "--format",
@@ -43,7 +43,7 @@ def command(source: str, out: Path | None, **flags: Any) -> None:
     consensus-bench view results/break/traces/raft-figure-8.json
     consensus-bench view raft
     consensus-bench view results/reference --site Tokyo --percentile 99.9
-    consensus-bench view results/reference --window 2:2.1 --format perfetto
+    consensus-bench view results/reference --between 2:2.1 --format perfetto
     """
     from consensus_bench.api.viewing import view
 

@@ -16,7 +16,7 @@ from consensus_bench.reruns.stored_run import StoredRun
 from consensus_bench.simulation.calls import CLIENT, Call, Sent
 
 _MAX_POINTS: Final = 2.0
-_MAX_DEVIATION: Final = 0.03
+_MAX_DEVIATION: Final = 0.1
 """An operation stands for a percentile if it is within these percentile points and this fraction of its latency."""
 
 
@@ -90,7 +90,10 @@ def operation_scene(stored: StoredRun, chosen: Sequence[Operation], percentile: 
     sources = (f"{each.client}:{each.sequence} with seed {each.seed} at {each.due_ns / 1e9:.3f} s" for each in chosen)
     footnote = f"Other traffic is simulated but not drawn. Operations (client:sequence): {joined(sources)}."
     panels = [_panel(stored, each, each.due_ns + span_ns) for each in chosen]
-    return Scene(title, "ms", panels, compact=True, footnote=footnote)
+    subtitle = (
+        "" if percentile is None else "Under each protocol, an operation near this percentile of the site's latency."
+    )
+    return Scene(title, "ms", panels, subtitle, compact=True, footnote=footnote)
 
 
 def _panel(stored: StoredRun, operation: Operation, until_ns: int) -> Panel:

@@ -70,7 +70,7 @@ class _Selected:
             start_ns, end_ns = self.selection.window_ns
             last_ns = max(self.table["answered_ns"].fillna(0).max(), self.stored.setup.scenario.duration * 1e9)
             if end_ns > last_ns:
-                raise ConfigError(f"--window: the run ends at {last_ns / 1e9:.3f} s")
+                raise ConfigError(f"--between: the run ends at {last_ns / 1e9:.3f} s")
             for protocol in self.protocols:
                 yield self.window(protocol, self.seed, start_ns, end_ns)
 

@@ -36,7 +36,7 @@ def window_scene(window: Window) -> Scene:
     calls, protocol = window.calls(), subject.run.protocol
     if not 0 < len(calls) <= MAX_CALLS:
         remedy = f"at most {MAX_CALLS:,} can be drawn; shorten it or use --format perfetto" if calls else "lengthen it"
-        raise ConfigError(f"--window: {protocol} has {len(calls):,} events in this window; {remedy}")
+        raise ConfigError(f"--between: {protocol} has {len(calls):,} events in this window; {remedy}")
     messages = [sent for sent in world.messages if sent.arrive_ns >= start_ns and sent.leave_ns <= end_ns]
     responses = [sent for sent in messages if sent.is_response and sent.arrive_ns <= end_ns]
     return Scene(

@@ -292,13 +292,13 @@ MODES = {
             "--site": [None, "Dublin"],
             "--percentile": [None, "99.9"],
             "--operation": [None, "0:3"],
-            "--window": [None, "0.5:0.7"],
+            "--between": [None, "0.5:0.7"],
             "--protocols": [None, "epaxos"],
             "--seed": [None, "2"],
         },
         conflicts=(
-            "--operation --window",
-            *(f"{one} {other}" for one in ("--operation", "--window") for other in ("--site", "--percentile")),
+            "--operation --between",
+            *(f"{one} {other}" for one in ("--operation", "--between") for other in ("--site", "--percentile")),
         ),
     ),
     "plot": Mode(

@@ -149,6 +149,7 @@ def test_former_flag_names_work_but_are_not_in_the_help(line: str, expected: dic
 
 def test_flag_units_are_consistent_and_compare_flags_are_grouped() -> None:
     units: dict[str, set[str]] = {}
+    outputs: dict[str, str | None] = {}
     for name in cli.COMMANDS:
         command = cli.group.get_command(click.Context(cli.group), name)
         assert command is not None
@@ -156,7 +157,10 @@ def test_flag_units_are_consistent_and_compare_flags_are_grouped() -> None:
             if isinstance(flag, click.Option) and not flag.hidden and not flag.is_flag:
                 unit = re.match(r"\W*[A-Za-z-]+", flag.make_metavar(click.Context(command)))
                 units.setdefault(flag.opts[0], set()).add(unit[0] if unit else "")
-    assert {flag: found for flag, found in units.items() if len(found) > 1} == {}
+                if flag.opts[0] == "--out":
+                    outputs[name] = unit and unit[0]
+    assert {flag: found for flag, found in units.items() if len(found) > 1} == {"--out": {"DIR", "FILE"}}
+    assert [name for name, found in outputs.items() if found == "FILE"] == ["view"]  # it writes a single page
     assert "\nOptions:" not in compare_command.get_help(click.Context(compare_command))
 
 

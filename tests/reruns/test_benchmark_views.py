@@ -92,13 +92,13 @@ def test_paths_add_up_and_name_their_waits(name, tmp_path):
 
 def test_a_window_has_every_stored_response(folder):
     table = operations(folder).query("1e9 <= answered_ns <= 1.2e9")
-    for scene in view(folder, window="1:1200ms").scenes:
+    for scene in view(folder, between="1:1200ms").scenes:
         times = [step.t for step in scene.panels[0].steps if step.mark == "answer"]
         assert times == sorted(table[table["protocol"] == scene.key]["answered_ns"] / 1e6) != []
 
 
 def test_the_export_has_a_slice_per_call_and_flows_that_go_forward(folder, tmp_path):
-    file = view(folder, window=(1, 1.2), format="perfetto", out=tmp_path / "trace.json").file
+    file = view(folder, between=(1, 1.2), format="perfetto", out=tmp_path / "trace.json").file
     events = pd.DataFrame(json.loads(file.read_text())["traceEvents"])
     slices = events.query("ph == 'X'")
     assert slices.groupby("pid")["tid"].nunique().tolist() == [5, 5]
@@ -176,10 +176,10 @@ def test_a_report_skips_long_reruns_and_ignores_the_scenes_of_other_results(copy
         ("--percentile nan", "0 to 100"),
         ("--operation 3", "CLIENT:SEQUENCE"),
         ("--operation 99:1", "no such"),
-        ("--window 2:1", "START:END"),
-        ("--window 1:x", "--window"),
-        ("--window 1:99", "ends at"),
-        ("--window 1:2 --site Tokyo", "cannot be combined"),
+        ("--between 2:1", "START:END"),
+        ("--between 1:x", "--between"),
+        ("--between 1:99", "ends at"),
+        ("--between 1:2 --site Tokyo", "cannot be combined"),
         ("--protocols paxos", "raft"),
         ("--seed 7", "--seed"),
     ],

@@ -57,7 +57,7 @@ def test_benchmark_views_play_and_site_names_stay_text(tmp_path, monkeypatch):
         topology=str(table), sites=[name, "b", "c"], client_sites=[name, "d"], protocols=["raft", "epaxos"], runs=1,
         duration=2, clients=2, conflict_levels=[], profile={"receive_us": 5000}, jobs=1, out=tmp_path / "run",
     )  # fmt: skip
-    window = consensus_bench.view(run.folder, window=(1.5, 1.6), out=tmp_path / "window.html").file
+    window = consensus_bench.view(run.folder, between=(1.5, 1.6), out=tmp_path / "window.html").file
     shown = stepped(tmp_path, [run.write_report(), window])
     assert [len(shown[page]) for page in ("report", "window")] == [4, 2]
     assert all(name in scene["text"] and scene["steps"] > 3 for scenes in shown.values() for scene in scenes)
