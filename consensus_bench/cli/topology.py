@@ -15,6 +15,8 @@ import msgspec
 from consensus_bench.cli.options import Command, complete_topology, listed, table_options, zone_rtt_option
 from consensus_bench.cli.running import plain_console
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.experiments.config.shared_settings import ROUTE
+from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, ROUTES, Route
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -38,6 +40,7 @@ INFERRED = "~"
 @click.option(
     "--client-sites", metavar="SITE[:COUNT],...", help="Place the clients at these sites.  [default: the replica sites]"
 )
+@click.option("--route", type=click.Choice(ROUTES), default=DEFAULT_ROUTE, help=ROUTE.help)
 @zone_rtt_option
 @table_options
 @click.option("--leader", metavar="SITE", help="Mark this site as the leader on the world map.")
@@ -53,6 +56,7 @@ def command(
     name: str | None,
     sites: str | None,
     client_sites: str | None,
+    route: Route,
     zone_rtt_ms: float | None,
     table: dict[str, str],
     leader: str | None,
@@ -89,7 +93,7 @@ def command(
         if not matches:
             raise ConfigError(f"--leader {leader}: choose one of the replicas: {', '.join(replicas)}")
         leader = matches[0]
-    summary = summarise(topology, replicas, clients)
+    summary = summarise(topology, replicas, clients, route)
     folder = out or Path("results/runs") / f"topology-{topology.name}"
     paths = _draw(topology, replicas, clients, leader, folder) if figures else []
     if as_json:

@@ -9,13 +9,7 @@ from typing import Final
 
 import msgspec
 
-from consensus_bench.topology.closed_forms import (
-    DEFAULT_ROUTE,
-    epaxos_fast_ms,
-    epaxos_slow_ms,
-    floor_ms,
-    leader_based_ms,
-)
+from consensus_bench.topology.closed_forms import Route, epaxos_fast_ms, epaxos_slow_ms, floor_ms, leader_based_ms
 from consensus_bench.topology.deployment import one_zone_each
 from consensus_bench.topology.geography import Detour, distance_km, fibre_floor_ms, triangle_violations
 from consensus_bench.topology.matrix import Topology, split_zone
@@ -72,7 +66,9 @@ class Summary(msgspec.Struct, frozen=True):
     best_leader: str | None
 
 
-def summarise(topology: Topology, replicas: Sequence[str], client_sites: Sequence[str]) -> Summary:
+def summarise(
+    topology: Topology, replicas: Sequence[str], client_sites: Sequence[str], route: Route = "direct"
+) -> Summary:
     """Analyze a topology. Detours and asymmetric links are sorted worst first."""
     regions = one_zone_each(topology)
     links = [_link(regions, a, b) for a, b in combinations(regions.sites, 2) if regions.is_measured(a, b)]
@@ -82,7 +78,7 @@ def summarise(topology: Topology, replicas: Sequence[str], client_sites: Sequenc
         leaders, client_sites = (_representatives(sites, regions) for sites in (replicas, client_sites))
     is_small = len(leaders) <= MAX_REPLICAS
     places, candidates, clients = ([topology.index(s) for s in sites] for sites in (replicas, leaders, client_sites))
-    latencies = _latencies(topology, places, candidates, clients) if is_small else []
+    latencies = _latencies(topology, places, candidates, clients, route) if is_small else []
     leader_based = [entry for entry in latencies if entry.leader is not None]
     return Summary(
         links=links,
@@ -116,7 +112,7 @@ def _link(topology: Topology, a: str, b: str) -> Link:
 
 
 def _latencies(
-    topology: Topology, replicas: Sequence[int], leaders: Sequence[int], clients: Sequence[int]
+    topology: Topology, replicas: Sequence[int], leaders: Sequence[int], clients: Sequence[int], route: Route
 ) -> list[Latency]:
     delays = topology.delays_ns()
 
@@ -126,11 +122,7 @@ def _latencies(
         return Latency(protocol, name, per_site, sum(per_client_ms) / len(per_client_ms))
 
     leader_based = [
-        row(
-            "multi-paxos, raft",
-            leader,
-            [leader_based_ms(delays, replicas, c, leader, route=DEFAULT_ROUTE) for c in clients],
-        )
+        row("multi-paxos, raft", leader, [leader_based_ms(delays, replicas, c, leader, route=route) for c in clients])
         for leader in leaders
     ]
     return [

@@ -326,6 +326,7 @@ MODES = {
             "name": [None, "{sheets}"],
             "--table-sheet": [None, "links"],
             "--client-sites": [None, "Frankfurt"],
+            "--route": [None, "leader"],
             "--leader": [None, "Dublin"],
         },
         conflicts=("name=None --table-sheet", "name --table-delimiter", "--table-sheet --table-delimiter"),

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
+from released import invoke
 
 from consensus_bench.topology import load_topology, summarise
 from consensus_bench.topology.deployment import resolve_sites
@@ -43,6 +45,13 @@ def test_latencies_of_remote_clients() -> None:
     assert mean["epaxos, slow path", None] == 288
     assert mean["floor of any protocol", None] == 195.5
     assert summary.best_leader == "CA"
+
+
+@pytest.mark.parametrize(("route", "expected"), [("nearest", 118 + 85 + 85), ("leader", 188 + 85), ("direct", 280.5)])
+def test_a_remote_leader_follows_the_route(route, expected, tmp_path) -> None:
+    sites = ["--sites", "CA,VA,EU", "--client-sites", "JP", "--route", route, "--no-figures", "--json"]
+    printed = json.loads(invoke("topology", "epaxos-sosp13", *sites).stdout)
+    assert [row["mean_ms"] for row in printed["latencies"] if row["leader"] == "VA"] == [expected]
 
 
 def test_fibre_bound_requires_locations(tmp_path: Path) -> None:

@@ -179,7 +179,8 @@ def test_the_documentation_has_every_kind_with_its_keys_and_defaults() -> None:
         fields = {
             field.name: field.default for field in msgspec.structs.fields(KINDS[kind]) if field.name not in common
         }
-        assert set(re.findall(r"`([a-z_]+)`", keys)) - {"keep", "lose", "any", "newest", "true"} == set(fields)
+        values = {"keep", "lose", "any", "newest", "true", "silent", "close"}
+        assert set(re.findall(r"`([a-z_]+)`", keys)) - values == set(fields)
         for name, default in fields.items():
             shown = re.search(rf"`{name}` \(`?([^)`]+)`?\)", keys)
             if shown is not None:
