@@ -39,7 +39,11 @@ def compare(folder: Path) -> None:
     shutil.copy(out / "scorecard.csv", folder)
     card = scorecard(load(out))
     note = f"\n\n*{card.footnote}*" if card.footnote else ""
-    replace_block(PAGE, "scorecard", (table(card.columns, card.rows, card.texts) + note).replace("~", r"\~"))
+    replace_block(
+        PAGE,
+        "scorecard",
+        (f"{card.caption}.\n\n" + table(card.columns, card.rows, card.texts) + note).replace("~", r"\~"),
+    )
 
 
 def soak(folder: Path) -> None:

@@ -161,6 +161,7 @@ def plan(
         timeouts=None if leader_based is None else timeouts_for(matrix, leader_based.replicas),
         value_bytes=given.size,
         outage_s=given.outage or 1.0,
+        client_timeout_ms=given.client_timeout_ms,
     )
     if not given.no_proof:
         with progress_or_default(progress) as on_progress:
@@ -177,7 +178,7 @@ def _simulated(plan: Plan, demand: Demand, progress: Progress, jobs: int) -> Pla
     elections = None if plan.led is None else tune_timeouts(topology, demand, plan.led)
     # If the best deployment needs longer timeouts, lengthen those of the others too, so that downtimes are comparable.
     factor = elections.timeouts.heartbeat_ms / plan.timeouts.heartbeat_ms if elections and plan.timeouts else 1
-    validations = validate(topology, demand, [*rows, *current], progress, factor, jobs)
+    validations = validate(topology, demand, [*rows, *current], progress, factor, jobs, plan.client_timeout_ms)
     best = [next(row for row in rows if row.protocols == kind) for kind in dict.fromkeys(row.protocols for row in rows)]
     placements = [(set(row.replicas), row.leader) for row in best]
     best += [row for row in current if (set(row.replicas), row.leader) not in placements]
@@ -193,6 +194,8 @@ def _simulated(plan: Plan, demand: Demand, progress: Progress, jobs: int) -> Pla
 def _scenario(plan: Plan, demand: Demand, deployment: Deployment) -> str:
     same_replicas = plan.led is not None and plan.led.replicas == deployment.replicas
     scenario = scenario_of(plan.topology, demand, deployment, plan.timeouts if same_replicas else None)
+    if plan.client_timeout_ms != Planning().client_timeout_ms:
+        scenario["client_timeout_ms"] = plan.client_timeout_ms
     return scenario_toml({"name": "plan", **merged(scenario, {"workload": {"size": plan.value_bytes}})})
 
 

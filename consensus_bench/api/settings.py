@@ -61,6 +61,7 @@ class CommonSettings(TypedDict, total=False):
     local_rtt_ms: float
     zone_rtt: float
     zone_rtt_ms: float
+    method: int
     options: Mapping[str, Any] | Sequence[str]
     faults: Sequence[str | AnyFault | Mapping[str, Any]]
     jobs: int
@@ -167,6 +168,7 @@ class PlanSettings(TypedDict, total=False):
     read_percent: float
     read_by: Literal["log", "lease", "quorum"]
     conflict: float
+    client_timeout: float
     today: Sequence[str] | None
     size: int | str
     prices: str | Path | None

@@ -47,6 +47,7 @@ class ComparisonTables(ThroughputTables):
 
     __slots__ = ()
     scorecard = _table("A row per protocol, with its latency, maximum throughput and downtime.")
+    scorecard_samples = _table("The scorecard's latencies and recovery times by protocol and seed.")
     summary = _table(
         'Latency and throughput by protocol, seed, site and metric. Rows marked "ALL" pool all seeds or all sites.'
     )
@@ -54,6 +55,7 @@ class ComparisonTables(ThroughputTables):
     breakdown = _table("The p50 and p99 of latency by site and protocol, split by cause.")
     timeline = _table("Completed operations by protocol, seed, site and simulated second.")
     conflict = _table("Latency and fast-path share by conflict rate.")
+    conflict_published = _table("The same with EPaxos' published execution order.")
     costs = _table("Messages, bytes and fsyncs per committed command.")
     resources = _table("The utilization of each replica's CPU, NIC and disk.")
     bounds = _table("Latency computed from network delays alone.")

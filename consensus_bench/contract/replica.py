@@ -61,10 +61,6 @@ class Options(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     retry_ms: float = 800.0
     """Timeout after which an unacknowledged protocol message is retransmitted."""
 
-    def cycle_ms(self) -> float:
-        """Return the period of the protocol's fixed timers. Failover trials spread their faults over this time."""
-        return self.heartbeat_ms
-
     def validate(self, size: int) -> None:
         """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""
         low, high = self.election_timeout_ms

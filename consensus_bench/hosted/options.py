@@ -33,10 +33,6 @@ class HostedOptions(Options, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     resubmit_requests: bool = False
     """Whether a replica proposes its pending requests again when the leader changes."""
 
-    def cycle_ms(self) -> float:
-        """A library counts ticks up to its election timeout, for example to check its quorum."""
-        return self.election_timeout_ms[0]
-
     def validate(self, size: int) -> None:
         super().validate(size)
         for name, option in self.declared.items():

@@ -137,10 +137,15 @@ def _scorecard(folder: Path) -> Iterator[Frame]:
     if not (folder / "scorecard.csv").exists():
         return
     run = load(folder)
+    samples = (
+        dict(list(run.scorecard_samples.query("seed != 'ALL'").groupby("metric"))) if len(run.scorecard_samples) else {}
+    )
+    yield from (by_seed(rows, "value", name) for name, rows in samples.items())
     for metric, rows in run.summary.query("site == 'ALL' and seed != 'ALL'").groupby("metric"):
-        yield from (by_seed(rows, column, f"{metric}_{column}") for column in ("p50_ms", "p99_ms"))
+        unweighted = [column for column in ("p50_ms", "p99_ms") if f"{metric}_{column}" not in samples]
+        yield from (by_seed(rows, column, f"{metric}_{column}") for column in unweighted)
     if len(run.capacity):
-        for variant, rows in run.capacity.groupby("variant", sort=False):
+        for variant, rows in run.capacity.query("variant != 'forwarded'").groupby("variant", sort=False):
             yield by_seed(rows, "max_throughput_ops", MAXIMA[variant == "batched"])
     if len(run.crash):
         yield by_seed(run.crash.query("site == 'ALL'"), "downtime_ms", "failover_ms")

@@ -132,6 +132,9 @@ class Run:
     conflict = csv_table("conflict.csv", tables.CONFLICT)
     """Latency and fast-path share by conflict rate."""
 
+    conflict_published = csv_table("conflict_published.csv", tables.CONFLICT)
+    """The same with EPaxos' published execution order."""
+
     costs = csv_table("costs.csv", tables.COSTS)
     """Messages, bytes and fsyncs per committed command."""
 
@@ -158,6 +161,9 @@ class Run:
 
     scorecard = csv_table("scorecard.csv", ())
     """A row per protocol: latency, maximum throughput and downtime."""
+
+    scorecard_samples = csv_table("scorecard_samples.csv", ())
+    """The scorecard's latencies and recovery times by protocol and seed."""
 
     throughput = csv_table("throughput.csv", ())
     """Maximum throughput by protocol, measured rather than estimated. Only ``consensus-bench throughput`` writes it."""

@@ -42,6 +42,7 @@ VALUES = {
     "election_timeout": [300, 700], "background": ["lossy-link:all"], "reroute": {"a": "b"}, "slo": {"p99_ms": 300},
     "table_unit": "us", "table_latency": "one-way", "table_column": "3", "table_source": "from", "table_zero": "keep",
     "table_destination": "to", "table_decimal": "comma", "table_delimiter": "tab", "table_sheet": "links",
+    "method": 1,
     "route": "leader", "read_by": "lease", "limit": ["p99_ms=300"], "protocol": "multi-paxos", "replicas": 7, "down": 2,
     "one_way": "constant:5", "logs": "staggered", "vote_write": [1, 2], "candidate_write": [3, 4], "since": "crash",
 }  # fmt: skip
@@ -120,7 +121,7 @@ def test_flag_keyword_and_key_give_the_same_scenario(command, scenario_of):
 
 @pytest.mark.parametrize("kind", SETTINGS)
 def test_every_setting_of_a_kind_works_in_run_and_study(kind, scenario_of):
-    Path(f"{kind}.toml").write_text(f'version = 3\nkind = "{kind}"')
+    Path(f"{kind}.toml").write_text(f'version = 4\nkind = "{kind}"')
     default = scenario_of(invoke, "study", "--kind", kind)
     for name in sorted(flags(kind).keys() - NOT_SETTINGS):
         args = as_arguments(name, VALUES[name])

@@ -78,6 +78,7 @@ SHARED: dict[str, list[Sample]] = {
     "--client-sites": [None, "Frankfurt=3,Virginia"],
     "--leader": [None, "Dublin"],
     "--route": [None, "leader", "direct"],
+    "--method": [None, "1"],
     "--protocols": ["raft", "mine=multi-paxos,epaxos"],
     "--workload": [None, "ycsb-f"],
     "--clients": ["1", "2"],
@@ -275,7 +276,7 @@ MODES = {
         },
         rejects=f"{SWEEPS} --no-sweeps --nemesis scenario --client-sites --leader --workload --clients --rate "
         "--conflict --read-percent --reads --size --duration --warmup --jitter --profile --local-rtt "
-        "--client-timeout --fault --precision --process --route",
+        "--client-timeout --fault --precision --process --route --method",
     ),
     "elections": Mode(
         "elections",

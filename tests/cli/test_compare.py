@@ -73,7 +73,7 @@ def test_every_flag_reaches_the_scenario() -> None:
         "--load-rates 1,2.5 --load-duration 6 --conflict-levels off --conflict-duration 8 --sweep-warmup 0.25 "
         "--sweep-runs 2 --set raft.pre_vote=true --set x.rules=sosp13 --set workload.think_ms=3 --jobs 4 "
         "--out somewhere --fault crash:leader@3+1 --nemesis safe --table-unit us --process mine.py:probe "
-        "--limit p99_ms=9"
+        "--limit p99_ms=9 --route leader --method 1"
     )
     found = scenario_of(*args.split())
     workload = {
@@ -92,7 +92,7 @@ def test_every_flag_reaches_the_scenario() -> None:
             "warmup": 2,
             "jitter": "none", "profile": "zero", "local_rtt_ms": 0.5, "zone_rtt_ms": 0.7, "client_timeout_ms": 700,
             "load_rates": [1, 2.5], "load_duration": 6, "conflict_levels": [], "conflict_duration": 8,
-            "sweep_warmup": 0.25, "sweep_seeds": 2, "jobs": 4, "out": "somewhere",
+            "sweep_warmup": 0.25, "sweep_seeds": 2, "route": "leader", "method": 1, "jobs": 4, "out": "somewhere",
             "faults": ["crash:leader@3+1"], "nemesis": {"kinds": []}, "table": {"unit": "us"},
             "processes": ["mine.py:probe"], "limits": ["p99_ms=9"],
             "options": {"raft": {"pre_vote": "true"}, "x": {"rules": "sosp13"}},
@@ -252,7 +252,7 @@ def test_a_violation_exits_with_1_and_prints_a_replay_command(tmp_path: Path) ->
 def test_a_file_matches_the_flags_and_flags_override_it(tmp_path: Path) -> None:
     invoke(*QUICK, "--out", str(tmp_path / "flags"))
     file = tmp_path / "mine.toml"
-    file.write_text(to_toml({"version": 2, **scenario_of(*QUICK, "--name", "mine").identity()}), encoding="utf-8")
+    file.write_text(to_toml({"version": 4, **scenario_of(*QUICK, "--name", "mine").identity()}), encoding="utf-8")
     runner = CliRunner()
     first = runner.invoke(run_command, [str(file), "--out", str(tmp_path / "file"), "--jobs", "1"])
     assert first.exit_code == 0, first.output

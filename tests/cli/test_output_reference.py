@@ -56,6 +56,7 @@ SCHEMAS = {
     ("compare", "faults.csv"): compare.FAULTS,
     ("compare", "metrics.csv"): compare.RECORDED,
     ("compare", "scorecard.csv"): scorecard.SCORECARD,
+    ("compare", "scorecard_samples.csv"): scorecard.SAMPLES,
     ("compare", "crash.csv"): leader_crash.CRASH,
     ("compare", "crash_timeline.csv"): leader_crash.CRASH_TIMELINE,
     ("throughput", "capacity.csv"): (*throughput.CAPACITY, *SEARCH_COLUMNS),

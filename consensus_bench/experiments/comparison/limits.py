@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.failover import tables as failover
 from consensus_bench.experiments.metrics.availability import SITE_METRICS
@@ -20,7 +21,7 @@ from consensus_bench.experiments.throughput.tasks import scorecard_searches
 
 SCORECARD_LATENCIES: Final = ("commit_p50_ms", "commit_p99_ms", "execute_p50_ms", "execute_p99_ms")
 MAXIMA: Final = ("max_throughput_ops", "max_throughput_batched_ops")
-DOWNTIMES: Final = ("failover_ms", "failover_worst_site_ms")
+DOWNTIMES: Final = ("failover_ms", "failover_worst_site_ms", *RECOVERIES)
 
 
 def _pooled_rows(folder: Path) -> list[dict[str, str]]:
@@ -53,10 +54,12 @@ OF_THROUGHPUT: Final = tuple(throughput.MEASUREMENTS.metrics)
 
 def check_measured(limits: Iterable[Limit], setup: Setup) -> None:
     """Raise ``ConfigError`` if a limit refers to a scorecard metric that this comparison will not measure."""
-    searched = {(MAXIMA[each.variant == "batched"], each.entry.label) for each in scorecard_searches(setup)}
+    searched = {(MAXIMA[each.variant != "unbatched"], each.entry.label) for each in scorecard_searches(setup)}
     for protocol, measure, _ in limits:
         if measure in (*MAXIMA, *DOWNTIMES) and setup.scenario.load_rates != "auto":
             raise ConfigError(f"--limit {measure}: not measured with --no-sweeps or --load-rates")
+        if measure in RECOVERIES and setup.scenario.method == 1:
+            raise ConfigError(f"--limit {measure}: not measured with --method 1, which earlier scenario formats imply")
         if measure in MAXIMA and not any(name == measure and protocol in ("", label) for name, label in searched):
             reason = "it needs the option batch_size" if searched else "the profile has no CPU or network cost"
             raise ConfigError(f"--limit {measure}: not measured for {protocol or 'any protocol'}: {reason}")

@@ -10,9 +10,21 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.experiments.comparison.leader_crash import CRASH_FILES, crash_runs, crash_settings, write_crashes
+from consensus_bench.experiments.comparison.leader_crash import (
+    CRASH_FILES,
+    crash_runs,
+    crash_settings,
+    largest_rtt_ms,
+    write_crashes,
+)
 from consensus_bench.experiments.comparison.limits import check_measured
-from consensus_bench.experiments.comparison.scorecard import SCORECARD_FILE, write_scorecard
+from consensus_bench.experiments.comparison.published_order import PUBLISHED_FILE, published_runs, with_published_order
+from consensus_bench.experiments.comparison.scorecard import (
+    SAMPLES_FILE,
+    SCORECARD_FILE,
+    write_samples,
+    write_scorecard,
+)
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.fields import Config
 from consensus_bench.experiments.config.resolve import Setup, prepare
@@ -25,13 +37,19 @@ from consensus_bench.experiments.runs.manifest import ComparisonResult, manifest
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.run_folder import COMPARE_FILES, Done
 from consensus_bench.experiments.runs.runner import Progress, load_results, silent
-from consensus_bench.experiments.runs.tables import mean_over_sites_ms, rows_of_run, write_tables
+from consensus_bench.experiments.runs.tables import (
+    mean_over_sites_ms,
+    rows_of_run,
+    write_checks,
+    write_conflict,
+    write_tables,
+)
 from consensus_bench.experiments.runs.user_processes import process_spec
 from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.experiments.throughput.tables import CAPACITY_FILES, write_capacity
 from consensus_bench.experiments.throughput.tasks import Search, do_task, scorecard_searches, stored_findings, tasks
 
-FILES: Final = (*COMPARE_FILES, *CAPACITY_FILES, *CRASH_FILES, SCORECARD_FILE)
+FILES: Final = (*COMPARE_FILES, *CAPACITY_FILES, *CRASH_FILES, SCORECARD_FILE, SAMPLES_FILE, PUBLISHED_FILE)
 _SPEC_CONVERTERS: Final[dict[str, Callable[[Any], str]]] = {
     "protocols": spec_of,
     "protocol": spec_of,
@@ -91,16 +109,17 @@ def run_prepared(setup: Setup, progress: Progress = silent) -> ComparisonResult:
 
 def _run_and_write(setup: Setup, runs: list[Run], progress: Progress, parts: Checkpoints[Result]) -> Done:
     scenario, searches, crashes = setup.scenario, scorecard_searches(setup), crash_runs(setup)
+    published = published_runs(setup)
 
     def batches() -> Iterator[list[Run | Search]]:
         """Yield all tasks, and again with more seeds until the results are precise enough."""
         nonlocal runs
         seeds = scenario.seeds
-        yield tasks(runs + crashes, searches)
+        yield tasks(runs + published + crashes, searches)
         while scenario.precision and (count := _seeds_needed(scenario, runs, parts)) > len(seeds):
             seeds = more_seeds(seeds, count)
             runs = plan(setup, seeds)
-            yield tasks(runs + crashes, searches)
+            yield tasks(runs + published + crashes, searches)
 
     return run_tasks(
         batches(), do_task, scenario.jobs, progress, lambda _: _write(setup, runs, crashes, searches, parts), parts
@@ -112,21 +131,31 @@ def _write(
 ) -> Done:
     findings = stored_findings(searches, parts)
     runs = [*runs, *crashes, *(run for each in findings for run in each.runs)]
-    results = load_results(runs, parts)
+    published = published_runs(setup)
+    everything = runs + published
+    results = load_results(everything, parts)
     if not any(run.key in results for run in runs if run.purpose == "main"):
-        return Done(len(results), len(runs), None)
+        return Done(len(results), len(everything), None)
     write_tables(setup, runs, results, parts)
+    if published:
+        write_conflict(parts.folder / PUBLISHED_FILE, published, results)
+        write_checks(parts.folder, everything, results)
     if findings:
         write_capacity(parts.folder, findings)
     if crashes:
         write_crashes(setup, crashes, results, parts)
-    write_scorecard(parts.folder, setup, runs, results, findings)
+    if setup.scenario.method > 1:
+        write_samples(setup, runs, results, parts)
+    write_scorecard(parts.folder, setup, everything, results, findings)
     manifest = {
         **manifest_of(setup, runs, results, command_line),
-        "crash": crash_settings(setup.scenario),
+        "crash": crash_settings(setup.scenario, largest_rtt_ms(setup)),
         "seeds": list(dict.fromkeys(run.seed for run in runs if run.purpose == "main")),
     }
-    return Done(len(results), len(runs), manifest)
+    if published:  # their replay commands need the option
+        more = manifest_of(with_published_order(setup), published, results, command_line)
+        manifest |= {name: manifest[name] + more[name] for name in ("violations", "undecided")}
+    return Done(len(results), len(everything), manifest)
 
 
 def _seeds_needed(scenario: Scenario, runs: list[Run], parts: Checkpoints[Result]) -> int:

@@ -2,29 +2,51 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import math
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, recoveries
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run, two_digits
 from consensus_bench.experiments.metrics.intervals import quantile
-from consensus_bench.experiments.runs.measure import ANSWERED, NO_ERROR, Result
-from consensus_bench.experiments.runs.tables import ALL, read_csv, write_csv
+from consensus_bench.experiments.metrics.latency import (
+    METRICS,
+    LatencySamples,
+    column,
+    latency_samples,
+    pooled,
+    summarise,
+    weighted_percentile_ms,
+)
+from consensus_bench.experiments.runs.checkpoints import Checkpoints
+from consensus_bench.experiments.runs.measure import ANSWERED, NO_ERROR, Result, window_of
+from consensus_bench.experiments.runs.tables import ALL, Row, read_csv, write_csv
 from consensus_bench.experiments.throughput.search import Capacity
 from consensus_bench.experiments.throughput.tables import maximum
 from consensus_bench.experiments.throughput.tasks import Findings
+
+if TYPE_CHECKING:
+    from consensus_bench.experiments.metrics.latency import Table
 
 SCORECARD_FILE: Final = "scorecard.csv"
 SCORECARD: Final = (
     "protocol", "commit_p50_ms", "commit_p99_ms", "execute_p50_ms", "execute_p99_ms", "max_throughput_ops",
     "max_throughput_batched_ops", "bottleneck", "failover_ms", "failover_worst_site_ms", "bottleneck_batched",
-    "worst_site", "batch_size", "cpu_us_per_op", "flip_factor", "safety",
+    "worst_site", "batch_size", "cpu_us_per_op", "flip_factor", "safety", *RECOVERIES,
 )  # fmt: skip
+SAMPLES_FILE: Final = "scorecard_samples.csv"
+SAMPLES: Final = ("protocol", "seed", "metric", "value")
+_PERCENTILES: Final = {"p50_ms": 0.5, "p99_ms": 0.99}
 
 
 def write_scorecard(
-    folder: Path, setup: Setup, runs: Sequence[Run], results: Mapping[str, Result], findings: Sequence[Findings]
+    folder: Path,
+    setup: Setup,
+    runs: Sequence[Run],
+    results: Mapping[str, Result],
+    findings: Sequence[Findings],
 ) -> None:
     """Write the scorecard from the throughput searches in ``findings`` and the tables that are already in ``folder``.
 
@@ -34,6 +56,12 @@ def write_scorecard(
     for line in read_csv(folder / "summary.csv"):
         if line["seed"] == line["site"] == ALL:
             rows[line["protocol"]] |= {f"{line['metric']}_{name}": line[name] for name in ("p50_ms", "p99_ms")}
+    samples: dict[tuple[str, str], list[float]] = {}
+    for line in read_csv(folder / SAMPLES_FILE):
+        if line["seed"] == ALL or line["metric"] in RECOVERIES:
+            samples.setdefault((line["protocol"], line["metric"]), []).append(float(line["value"]))
+    for (label, name), values in samples.items():
+        rows[label][name] = quantile(sorted(values), 0.5)
     crashes = read_csv(folder / "crash.csv")
     unbatched: dict[str, Capacity] = {}
     for label, row in rows.items():
@@ -53,6 +81,33 @@ def write_scorecard(
         *_, second, first = sorted(unbatched, key=lambda label: unbatched[label].ops)
         rows[first]["flip_factor"] = flip_factor(unbatched[first], unbatched[second].ops)
     write_csv(folder / SCORECARD_FILE, SCORECARD, ([row.get(name) for name in SCORECARD] for row in rows.values()))
+
+
+def write_samples(setup: Setup, runs: Sequence[Run], results: Mapping[str, Result], parts: Checkpoints[Result]) -> None:
+    """Write the scorecard's latencies and recovery times for each seed, and its latencies over all seeds."""
+    rows: list[Row] = []
+    for entry in () if setup.workload.keys == "trace" else setup.entries:  # a replayed trace has its own mix of sites
+        main = [run for run in runs if run.purpose == "main" and run.protocol == entry.label]
+        tables = [(run, parts.table(run.key)) for run in main if run.key in results and results[run.key].numbers]
+        rows += [(entry.label, *row) for row in _weighted_latencies(tables, setup.shares)]
+    rows += recoveries(setup, [run for run in runs if run.purpose == "crash"], results, parts)
+    write_csv(parts.folder / SAMPLES_FILE, SAMPLES, rows)
+
+
+def _weighted_latencies(tables: Sequence[tuple[Run, Table]], shares: Sequence[float]) -> Iterator[Row]:
+    """Yield (seed, metric, value). A percentile that is unbounded over all operations stays unbounded."""
+    for metric in METRICS if tables else ():
+        by_seed: dict[int | str, list[LatencySamples]] = {}
+        for run, table in tables:
+            groups = [*(table[column(table, "site") == site] for site in range(len(shares))), table]
+            by_seed[run.seed] = [latency_samples(rows, window_of(run.settings), metric) for rows in groups]
+        by_seed[ALL] = [pooled(samples) for samples in zip(*by_seed.values(), strict=True)]
+        for seed, (*sites, together) in by_seed.items():
+            unweighted = summarise(together)
+            for name, percentile in _PERCENTILES.items():
+                if (ms := getattr(unweighted, name)) is not None:
+                    weighted_ms = ms if math.isinf(ms) else weighted_percentile_ms(sites, shares, percentile)
+                    yield seed, f"{metric}_{name}", weighted_ms
 
 
 def flip_factor(winner: Capacity, runner_up_ops: float) -> float | None:

@@ -160,6 +160,9 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     sweep_seeds: Annotated[int, Setting(
         "Set the number of runs per sweep level, up to --runs.", "COUNT", "Sweeps", name="sweep_runs", least=1,
         most=1000, fixed=_NO_SWEEPS, always_saved=True)] = 1
+    method: Annotated[int, Setting(
+        "Use this version of the measurement method (docs/measures.md). Scenarios of formats 1 to 3 use version 1.",
+        "VERSION", "Runs", least=1, most=2, always_saved=True)] = 2
     options: Annotated[dict[str, dict[str, Any]], Setting(
         'Set protocol options, by protocol label. The label "*" applies to every protocol that has the option. Python '
         "also accepts options without a label, and --set lines.", has_flag=False, accepts=shared.OPTIONS.accepts,

@@ -8,6 +8,8 @@ from consensus_bench.experiments.config import flag_values
 from consensus_bench.experiments.config.fields import Setting
 from consensus_bench.experiments.workloads.sizes import parse_size
 
+FAILOVER_TIMEOUT_MS: Final = 3_000.0
+"""The default client timeout of ``failover`` and ``plan``."""
 DEFAULT_TOPOLOGY: Final = "aws-2025"
 DEFAULT_PROTOCOLS: Final = ("multi-paxos", "raft", "epaxos")
 

@@ -60,7 +60,7 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
     workload: Workload = Workload(swaps=0.5, clients=CLIENTS)
     seeds: tuple[int, ...] = tuple(range(1, DEFAULT_TRIALS + 1))
     duration: float = 20.0
-    client_timeout_ms: float = 3_000.0
+    client_timeout_ms: float = shared.FAILOVER_TIMEOUT_MS
     load_rates: tuple[float, ...] = ()
     conflict_levels: tuple[float, ...] = ()
     faults: tuple[AnyFault, ...] = (Crash(target="leader"),)

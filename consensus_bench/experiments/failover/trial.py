@@ -1,19 +1,22 @@
 """Plans and runs failover trials, and measures their impact on clients.
 
 A trial is a ``compare`` run, including its checks, with one measured fault and any background faults. Unless a trigger
-(``when``) starts the measured fault, it is delayed by a random fraction of the heartbeat interval, so that the time
-since the last heartbeat varies between trials. For a library in a host, the interval is its election timeout.
+(``when``) starts the measured fault, it is delayed by a random fraction of the shortest election timeout, so that
+the phase of heartbeats and of periodic checks varies between trials.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final, Protocol
 
 import msgspec
 
+from consensus_bench.contract import Options
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import TYPICAL_LATENCY_S, main_settings
+from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.failover.scenario import Failover, reroute_pairs
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, column
 from consensus_bench.experiments.metrics.outage import Outage, outage
@@ -88,7 +91,7 @@ def trials(setup: Setup) -> list[Trial]:
             for entry in setup.entries:
                 options = entry.all_options(len(setup.sites))
                 left_ms = 1000 * scenario.duration - fault.time_ns("at") / NS_PER_MS
-                spread_ms = max(options.heartbeat_ms, min(options.cycle_ms(), left_ms / 2))
+                spread_ms = fault_spread_ms(scenario, options, left_ms)
                 delayed = _delayed(fault, fault_delay_ms(seed, spread_ms))
                 settings = main_settings(setup, entry, seed)
                 settings = msgspec.structs.replace(
@@ -101,6 +104,13 @@ def trials(setup: Setup) -> list[Trial]:
                     Trial(key, entry.label, seed, names[number], setup.client_sites, setup.sites, settings, weight)
                 )
     return found
+
+
+def fault_spread_ms(scenario: Scenario, options: Options, left_ms: float = math.inf) -> float:
+    """Return the interval over which trials spread their fault. It leaves half of ``left_ms`` for the recovery."""
+    if scenario.method == 1:
+        return options.heartbeat_ms
+    return max(options.heartbeat_ms, min(options.election_timeout_ms[0], left_ms / 2))
 
 
 def fault_delay_ms(seed: int, spread_ms: float) -> float:

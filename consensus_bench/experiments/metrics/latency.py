@@ -241,6 +241,29 @@ def summarise(sample: LatencySamples) -> Latencies:
     return Latencies(len(sample.latency_ns), *values, stuck_share)  # type: ignore[call-arg]  # one value per field
 
 
+def weighted_percentile_ms(samples: Sequence[LatencySamples], shares: Sequence[float], percentile: float) -> float:
+    """Return a percentile of the mixture in which each of ``samples`` has its share, however many operations it has.
+
+    The result is infinite if the percentile falls among stuck operations. At least one sample must have operations.
+    """
+    import numpy as np
+
+    times, masses, total = [], [], 0.0
+    for sample, share in zip(samples, shares, strict=True):
+        if not len(sample.elapsed_ns):
+            continue
+        censored = summarise(sample).stuck_share or not len(sample.latency_ns)
+        observed = (sample.elapsed_ns, sample.completed) if censored else (sample.latency_ns, sample.latency_ns >= 0)
+        ordered, survival = survival_curve(*observed)
+        times.append(ordered)
+        masses.append(-share * np.diff(survival, prepend=1.0))
+        total += share
+    latency_ns = np.concatenate(times)
+    order = np.argsort(latency_ns, kind="stable")
+    rank = int((np.concatenate(masses)[order].cumsum() < total * (percentile - ROUNDING)).sum())
+    return int(latency_ns[order[rank]]) / NS_PER_MS if rank < len(order) else math.inf
+
+
 def _summary_ms(elapsed_ns: Table, completed: Mask, *, rising: bool) -> tuple[list[float], float]:
     """Return the mean, percentiles and maximum, and the fraction of stuck operations.
 

@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from consensus_bench.compat.structs import RenamedFields
+from consensus_bench.experiments.config.shared_settings import FAILOVER_TIMEOUT_MS
 from consensus_bench.experiments.placement.system_settings import SystemSettings, system_settings
 from consensus_bench.experiments.placement.timeouts import Timeouts, farthest_pair
 from consensus_bench.topology import Topology
@@ -56,14 +57,16 @@ class Traffic(msgspec.Struct, frozen=True):
 class Validation(msgspec.Struct, frozen=True):
     """The simulated latency and downtime of a deployment, in milliseconds.
 
-    Downtime is the longest time without a response at the worst-hit client site, as the median over the trials. It is
-    infinite if service did not resume.
+    Downtime is that of the worst-hit client site, as the median over the trials. It is infinite if service did not
+    resume.
 
     - ``mean_ms``: the mean latency before any fault, with client sites weighted by their load.
     - ``leader_dies_ms``: the downtime after a leader crash. EPaxos has no leader, so the crash hits the replica at the
       site that would be best for a leader.
     - ``downtime_ms``: for each region, the downtime after all its replicas crash.
     - ``region_dies_ms``, ``worst_region``: the largest value in ``downtime_ms``, and its region.
+    - ``other_sites_ms``, ``crashed_site_ms``: for each region, and for a leader crash under the key "leader", the
+      downtime of the sites whose nearest replica survived, and of the rest. A key is missing if there is no such site.
     - ``violated``: the names of the violated properties.
     """
 
@@ -73,6 +76,8 @@ class Validation(msgspec.Struct, frozen=True):
     violated: tuple[str, ...] = ()
     worst_region: str = ""
     downtime_ms: dict[str, float] = {}
+    other_sites_ms: dict[str, float] = {}
+    crashed_site_ms: dict[str, float] = {}
 
 
 class Elections(msgspec.Struct, frozen=True):
@@ -105,6 +110,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
     value_bytes: int = 0
     prices: Prices
     outage_s: float = 1.0
+    client_timeout_ms: float = FAILOVER_TIMEOUT_MS
 
     @property
     def shown(self) -> list[tuple[Deployment, Validation | None]]:

@@ -51,6 +51,9 @@ class Planning(Config, frozen=True, kw_only=True):
     read_by: Annotated[Literal["log", "lease", "quorum"], Setting(
         "Serve reads through the log, under a leader lease, or from a quorum.", "", "Load")] = "log"
     conflict: Annotated[float, replace(shared.CONFLICT, common=False)] = 2.0
+    client_timeout_ms: Annotated[float, Setting(
+        "Retry a request at another replica after this time.", "MS", "Load", name="client_timeout", least=1,
+        most=60_000)] = shared.FAILOVER_TIMEOUT_MS
     today: Annotated[tuple[str, ...] | None, Setting(
         "Compare with an existing deployment at these sites.", "SITE,...", "Cluster", common=True, parse=names)] = None
     size: Annotated[int, shared.SIZE] = 16

@@ -16,10 +16,11 @@ from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario, merged
-from consensus_bench.experiments.failover.scenario import Failover, prepare_failover
+from consensus_bench.experiments.config.shared_settings import FAILOVER_TIMEOUT_MS
+from consensus_bench.experiments.failover.downtime import Recovery, downtime_of, recovery
+from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, do_trial, trials
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
-from consensus_bench.experiments.metrics.outage import Outage
 from consensus_bench.experiments.placement.results import TOLERATED_RATE, TRIALS, Elections, Validation
 from consensus_bench.experiments.placement.timeouts import DEFAULTS, Timeouts, timeouts_for
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
@@ -30,6 +31,7 @@ from consensus_bench.topology.closed_forms import majority
 from consensus_bench.topology.placement import Demand, Deployment, region_of
 
 FAULT_AT_S: Final = 4.0
+_MIN_AFTER_S: Final = 3.0
 ELECTIONS: Final = 3
 """After the fault, a trial continues for this many election timeouts, plus one client timeout for each replica that
 crashes in the deployment's largest survivable region failure."""
@@ -53,13 +55,15 @@ def validate(
     progress: Progress,
     timeout_factor: float = 1,
     jobs: int = 0,
+    client_timeout_ms: float = FAILOVER_TIMEOUT_MS,
 ) -> list[Validation]:
     """Simulate each of ``deployments`` with the first of its protocols, on the default machine profile.
 
     Each leader-based deployment uses the timeouts that ``timeouts_for`` recommends, multiplied by ``timeout_factor``.
     """
     planned = [
-        _trials(topology, demand, each, f"plan{number}", timeout_factor) for number, each in enumerate(deployments)
+        _trials(topology, demand, each, f"plan{number}", timeout_factor, client_timeout_ms)
+        for number, each in enumerate(deployments)
     ]
     all_trials = [trial for group in planned for trial in group]
     with (
@@ -178,7 +182,12 @@ def _regions(topology: Topology, deployment: Deployment) -> dict[str, list[int]]
 
 
 def _trials(
-    topology: Topology, demand: Demand, deployment: Deployment, name: str, timeout_factor: float
+    topology: Topology,
+    demand: Demand,
+    deployment: Deployment,
+    name: str,
+    timeout_factor: float,
+    client_timeout_ms: float,
 ) -> list[Trial]:
     """Build trials for the loss of each region, unless that loss leaves no majority.
 
@@ -187,11 +196,13 @@ def _trials(
     size, regions = len(deployment.replicas), _regions(topology, deployment)
     survived = {region: lost for region, lost in regions.items() if size - len(lost) >= majority(size)}
     timeouts = timeouts_for(topology, deployment.replicas).scaled(timeout_factor) if deployment.leader else DEFAULTS
-    retries_ms = max(map(len, survived.values()), default=1) * Failover().client_timeout_ms
+    retries_ms = max(map(len, survived.values()), default=1) * client_timeout_ms
+    shortest_ms, longest_ms = timeouts.election_timeout_ms  # the fault is delayed by up to the shortest
     changes = {
         "seeds": TRIALS,
         "at": FAULT_AT_S,
-        "duration": FAULT_AT_S + (retries_ms + ELECTIONS * timeouts.election_timeout_ms[1]) / 1000,
+        "duration": FAULT_AT_S + max(_MIN_AFTER_S, (shortest_ms + retries_ms + ELECTIONS * longest_ms) / 1000),
+        "client_timeout_ms": client_timeout_ms,
         "workload": {"clients": CLIENTS},
     }
     first = msgspec.structs.replace(deployment, protocols=deployment.protocols[:1])
@@ -219,20 +230,35 @@ def _validation(
 ) -> Validation:
     latencies: list[float] = []
     downtimes: dict[str, list[float]] = {}
+    recoveries: dict[str, list[Recovery]] = {}
     for trial in group:
         if (cost := results[trial.key].cost) is not None:
             outages = [cost.outages[site] for site in trial.sites]  # in the same order as demand.users
             latencies.append(fmean([each.before_ms or 0.0 for each in outages], [*demand.users.values()]))
-            downtimes.setdefault(trial.fault, []).append(max(map(_downtime_ms, outages)))
+            downtimes.setdefault(trial.fault, []).append(max(map(downtime_of, outages)))
+            by_site = {site: downtime_of(cost.outages[site]) for site in trial.sites}
+            recoveries.setdefault(trial.fault, []).append(recovery(by_site, _crashed_sites(topology, trial)))
+    recoveries["leader"] = recoveries.pop(LEADER, []) or recoveries.get(deployment.leader or LEADER, [])
     by_region = {region: median(downtimes.get(region, [math.inf])) for region in _regions(topology, deployment)}
     worst = max(by_region, key=lambda region: by_region[region])
     leader_ms = by_region.get(deployment.leader or LEADER, median(downtimes.get(LEADER, [math.inf])))
     checks = [check for trial in group for check in results[trial.key].verdict.checks]
     violated = {check.property for check in checks if check.verdict == "violated"}
-    return Validation(
-        fmean(latencies or [math.inf]), leader_ms, by_region[worst], tuple(sorted(violated)), worst, by_region
-    )
+    others, crashed = (_medians(recoveries, name) for name in Recovery._fields)
+    mean_ms = fmean(latencies or [math.inf])
+    return Validation(mean_ms, leader_ms, by_region[worst], tuple(sorted(violated)), worst, by_region, others, crashed)
 
 
-def _downtime_ms(outage: Outage) -> float:
-    return math.inf if outage.ongoing else outage.unavailable_ms
+def _crashed_sites(topology: Topology, trial: Trial) -> list[str]:
+    """Return the client sites whose nearest replica the trial crashes."""
+    nearest = {site: trial.settings.geography.contacts(number)[0] for number, site in enumerate(trial.sites)}
+    if trial.fault == LEADER:
+        return [site for site, replica in nearest.items() if replica == trial.settings.first_leader]
+    return [site for site, replica in nearest.items() if region_of(topology, trial.replicas[replica]) == trial.fault]
+
+
+def _medians(recoveries: dict[str, list[Recovery]], name: str) -> dict[str, float]:
+    times = {
+        fault: [ms for each in found if (ms := getattr(each, name)) is not None] for fault, found in recoveries.items()
+    }
+    return {fault: median(values) for fault, values in times.items() if values}

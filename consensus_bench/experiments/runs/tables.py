@@ -76,18 +76,18 @@ def write_tables(setup: Setup, runs: list[Run], results: dict[str, Result], part
     """Write all tables for the finished runs."""
     folder = parts.folder
     done = [(run, numbers) for run in runs if (numbers := _numbers(results, run)) is not None]
-    by_purpose = {purpose: [pair for pair in done if pair[0].purpose == purpose] for purpose in ("main", "conflict")}
-    main = [run for run, _ in by_purpose["main"]]
+    measured = [(run, numbers) for run, numbers in done if run.purpose == "main"]
+    main = [run for run, _ in measured]
     write_csv(folder / "summary.csv", SUMMARY, _summary(setup, main, parts))
     write_load(folder, setup, runs, results)
-    write_csv(folder / "conflict.csv", CONFLICT, _conflict(by_purpose["conflict"]))
-    write_csv(folder / "costs.csv", COSTS, _costs(by_purpose["main"]))
-    write_csv(folder / "resources.csv", RESOURCES, _resources(setup, by_purpose["main"]))
+    write_conflict(folder / "conflict.csv", runs, results)
+    write_csv(folder / "costs.csv", COSTS, _costs(measured))
+    write_csv(folder / "resources.csv", RESOURCES, _resources(setup, measured))
     write_csv(folder / "bounds.csv", BOUNDS, _bounds(setup))
     if setup.scenario.faults or setup.scenario.nemesis or setup.scenario.processes:
-        write_csv(folder / "faults.csv", FAULTS, _faults(by_purpose["main"]))
+        write_csv(folder / "faults.csv", FAULTS, _faults(measured))
     if setup.scenario.processes:
-        write_csv(folder / "metrics.csv", RECORDED, _recorded(by_purpose["main"]))
+        write_csv(folder / "metrics.csv", RECORDED, _recorded(measured))
     labels = [entry.label for entry in setup.entries]
     with (
         OperationsFile(folder / "operations.parquet", labels, setup.client_sites) as operations,
@@ -104,6 +104,12 @@ def write_load(folder: Path, setup: Setup, runs: list[Run], results: dict[str, R
     """Write ``load.csv`` for the finished levels of the load sweep."""
     done = [(run, numbers) for run in runs if run.purpose == "load" and (numbers := _numbers(results, run))]
     write_csv(folder / "load.csv", LOAD, _load(setup, done))
+
+
+def write_conflict(path: Path, runs: list[Run], results: dict[str, Result]) -> None:
+    """Write the finished levels of a conflict sweep."""
+    done = [(run, numbers) for run in runs if run.purpose == "conflict" and (numbers := _numbers(results, run))]
+    write_csv(path, CONFLICT, _conflict(done))
 
 
 def _numbers(results: dict[str, Result], run: Run) -> Numbers | None:

@@ -33,11 +33,11 @@ from consensus_bench.experiments.throughput.search import (
     within_slo,
 )
 from consensus_bench.simulation.world import Settings
-from consensus_bench.topology.closed_forms import best_leader
+from consensus_bench.topology.closed_forms import Route, best_leader
 
-Variant: TypeAlias = Literal["unbatched", "batched", "configured"]
-"""``compare`` estimates the maximum without and with batching. ``throughput`` measures it with the options as
-configured.
+Variant: TypeAlias = Literal["unbatched", "batched", "forwarded", "configured"]
+"""``compare`` estimates the maximum without and with batching. With "batched", clients send to the leader; with
+"forwarded", followers batch their clients' requests for it. ``throughput`` measures with the options as configured.
 """
 
 BATCH_SIZE: Final = 100
@@ -69,12 +69,16 @@ MAX_SECONDS: Final = 8.0
 RAMP_ROUNDS: Final = 2.5
 """The minimum ramp-up before a probe is measured, in rounds. A round is the longest round trip plus four fsyncs and
 the batch timeout."""
-SHORT_ABOVE_OPS: Final = {"configured": 20_000, "unbatched": 1000, "batched": 1000}
+SHORT_ABOVE_OPS: Final = {"configured": 20_000, "unbatched": 1000, "batched": 1000, "forwarded": 1000}
 """Load sweep runs above this rate are shortened in proportion, down to a third of their measured time."""
+_SHORTEST_SHARE: Final = 1 / 4
+"""``compare`` shortens them further, down to this share, as long as they stay longer than a slow operation."""
 MAX_RATE: Final = 2e6
 COMPARE_LOADS: Final = (0.05, 0.3, 0.85, 1.15)
 THROUGHPUT_LOADS: Final = (0.1, 0.3, 0.5, 0.7, 0.85, 0.95, 1.1)
 """Levels of the automatic load sweeps, as shares of the maximum."""
+_NEAR_MAXIMUM: Final = 0.9
+"""The last probes of a full-scale search replace the levels above this one."""
 
 
 class Search(msgspec.Struct, frozen=True):
@@ -101,6 +105,13 @@ class Search(msgspec.Struct, frozen=True):
     def batch_size(self) -> int:
         """The protocol's batch size, or 1 if it does not batch."""
         return int(self.option("batch_size", 1))
+
+    @property
+    def reuses_probes(self) -> bool:
+        """Whether the last probes can serve as the highest levels of the load sweep."""
+        s = self.setup.scenario
+        alike = not s.faults and (s.duration, s.warmup) == (s.load_duration, s.sweep_warmup)
+        return self.variant == "configured" and bool(self.loads) and alike and s.method > 1
 
     def option(self, name: str, default: float) -> float:
         """Return the option's value, or ``default`` if the value is 0 or the protocol has no such option."""
@@ -152,7 +163,7 @@ class Search(msgspec.Struct, frozen=True):
         round_s = 2 * max(map(max, geography.one_way_ns)) / NS_PER_S + 4 * setup.profile.fsync_ms / 1000
         round_s += self.option("batch_ms", 0) * slowdown / 1000
         warmup = max(warmup, 2 * RAMP_ROUNDS * round_s)  # the load starts halfway through the warm-up
-        drain = warmup * 4 if self.slo and slowdown == 1 else 0.0
+        drain = warmup * 4 if (self.slo or self.reuses_probes) and slowdown == 1 else 0.0
         return slowed(replace(base, duration_s=warmup + measured, warmup_s=warmup, drain_s=drain), slowdown)
 
 
@@ -170,11 +181,30 @@ def scorecard_searches(setup: Setup) -> list[Search]:
             given = Search(setup, entry, seed, "unbatched", COMPARE_LOADS)
             if given.batch_size > 1:
                 unbatched = _variant(given, "unbatched", batch_size=1, batch_ms=0.0)
-                searches += [*unbatched, replace(given, variant="batched")]
+                searches += [*unbatched, *_by_route(replace(given, variant="batched"))]
             else:
                 window = entry.options.get("window", max(BATCHED_WINDOW, given.option("window", 0)))
-                searches += [given, *_variant(given, "batched", batch_size=BATCH_SIZE, window=window)]
+                batched = _variant(given, "batched", batch_size=BATCH_SIZE, window=window)
+                searches += [given, *(each for search in batched for each in _by_route(search))]
     return searches
+
+
+def _by_route(batched: Search) -> list[Search]:
+    """Return the "batched" and the "forwarded" search. Any load sweep stays with the scenario's own route."""
+    setup, scenario = batched.setup, batched.setup.scenario
+    if scenario.method == 1:
+        return [batched]
+
+    def routed(variant: Variant, route: Route) -> Search:
+        loads = batched.loads if route == scenario.route else ()
+        return replace(
+            batched, setup=replace(setup, scenario=replace(scenario, route=route)), variant=variant, loads=loads
+        )
+
+    return [
+        routed("batched", "leader"),
+        routed("forwarded", "nearest" if scenario.route == "leader" else scenario.route),
+    ]
 
 
 def _variant(given: Search, variant: Variant, **changes: Any) -> list[Search]:
@@ -218,8 +248,22 @@ class Findings:
             self.saturation = found
 
     def _measure(self) -> Capacity:
-        found = find_capacity(self._probe, self._estimate().ops or PILOT_RATE, MAX_RATE)
-        self._sweep(found)
+        guess = self._estimate().ops or PILOT_RATE
+        at_full_scale: list[tuple[Probe, int]] = []
+
+        def probe_at(rate: float) -> Probe:
+            at_full_scale.append((self._probe(rate), len(self.runs) - 1))
+            return at_full_scale[-1][0]
+
+        found = find_capacity(probe_at, guess, MAX_RATE)
+        last = {probe.saturated: index for probe, index in at_full_scale}  # the two that enclose the maximum
+        if not self.search.reuses_probes or len(last) < 2:
+            self._sweep(found)
+            return found
+        reused = [replace(self.runs[last[saturated]], purpose="load") for saturated in (False, True)]
+        self.runs = [run for index, run in enumerate(self.runs) if index not in last.values()]
+        self._sweep(found, _NEAR_MAXIMUM)
+        self.runs += reused
         return found
 
     def _checked_estimate(self) -> Capacity:
@@ -270,9 +314,9 @@ class Findings:
         self.probes.append(self._confirmed(run, slowdown) if confirm else self._execute(run, slowdown))
         return self.probes[-1]
 
-    def _sweep(self, found: Capacity) -> list[Probe]:
+    def _sweep(self, found: Capacity, up_to: float = math.inf) -> list[Probe]:
         search = self.search
-        levels = sorted({two_digits(share * found.ops) for share in search.loads} - {0})
+        levels = sorted({two_digits(share * found.ops) for share in search.loads if share <= up_to} - {0})
         runs = (plan_run(search.setup, "load", search.entry, search.seed, level) for level in levels)
         return [self._confirmed(replace(run, settings=self._with_sweep_timing(run.settings))) for run in runs]
 
@@ -280,8 +324,10 @@ class Findings:
         """Shorten a high-rate sweep run, and extend its warm-up to twice the pilot's p95 latency (at most 2 s)."""
         latency_s = min((self.probes[0].numbers.execute.p95_ms or 0) / 1000, 1.0)
         warmup_s = max(settings.warmup_s, round(2 * latency_s, 1))
-        share = min(1.0, max(1 / 3, SHORT_ABOVE_OPS[self.search.variant] / settings.workload.rate))
-        measured_s = share * (settings.duration_s - settings.warmup_s)
+        search, full_s, least = self.search, settings.duration_s - settings.warmup_s, 1 / 3
+        if search.variant != "configured" and search.setup.scenario.method > 1:
+            least = min(least, max(_SHORTEST_SHARE, 1.1 * latency_s / full_s))
+        measured_s = full_s * min(1.0, max(least, SHORT_ABOVE_OPS[search.variant] / settings.workload.rate))
         return replace(settings, warmup_s=warmup_s, duration_s=round(warmup_s + measured_s, 6))
 
     def _confirmed(self, run: Run, slowdown: float = 1.0) -> Probe:

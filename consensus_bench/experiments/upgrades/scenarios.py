@@ -33,7 +33,7 @@ from consensus_bench.simulation.profiles import DEFAULT_PROFILE, in_version_1
 
 VERSION: Final = 4
 """Version 1 is the format without the key ``version``. Version 2 records the defaults. Version 3 lists the kinds of a
-nemesis, and has the ``workload`` keys that say how to read a trace. Version 4 has ``route``, version 2
+nemesis, and has the ``workload`` keys that say how to read a trace. Version 4 has ``route``, ``method``, version 2
 of the shipped profiles, and preloaded YCSB records."""
 
 _ALWAYS_SAVED: Final = {
@@ -78,7 +78,9 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
 
 def _from_version_3(data: Mapping[str, Any]) -> dict[str, Any]:
     """Add the settings that versions 1 to 3 implied. An election study has no clients."""
-    return dict(data) if data.get("kind") == "elections" else {"route": "direct", **with_former_machines(data)}
+    if data.get("kind") == "elections":
+        return dict(data)
+    return {"route": "direct", "method": 1, **with_former_machines(data)}
 
 
 def versioned(data: Mapping[str, Any], protocols: Iterable[str]) -> dict[str, Any]:

@@ -6,14 +6,20 @@ import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
+from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS as MIN_EXTRA_GAP_MS
+from consensus_bench.experiments.failover.downtime import downtime_ms
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.caveats import TOO_SHORT
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import MISSING, Table
 from consensus_bench.report.load import Frame
 
-MIN_EXTRA_GAP_MS: Final = 100
-"""A gap between responses is downtime if it exceeds the longest gap before the fault by this much."""
+DOWNTIME: Final = (
+    "Downtime is a site's longest gap between responses. It is 0 if that gap is an ordinary one: less than 0.1 s above "
+    "the longest gap before the fault, or above the latency after recovery."
+)
+OTHER_SITES: Final = "  clients at the other sites"
+CRASHED_SITE: Final = "  clients at the crashed site"
 COLUMNS: Final = ("site", "downtime s", "latency before ms", "latency after ms")
 
 
@@ -26,28 +32,30 @@ def impact_table(caption: str, trials: Frame, sites: Mapping[str, str]) -> Table
     return Table(f"{caption} (downtime: median / worst trial)", list(COLUMNS), rows)
 
 
-def overview(caption: str, trials: Frame, sites: Sequence[str]) -> Table:
-    """Summarize one fault's ``trials`` with a column per protocol. ``sites`` are those whose clients survive."""
+def overview(caption: str, trials: Frame, sites: Sequence[str], footnote: str = "") -> Table:
+    """Summarize one fault's ``trials`` with a column per protocol. ``sites`` are those whose clients survive.
+
+    For a crash, the column ``crashed`` marks the sites that lost their nearest replica.
+    """
     columns = {}
     for protocol, rows in trials.groupby("protocol", sort=False):
-        all_sites, by_site = rows[rows["site"] == "ALL"], [rows[rows["site"] == site] for site in sites]
-        worst = max(
-            by_site, key=lambda at_site: (median_trial(_down_ms(at_site)), _down_ms(at_site).max()), default=all_sites
-        )
-        cells = (
-            _downtime(all_sites),
-            _downtime(worst),
-            _mean(all_sites["before_ms"]),
-            after_fault(all_sites, "after_ms"),
-        )
-        columns[protocol] = cells
-    names = (
-        "Downtime, median / worst trial (s)", "  at the worst-hit client site (s)",
-        "Mean latency before the fault (ms)", "Mean latency after recovery (ms)",
-    )  # fmt: skip
-    return Table(
-        caption, ["", *map(display_name, columns)], [[*row] for row in zip(names, *columns.values(), strict=True)]
-    )
+        all_sites, by_site = rows[rows["site"] == "ALL"], rows[rows["site"].isin(sites)]
+        groups = {"  clients at the worst-hit site": by_site}
+        if "crashed" in rows:
+            groups = {OTHER_SITES: by_site[~by_site["crashed"]], CRASHED_SITE: by_site[by_site["crashed"]]}
+        columns[protocol] = {
+            "Downtime, median / worst trial (s)": "",
+            **{name: _downtime(_worst_per_trial(group)) if len(group) else MISSING for name, group in groups.items()},
+            "  all sites at once": _downtime(all_sites),
+            "Mean latency before the fault (ms)": _mean(all_sites["before_ms"]),
+            "Mean latency after recovery (ms)": after_fault(all_sites, "after_ms"),
+        }
+    table = [[name, *(cells[name] for cells in columns.values())] for name in next(iter(columns.values()), ())]
+    return Table(caption, ["", *map(display_name, columns)], table, footnote=footnote)
+
+
+def _worst_per_trial(trials: Frame) -> Frame:
+    return trials.loc[_down_ms(trials).groupby(trials["seed"]).idxmax()]
 
 
 def downtime(ms: float) -> str:
@@ -67,8 +75,10 @@ def crash_table(trials: Frame, sites: Mapping[str, str]) -> Table:
         for (protocol, site), at_site in trials.groupby(["protocol", "site"], sort=False)
         if site in sites
     ]
-    caption = f"Leader crash: median downtime and mean latency of {trials['seed'].nunique()} trials."
-    return Table(caption, ["protocol", *COLUMNS], rows, texts=2, grouped=True)
+    caption = (
+        f"Leader crash with closed-loop clients: median gap and mean latency of {trials['seed'].nunique()} trials."
+    )
+    return Table(caption, ["protocol", "site", "longest gap s", *COLUMNS[2:]], rows, texts=2, grouped=True)
 
 
 def after_fault(trials: Frame, column: str, write: Callable[[float], str] = rounded) -> str:
@@ -91,8 +101,10 @@ def _mean(values: Frame) -> str:
 
 
 def _down_ms(trials: Frame) -> Frame:
-    gap_ms = trials["unavailable_ms"]
-    return gap_ms.where(gap_ms - trials["usual_ms"] >= MIN_EXTRA_GAP_MS, 0.0)
+    import pandas as pd
+
+    times = map(downtime_ms, trials["unavailable_ms"], trials["usual_ms"], trials["after_ms"])
+    return pd.Series(times, index=trials.index, dtype=float)
 
 
 def _downtime(trials: Frame) -> str:

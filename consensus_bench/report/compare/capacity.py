@@ -85,10 +85,12 @@ def throughput_section(run: Run) -> Section:
 
 def _estimates(run: Run) -> Table:
     sizes = run.by_protocol(run.scorecard)["batch_size"]
+    to_leader = run.manifest["scenario"].get("method", 1) > 1
+    routes = {"batched": ", clients send to the leader" if to_leader else "", "forwarded": ", followers batch too"}
     rows = [
         [
             r.protocol,
-            f"batches ≤ {number(sizes[r.protocol], 0)}" if r.variant == "batched" else r.variant,
+            r.variant if r.variant == "unbatched" else f"batches ≤ {number(sizes[r.protocol], 0)}{routes[r.variant]}",
             estimate(r.max_throughput_ops, r.bottleneck),
             bottleneck(r.bottleneck),
             number(r.cpu_us_per_op, 0),

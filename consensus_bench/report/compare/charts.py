@@ -163,9 +163,13 @@ def crash(axes: Any, run: Run) -> None:
 def conflict(axes: Any, run: Run) -> None:
     """Draw mean execution latency (solid) and commit latency (dotted) by conflict rate."""
     for number, protocol in enumerate(run.protocols):
-        rows = run.conflict[run.conflict["protocol"] == protocol]
-        for metric, dash, label in (("execute", "-", display_name(protocol)), ("commit", ":", "_")):
-            mean = rows[rows["metric"] == metric].groupby("conflict_percent")["mean_ms"].mean()
+        name = display_name(protocol)
+        curves = [(run.conflict, "execute", "-", name), (run.conflict, "commit", ":", "_")]
+        if len(published := run.conflict_published) and protocol in {*published["protocol"]}:
+            curves.append((published, "execute", "--", f"{name}, published order"))
+        for sweep, metric, dash, label in curves:
+            rows = sweep[(sweep["protocol"] == protocol) & (sweep["metric"] == metric)]
+            mean = rows.groupby("conflict_percent")["mean_ms"].mean()
             axes.plot(mean.index, mean, ls=dash, label=label, **_marks(number))
     axes.plot([], [], ls=":", color=BOUND, label="commit")
     axes.set_ylim(bottom=0)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from typing import Final
 
 from consensus_bench.experiments.metrics.latency import rounded
@@ -16,15 +17,17 @@ from consensus_bench.report.common.caveats import (
     too_short_for,
 )
 from consensus_bench.report.common.checks import alerts, safety
-from consensus_bench.report.common.formatting import display_name, joined, percent
+from consensus_bench.report.common.formatting import Places, display_name, joined, percent, plural
 from consensus_bench.report.common.impact import downtime
 from consensus_bench.report.common.page import MISSING, Section, Table, number
 from consensus_bench.report.compare.capacity import bottleneck, estimate, has_estimates, sensitivity, sweep_bottleneck
+from consensus_bench.report.compare.recovery import HEADING, recovery_notes, recovery_rows
 from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, MIN_SAMPLES
 from consensus_bench.report.compare.summary import overall, rank_with_ties, sites_of
 from consensus_bench.report.load import Frame, Run
 
 MAX_SENTENCES: Final = 3
+_MAX_LISTED: Final = 7
 SIMILAR: Final = 0.1
 """Throughput estimates within this relative difference count as a tie."""
 
@@ -44,16 +47,43 @@ def summary(run: Run) -> Section:
 def scorecard(run: Run) -> Table:
     """Build the table, with one column per protocol. Metrics that were not measured are omitted."""
     rows = {**_availability(run), **_latency(run)} if len(run.summary) else {}
-    rows |= {**_throughput(run), **_failover(run), "Safety checks": [safety(run, name) for name in run.protocols]}
+    rows |= {**_throughput(run), **recovery_rows(run), "Safety checks": [safety(run, name) for name in run.protocols]}
     footnotes = ["~ marks an estimate"] if has_estimates(run) else []
+    footnotes += recovery_notes(run)
     if len(run.summary) and (overall(run)["count"] < MIN_SAMPLES["p99_ms"]).any():
         footnotes.append(f"p99 is based on fewer than {MIN_SAMPLES['p99_ms']:,} operations")
     if run.replayed and (has_estimates(run) or len(run.crash)):
         footnotes.append("throughput and failover use the trace's operations, not its timing")
     if coordinated_omission(run.manifest["scenario"], injected=len(run.faults) > 0):
         footnotes.append("closed-loop latency understates outages")
-    cells = [[name, *(cell or MISSING for cell in row)] for name, row in rows.items()]
-    return Table("", ["", *map(display_name, run.protocols)], cells, footnote="; ".join(footnotes))
+    cells = [[name, *(cell or ("" if name == HEADING else MISSING) for cell in row)] for name, row in rows.items()]
+    return Table(_conditions(run), ["", *map(display_name, run.protocols)], cells, footnote="; ".join(footnotes))
+
+
+def _conditions(run: Run) -> str:
+    """State the sites, leader, load, conflict rate and hardware in one line."""
+    manifest, places = run.manifest, Places(run.manifest)
+    workload, sites = manifest["workload"], manifest["sites"]
+    leaders = dict.fromkeys(places.city(site) for site in manifest["leaders"].values() if site)
+    where = f"Replicas in {_listed(sites, places)}"
+    if set(run.client_sites) != set(sites):
+        where += f"; clients in {_listed(run.client_sites, places)}"
+    load = f"{workload['rate']:,g} ops/s" if workload["rate"] else f"{plural(workload['clients'], 'client')} per site"
+    keys = f"{workload['conflict']:g} % conflicts" if workload["keys"] == "conflict" else f"workload {workload['name']}"
+    route = manifest["scenario"].get("route")
+    parts = [
+        where,
+        f"leader in {joined(leaders)}" if leaders else "no fixed leader",
+        "a replayed trace" if run.replayed else load,
+        keys,
+        *([f"route {route}"] if route else []),
+        f"hardware {manifest['profile']['name']}",
+    ]
+    return "; ".join(parts)
+
+
+def _listed(sites: Sequence[str], places: Places) -> str:
+    return joined(map(places.city, sites)) if len(sites) <= _MAX_LISTED else plural(len(sites), "site")
 
 
 def degraded(run: Run) -> bool:
@@ -86,17 +116,25 @@ def _latency(run: Run) -> dict[str, list[str]]:
         return f"{p50} / {p99}" if math.isfinite(row["p50_ms"]) else p50
 
     return {
-        f"{name} latency, p50 / p99 (ms)": [cell(*pair) for pair in overall(run, metric).iterrows()]
+        f"{name} latency, p50 / p99 (ms)": [cell(*pair) for pair in _percentiles(run, metric).iterrows()]
         for metric, name in (("commit", "Commit"), ("execute", "Execution"))
     }
+
+
+def _percentiles(run: Run, metric: str) -> Frame:
+    """Return p50 and p99 by protocol. Folders without samples have them only over all operations."""
+    if not len(run.scorecard_samples):
+        return overall(run, metric)
+    return run.by_protocol(run.scorecard).rename(columns=lambda name: name.removeprefix(f"{metric}_"))
 
 
 def _throughput(run: Run) -> dict[str, list[str]]:
     if has_estimates(run):
         card = run.by_protocol(run.scorecard)
+        to_leader = len(run.capacity) and run.manifest["scenario"].get("method", 1) > 1
         return {
             "Max throughput, unbatched (ops/s)": [*map(estimate, card["max_throughput_ops"], card["bottleneck"])],
-            "Max throughput, batched (ops/s)": [
+            "  batched, with --route leader" if to_leader else "Max throughput, batched (ops/s)": [
                 *map(estimate, card["max_throughput_batched_ops"], card["bottleneck_batched"])
             ],
             "Bottleneck, unbatched": [bottleneck(text) for text in card["bottleneck"]],
@@ -107,16 +145,6 @@ def _throughput(run: Run) -> dict[str, list[str]]:
     return {
         "Peak throughput in the sweep (ops/s)": [str(peak(run, p)) if p in swept else "" for p in run.protocols],
         "Bottleneck": [sweep_bottleneck(run, p) if p in swept else "" for p in run.protocols],
-    }
-
-
-def _failover(run: Run) -> dict[str, list[str]]:
-    if not len(run.scorecard) or not (run.manifest.get("crash") or has_estimates(run)):
-        return {}
-    card = run.by_protocol(run.scorecard)
-    return {
-        "Downtime after a leader crash, median (s)": [*map(downtime, card["failover_ms"])],
-        "  at the worst-hit client site (s)": [*map(downtime, card["failover_worst_site_ms"])],
     }
 
 
@@ -158,7 +186,10 @@ def _fastest(run: Run) -> list[str]:
     means = {display_name(name): ms for name, ms in table.loc[~behind, "sites_mean_ms"].items() if math.isfinite(ms)}
     if behind.any():
         return [f"Highest availability: {joined(map(display_name, table.index[~behind & table['count'].notna()]))}."]
-    ranking = [f"{joined(names)} {rounded(means[names[0]])} ms" for names in rank_with_ties(means)]
+    ranking = [
+        f"{joined(names)} {rounded(means[names[0]])} ms{' (a tie)' * (len(names) > 1)}"
+        for names in rank_with_ties(means)
+    ]
     return [f"Mean latency over client sites: {', '.join(ranking)}."] if ranking else []
 
 

@@ -3,22 +3,34 @@
 from __future__ import annotations
 
 import math
-from typing import Any
+from typing import Any, Final
 
 from consensus_bench.report.common.checks import verification
 from consensus_bench.report.common.faults import effects, kind_descriptions, rows_of
 from consensus_bench.report.common.formatting import Places
-from consensus_bench.report.common.impact import crash_table
+from consensus_bench.report.common.impact import DOWNTIME, crash_table
 from consensus_bench.report.common.page import Section, Table, number
 from consensus_bench.report.common.settings import settings
 from consensus_bench.report.compare.capacity import RESOURCES, throughput_section
 from consensus_bench.report.compare.latency import latency_section
 from consensus_bench.report.compare.metrics import metrics_section
+from consensus_bench.report.compare.recovery import has_recoveries
 from consensus_bench.report.compare.scorecard import summary
 from consensus_bench.report.compare.significance import percentile
 from consensus_bench.report.compare.step_by_step import step_by_step
+from consensus_bench.report.compare.summary import conflict_sweeps
 from consensus_bench.report.live import live_sections
 from consensus_bench.report.load import Run
+
+_RECOVERY: Final = (
+    "The scorecard gives the downtime of each trial's worst site. The crashed site's is from these trials. The other "
+    "two rows come from trials in which the sites send writes in an open loop and never retry, to private keys or to "
+    "one key. They cover the sites whose nearest replica survives; n/a means that a row has no site."
+)
+_OWN_ORDER: Final = (
+    "EPaxos' default execution order is this project's own; no published measurement validates it. The papers' order "
+    "(--set epaxos.execution_order=published) executes a dependency cycle as a whole, which can starve a hot key."
+)
 
 
 def sections(run: Run) -> list[Section]:
@@ -37,9 +49,9 @@ def _failover(run: Run) -> Section:
         places, setup = Places(run.manifest), run.manifest["crash"]
         section.tables.append(crash_table(run.in_order(run.crash), {s: places.city(s) for s in run.client_sites}))
         section.notes += [
-            "Downtime: the longest time without a response at the site. The scorecard also gives the longest time in "
-            "which no site got a response. Gaps of about one round trip also occur without a fault. In a leaderless "
-            "protocol, the replica at the other protocols' leader site crashes.",
+            "Longest gap: the longest time without a response at the site. Gaps of about one round trip also occur "
+            "without a fault. In a leaderless protocol, the replica at the other protocols' leader site crashes.",
+            *([_RECOVERY, DOWNTIME] if has_recoveries(run) else []),
             f"Clients per site: {setup['clients']}. They retry after {setup['client_timeout_ms']:g} ms. "
             "The command 'consensus-bench failover' runs more trials and other faults.",
         ]
@@ -62,8 +74,10 @@ def _conflict(run: Run) -> Section:
         "own key. In EPaxos a conflict may cost a second round trip (the slow path), and execution may have to wait "
         "for dependencies."
     )
+    if any(options.get("execution_order") == "pairwise" for options in run.manifest["options"].values()):
+        section.text.append(_OWN_ORDER)
     wide: dict[tuple[str, str, float], dict[str, Any]] = {}
-    for _, r in run.in_order(run.conflict).iterrows():
+    for _, r in conflict_sweeps(run).iterrows():
         cell = wide.setdefault((str(r["protocol"]), str(r["seed"]), float(r["conflict_percent"])), {})
         cell[str(r["metric"])] = r
     seeds = run.conflict["seed"].unique()

@@ -36,6 +36,18 @@ def mean_over_sites(run: Run, rows: Frame, by: list[str]) -> Frame:
     return mean_by_share(rows, "mean_ms", rows["site"].map(run.shares), by, sort=True)
 
 
+def conflict_sweeps(run: Run) -> Frame:
+    """Return the conflict sweep, followed by its repetition with the published execution order under other labels."""
+    import pandas as pd
+
+    sweep, published = run.in_order(run.conflict), run.conflict_published
+    if not len(published):
+        return sweep
+    return pd.concat(
+        [sweep, run.in_order(published).assign(protocol=lambda rows: rows["protocol"] + ", published order")]
+    )
+
+
 def rank_with_ties(values: dict[str, float]) -> list[list[str]]:
     """Rank protocols by ascending value, grouping those within ``TIE_TOLERANCE`` of their group's lowest value.
 

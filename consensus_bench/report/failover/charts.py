@@ -26,7 +26,7 @@ def _downtimes(run: FailoverResults, fault: str) -> tuple[Frame, Frame]:
 def draw_outage(run: FailoverResults, fault: str) -> Figure:
     """Draw the distribution of downtime over the trials."""
     all_sites, worst = _downtimes(run, fault)
-    return _cdfs(run, {"downtime of all sites at once": all_sites["unavailable_ms"], "at the worst-hit site": worst})
+    return _cdfs(run, {"longest gap, all sites at once": all_sites["unavailable_ms"], "at the worst-hit site": worst})
 
 
 def draw_phases(run: FailoverResults, fault: str) -> Figure:

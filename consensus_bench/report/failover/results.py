@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.failover.downtime import crashed_sites
 from consensus_bench.experiments.failover.tables import FAILOVER, FAULTS, OUTAGES, SUMMARY, TIMELINE
 from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.load import Frame, csv_table, read_table
@@ -82,6 +83,28 @@ class FailoverResults:
     def trials(self) -> Frame:
         """A row per trial and site with everything that was measured."""
         return self.failover.merge(self.outages, on=["protocol", "seed", "fault", "site"])
+
+    def trials_of(self, fault: str) -> Frame:
+        """Return the ``trials`` of ``fault``. For a crash, ``crashed`` marks the sites that lost their replica."""
+        trials = self.trials[self.trials["fault"] == fault]
+        if not fault.startswith("crash"):
+            return trials
+        crashes = self.injected[(self.injected["fault"] == fault) & (self.injected["kind"] == "crash")]
+        targets = crashes.dropna(subset="target").groupby(["protocol", "seed"])["target"].agg(",".join)
+        lost = {(*trial, site) for trial, target in targets.items() for site in crashed_sites(self._nearest, target)}
+        return trials.assign(
+            crashed=[key in lost for key in zip(trials["protocol"], trials["seed"], trials["site"], strict=True)]
+        )
+
+    @cached_property
+    def _nearest(self) -> dict[str, str]:
+        """The site of each client site's nearest replica."""
+        rtt, replicas = self.manifest["topology"]["rtt_ms"], self.manifest["sites"]
+        ms = {
+            site: dict(zip(rtt["sites"], row, strict=True))
+            for site, row in zip(rtt["sites"], rtt["matrix"], strict=True)
+        }
+        return {a: min(replicas, key=lambda b: 0 if a == b else ms[a][b] + ms[b][a]) for a in self.sites}
 
     def surviving_sites(self, fault: str) -> list[str]:
         """Return the sites whose clients survive ``fault``."""

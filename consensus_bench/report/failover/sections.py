@@ -13,7 +13,7 @@ from consensus_bench.report.common.checks import VERDICTS, check_label
 from consensus_bench.report.common.faults import kind_descriptions, outcomes
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import plural
-from consensus_bench.report.common.impact import overview
+from consensus_bench.report.common.impact import DOWNTIME, overview
 from consensus_bench.report.common.page import Section, Table, print_lines, print_section, print_table
 from consensus_bench.report.common.settings import preamble
 from consensus_bench.report.common.style import PANEL, drawing, save
@@ -50,7 +50,7 @@ def write_failover_report(folder: Path) -> Path:
     first, details = summary(run), [_fault(run, fault) for fault in run.faults]
     figures = (
         ("timeline", draw_timeline, "Throughput over time: median and range of the trials."),
-        ("outage", draw_outage, "Distribution of downtime."),
+        ("outage", draw_outage, "Distribution of the longest gap between responses."),
         ("phases", draw_phases, "Distribution of detection and election time."),
     )
 
@@ -112,20 +112,23 @@ def summary(run: FailoverResults) -> Section:
     tables = [
         overview(
             run.places.with_cities(describe_fault(fault, run.manifest["sites"])),
-            run.trials[run.trials["fault"] == fault],
+            run.trials_of(fault),
             run.surviving_sites(fault),
+            f"0: no gap longer than usual; clients retry after {_timeout_s(run):g} s (--client-timeout)",
         )
         for fault in run.faults
     ]
     return Section("answer", "Scorecard", summary_text(run), headline=tables)
 
 
+def _timeout_s(run: FailoverResults) -> float:
+    return float(run.manifest["scenario"].get("client_timeout_ms", Failover().client_timeout_ms)) / 1000
+
+
 def _notes(run: FailoverResults, fault: str) -> list[str]:
     manifest = run.manifest
     return [
-        "Downtime is the longest time without a response. The scorecard and the per-site tables show 0 unless this "
-        "gap is at least 0.1 s longer than the longest gap before the fault. The first row of the scorecard "
-        "counts only time in which no site got a response.",
+        f"{DOWNTIME} For a group of sites, each trial counts with its worst site.",
         "≥ marks an outage that outlasted the run. Latencies are means that exclude the outage.",
         *(f"{name}: {meaning}." for name, meaning in METRICS.items()),
         f"{AFTER}: throughput after recovery, as a share of throughput before the fault."

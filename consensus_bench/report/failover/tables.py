@@ -18,7 +18,7 @@ from consensus_bench.report.load import Frame
 METRICS: Final = {
     "detect": "time until a replica reacted to the fault ('none' if no replica did)",
     "elect": "time until a command was committed under a new leader",
-    "downtime": "the longest time without a response at the worst-hit site",
+    "longest gap": "the longest time without a response at the worst-hit site, even if it is an ordinary gap",
     "recovered": "time until throughput reached 90 % of its pre-fault or final level, whichever is lower",
 }
 AFTER: Final = "after"
@@ -36,7 +36,7 @@ def shown(value: float, never: str) -> str:
 def rows_of(run: FailoverResults, fault: str, columns: Sequence[str] = COLUMNS) -> list[list[str]]:
     """Return a row per protocol with the quantiles ``columns`` of each metric and the throughput after recovery.
 
-    Downtime is that of the worst-hit site. The other metrics cover all sites together.
+    The gap is that of the worst-hit site. The other metrics cover all sites together.
     """
     rows = []
     outages = run.outages[(run.outages["fault"] == fault) & (run.outages["site"] == ALL)]
@@ -55,7 +55,7 @@ def rows_of(run: FailoverResults, fault: str, columns: Sequence[str] = COLUMNS) 
             if metric == "elect" and protocol in leaderless:
                 cells.append("no leader")
                 continue
-            worst = metric == "downtime" and len(by_site) > 0
+            worst = metric == "longest gap" and len(by_site) > 0
             found = by_site.loc[by_site["median_ms"].fillna(math.inf).idxmax()] if worst else all_sites.loc[metric]
             never = "none" if metric in ("detect", "elect") else "never"
             values = [shown(found[name], never) if found["trials"] > 0 else "" for name in columns]
@@ -102,7 +102,7 @@ def phases_table(run: FailoverResults, fault: str) -> Table:
     quantiles = " / ".join(name.removesuffix("_ms") for name in columns)
     caption = (
         f"{fault}: ms, {quantiles} of {plural(trials, 'trial')}. Time from the fault to its detection, to the first "
-        "commit under a new leader and to the recovery of total throughput. Downtime is that of the "
+        "commit under a new leader and to the recovery of total throughput. The gap between responses is that of the "
         f"worst-hit site. '{AFTER}' is throughput after recovery, relative to before the fault."
     )
     return Table(caption, ["protocol", *METRICS, AFTER], rows_of(run, fault, columns))

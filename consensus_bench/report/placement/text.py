@@ -10,12 +10,11 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.placement.results import TOLERATED_RATE, TRIALS, Elections, Plan
+from consensus_bench.experiments.placement.results import TOLERATED_RATE, TRIALS, Elections, Plan, Validation
 from consensus_bench.experiments.placement.timeouts import DEFAULTS, Timeouts, farthest_pair, timeouts_for
 from consensus_bench.report.common.formatting import filled, joined, seconds
-from consensus_bench.report.common.page import Section, Table, print_lines, print_table
+from consensus_bench.report.common.page import MISSING, Section, Table, print_lines, print_table
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.topology import Topology
 from consensus_bench.topology.placement import Deployment
@@ -85,25 +84,34 @@ def _downtime(plan: Plan) -> Section:
     rows = [
         [
             _name(plan, each),
-            _outage(validation.leader_dies_ms),
-            _outage(validation.region_dies_ms),
+            _by_clients(validation, "leader", validation.leader_dies_ms),
+            _by_clients(validation, validation.worst_region, validation.region_dies_ms),
             validation.worst_region,
         ]
         for each, validation in plan.shown
         if validation is not None
     ]
     text = (
-        f"The longest time without a response at the worst-hit client site, median of {TRIALS} trials. Each region is "
-        f"lost in turn. Clients retry at another replica after {seconds(Failover().client_timeout_ms)}."
+        f"The longest time without a response, median of {TRIALS} trials; 0 if no gap is longer than usual. Each "
+        "region is lost in turn. Clients whose nearest replica crashed retry at another one after "
+        f"{seconds(plan.client_timeout_ms)} (--client-timeout). {MISSING}: there are no such clients."
     )
     if any(each.leader is None for each, _ in plan.shown):
         text += " Under EPaxos, a leader crash is the crash of one replica."
     columns = [DEPLOYMENT, "leader crash", "worst region loss", "region"]
-    return Section("downtime", "Downtime", [text], [Table("", columns, rows)])
+    caption = "Clients at the other sites / clients at the crashed site"
+    return Section("downtime", "Downtime", [text], [Table(caption, columns, rows)])
+
+
+def _by_clients(validation: Validation, fault: str, worst_ms: float) -> str:
+    times = [each.get(fault) for each in (validation.other_sites_ms, validation.crashed_site_ms)]
+    if times == [None, None]:  # the loss leaves no majority, so it was not simulated
+        return _outage(worst_ms)
+    return " / ".join(MISSING if ms is None else _outage(ms) for ms in times)
 
 
 def _outage(ms: float) -> str:
-    return seconds(ms) if math.isfinite(ms) else "no recovery"
+    return (seconds(ms) if ms else "0") if math.isfinite(ms) else "no recovery"
 
 
 def _traffic(plan: Plan) -> Section:
@@ -160,7 +168,10 @@ def _worst_outage(plan: Plan, each: Deployment) -> str:
     if validation is None:
         return ""
     region = _site_and_city(plan.topology, validation.worst_region)
-    return f" Worst downtime: {_outage(validation.region_dies_ms)}, when {region} is lost."
+    other_ms = validation.other_sites_ms.get(validation.worst_region, math.inf)
+    waiting = other_ms < validation.region_dies_ms
+    others = f" ({_outage(other_ms)} for clients that need no timeout to reach a replica)" if waiting else ""
+    return f" Worst downtime: {_outage(validation.region_dies_ms)}, when {region} is lost{others}."
 
 
 def _where(topology: Topology, deployment: Deployment) -> str:

@@ -60,7 +60,14 @@ def done(tmp_path_factory: pytest.TempPathFactory) -> ComparisonResult:
 
 def test_the_folder_has_every_table_and_no_checkpoints(done: ComparisonResult) -> None:
     names = {path.name for path in done.folder.iterdir()}
-    assert names == {*TABLES, "checks.json", "manifest.json", "scenario.toml", ".consensus-bench.sums"}
+    assert names == {
+        *TABLES,
+        "scorecard_samples.csv",
+        "checks.json",
+        "manifest.json",
+        "scenario.toml",
+        ".consensus-bench.sums",
+    }
     assert done.ok
     assert done.runs == 2 * 2 + 2 * 2 + 2 * 2
 

@@ -19,6 +19,7 @@ from small import BROKEN, HERE, PRIMARY, SITES, small
 
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.experiments.comparison.limits import OF_SCORECARD, exceeded, parse_limits
 from consensus_bench.experiments.comparison.run import compare
 from consensus_bench.experiments.comparison.scorecard import write_scorecard
@@ -46,12 +47,14 @@ def compared(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_the_scorecard(compared: Path) -> None:
     card = pd.read_csv(compared / "scorecard.csv", index_col="protocol")
     summary = pd.read_csv(compared / "summary.csv").query("seed == 'ALL' and site == 'ALL' and metric == 'commit'")
-    assert card["commit_p99_ms"].tolist() == summary["p99_ms"].tolist()
+    assert card["commit_p99_ms"].tolist() == pytest.approx(summary["p99_ms"].tolist(), rel=0.1)
     assert card["max_throughput_ops"].tolist() == pytest.approx([130 / 3] * 3, rel=0.05)
     assert card["max_throughput_batched_ops"].isna().tolist() == [False, True, False]
     assert card["failover_ms"].tolist() == [pytest.approx(1700, abs=700), float("inf"), float("inf")]
     medians = pd.read_csv(compared / "crash.csv").query("protocol == 'raft'").groupby("site")["downtime_ms"].median()
-    assert card.loc["raft", ["failover_worst_site_ms", "worst_site"]].tolist() == [medians.max(), "us-east-1"]
+    assert card.loc["raft", ["failover_worst_site_ms", "worst_site"]].tolist() == [medians.max(), medians.idxmax()]
+    for name in RECOVERIES:
+        assert card[name].tolist() == [pytest.approx(1900, abs=900), float("inf"), float("inf")]
     assert set(card["safety"]) == {"passed"}
     timeline = pd.read_csv(compared / "crash_timeline.csv").query("protocol == 'raft'").set_index("time_s")
     assert (timeline["throughput_ops"][[-0.5, 0.5, 5.0]] > 0).tolist() == [True, False, True]
@@ -68,7 +71,13 @@ def test_the_median_downtime_is_that_of_a_trial(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("limit", "count"),
-    [("max_throughput_ops=40", 0), ("max_throughput_ops=60", 3), ("failover_ms=5000", 2), ("raft.commit_p50_ms=9", 1)],
+    [
+        ("max_throughput_ops=40", 0),
+        ("max_throughput_ops=60", 3),
+        ("failover_ms=5000", 2),
+        ("failover_other_sites_ms=5000", 2),
+        ("raft.commit_p50_ms=9", 1),
+    ],
 )
 def test_limits_on_the_scorecard(compared: Path, limit: str, count: int) -> None:
     assert len([*exceeded(compared, parse_limits([limit], OF_SCORECARD, ["raft"]))]) == count
@@ -87,8 +96,12 @@ def test_diff_finds_lost_throughput(compared: Path, tmp_path: Path, factor: floa
 
 def test_the_users_batch_size_applies_to_the_batched_row_and_the_sweep() -> None:
     setup = prepare(small(protocols=["raft"], load_rates="auto", options={"raft": {"batch_size": 7, "batch_ms": 2}}))
-    found = [(each.variant, each.batch_size, bool(each.loads)) for each in scorecard_searches(setup)]
-    assert found == [("unbatched", 1, False), ("batched", 7, True)]
+    found = [(e.variant, e.batch_size, e.settings(10).route, bool(e.loads)) for e in scorecard_searches(setup)]
+    assert found == [
+        ("unbatched", 1, "nearest", False),
+        ("batched", 7, "leader", False),
+        ("forwarded", 7, "nearest", True),
+    ]
 
 
 @pytest.mark.slow
@@ -139,6 +152,7 @@ def test_a_study_searches_at_each_combination(tmp_path: Path) -> None:
         ("throughput --slo p99_ms=nan", "positive"),
         ("throughput --rate 5", "rate"),
         ("throughput --profile zero", "no maximum"),
+        ("compare --method 1 --limit failover_contended_ms=9", "not measured"),
         ("compare --no-sweeps --limit failover_ms=9", "not measured"),
         (f"compare --protocols {PRIMARY} --limit max_throughput_batched_ops=9", "batch_size"),
     ],

@@ -48,6 +48,7 @@ COMMON = {
     "conflict_duration": [3],
     "sweep_warmup": [0],
     "sweep_seeds": [2],
+    "method": [1],
     "options": [{"raft": {"pre_vote": False}}, {"raft": {"pre_vote": True}}, {"*": {"batch_ms": 0}}],
     "faults": [["pause:leader@1.5"], ["pause:leader@1.5+0.2"]],
 }

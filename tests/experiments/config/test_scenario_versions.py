@@ -88,6 +88,8 @@ def test_versions_2_and_3_have_the_same_meaning(file, capsys):
 def test_earlier_versions_keep_the_direct_route(file, text, route):
     file.write_text(text)
     assert load_scenario(file).route == make_scenario(tomllib.loads(text)).route == route
+    method = 1 if text.startswith(("version = 1", "version = 3")) else 2
+    assert load_scenario(file).method == make_scenario(tomllib.loads(text)).method == method
     assert prepare_study(read_toml(file) | {"vary": {"clients": [1, 2]}}).identity()["route"] == route
 
 

@@ -159,7 +159,7 @@ def test_operations_of_a_failed_site_count_as_abandoned(tmp_path: Path) -> None:
     (table,) = impact_tables(FailoverReport(folder), "crash-site:eu-west-1")
     assert {row[0]: row[1][:2] for row in table.rows} == {"Northern Virginia": "0", "Oregon": "0", "Mumbai": "2."}
     (card,) = FailoverReport(folder).summary_section().headline
-    assert [row[1][:2] for row in card.rows[:2]] == ["0", "2."]
+    assert [row[1][:2] for row in card.rows[1:4]] == ["0", "2.", "0"]
     assert "coordinated omission" in markdown and "coordinated omission" in terminal
     assert all(row["failed"] == "0" for row in rows(folder, "failover.csv"))
     checks = json.loads((folder / "checks.json").read_bytes())
@@ -174,12 +174,13 @@ def test_latency_falls_at_the_new_leaders_site(folder: Path) -> None:
                 assert float(row["after_ms"]) < float(row["before_ms"])
 
 
-def test_fault_times_cover_the_heartbeat_interval() -> None:
-    planned = trials(prepare_failover(settings(seeds=40)))
+@pytest.mark.parametrize(("method", "spread_ms"), [(1, 100), (2, 1000)])
+def test_fault_times_cover_an_election_timeout_or_formerly_a_heartbeat(method: int, spread_ms: float) -> None:
+    planned = trials(prepare_failover(settings(seeds=40, method=method)))
     times = {t.settings.faults[0].time_ns("at") / 1e6 - 4000 for t in planned if t.protocol == "raft"}
     assert len(times) == 40
-    assert 0 <= min(times) < 20
-    assert 80 < max(times) < 100
+    assert 0 <= min(times) < 0.2 * spread_ms
+    assert 0.8 * spread_ms < max(times) < spread_ms
     per_seed = {(t.seed, t.settings.faults[0].at) for t in planned}
     assert len(per_seed) == 40, "every protocol gets the same fault at the same time"
 

@@ -1,0 +1,35 @@
+"""Repeats the conflict sweep with EPaxos' published execution order. The default order is this project's own."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
+from consensus_bench.experiments.config.run_list import Run, plan
+
+PUBLISHED_FILE: Final = "conflict_published.csv"
+_PUBLISHED: Final = {"execution_order": "published"}
+
+
+def with_published_order(setup: Setup) -> Setup:
+    """Return ``setup`` with the published order for every protocol that uses this project's order."""
+    labels = [entry.label for entry in setup.entries if _has_own_order(entry, setup)]
+    entries = tuple(replace(e, options=e.options | _PUBLISHED) if e.label in labels else e for e in setup.entries)
+    options = {label: setup.scenario.options.get(label, {}) | _PUBLISHED for label in labels}
+    return replace(setup, entries=entries, scenario=replace(setup.scenario, options=setup.scenario.options | options))
+
+
+def published_runs(setup: Setup) -> list[Run]:
+    """Plan those protocols' runs. Without conflicts there are no dependencies to order, so that level is omitted."""
+    labels = [entry.label for entry in setup.entries if _has_own_order(entry, setup) and setup.scenario.method > 1]
+    return [
+        replace(run, key=f"published-{run.key}")
+        for run in plan(with_published_order(setup))
+        if run.purpose == "conflict" and run.level and run.protocol in labels
+    ]
+
+
+def _has_own_order(entry: ProtocolEntry, setup: Setup) -> bool:
+    return getattr(entry.all_options(len(setup.sites)), "execution_order", None) == "pairwise"
