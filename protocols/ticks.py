@@ -19,7 +19,7 @@ def rounded_timeout(timeout_ns: int, heartbeat_ns: int) -> int:
     return timeout_ns - timeout_ns % _tick_ns(timeout_ns, heartbeat_ns)
 
 
-def ticked_range(election_ns: tuple[int, int], heartbeat_ns: int, whole_ticks: bool = True) -> tuple[int, int]:
+def ticked_range(election_ns: tuple[int, int], heartbeat_ns: int, whole_ticks: bool = False) -> tuple[int, int]:
     """Return the effective range of an election timeout that is drawn from ``election_ns`` and counted in ticks.
 
     A tick is one heartbeat interval, but at most a fifth of the minimum timeout. The drawn number of ticks excludes the

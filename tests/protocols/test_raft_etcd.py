@@ -79,7 +79,8 @@ def test_timeouts_are_rounded_down_to_whole_ticks(protocol, options, whole, rang
     replica = elected(protocol, **options, **timing).replica(1)
     assert replica.election_ns == (range_ms[0] * MS, range_ms[1] * MS)
     assert replica.transfer.election_timeout_heartbeats == ticks
-    assert ticked_range((2000, 4000), 300) == (1500, 3300)
+    assert ticked_range((2000, 4000), 300, whole_ticks=True) == (1500, 3300)
+    assert ticked_range((2000, 4000), 300) == (1700, 3700)
 
 
 @pytest.mark.parametrize("protocol", [Raft, MultiPaxos])
