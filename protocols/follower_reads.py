@@ -28,7 +28,10 @@ from consensus_bench.protocols.leadership import NEVER
 
 
 class ReadIndexRequest(Message, frozen=True, gc=False):
-    """Asks the leader for a read index. ``process`` and ``number`` together identify the request."""
+    """Asks the leader for a read index. ``process`` and ``number`` together identify the request.
+
+    It is exempt from backpressure (``is_request``), which would make a whole batch of reads wait behind queued writes.
+    """
 
     process: int
     number: int
@@ -64,7 +67,7 @@ class FollowerReads(State):
         self.requested: list[tuple[int, Command]] = []
         """Reads that wait for a read index, each with the earliest request that covers it."""
         self.indexed: list[tuple[int, Command]] = []
-        """Reads that wait for execution to reach their read index."""
+        """Reads that wait for execution to reach their read index. They are served in order of arrival."""
         self.unconfirmed: dict[tuple[int, int, int], int] = {}
         """Leader: the earliest round that can confirm each request, by (sender, process, number)."""
 
@@ -117,19 +120,20 @@ class FollowerReads(State):
         return reply.process == self.process and reply.number >= number
 
     def awaited_index(self) -> int:
-        """Return the lowest read index that a read waits for, or NEVER."""
-        return min([index for index, _ in self.indexed]) if self.indexed else NEVER
+        """Return the read index that the oldest read waits for, or NEVER."""
+        return self.indexed[0][0] if self.indexed else NEVER
 
     def serve(self, ctx: Context, leader: int | None, executed: int) -> None:
-        """Serve the reads whose read index is at most ``executed``, and start the next batch."""
-        if self.indexed:
-            reads, self.indexed = self.indexed, []
-            for index, command in reads:
-                if index <= executed:
-                    ctx.read(command)
-                    ctx.answer(command)
-                else:
-                    self.indexed.append((index, command))
+        """Serve reads until the read index of one exceeds ``executed``, and start the next batch."""
+        served = 0
+        for index, command in self.indexed:
+            if index > executed:
+                break
+            ctx.read(command)
+            ctx.answer(command)
+            served += 1
+        if served:
+            del self.indexed[:served]
             self.request(ctx, leader)
 
     # --- the leader ---------------------------------------------------------------------------------------------------

@@ -76,9 +76,9 @@ class Leases(State):
         # Grantor state.
         self.holder = NO_HOLDER
         """The holder of the latest lease granted. The lease expires at the local time ``granted_until_ns``."""
-        self.granted_until_ns = 0
+        self.granted_until_ns = NO_LEASE
         self.granted_ballot: Ballot = (0, 0)
-        self.no_promises_until_ns = 0
+        self.no_promises_until_ns = NO_LEASE
         """Local time at which all leases granted before the last restart have expired."""
         self.forwarded = ForwardedReads()
         """Reads that have been forwarded or that wait for a leader."""

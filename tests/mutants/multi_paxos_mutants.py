@@ -927,6 +927,26 @@ class ConfirmsDeposedLeader(ReadIndex):
 
 
 @with_part(_IndexReader, killed_by=READ_INDEX)
+class NeedsOneConfirmationLess(ReadIndex):
+    """Serves a read after N - Q1 confirmations, which need not intersect the quorums of a later leader."""
+
+    __slots__ = ()
+
+    def confirmed_round(self, paxos: MultiPaxos) -> int:
+        return sorted(self.confirmed)[paxos.phase1_quorum]
+
+
+@with_part(_IndexReader, killed_by=READ_INDEX)
+class CountsOldConfirmations(ReadIndex):
+    """Counts confirmations of its earlier ballots for a read."""
+
+    __slots__ = ()
+
+    def on_confirmed(self, paxos: MultiPaxos, ctx: Context, source: int, message: Confirmed) -> None:
+        super().on_confirmed(paxos, ctx, source, Confirmed(paxos.promised, message.round))
+
+
+@with_part(_IndexReader, killed_by=READ_INDEX)
 class SendsReadIndexBeforeRecovery(Leases):
     """Sends a read index before it has executed the slots recovered in phase 1."""
 
@@ -954,7 +974,7 @@ MUTANTS = (
     ServesOldEpochs, ServesOwnOldEpochs, ForwardsAcrossEpochs, KeepsQueueAcrossEpochs, LeadsWithoutAQuorum,
     CheckQuorumCountsStaleResponses, LeadsWithStalledDisk, OmitsPredecessorResponses, GrantsPreVoteDespiteLeader,
     CountsAVoteTwice, RepairedValuesNotDurable, SendsChosenAfterDiskLoss, IgnoresBallotInSnapshot,
-    ConfirmsDeposedLeader, SendsReadIndexBeforeRecovery,
+    ConfirmsDeposedLeader, SendsReadIndexBeforeRecovery, NeedsOneConfirmationLess, CountsOldConfirmations,
 )  # fmt: skip
 
 # Traces and results of earlier releases refer to some mutants by a former name.

@@ -30,8 +30,15 @@ class Network:
     ``PLAIN``."""
 
     def __init__(
-        self, protocol: type[Replica], size: int = 3, first_leader: int | None = None, **settings: Any
+        self,
+        protocol: type[Replica],
+        size: int = 3,
+        first_leader: int | None = None,
+        start_ns: int = 0,
+        **settings: Any,
     ) -> None:
+        self.now_ns = start_ns
+        """The reading of every clock."""
         self.responses: list[tuple[int, Command]] = []
         self.stalled_disks: set[int] = set()
         """Replicas whose writes do not become durable, until they crash."""
@@ -41,7 +48,7 @@ class Network:
             Cluster(size, (), first_leader),
             draw=lambda low_ns, high_ns: low_ns,
             answered=lambda replica, command, result: self.responses.append((replica, command)),
-            clock=lambda replica: 0,
+            clock=lambda replica: self.now_ns,
         )
         self.world.start()
         self._sync()

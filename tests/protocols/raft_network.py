@@ -30,12 +30,10 @@ def disk(terms: Sequence[int], current_term: int | None = None, voted_for: int |
 
 
 class RaftNetwork(Network):
-    """A ``Network`` with PreVote, CheckQuorum and a shared clock that the test advances."""
+    """A ``Network`` with PreVote and CheckQuorum."""
 
     def __init__(self, protocol: type[Replica] = Raft, size: int = 3, first_leader: int | None = None, **settings: Any):
         super().__init__(protocol, size, first_leader, **{"pre_vote": True, "check_quorum": True, **settings})
-        self.now_ns = 0
-        self.world.clock = lambda replica: self.now_ns
 
     def restart_with_logs(self, logs: Sequence[Sequence[int]], current_term: int | None = None) -> None:
         """Restart all servers with logs of these terms."""

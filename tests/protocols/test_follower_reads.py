@@ -297,6 +297,20 @@ def followers_have_a_newer_leader(protocol):
     network.require_fresh()
 
 
+def confirmation_of_an_earlier_ballot(protocol):
+    """Replica 0 is elected again, so its rounds start over. Once deposed, it gets duplicates of its first round."""
+    network = Readers(protocol)
+    old = [packet for packet in network.read(0, OLD) if packet[1] == 0]
+    for leader in (1, 0):
+        network.elect(leader)
+    network.elect(1, among=(1, 2))
+    network.write(1, B, among=(1, 2))
+    network.read(0, GET, among=(0,))
+    network.world.in_flight += old
+    network.exchange()
+    network.require_fresh()
+
+
 def small_phase_1_quorum(protocol):
     """A majority confirms replica 0, but the other two are a phase-1 quorum."""
     network = Readers(protocol, 5, phase1_quorum=2, phase2_quorum=4)
@@ -333,6 +347,8 @@ def test_confirmations_intersect_every_phase_1_quorum():
         (reader_lags, raft_mutants.ReadsBeforeReadIndex),
         (reader_holds_an_overwritten_entry, raft_mutants.CommitsReadIndexUnchecked),
         (followers_have_a_newer_leader, multi_paxos_mutants.ConfirmsDeposedLeader),
+        (replayed_to_a_deposed_leader, multi_paxos_mutants.NeedsOneConfirmationLess),
+        (confirmation_of_an_earlier_ballot, multi_paxos_mutants.CountsOldConfirmations),
         (new_leader_lacks_a_chosen_slot, multi_paxos_mutants.SendsReadIndexBeforeRecovery),
     ],
 )
