@@ -171,21 +171,15 @@ def test_every_setting_is_a_flag_and_a_typed_keyword(command):
     }
 
 
-def test_a_new_setting_is_saved_only_if_earlier_runs_would_differ():
+def test_a_new_setting_is_saved_only_if_it_differs_from_its_default():
     class Later(Scenario, frozen=True, kw_only=True):
         drain: Annotated[float, Setting("Wait.", "SECONDS", least=0)] = 30.0
-
-    class Changed(Scenario, frozen=True, kw_only=True):
-        route: Annotated[str, Setting("Route.", "NAME", former=(3, "nearest"))] = "leader"
 
     assert Later().identity() == Scenario().identity()
     assert Later(drain=5).identity()["drain"] == 5
     assert command_line(Later(drain=5)) == "consensus-bench compare --drain 5"
     with pytest.raises(ConfigError, match="drain = -1"):
         Later.of({"drain": -1})
-    assert Changed().identity()["route"] == "leader"
-    for version, route in ((3, "nearest"), (4, "leader")):
-        assert Changed.of(Changed.with_former_values({}, version)).route == route
 
 
 @pytest.mark.parametrize(

@@ -65,9 +65,6 @@ class Setting(msgspec.Struct, frozen=True, eq=False):
     affects_results: bool = True
     always_saved: bool = False
     """Otherwise the identity omits the setting at its default, so that the folders of earlier runs remain valid."""
-    former: tuple[int, Any] | None = None
-    """If runs behaved unlike the default before the setting existed: the last scenario format without it, and the value
-    that describes those runs. Such a setting is always saved."""
     into: str = ""
     """For a shorthand, the entry of a table that it sets, such as ``workload.clients``."""
     key: str = ""
@@ -227,15 +224,6 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
         """The start of an error message about a value."""
         return f"{setting.flag} {value}"
 
-    @classmethod
-    def with_former_values(cls, data: Mapping[str, Any], version: int = 0) -> dict[str, Any]:
-        """Add to ``data``, saved in the scenario format ``version``, what it implies for settings that came later.
-
-        Without a ``version``, ``data`` is an identity, which lacks such a setting only if it is older.
-        """
-        former = {key: each.former for key, each in cls.declared().items() if each.former and key not in data}
-        return {**data, **{key: value for key, (last, value) in former.items() if version <= last}}
-
     def _values(self) -> list[tuple[Setting, Any]]:
         declared = self.declared()
         return [(declared[key], getattr(self, key)) for key in self.__struct_fields__ if key in declared]
@@ -252,7 +240,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
         saved = {
             each.key: value
             for each, value in self._values()
-            if each.affects_results and (each.always_saved or each.former or value != each.default)
+            if each.affects_results and (each.always_saved or value != each.default)
         }
         return msgspec.json.decode(msgspec.json.encode(saved), type=dict[str, Any])
 

@@ -357,10 +357,7 @@ def read_toml(
     try:
         for key in ("options", "defaults"):
             _require_tables(data.get(key, {}), key)
-        kind, version = kind_of(data), data.get("version")
-        data, notes = upgrade_scenario(kind.stored(data), path, shared.DEFAULT_PROTOCOLS)
-        if version or "defaults" in data:  # a handwritten file without a version gets the current defaults
-            data = kind.with_former_values(data, version or 1)
+        data, notes = upgrade_scenario(kind_of(data).stored(data), path, shared.DEFAULT_PROTOCOLS)
         if "profile" in data:
             data["profile"] = inlined(data["profile"], path.parent)
     except ConfigError as error:

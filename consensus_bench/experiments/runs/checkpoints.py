@@ -244,7 +244,6 @@ def read_manifest(folder: Path) -> dict[str, Any] | None:
 
 def check_folder_matches(folder: Path, scenario: dict[str, Any]) -> None:
     """Raise ``ConfigError`` unless ``folder`` is unused or belongs to ``scenario``."""
-    from consensus_bench.experiments.config.scenario import Scenario
     from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
 
     try:
@@ -258,8 +257,6 @@ def check_folder_matches(folder: Path, scenario: dict[str, Any]) -> None:
         raise ConfigError(f"out '{folder}': contains unrelated files; choose another folder or move report.html")
     if manifest:
         manifest["scenario"] = recorded_scenario(manifest)
-        added = Scenario.with_former_values({}).items()
-        manifest["scenario"] = {key: value for key, value in added if key in scenario} | manifest["scenario"]
     stored = claim.scenario if claim else manifest["scenario"] if manifest else scenario
     differs = different(stored, scenario)
     if differs and not (manifest and manifest.get("scenario") == stored and _is_upgraded(manifest, scenario)):

@@ -32,7 +32,6 @@ def _settings(folder: Path) -> dict[str, Any]:
     scenario, release = upgrade_manifest(manifest)
     scenario.pop("defaults", None)
     if manifest.get("kind") != "elections":
-        scenario = Scenario.with_former_values(scenario)
         profile = resolved(scenario.get("profile", Scenario().profile))
         profile |= {} if release else manifest.get("profile", {})
         scenario["profile"] = {key: value for key, value in profile.items() if key != "source"}

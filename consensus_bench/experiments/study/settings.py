@@ -128,9 +128,6 @@ class StudyOptions(Config, frozen=True, kw_only=True):
         key, meaning = ("election_timeout_ms", "election_timeout") if kind == "elections" else ("trials", "seeds")
         if key in values:
             values[meaning] = values.pop(key)
-        for key, each in SETTINGS.get(str(kind), Scenario).declared().items():
-            if each.former:  # the saved study must not be mistaken for one that predates the setting
-                values.setdefault(key, each.default)
         study = super()._of({**own, "data": values})
         if "shard" in own and not study.out:
             raise ConfigError("--shard {}/{}: requires --out DIR; the shards may share one folder".format(*study.shard))
