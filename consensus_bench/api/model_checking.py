@@ -126,7 +126,6 @@ def explore(protocol: str | type[Replica], **settings: Unpack[ExploreSettings]) 
         if getattr(bounds, name) != getattr(Bounds(), name):
             raise ConfigError(f"{name}=... and after=... cannot be combined: the trace determines this setting")
     refuse_hosted(spec := spec_of(protocol), "explore")
-    refuse_hosted(spec := spec_of(protocol), "explore")
     if trace is not None:
         make_folder("--trace", Path(trace).parent)
         check_trace_output(Path(trace))

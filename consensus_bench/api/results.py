@@ -15,6 +15,7 @@ from consensus_bench.compat.structs import WithElectionTimes
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import CACHED
 from consensus_bench.contract.phases import phase
+from consensus_bench.experiments.elections import run as election_runs
 from consensus_bench.experiments.elections.tables import summary
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.experiments.runs.manifest import ComparisonResult
@@ -208,6 +209,9 @@ class ElectionsResult(BenchmarkResult, frozen=True, metaclass=WithElectionTimes)
 
     def to_dict(self) -> dict[str, Any]:
         return super().to_dict() | {"scenario": self.manifest["scenario"], "summary": self.summary}
+
+
+election_runs.ElectionsResult.register(ElectionsResult)
 
 
 class StudyResult(BenchmarkResult, frozen=True):

@@ -51,12 +51,8 @@ class Source(NamedTuple):
     def overridden(self, settings: Mapping[str, Any], kind: type[Config] = StudyOptions) -> dict[str, Any]:
         """Return the scenario's data with ``settings`` applied."""
         if isinstance(settings, Flags):
-            # `run` has --slo and --trials for the kinds that give them a meaning. For the others they are aliases.
-            aliases = {name: key for name, key in (("slo", "limits"), ("trials", "seeds")) if not kind.setting(name)}
-            settings = {
-                name if aliases.get(name, name) in settings else aliases[name]: value
-                for name, value in settings.items()
-            }
+            if not kind.setting("slo") and "limits" not in settings:  # only `throughput` tells the two apart
+                settings = {"limits" if name == "slo" else name: value for name, value in settings.items()}
             for name in (name for name in settings if name != "reads" and not kind.setting(name)):
                 raise ConfigError(f"{StudyOptions.flag_of(name)}: does not apply to `{kind.command}` scenarios")
             return merged(self.data, kind.stored(settings, kind.flag_of))

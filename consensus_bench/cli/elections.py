@@ -11,8 +11,6 @@ from consensus_bench.cli.options import Command, flags_of, terminal_options
 from consensus_bench.cli.running import run_command
 from consensus_bench.experiments.elections.settings import Elections
 
-_HELP = {"limits": "Exit with status 1 if this limit is exceeded, such as p99_ms=1000 (repeatable)."}
-
 
 @click.command("elections", cls=Command)
 @click.argument("scenario", required=False, type=click.Path(path_type=Path))

@@ -112,7 +112,7 @@ class Command(click.Command):
             if isinstance(flag, _Flag)
             for name in flag.setting.spellings
         }
-        aliases = {**_ALIASES, **aliases, **(old or {})}
+        aliases = {**aliases, **_ALIASES, **(old or {})}
         names = {alias: name for alias, name in aliases.items() if name in own and alias not in own}
         self.context_settings["token_normalize_func"] = lambda name: names.get(name, name)
         self.scenario = scenario

@@ -7,6 +7,7 @@ break ``isinstance``.
 from __future__ import annotations
 
 import inspect
+from abc import ABCMeta
 from functools import cache
 from typing import Any
 
@@ -29,6 +30,10 @@ class RenamedFields(msgspec.StructMeta):
         if keywords and not (renamed := _renamed(self)).keys().isdisjoint(keywords):
             keywords = {renamed.get(name, name): value for name, value in keywords.items()}
         return super().__call__(*arguments, **keywords)
+
+
+class WithVirtualSubclasses(msgspec.StructMeta, ABCMeta):
+    """A metaclass whose ``register`` keeps ``isinstance`` true for a struct that now has another base."""
 
 
 class WithElectionTimes(msgspec.StructMeta):

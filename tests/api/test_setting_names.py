@@ -21,6 +21,7 @@ from consensus_bench.cli import COMMANDS, group
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.fields import Setting
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.elections.run import ElectionsResult
 from consensus_bench.experiments.elections.settings import command_line as elections_command
 from consensus_bench.experiments.placement.settings import Planning
 from consensus_bench.experiments.study.grid import combinations, parse_vary, setups
@@ -187,10 +188,34 @@ def test_a_new_setting_is_saved_only_if_it_differs_from_its_default():
     [("compare --users Ohio", "compare --client-sites Ohio"), ("failover --protocol raft", "failover --protocols raft"),
      ("elections --protocols multi-paxos", "elections --protocol multi-paxos"),
      ("compare --slo p99_ms=9", "compare --limit p99_ms=9"), ("compare --read-by lease", "compare --set reads=lease"),
+     ("study --kind elections --trials 2", "study --kind elections --runs 2"),
+     ("elections --elections 2", "elections --runs 2"),
      ("compare --heartbeat 50 --options a=1", "compare --heartbeat-ms 50 --set a=1")],
 )  # fmt: skip
 def test_an_idea_has_the_same_names_in_every_command(alias, name, scenario_of):
     assert scenario_of(invoke, *alias.split()) == scenario_of(invoke, *name.split())
+
+
+def test_a_study_of_elections_counts_seeds_and_elections_apart(scenario_of):
+    study = scenario_of(invoke, "study", "--kind", "elections", "--trials", "2", "--elections", "30")
+    assert (study.data["seeds"], study.data["trials"]) == (2, 30)
+
+
+@pytest.mark.parametrize("flags", ["--runs 1,2", "--runs x", "--zone-rtt -1"])
+def test_elections_names_the_flag_with_a_bad_value(flags):
+    with pytest.raises(ConfigError, match=f"^{flags}: "):
+        invoke("elections", *flags.split())
+
+
+@pytest.mark.parametrize(("name", "argument"), [("plan", ["Tokyo"]), ("explore", "raft"), ("elections", "raft")])
+def test_a_misspelled_keyword_is_both_a_type_error_and_a_config_error(name, argument):
+    with pytest.raises(TypeError, match="replicas") as caught:
+        getattr(consensus_bench, name)(argument, replicass=3)
+    assert isinstance(caught.value, ConfigError)
+
+
+def test_the_result_of_elections_is_an_instance_of_its_former_base():
+    assert isinstance(consensus_bench.elections(runs=1, jobs=1), ElectionsResult)
 
 
 def test_plan_and_soak_accept_the_flags_of_the_benchmarks(monkeypatch):

@@ -123,6 +123,10 @@ class Setting(msgspec.Struct, frozen=True, eq=False):
         return f"must be at least {low:g}" if low else "must not be negative"
 
 
+class _UnknownKey(ConfigError, TypeError):
+    """Also a ``TypeError``, which Python raises for an unknown keyword."""
+
+
 class Flags(dict[str, Any]):
     """Settings from the command line. Error messages spell their names as flags."""
 
@@ -190,7 +194,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
             return cls._of(dict(data))
         except (msgspec.ValidationError, ConfigError) as error:
             text = str(error) if isinstance(error, ConfigError) else readable_error(error)
-            raise ConfigError(f"{where}: {text}" if where else text) from error
+            kind = _UnknownKey if isinstance(error, _UnknownKey) else ConfigError
+            raise kind(f"{where}: {text}" if where else text) from error
 
     @classmethod
     def _of(cls, values: dict[str, Any]) -> Self:
@@ -205,7 +210,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
         for key, value in values.items():
             if key not in cls.__struct_fields__:
                 hint = did_you_mean(key, cls._known_names(), f"; see `consensus-bench {cls.command} --help`")
-                raise ConfigError(f"key '{key}' is unknown{hint}")
+                raise _UnknownKey(f"key '{key}' is unknown{hint}")
             if (setting := cls.setting(key)) and setting.choices:
                 cls._check(setting, value)
         return msgspec.convert(values, cls, from_attributes=True)

@@ -10,6 +10,7 @@ from typing import Final
 
 import msgspec
 
+from consensus_bench.compat.structs import WithVirtualSubclasses
 from consensus_bench.contract.registry import display_name
 from consensus_bench.experiments.elections.resolve import Prepared as Prepared
 from consensus_bench.experiments.elections.resolve import prepare as prepare
@@ -29,7 +30,7 @@ CHUNK: Final = 50
 """The number of trials per worker task."""
 
 
-class ElectionsResult(msgspec.Struct, frozen=True):
+class ElectionsResult(msgspec.Struct, frozen=True, metaclass=WithVirtualSubclasses):
     """The run folder, and each trial's election time in ms (None if it timed out)."""
 
     folder: Path

@@ -11,11 +11,18 @@ from msgspec.structs import replace
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config import shared_settings as shared
 from consensus_bench.experiments.config.fields import Config, Setting
-from consensus_bench.experiments.config.flag_values import names, range_ms, runs, settings_of
+from consensus_bench.experiments.config.flag_values import names, range_ms, settings_of
 
 MAX_TRIALS: Final = 10_000_000
 DEFAULT_ONE_WAY: Final = "uniform:30,40"
 _WRITE: Final = Setting("", "LOW,HIGH", "Protocols", accepts="Sequence[float] | str", parse=range_ms, always_saved=True)
+
+
+def _parse_count(name: str, text: str) -> int:
+    try:
+        return int(text)
+    except ValueError:
+        raise ConfigError(f"{name} {text}: expected a number of elections") from None
 
 
 class Elections(Config, frozen=True, kw_only=True):
@@ -43,7 +50,7 @@ class Elections(Config, frozen=True, kw_only=True):
     sites: Annotated[tuple[str, ...], Setting(
         "Place the replicas at these sites. The failed replicas (--down) are the last in the list.", "SITE[:COUNT],...",
         "Cluster", common=True, parse=names, always_saved=True)] = ()
-    zone_rtt_ms: Annotated[float | None, replace(shared.ZONE_RTT, show=str)] = None
+    zone_rtt_ms: Annotated[float | None, replace(shared.ZONE_RTT, show=str, least=0)] = None
     table: Annotated[dict[str, str], shared.TABLE] = msgspec.field(default_factory=dict)
     election_timeout: Annotated[tuple[float, float], replace(
         _WRITE, help="Set the election timeout range in ms.", common=True, aliases=("election_timeout_ms",),
@@ -59,8 +66,8 @@ class Elections(Config, frozen=True, kw_only=True):
         "Measure from the last heartbeat, or from a crash at a random time in the following heartbeat interval.", "",
         "Runs", default_text="last-heartbeat with equal logs, crash with staggered logs", always_saved=True)] = ""
     trials: Annotated[int, Setting(
-        "Set the number of elections.", "COUNT", "Runs", common=True, name="runs", aliases=("seeds",), parse=runs,
-        least=1, most=MAX_TRIALS, always_saved=True)] = 1000
+        "Set the number of elections.", "COUNT", "Runs", common=True, name="runs", aliases=("seeds", "elections"),
+        parse=_parse_count, least=1, most=MAX_TRIALS, always_saved=True)] = 1000
     seed: Annotated[int, Setting("Set the random seed.", "SEED", "Runs", always_saved=True)] = 1
     options: Annotated[dict[str, Any], replace(shared.OPTIONS, always_saved=True)] = msgspec.field(default_factory=dict)
     jobs: Annotated[int, shared.JOBS] = 0

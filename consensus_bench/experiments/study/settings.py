@@ -61,6 +61,10 @@ def _own_settings(kind: type[Config]) -> dict[str, Setting]:
 
 
 _OWN_SETTINGS: Final = {name: _own_settings(kind) for name, kind in SETTINGS.items()}
+_OWN_SETTINGS["elections"]["trials"] = Setting(  # --runs and its alias --trials count a study's seeds
+    "Only for elections: Set the number of elections per seed.", "COUNT", "Runs", name="elections",
+    default_text="1000", key="trials", type=int,
+)  # fmt: skip
 
 
 class StudyOptions(Config, frozen=True, kw_only=True):
@@ -91,8 +95,6 @@ class StudyOptions(Config, frozen=True, kw_only=True):
         Setting("Run a random sample of COUNT combinations.", "COUNT", default_text="all", key="sample", type=int),
         Setting("Run this experiment for each combination of values.", common=True, default_text="compare", key="kind",
                 type=Literal["compare", "throughput", "failover", "elections"]),
-        Setting("Only for elections: Set the number of elections per seed.", "COUNT", "Runs", default_text="1000",
-                key="trials", type=int),
         *(replace(each, common=each.common and each.group not in ("Load", "Faults"))
           for each in Scenario.declared().values()),
         *(each for own in _OWN_SETTINGS.values() for each in own.values()),
@@ -125,9 +127,8 @@ class StudyOptions(Config, frozen=True, kw_only=True):
         for other, settings in _OWN_SETTINGS.items():
             for name in (name for name in settings if name in values and other != kind):
                 raise ConfigError(f'{name}: a study with {other} settings requires kind = "{other}"')
-        key, meaning = ("election_timeout_ms", "election_timeout") if kind == "elections" else ("trials", "seeds")
-        if key in values:
-            values[meaning] = values.pop(key)
+        if kind == "elections" and "election_timeout_ms" in values:
+            values["election_timeout"] = values.pop("election_timeout_ms")
         study = super()._of({**own, "data": values})
         if "shard" in own and not study.out:
             raise ConfigError("--shard {}/{}: requires --out DIR; the shards may share one folder".format(*study.shard))
