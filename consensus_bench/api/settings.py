@@ -119,7 +119,6 @@ class StudySettings(CompareSettings, ThroughputSettings, FailoverSettings, total
     points: Sequence[Mapping[str, Any]]
     sample: int
     kind: Literal["compare", "throughput", "failover", "elections"]
-    trials: int
     replicas: int | None
     down: int
     one_way: str | None
@@ -127,6 +126,8 @@ class StudySettings(CompareSettings, ThroughputSettings, FailoverSettings, total
     vote_write: Sequence[float] | str
     candidate_write: Sequence[float] | str
     since: Literal["last-heartbeat", "crash"]
+    elections: int
+    trials: int
 
 
 class ElectionsSettings(TypedDict, total=False):

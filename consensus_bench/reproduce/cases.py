@@ -85,11 +85,7 @@ def _with_paths(data: dict[str, Any], path: Path) -> dict[str, Any]:
     """Resolve the files that a scenario names against the folder of the experiment file."""
     if "profile" in data:
         data["profile"] = inlined(data["profile"], path.parent)
-    has_one_protocol = isinstance(data.get("protocol"), str)  # as in an election scenario, which takes no list
-    data = resolve_paths(data, path)
-    if has_one_protocol:
-        (data["protocol"],) = data["protocol"]
-    return data
+    return resolve_paths(data, path)
 
 
 def _setup(kind: Kind, data: dict[str, Any]) -> Setup:

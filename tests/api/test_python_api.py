@@ -136,7 +136,7 @@ def test_a_history_keeps_its_values_and_escapes_them():
         ("elections", {"election_timeout": 300}, "LOW,HIGH"),
         ("plan", {"users": ["Tokyo"], "objective": "median"}, "objective"),
         ("check_history", {"file": "history.edn", "model": "queue"}, "model"),
-        ("study", {"vary": {"clients": [1]}, "heartbeat": 50}, "kind"),
+        ("study", {"vary": {"clients": [1]}, "at": 2}, "kind"),
         ("compare", {"duration": object()}, "duration"),
         ("compare", {"scenario": ["raft", "epaxos"]}, "keywords"),
         ("compare", {"progress": True}, "progress"),

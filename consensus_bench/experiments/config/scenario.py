@@ -372,7 +372,8 @@ def resolve_paths(data: dict[str, Any], path: Path) -> dict[str, Any]:
     """Resolve the files that a scenario names against the folder of ``path``."""
     folder = path.parent
     if isinstance(data.get("protocol"), str):
-        data["protocol"] = [data["protocol"]]
+        data["protocol"] = _spec_from_folder(folder, data["protocol"])
+        named_in(path, [data["protocol"]])
     if isinstance(data.get("topology"), str):
         data["topology"] = _from_folder(folder, data["topology"])
     for key in ("protocols", "protocol", "processes"):

@@ -91,6 +91,9 @@ class Elections(Config, frozen=True, kw_only=True):
         protocols = names("--protocol", given) if isinstance(given, str | list | tuple) else []
         if len(protocols) != 1 or not isinstance(protocols[0], str):
             raise ConfigError(f"protocols = {given!r}: elections runs one protocol; use a study for several")
+        for key, each in cls.declared().items():
+            if each.parse is range_ms and key in values:
+                values[key] = range_ms(each.flag, values[key])
         options = settings_of(protocols[0], values.get("options"))
         return super()._of({**values, "protocol": protocols[0], "options": options})
 

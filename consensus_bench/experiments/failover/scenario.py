@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Any, ClassVar, Final, Self
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, Self
 
 import msgspec
 from msgspec.structs import replace
@@ -12,7 +12,6 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config import flag_values
 from consensus_bench.experiments.config import shared_settings as shared
 from consensus_bench.experiments.config.fields import Setting
-from consensus_bench.experiments.config.resolve import Setup, check_admin_commands, prepare
 from consensus_bench.experiments.config.scenario import FAULT_TYPES, Scenario, make_scenario_of
 from consensus_bench.experiments.metrics.latency import NS_PER_S
 from consensus_bench.experiments.workloads.sources import trace_end_s, with_default_clients
@@ -24,6 +23,9 @@ from consensus_bench.simulation.faults.times import time_text
 from consensus_bench.simulation.faults.validation import check_faults
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology.deployment import matching_sites
+
+if TYPE_CHECKING:
+    from consensus_bench.experiments.config.resolve import Setup
 
 KIND: Final = "failover"
 """The value of ``kind`` in a failover scenario file."""
@@ -154,6 +156,9 @@ def prepare_failover(data: Mapping[str, Any], where: str = "") -> Setup:
 
 def resolve_failover(given: Failover, where: str = "") -> Setup:
     """Resolve and validate a failover scenario. Raises ``ConfigError`` for invalid settings."""
+    # Imported late, because it loads the simulator and the help of several commands needs this module.
+    from consensus_bench.experiments.config.resolve import check_admin_commands, prepare
+
     setup = prepare(given, where)
     scenario = setup.scenario
     assert isinstance(scenario, Failover)
