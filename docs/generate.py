@@ -24,6 +24,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from consensus_bench import cli
 from consensus_bench.api.keywords import REPEATABLE, documented_fields, keyword_type, keywords_of
 from consensus_bench.checking.explorer.bounds import Exploration
+from consensus_bench.checking.explorer.liveness_settings import Liveness
 from consensus_bench.cli.options import help_sections
 from consensus_bench.experiments.config.scenario import WORKLOAD_KEYS, Scenario
 from consensus_bench.experiments.elections.settings import Elections
@@ -214,6 +215,7 @@ def keyword_types() -> str:
         "Elections": ((), keywords(Elections, "protocol")),
         "Plan": ((), keywords(Planning, "users")),
         "Explore": ((), keywords(Exploration)),
+        "Liveness": ((), keywords(Liveness)),
     }
     text = (DOCS / "templates/settings.py.txt").read_text(encoding="utf-8")
     for name, (bases, keys) in classes.items():

@@ -2,23 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
 from consensus_bench.contract import Command
+from consensus_bench.experiments.config.scenario import WORKLOAD_KEYS, Scenario
+from consensus_bench.experiments.elections.settings import Elections
+from consensus_bench.experiments.study.settings import StudyOptions
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from matplotlib.figure import Figure
 
     from consensus_bench.checking.soak.campaign import Soak
     from consensus_bench.checking.soak.run import Verdict
     from consensus_bench.experiments.runs.limits import Limit
     from consensus_bench.report.load import Run
+
+STORED_NAMES: Final = {
+    name: key for key, each in Scenario.declared().items() if (name := each.repeated or each.name) != key
+}
+SHORTHANDS: Final = ("read_percent", "no_sweeps", "set", *WORKLOAD_KEYS)
+FAILOVER_KEYS: Final = ("at", "restart_after", "background")
+LOGS, SINCE = (Elections.declared()[key].choices for key in ("logs", "since"))
+RANGES: Final = ("election_timeout", "vote_write", "candidate_write")
 
 
 class GivenUp(msgspec.Struct, frozen=True):
@@ -62,3 +71,16 @@ def exceeded(folder: Path, limits: Iterable[Limit]) -> Iterator[str]:
 
     found = verdicts(folder, limits, experiment(kind_of(folder)).measurements)
     return (str(each) for each in found if each.verdict == "exceeded")
+
+
+def flag_of(key: str) -> str:
+    return StudyOptions.flag_of(key)
+
+
+def stored_form(settings: Mapping[str, Any], format_key: Callable[[str], str] = str) -> dict[str, Any]:
+    return StudyOptions.stored(settings, format_key)
+
+
+def defaults(scenario: Scenario) -> dict[str, str]:
+    found = {key: each.shown_default for key, each in scenario.declared().items() if each.shown_default}
+    return found | {"preset": scenario.workload.name}

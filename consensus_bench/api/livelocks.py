@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import partial
 from html import escape
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Unpack
 
 import msgspec
 
-from consensus_bench.api.keywords import accepts_flag_names, converted
+from consensus_bench.api.keywords import configured, expands
+from consensus_bench.api.settings import LivenessSettings
 from consensus_bench.api.uncompiled import call_uncompiled
 from consensus_bench.checking.explorer.chain import SCHEDULES
 from consensus_bench.checking.explorer.fairness import FAIRNESS, Lasso, fair_lasso
-from consensus_bench.checking.explorer.liveness import Graph, LivenessSearch, Network, Timers
+from consensus_bench.checking.explorer.liveness import Graph, LivenessSearch
+from consensus_bench.checking.explorer.liveness_settings import Liveness
 from consensus_bench.checking.explorer.repetition import Repetition, repeat
 from consensus_bench.checking.explorer.subjects import subject_of
 from consensus_bench.checking.harness.trace import write_trace
@@ -22,7 +24,7 @@ from consensus_bench.checking.report.repetition import cycle_lines, write_repeti
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.output import check_output, images, writing
 from consensus_bench.contract.registry import find_protocol, make_options, refuse_hosted
-from consensus_bench.experiments.config.flag_values import make_folder, settings_of
+from consensus_bench.experiments.config.flag_values import check_choice, make_folder, settings_of
 from consensus_bench.experiments.runs.user_protocols import spec_of
 
 NEVER: Final = {"chosen": "livelock, no value is chosen", "elected": "livelock, no leader is elected"}
@@ -48,65 +50,40 @@ class LivenessResult(msgspec.Struct, frozen=True):
         return f"<pre>{escape(self.text)}</pre>"
 
 
-@accepts_flag_names
-def liveness(
-    protocol: str | type[Replica] = "basic-paxos",
-    *,
-    replicas: int = 3,
-    proposers: int = 2,
-    timers: Timers = "patient",
-    network: Network = "any",
-    window: int = 2,
-    rounds: int | None = None,
-    fairness: str | Sequence[str] = (),
-    states: int = 200_000,
-    options: Mapping[str, Any] | Sequence[str] | None = None,
-    out: str | Path | None = None,
-) -> LivenessResult:
+@expands(Liveness)
+def liveness(protocol: str | type[Replica] = "basic-paxos", **settings: Unpack[LivenessSettings]) -> LivenessResult:
     """Search for an infinite fair execution that never chooses a value or never elects a leader.
 
-    The keywords are the flags of ``consensus-bench liveness``. EPaxos runs a fixed schedule, which takes only ``out``.
+    EPaxos runs a fixed schedule, which takes only ``out``.
 
     >>> result = consensus_bench.liveness(network="fifo", fairness=["weak", "every-choice"])
     >>> result.livelocks
     {'weak': False, 'every-choice': False}
     """
-    names = [fairness] if isinstance(fairness, str) else list(fairness)
-    for name in names:
-        if name not in FAIRNESS:
-            raise ConfigError(f"--fairness {name}: choose from {', '.join(FAIRNESS)}")
+    given = configured(Liveness, settings)
+    for name in given.fairness:
+        check_choice("--fairness", name, FAIRNESS)
     refuse_hosted(spec := spec_of(protocol), "liveness")
-    given = _Bounds(replicas, proposers, timers, network, window, rounds, states)
-    bounds = converted(_Bounds, **msgspec.structs.asdict(given))
-    folder = Path(out) if out else None
+    folder = Path(given.out) if given.out else None
     name = find_protocol(spec).name
-    if name in SCHEDULES and (names or options or bounds != _Bounds()):
+    if name in SCHEDULES and given != Liveness(out=given.out):
         raise ConfigError(f"liveness {name} runs a fixed schedule, not a search; only out applies")
     if folder is not None:
         make_folder("--out", folder)
         check_output(folder, "verdicts.txt", "verdicts.json", *LASSO_FILES)
     if name in SCHEDULES:
         return call_uncompiled(partial(_run_schedule, name, folder))
-    return call_uncompiled(partial(_search, spec, settings_of(spec, options), bounds, names or [*FAIRNESS], folder))
+    return call_uncompiled(partial(_search, spec, given, folder))
 
 
-class _Bounds(msgspec.Struct, frozen=True):
-    replicas: int = 3
-    proposers: int = 2
-    timers: Timers = "patient"
-    network: Network = "any"
-    window: int = 2
-    rounds: int | None = None
-    states: int = 200_000
-
-
-def _search(spec: str, settings: dict[str, Any], bounds: _Bounds, names: list[str], out: Path | None) -> LivenessResult:
+def _search(spec: str, given: Liveness, out: Path | None) -> LivenessResult:
     protocol = find_protocol(spec)
-    overrides = {**subject_of(protocol.name).settings, **settings}
-    options = make_options(protocol, overrides, bounds.replicas)
-    search = LivenessSearch(protocol, options, **msgspec.structs.asdict(bounds))
+    overrides = {**subject_of(protocol.name).settings, **settings_of(spec, given.options)}
+    options = make_options(protocol, overrides, given.replicas)
+    bounds = ("replicas", "proposers", "timers", "network", "window", "rounds", "states")
+    search = LivenessSearch(protocol, options, **{name: getattr(given, name) for name in bounds})
     graph = search.graph()
-    lassos = {name: fair_lasso(graph, FAIRNESS[name]) for name in names}
+    lassos = {name: fair_lasso(graph, FAIRNESS[name]) for name in given.fairness or FAIRNESS}
     found = {name: repeat(search, lasso, protocol, options, spec, overrides) for name, lasso in lassos.items() if lasso}
     lines, last = _verdict_lines(search.subject.goal, graph, lassos), None
     if found:

@@ -205,3 +205,16 @@ class ExploreSettings(TypedDict, total=False):
     options: Mapping[str, Any] | Sequence[str]
     trace: str | Path | None
     draw: bool
+
+
+class LivenessSettings(TypedDict, total=False):
+    replicas: int
+    proposers: int
+    timers: Literal["patient", "any"]
+    network: Literal["any", "fifo"]
+    window: int
+    rounds: int | None
+    states: int
+    fairness: Sequence[str]
+    options: Mapping[str, Any] | Sequence[str]
+    out: str | Path

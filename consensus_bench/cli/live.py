@@ -8,17 +8,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from consensus_bench.cli.options import (
-    SWEEPS,
-    Command,
-    changes_from_flags,
-    given,
-    limit_option,
-    number,
-    scenario_options,
-)
+from consensus_bench.cli.options import SWEEPS, Command, changes_from_flags, flags_of, given, scenario_options
 from consensus_bench.cli.running import report_result, resumable
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.experiments.failover.scenario import Failover
 
 if TYPE_CHECKING:
     from consensus_bench.api.scenarios import Source
@@ -35,6 +28,7 @@ _HELP: Final = {
     "jobs": "Run this many clusters at the same time.  [default: 1]",
     "profile": "Use this hardware profile in the simulation, such as the file that --calibrate writes.",
     "faults": "Inject this crash, pause or partition (repeatable). Each fault is measured in separate trials.",
+    "at": "Start the fault at this time, unless it has its own start time.  [default: 5; earlier in a short run]",
     "limits": "Exit with status 1 if any site violates this limit (repeatable). For example, p99_ms=300 is a maximum "
     "latency. With --fault, use the metrics of the failover command.",
 }
@@ -49,19 +43,7 @@ _HELP: Final = {
     help="Measure this host's fsync time and CPU time per message, and save them as a hardware profile.  "
     "[default: profile.toml, in --out if given]",
 )  # fmt: skip
-@number(
-    "SECONDS",
-    "--at",
-    help="Start the fault at this time, unless it has its own start time.  [default: 5; earlier in a short run]",
-)
-@number(
-    "SECONDS",
-    "--restart-after",
-    help="End the fault this long after it starts, unless it has its own duration.  [default: never]",
-)
-@click.option("--election-timeout", metavar="LOW,HIGH", help="Set every protocol's election timeout in ms.")
-@number("MS", "--heartbeat", help="Set every protocol's heartbeat interval.")
-@limit_option
+@flags_of(Failover, without=Failover.declared().keys() - {"at", "restart_after", "limits"})
 @scenario_options
 @click.pass_context
 def command(

@@ -17,6 +17,7 @@ from consensus_bench.api import settings as keyword_types
 from consensus_bench.api.keywords import REPEATABLE, keywords_of
 from consensus_bench.api.scenarios import Source
 from consensus_bench.checking.explorer.bounds import Exploration
+from consensus_bench.checking.explorer.liveness_settings import Liveness
 from consensus_bench.cli import COMMANDS, group
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.fields import Setting
@@ -28,7 +29,7 @@ from consensus_bench.experiments.study.grid import combinations, parse_vary, set
 from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
 from consensus_bench.experiments.study.tasks import work_at
 
-DECLARED = {**SETTINGS, "study": StudyOptions, "plan": Planning, "explore": Exploration}
+DECLARED = {**SETTINGS, "study": StudyOptions, "plan": Planning, "explore": Exploration, "liveness": Liveness}
 OTHERS = ("plot", "soak", "check-history")
 NOT_SETTINGS = {"json", "quiet", "strict", "replay", "world"}
 """Flags without a Python keyword. They control the terminal output, or correspond to the function ``replay``."""

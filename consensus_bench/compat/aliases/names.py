@@ -202,7 +202,7 @@ NAMES: Final = {
         "FORMAT": "experiments.runs.run_folder:FORMAT",
         "FAILURES": "experiments.runs.tables:FAILURES",
     },
-    "experiments.config.command_line": _split_off("api.former_settings", "defaults"),
+    "experiments.config.command_line": _split_off("api.former", "defaults"),
     "experiments.config.resolve": {
         "Contestant": "ProtocolEntry",
         "check_orders": "check_admin_commands",
@@ -213,9 +213,7 @@ NAMES: Final = {
         "LONGEST_NAME": "MAX_NAME",
         "plain": "contract.errors:readable_error",
     },
-    "experiments.config.setting_names": _split_off(
-        "api.former_settings", "STORED_NAMES SHORTHANDS flag_of stored_form"
-    ),
+    "experiments.config.setting_names": _split_off("api.former", "STORED_NAMES SHORTHANDS flag_of stored_form"),
     "experiments.elections.backoff": {"chance_outbid": "preemption_probability"},
     "experiments.elections.run": {
         **_split_off("experiments.metrics.intervals", "quantile"),
@@ -223,7 +221,7 @@ NAMES: Final = {
         "Outcome": "ElectionsResult",
         **_split_off("experiments.elections.settings", "MAX_TRIALS", MOST_TRIALS="MAX_TRIALS"),
         **_split_off("experiments.elections.resolve", "BASIC"),
-        **_split_off("api.former_settings", "LOGS SINCE RANGES"),
+        **_split_off("api.former", "LOGS SINCE RANGES"),
     },
     "experiments.elections.trial": {"disks_before": "initial_disks", "LEAST_LIMIT_NS": "MIN_LIMIT_NS"},
     "experiments.failover.run": _split_off(
@@ -266,7 +264,7 @@ NAMES: Final = {
     },
     "experiments.runs.measure": {"keep": "run_and_save", "judged": "run_and_check"},
     "experiments.study.dask_executor": {"PATIENCE_S": "CONNECT_TIMEOUT_S"},
-    "experiments.study.grid": {"words": "format_point", "FAILOVER_KEYS": "api.former_settings:FAILOVER_KEYS"},
+    "experiments.study.grid": {"words": "format_point", "FAILOVER_KEYS": "api.former:FAILOVER_KEYS"},
     "experiments.study.run": _split_off("experiments.study.store", "RESULTS StudyFolder write_results unfinished_runs"),
     "experiments.study.spec": _split_off("experiments.study.estimate", "BLOCK_BYTES", try_out="estimate_costs"),
     "experiments.study.tasks": {"ManyElections": "ElectionBatch", "TRIAL_OPERATIONS": "SAMPLE_OPERATIONS"},
