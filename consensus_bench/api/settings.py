@@ -126,7 +126,7 @@ class StudySettings(CompareSettings, ThroughputSettings, FailoverSettings, total
     vote_write: Sequence[float] | str
     candidate_write: Sequence[float] | str
     since: Literal["last-heartbeat", "crash"]
-    elections: int
+    elections_per_seed: int
     trials: int
 
 

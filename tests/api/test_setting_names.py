@@ -27,6 +27,7 @@ from consensus_bench.experiments.elections.settings import command_line as elect
 from consensus_bench.experiments.placement.settings import Planning
 from consensus_bench.experiments.study.grid import combinations, parse_vary, setups
 from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
+from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.study.tasks import work_at
 
 DECLARED = {**SETTINGS, "study": StudyOptions, "plan": Planning, "explore": Exploration, "liveness": Liveness}
@@ -190,7 +191,7 @@ def test_a_new_setting_is_saved_only_if_it_differs_from_its_default():
      ("elections --protocols multi-paxos", "elections --protocol multi-paxos"),
      ("compare --slo p99_ms=9", "compare --limit p99_ms=9"), ("compare --read-by lease", "compare --set reads=lease"),
      ("study --kind elections --trials 2", "study --kind elections --runs 2"),
-     ("elections --elections 2", "elections --runs 2"),
+     ("elections --elections-per-seed 2", "elections --runs 2"),
      ("compare --heartbeat 50 --options a=1", "compare --heartbeat-ms 50 --set a=1")],
 )  # fmt: skip
 def test_an_idea_has_the_same_names_in_every_command(alias, name, scenario_of):
@@ -198,8 +199,10 @@ def test_an_idea_has_the_same_names_in_every_command(alias, name, scenario_of):
 
 
 def test_a_study_of_elections_counts_seeds_and_elections_apart(scenario_of):
-    study = scenario_of(invoke, "study", "--kind", "elections", "--trials", "2", "--elections", "30")
+    study = scenario_of(invoke, "study", "--kind", "elections", "--trials", "2", "--elections-per-seed", "30")
     assert (study.data["seeds"], study.data["trials"]) == (2, 30)
+    varied = prepare_study(study.data | {"vary": {"elections_per_seed": [7]}})
+    assert {run.work.prepared.trials for run in varied.runs.values()} == {7}
 
 
 @pytest.mark.parametrize("flags", ["--runs 1,2", "--runs x", "--zone-rtt -1"])

@@ -131,7 +131,7 @@ OF_OTHER_KINDS: dict[str, list[Sample]] = {
         *(
             "--vote-write",
             "--candidate-write",
-            "--elections",
+            "--elections-per-seed",
             "--since",
             "--vary",
             "--sample",

@@ -66,8 +66,8 @@ class Elections(Config, frozen=True, kw_only=True):
         "Measure from the last heartbeat, or from a crash at a random time in the following heartbeat interval.", "",
         "Runs", default_text="last-heartbeat with equal logs, crash with staggered logs", always_saved=True)] = ""
     trials: Annotated[int, Setting(
-        "Set the number of elections.", "COUNT", "Runs", common=True, name="runs", aliases=("seeds", "elections"),
-        parse=_parse_count, least=1, most=MAX_TRIALS, always_saved=True)] = 1000
+        "Set the number of elections.", "COUNT", "Runs", common=True, name="runs", parse=_parse_count, least=1,
+        most=MAX_TRIALS, aliases=("seeds", "elections_per_seed"), always_saved=True)] = 1000
     seed: Annotated[int, Setting("Set the random seed.", "SEED", "Runs", always_saved=True)] = 1
     options: Annotated[dict[str, Any], replace(shared.OPTIONS, always_saved=True)] = msgspec.field(default_factory=dict)
     jobs: Annotated[int, shared.JOBS] = 0

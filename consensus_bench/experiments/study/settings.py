@@ -62,7 +62,7 @@ def _own_settings(kind: type[Config]) -> dict[str, Setting]:
 
 _OWN_SETTINGS: Final = {name: _own_settings(kind) for name, kind in SETTINGS.items()}
 _OWN_SETTINGS["elections"]["trials"] = Setting(  # --runs and its alias --trials count a study's seeds
-    "Only for elections: Set the number of elections per seed.", "COUNT", "Runs", name="elections",
+    "Only for elections: Set the number of elections per seed.", "COUNT", "Runs", name="elections_per_seed",
     default_text="1000", key="trials", type=int,
 )  # fmt: skip
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -28,9 +29,9 @@ class PlanFolder(Folder):
 
     def __init__(self, folder: Path) -> None:
         try:
-            super().__init__(folder, msgspec.json.decode((folder / "plan.json").read_bytes()))
+            super().__init__(folder, json.loads((folder / "plan.json").read_bytes()))
             self._rows = msgspec.convert(self.manifest["plans"], list[_Row])
-        except (OSError, LookupError, TypeError, msgspec.MsgspecError) as error:
+        except (OSError, LookupError, TypeError, ValueError, RecursionError, msgspec.MsgspecError) as error:
             raise ConfigError(f"{folder}: plan.json is missing or damaged; open plan.html, or repeat `plan`") from error
 
     @property

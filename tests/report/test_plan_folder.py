@@ -1,0 +1,23 @@
+"""Reading the ``plan.json`` of a plan's folder."""
+
+import json
+
+import pytest
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.report.placement.folder import PlanFolder
+
+PLAN = {"plans": [{"protocol": "raft", "replicas": ["a", "b", "c"], "leader": "a", "mean_ms": 1.5, "worst_ms": 2.0}]}
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_plan_is_read_in_the_encodings_of_editors(encoding, tmp_path):
+    (tmp_path / "plan.json").write_text(json.dumps(PLAN), encoding=encoding)
+    assert PlanFolder(tmp_path).manifest == PLAN
+
+
+@pytest.mark.parametrize("content", [b"", b"[]", b'{"plans": [{}]}', b'{"plans": "\xff"}', b"[" * 100_000], ids=len)
+def test_a_damaged_plan_is_rejected(content, tmp_path):
+    (tmp_path / "plan.json").write_bytes(content)
+    with pytest.raises(ConfigError, match="damaged"):
+        PlanFolder(tmp_path)
