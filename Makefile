@@ -20,7 +20,7 @@ EACH_CRATE = set -e; for crate in $(wildcard $(HOSTS)/*/Cargo.toml); do echo "ca
 GENERATE := $(BIN)/python -m benchmarks.reports
 COMPRESS := $(GENERATE).compress
 RESULTS := reference break-even notebook plan reproduce live failover reads protection break liveness speed \
-	soak track-record explored state-counts libraries
+	soak track-record explored state-counts libraries sensitivity
 
 .PHONY: compare help test test-slow readme lint lint-hosts test-hosts format docs bench fast tlc results lock clean \
 	elections quepaxa throughput conflicts $(RESULTS)
@@ -179,6 +179,9 @@ state-counts: $(STAMP) ## State counts of the correct protocols
 
 libraries: $(STAMP) ## The libraries' scorecard and soaks (needs Go and Rust)
 	$(GENERATE).libraries $(ARGS)
+
+sensitivity: $(STAMP) ## The scorecard under other client settings, in docs/measures.md
+	$(GENERATE).sensitivity
 
 # These subclass or inspect the protocols, so they need the uncompiled code even after `make fast`.
 protection soak explored state-counts track-record: export CONSENSUS_BENCH_PURE = 1

@@ -92,7 +92,8 @@ run.figure("load") if len(run.load) else "no load sweep"
 # %% [markdown]
 # ## Failover
 #
-# The table shows the median downtime in ms at each client site after a leader crash.
+# The table shows the longest gap between responses in ms at each client site after a leader crash (median of the
+# closed-loop trials). `run.scorecard` has the recovery times.
 
 # %%
 run.crash.pivot_table("downtime_ms", "site", "protocol", "median").round() if len(run.crash) else "no leader crash"

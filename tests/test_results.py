@@ -18,6 +18,7 @@ from benchmarks.reports import (
     liveness,
     protection,
     reads,
+    sensitivity,
     soak,
     speed,
     state_counts,
@@ -26,6 +27,7 @@ from benchmarks.reports import (
 from benchmarks.reports.compress import compress
 from benchmarks.reports.pages import RESULTS, ROOT, replace_block
 from consensus_bench.contract.output import check_output, writing
+from consensus_bench.experiments.comparison.scorecard import SCORECARD
 from consensus_bench.experiments.runs import runner
 
 
@@ -169,3 +171,9 @@ def test_speed_page_has_a_row_per_point(tmp_path: Path, monkeypatch: pytest.Monk
     monkeypatch.setattr(speed, "_output", lambda *_, **__: f"raft 10 5 pure {cost}\nraft 10 3 pure 7\n")
     speed.simulator(tmp_path)
     assert rows_of(tmp_path / "speed.md")[2:4] == [["SimPy", "5", "10", f"{cost:,}"], ["SimPy", "3", "10", "7"]]
+
+
+def test_the_sensitivity_table_marks_the_values_that_moved() -> None:
+    usual = dict.fromkeys(SCORECARD, "2000")
+    cards = {"default": [usual], "other": [usual | {"failover_crashed_site_ms": "3100", "commit_p50_ms": "2100"}]}
+    assert re.findall(r"\*\*(.*?)\*\*", sensitivity.sensitivity_table(cards)) == ["3.1"]

@@ -65,6 +65,14 @@ def sensitivity(run: Run) -> list[str]:
     ]
 
 
+def forwarded_note(run: Run) -> list[str]:
+    """Give the batched estimates for followers that batch for the leader, because they can rank differently."""
+    if not len(run.capacity) or not len(rows := run.capacity[run.capacity["variant"] == "forwarded"]):
+        return []
+    means = rows.groupby("protocol")["max_throughput_ops"].mean().reindex(run.protocols)
+    return [f"if followers batch for the leader instead: {' / '.join(map(estimate, means))} ops/s"]
+
+
 def throughput_section(run: Run) -> Section:
     """Build the Throughput section of a comparison."""
     section = Section("load", "Throughput", sensitivity(run))
@@ -85,7 +93,7 @@ def throughput_section(run: Run) -> Section:
 
 def _estimates(run: Run) -> Table:
     sizes = run.by_protocol(run.scorecard)["batch_size"]
-    to_leader = run.manifest["scenario"].get("method", 1) > 1
+    to_leader = bool(forwarded_note(run))
     routes = {"batched": ", clients send to the leader" if to_leader else "", "forwarded": ", followers batch too"}
     rows = [
         [

@@ -20,7 +20,14 @@ from consensus_bench.report.common.checks import alerts, safety
 from consensus_bench.report.common.formatting import Places, display_name, joined, percent, plural
 from consensus_bench.report.common.impact import downtime
 from consensus_bench.report.common.page import MISSING, Section, Table, number
-from consensus_bench.report.compare.capacity import bottleneck, estimate, has_estimates, sensitivity, sweep_bottleneck
+from consensus_bench.report.compare.capacity import (
+    bottleneck,
+    estimate,
+    forwarded_note,
+    has_estimates,
+    sensitivity,
+    sweep_bottleneck,
+)
 from consensus_bench.report.compare.recovery import HEADING, recovery_notes, recovery_rows
 from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, MIN_SAMPLES
 from consensus_bench.report.compare.summary import overall, rank_with_ties, sites_of
@@ -49,7 +56,7 @@ def scorecard(run: Run) -> Table:
     rows = {**_availability(run), **_latency(run)} if len(run.summary) else {}
     rows |= {**_throughput(run), **recovery_rows(run), "Safety checks": [safety(run, name) for name in run.protocols]}
     footnotes = ["~ marks an estimate"] if has_estimates(run) else []
-    footnotes += recovery_notes(run)
+    footnotes += [*_seed_note(run), *forwarded_note(run), *recovery_notes(run)]
     if len(run.summary) and (overall(run)["count"] < MIN_SAMPLES["p99_ms"]).any():
         footnotes.append(f"p99 is based on fewer than {MIN_SAMPLES['p99_ms']:,} operations")
     if run.replayed and (has_estimates(run) or len(run.crash)):
@@ -128,10 +135,24 @@ def _percentiles(run: Run, metric: str) -> Frame:
     return run.by_protocol(run.scorecard).rename(columns=lambda name: name.removeprefix(f"{metric}_"))
 
 
+def _seed_note(run: Run) -> list[str]:
+    """Give the range of each execution p99 that differs between seeds by more than ``SIMILAR``."""
+    samples = run.scorecard_samples
+    if not len(samples):
+        return []
+    by_seed = samples.query("metric == 'execute_p99_ms' and seed != 'ALL'").groupby("protocol", sort=False)["value"]
+    ranges = [
+        f"{display_name(name)} {rounded(ms.min())} to {rounded(ms.max())} ms"
+        for name, ms in by_seed
+        if (1 + SIMILAR) * ms.min() < ms.max() < math.inf
+    ]
+    return [f"execution p99 follows the seed ({', '.join(ranges)})"] if ranges else []
+
+
 def _throughput(run: Run) -> dict[str, list[str]]:
     if has_estimates(run):
         card = run.by_protocol(run.scorecard)
-        to_leader = len(run.capacity) and run.manifest["scenario"].get("method", 1) > 1
+        to_leader = bool(forwarded_note(run))
         return {
             "Max throughput, unbatched (ops/s)": [*map(estimate, card["max_throughput_ops"], card["bottleneck"])],
             "  batched, with --route leader" if to_leader else "Max throughput, batched (ops/s)": [
@@ -195,7 +216,8 @@ def _fastest(run: Run) -> list[str]:
 
 def _highest_throughput(run: Run) -> list[str]:
     modes: dict[str, list[str]] = {}
-    for mode, column in (("unbatched", "max_throughput_ops"), ("batched", "max_throughput_batched_ops")):
+    batched = "batched with --route leader" if forwarded_note(run) else "batched"
+    for mode, column in (("unbatched", "max_throughput_ops"), (batched, "max_throughput_batched_ops")):
         if has_estimates(run) and len(ops := run.by_protocol(run.scorecard)[column].dropna()) > 1:
             best = ops.index[ops * (1 + SIMILAR) >= ops.max()]
             modes.setdefault(joined(map(display_name, best)) if len(best) < len(ops) else "a tie", []).append(mode)

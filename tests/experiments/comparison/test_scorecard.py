@@ -132,7 +132,10 @@ def test_the_command_reports_no_maximum_for_an_unsafe_protocol(tmp_path: Path) -
     [row] = found["throughput"]
     assert (result.exit_code, row["protocol"], row["saturation_ops"]) == (1, "raft", pytest.approx(110 / 5, rel=0.05))
     assert shlex.split(found["violations"][0]["replay"])[-2:] == ["--slo", "p50_ms=5000"]
-    assert len(pd.read_csv(tmp_path / "load.csv")) == 7
+    load, probes = (pd.read_csv(tmp_path / name).query("protocol == 'raft'") for name in ("load.csv", "probes.csv"))
+    assert load["saturated"].tolist() == [0] * 6 + [1]
+    checks = pd.read_json(tmp_path / "checks.json").query("protocol == 'raft' and property == 'linearizability'")
+    assert len(checks) == len(load) + len(probes) - 2, "the last two probes are also levels of the sweep"
     assert {change.measure for change in changes(tmp_path, tmp_path)[0]} == {"max_throughput_ops", "cpu_us_per_op"}
 
 

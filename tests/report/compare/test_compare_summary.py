@@ -84,6 +84,18 @@ def test_the_scorecard_is_the_same_everywhere(tmp_path: Path, monkeypatch: pytes
     assert len(sentences(run)) == 3
 
 
+def test_the_scorecard_shows_weighted_percentiles_and_what_they_follow(tmp_path: Path) -> None:
+    weighted = {f"{metric}_{name}_ms": [80, 217] for metric in ("commit", "execute") for name in ("p50", "p99")}
+    run = load(write_scorecard_run(tmp_path, **weighted))
+    samples = [("raft", "1", 80), ("raft", "2", 81), ("epaxos", "1", 183), ("epaxos", "2", 240)]
+    run.scorecard_samples = pd.DataFrame(samples, columns=["protocol", "seed", "value"]).assign(metric="execute_p99_ms")
+    run.capacity = pd.DataFrame({"protocol": ["raft"], "variant": "forwarded", "max_throughput_ops": 94_100})
+    table = scorecard(run)
+    assert table.rows[1][1:] == ["80.0 / 80.0", "217.0 / 217.0"]
+    assert "(EPaxos 183 to 240 ms)" in table.footnote and "~94,000 / n/a" in table.footnote
+    assert "--route leader" in table.rows[3][0]
+
+
 def test_commit_latency_has_its_own_row(tmp_path: Path) -> None:
     run = load(write_scorecard_run(tmp_path))
     run.summary.loc[run.summary["metric"] == "commit", "p99_ms"] = 91

@@ -1,0 +1,123 @@
+"""The scorecard's recovery times describe the protocol, and its percentiles the configured mix of sites."""
+
+from __future__ import annotations
+
+import math
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pandas as pd
+import pytest
+from small import SITES, small
+
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, crash_runs, crash_settings, recoveries
+from consensus_bench.experiments.comparison.published_order import published_runs
+from consensus_bench.experiments.comparison.run import compare
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.failover.downtime import crashed_sites, downtime_ms, recovery
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, LatencySamples, weighted_percentile_ms
+from consensus_bench.experiments.runs.checkpoints import Checkpoints
+from consensus_bench.experiments.runs.measure import Result, run_and_save
+from consensus_bench.experiments.runs.runner import load_results
+from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.report.compare.recovery import recovery_notes, recovery_rows
+from consensus_bench.report.compare.summary import conflict_sweeps
+from consensus_bench.report.load import Run, load
+
+OTHER, CRASHED, CONTENDED = RECOVERIES
+
+
+def measured(folder: Path, protocol: str, **settings: Any) -> dict[str, list[float]]:
+    """The recovery times of three trials."""
+    setup = prepare(
+        make_scenario({"sites": SITES, "leader": SITES[0], "protocols": [protocol], "seeds": 1, **settings})
+    )
+    runs, found = crash_runs(setup), {}
+    with Checkpoints(folder, {}, "", Result) as parts:
+        for run in runs:
+            run_and_save(run, parts, lambda: False)
+        for _, _, name, ms in recoveries(setup, runs, load_results(runs, parts), parts):
+            found.setdefault(name, []).append(ms)
+    return found
+
+
+@pytest.mark.slow
+def test_only_the_crashed_site_follows_the_client_timeout(tmp_path: Path) -> None:
+    """raft-etcd drops the requests in flight, so closed-loop clients at every site would wait for their timeout."""
+    short, long = (
+        measured(tmp_path / str(ms), "raft-etcd", client_timeout_ms=ms, route="leader") for ms in (500, 6000)
+    )
+    assert (short[OTHER], short[CONTENDED]) == (long[OTHER], long[CONTENDED])
+    assert 900 < min(short[OTHER]) <= max(short[OTHER]) < 4500
+    assert max(short[CRASHED]) < 5900 < min(long[CRASHED])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("sites", [SITES, ["us-east-1a", "us-east-1b", "us-east-1c"]])
+def test_epaxos_has_an_outage_only_on_a_contended_key(tmp_path: Path, sites: list[str]) -> None:
+    found = measured(tmp_path / "run", "epaxos", sites=sites, leader=sites[0])
+    assert found[OTHER] == [0, 0, 0]
+    assert 900 < min(found[CONTENDED]) <= max(found[CONTENDED]) < 3000
+
+
+@pytest.mark.parametrize(("clients", "rows"), [([SITES[0]], {CRASHED}), ([SITES[1]], {OTHER, CONTENDED})])
+def test_a_row_without_clients_has_no_value(tmp_path: Path, clients: list[str], rows: set[str]) -> None:
+    assert set(measured(tmp_path / "run", "raft", client_sites=clients)) == rows
+
+
+@pytest.mark.parametrize(
+    ("gap_ms", "after_ms", "expected"),
+    [(169, None, 0), (170, None, 170), (170, math.nan, 170), (250, 200, 0), (1500, 200, 1500), (3000, 3000, 3000)],
+)
+def test_downtime_is_the_whole_gap_unless_it_is_ordinary(gap_ms: float, after_ms: float, expected: float) -> None:
+    assert downtime_ms(gap_ms, 70, after_ms) == expected
+
+
+def test_sites_are_grouped_by_their_nearest_replica() -> None:
+    crashed = crashed_sites({"dc1": "dc1", "office": "dc1", "dc11": "dc11", "dc2": "dc2"}, "dc1")
+    assert recovery({"dc1": 5, "office": 7, "dc11": 2, "dc2": 3}, crashed) == (3, 7)
+
+
+@pytest.mark.parametrize(("method", "rtt_ms", "timeout_ms"), [(2, 1, 500), (2, 410, 900), (1, 410, 3000)])
+def test_the_short_timeout_exceeds_two_round_trips(method: int, rtt_ms: float, timeout_ms: float) -> None:
+    assert crash_settings(make_scenario({"method": method}), rtt_ms)["client_timeout_ms"] == timeout_ms
+
+
+def test_earlier_formats_plan_their_former_runs() -> None:
+    setup = prepare(make_scenario({"version": 3}))
+    assert (len(crash_runs(setup)), published_runs(setup)) == (27, [])
+    assert {search.settings(10).route for search in scorecard_searches(setup)} == {"direct"}
+
+
+@pytest.mark.parametrize(("shares", "percentile", "ms"), [((1, 1), 0.5, 10), ((1, 1), 0.6, 90), ((99, 1), 0.99, 10)])
+def test_a_site_counts_by_its_share(shares: tuple[int, int], percentile: float, ms: float) -> None:
+    latencies = [np.full(count, each * NS_PER_MS) for count, each in ((90, 10), (10, 90))]
+    sites = [LatencySamples(ns, ns > 0, ns, 10**10, False, True, None) for ns in latencies]
+    assert weighted_percentile_ms(sites, shares, percentile) == ms
+
+
+def test_the_scorecard_weights_sites_and_the_sweep_has_the_published_order(tmp_path: Path) -> None:
+    clients = [SITES[0], f"{SITES[2]}=1000"]
+    scenario = small(protocols=["epaxos"], client_sites=clients, seeds=1, load_rates=[], conflict_levels=[0, 100])
+    run = load(compare(scenario, out=tmp_path).folder)
+    medians = run.summary.query("seed == 'ALL' and metric == 'execute'").set_index("site")["p50_ms"]
+    assert run.scorecard["execute_p50_ms"].item() == pytest.approx(medians[SITES[2]], rel=0.005)
+    assert medians["ALL"] < 0.99 * medians[SITES[2]]
+    means = conflict_sweeps(run).query("metric == 'execute' and conflict_percent == 100")["mean_ms"].tolist()
+    assert len(means) == 2 and means[0] != means[1]
+
+
+@pytest.mark.slow
+def test_recovery_times_within_the_noise_tie(tmp_path: Path) -> None:
+    trials = {"a": [1500, 1700, 1900], "b": [1600, 1850, 2000], "c": [0, 0, 0]}
+    rows = [(name, seed, OTHER, ms) for name, times in trials.items() for seed, ms in enumerate(times)]
+    options = {name: {"election_timeout_ms": [1000, 2000]} for name in trials}
+    run = Run(tmp_path, {"protocols": [*trials], "options": options, "crash": {"client_timeout_ms": 500}})
+    run.scorecard_samples = pd.DataFrame(rows, columns=["protocol", "seed", "metric", "value"])
+    run.scorecard = pd.DataFrame(
+        {"protocol": [*trials], OTHER: [1700, 1850, 0], CRASHED: math.nan, CONTENDED: math.nan}
+    )
+    assert [*recovery_rows(run).values()][1:3] == [["1.7", "1.9", "no outage"], ["n/a"] * 3]
+    assert recovery_notes(run)[-1].endswith(": a and b (other sites)")
