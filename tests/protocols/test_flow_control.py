@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import msgspec
 import pytest
 from fault_worlds import loaded
 from paxos_network import Network, put
@@ -18,6 +19,7 @@ from consensus_bench.protocols.leadership import ACTIVE_HEARTBEATS
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.multi_paxos.core import Accept, Chosen
 from consensus_bench.protocols.raft import Raft
+from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
 
 both_protocols = pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
@@ -69,9 +71,14 @@ def test_catch_up_does_not_delay_new_commands(protocol: str, disk: str, rate: in
 
 @both_protocols
 def test_catch_up_is_faster_when_commits_depend_on_it(protocol: str) -> None:
-    """Follower p1 is 120 MB behind when p2 crashes. At the normal chunk size, catching up would take 6 s."""
+    """Follower p1 is 120 MB behind when p2 crashes. At the normal chunk size, catching up would take 6 s.
+
+    The TCP window is off: it alone would take 3.5 s for that backlog, whatever the chunk size.
+    """
+    profile = msgspec.structs.replace(find_profile("m5-large"), tcp_window_kb=0)
     faults = ["crash:p1@0.5+4", "crash:p2@4.5"]
-    slowest_ms, _ = simulate(protocol, faults, 100.0, workload=Workload(rate=60, size=500_000), duration_s=6.0)
+    workload = Workload(rate=60, size=500_000)
+    slowest_ms, _ = simulate(protocol, faults, 100.0, workload=workload, profile=profile, duration_s=6.0)
     assert slowest_ms < 4000
 
 
