@@ -174,6 +174,7 @@ EXPLORE: dict[str, list[Sample]] = {
     "--trace": [None, "found.json"],
     "--replay": ["{trace}"],
 }
+NO_LEASE = "--protocols=mine=multi-paxos,epaxos --read-by"
 LEADERLESS = ("protocol=epaxos --order", "protocol=epaxos --timer", "protocol=epaxos --lost")
 ELECTIONS: dict[str, list[Sample]] = {
     "scenario": [None],
@@ -214,7 +215,7 @@ MODES = {
         "compare",
         {"--leader": ["best", "none"]},
         rejects="--no-sweeps",
-        conflicts=("--workload --conflict-levels=0,100",),
+        conflicts=("--workload --conflict-levels=0,100", NO_LEASE),
     ),
     "throughput": Mode(
         "throughput",
@@ -227,12 +228,13 @@ MODES = {
             "--limit": [None, "max_throughput_ops=100"],
             "--conflict-levels": ["0,100"],
         },
-        rejects="--rate --nemesis --precision --conflict-levels --no-sweeps",
+        rejects="--rate --nemesis --precision --conflict-levels --no-sweeps --process",
     ),
     "run": Mode(
         "run",
         OF_OTHER_KINDS | {"scenario": ["{scenario}"], "--no-sweeps": [True]},
         rejects="--load-rates --conflict-levels --strict",
+        conflicts=(NO_LEASE,),
     ),
     "failover": Mode(
         "failover",
@@ -247,13 +249,14 @@ MODES = {
             "--fault": [None, ("pause-leader", "crash-site:eu-west-1")],
             "--limit": [None, "unavailable_ms=100"],
         },
-        rejects=f"{SWEEPS} --no-sweeps --nemesis --precision",
+        rejects=f"{SWEEPS} --no-sweeps --nemesis --precision --process",
+        conflicts=(NO_LEASE,),
     ),
     "study": Mode(
         "study",
         STUDY | {"--kind": [None], "--vary": ["retry_ms=400,800", "jitter=none,lognormal:0.2"]},
         rejects=f"{SWEEPS} --no-sweeps",
-        conflicts=("--shard --precision",),
+        conflicts=("--shard --precision", NO_LEASE),
     ),
     "study-failover": Mode(
         "study",
@@ -263,8 +266,10 @@ MODES = {
             "--duration": ["2"],
             "--fault": [None, "pause-leader"],
             "--vary": ["at=0.4,0.6", ("at=0.5", "fault=crash-leader;disk-stall-leader")],
+            "--limit": [None, "unavailable_ms=100"],
         },
         rejects=f"{SWEEPS} --no-sweeps --nemesis --precision --process",
+        conflicts=(NO_LEASE,),
     ),
     "study-elections": Mode(
         "study",
@@ -276,7 +281,7 @@ MODES = {
         },
         rejects=f"{SWEEPS} --no-sweeps --nemesis scenario --client-sites --leader --workload --clients --rate "
         "--conflict --read-percent --reads --size --duration --warmup --jitter --profile --local-rtt "
-        "--client-timeout --fault --precision --process --route --method",
+        "--client-timeout --fault --precision --process --route --method --read-by",
     ),
     "elections": Mode(
         "elections",
@@ -388,6 +393,7 @@ MODES = {
             "--limit": [None, "unavailable_ms=100"],
         },
         rejects=f"{SWEEPS} --nemesis --precision",
+        conflicts=(NO_LEASE,),
     ),
     "list": Mode("list"),
     "completion": Mode("completion"),
