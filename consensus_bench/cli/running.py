@@ -67,7 +67,7 @@ def run_command(kind: str | None, scenario: ScenarioLike, flags: dict[str, Any],
     overrides = given_flags(flags)
     with resumable(quiet or as_json, has_report=True) as progress:
         result = run_experiment(kind, scenario, overrides, progress, None if quiet else print_error, report=True)
-    return print_result(result, kind_at(result.folder).print_summary, as_json, quiet)
+    return _print_result(result, kind_at(result.folder).print_summary, as_json, quiet)
 
 
 def run_benchmark(
@@ -84,17 +84,17 @@ def run_benchmark(
     with resumable(quiet or as_json, has_report=True) as progress:
         result = with_limits(run(progress), limits)
         result = msgspec.structs.replace(result, report=write_report(result.folder))
-    return print_result(result, print_summary, as_json, quiet)
+    return _print_result(result, print_summary, as_json, quiet)
 
 
 def report_result(
     result: BenchmarkResult, print_summary: Callable[[Path, Console], None], as_json: bool, quiet: bool
 ) -> int:
     """Write the report of a benchmark, print its outcome and return the exit status."""
-    return print_result(msgspec.structs.replace(result, report=result.write_report()), print_summary, as_json, quiet)
+    return _print_result(msgspec.structs.replace(result, report=result.write_report()), print_summary, as_json, quiet)
 
 
-def print_result(
+def _print_result(
     result: BenchmarkResult, print_summary: Callable[[Path, Console], None], as_json: bool, quiet: bool
 ) -> int:
     """Print the outcome of a benchmark and return the exit status."""

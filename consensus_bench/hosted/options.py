@@ -18,7 +18,7 @@ _BY_FEATURE: Final[dict[str, dict[str, Option]]] = {
 }
 
 
-class HostedOptions(Options, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class _HostedOptions(Options, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The options of every hosted protocol."""
 
     declared: ClassVar[dict[str, Option]] = {}
@@ -41,18 +41,18 @@ class HostedOptions(Options, frozen=True, kw_only=True, forbid_unknown_fields=Tr
                 raise ConfigError(f"{name} = {value}: must be at least {option.minimum}")
 
 
-def options_type(description: Description) -> type[HostedOptions]:
+def options_type(description: Description) -> type[_HostedOptions]:
     """Create the options class of a host. Raises ``msgspec.ValidationError`` for an invalid default."""
     declared = {name: each for feature in description.features for name, each in _BY_FEATURE.get(feature, {}).items()}
-    common: dict[str, Any] = {field.name: field.type for field in msgspec.structs.fields(HostedOptions)}
+    common: dict[str, Any] = {field.name: field.type for field in msgspec.structs.fields(_HostedOptions)}
     common |= {name: Literal["log", "index"] if name == "reads" else type(o.default) for name, o in declared.items()}
     for name, option in description.options.items():
-        if name not in common and (hasattr(HostedOptions, name) or any(name in each for each in _BY_FEATURE.values())):
+        if name not in common and (hasattr(_HostedOptions, name) or any(name in each for each in _BY_FEATURE.values())):
             raise msgspec.ValidationError(f"the option name '{name}' is reserved")
         declared[name] = Option(option.default, option.about or declared.get(name, option).about, option.minimum)
     kinds = {name: common.get(name, type(option.default)) for name, option in declared.items()}
     fields = [(name, kind, msgspec.convert(declared[name].default, kind)) for name, kind in kinds.items()]
     created: Any = msgspec.defstruct(
-        "DeclaredOptions", fields, bases=(HostedOptions,), namespace={"declared": declared}, kw_only=True
+        "DeclaredOptions", fields, bases=(_HostedOptions,), namespace={"declared": declared}, kw_only=True
     )
     return created  # type: ignore[no-any-return]

@@ -9,7 +9,7 @@ from consensus_bench.contract import Command
 from consensus_bench.simulation.calls import CLIENT, Call, Sent
 from consensus_bench.simulation.contents import commands_in
 
-PROCESSING: Final = "disk and CPU"
+_PROCESSING: Final = "disk and CPU"
 
 
 class Part(NamedTuple):
@@ -60,8 +60,8 @@ def descendants(calls: Iterable[Call], roots: Iterable[Call]) -> set[Call]:
 def flight(sent: Sent) -> list[Part]:
     """Return the parts from the call that sends a message to its arrival."""
     if sent.source == sent.to:
-        return [Part(sent.arrive_ns, PROCESSING, sent.source)]
-    before = "client retry" if sent.source == CLIENT else PROCESSING
+        return [Part(sent.arrive_ns, _PROCESSING, sent.source)]
+    before = "client retry" if sent.source == CLIENT else _PROCESSING
     return [Part(sent.leave_ns, before, sent.source), Part(sent.arrive_ns, sent.kind, message=sent)]
 
 

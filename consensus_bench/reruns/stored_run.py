@@ -26,7 +26,7 @@ _NEVER_NS: Final = 1 << 62
 _COMPARED: Final = ["client", "sequence", "due_ns", "answered_ns"]
 
 
-class NotReproduced(ConfigError):
+class _NotReproduced(ConfigError):
     """A rerun differs from the stored run, or is impossible."""
 
 
@@ -68,9 +68,9 @@ class Subject(msgspec.Struct, frozen=True):
                 gc.enable()
         return world
 
-    def differs(self, how: str) -> NotReproduced:
+    def differs(self, how: str) -> _NotReproduced:
         """Return the error for a rerun that departs from the stored run."""
-        return NotReproduced(
+        return _NotReproduced(
             f"the rerun of {self.run.protocol} with seed {self.run.seed} does not reproduce the stored run ({how}); "
             "the code or an input file has changed, so repeat the comparison"
         )
@@ -85,7 +85,7 @@ class StoredRun:
     def __init__(self, folder: Path, is_own: bool = False) -> None:
         self.results = load(folder)
         if "live" in self.results.manifest:
-            raise NotReproduced(f"{folder}: {LIVE}")
+            raise _NotReproduced(f"{folder}: {LIVE}")
         if not len(self.results.operations):
             raise ConfigError(f"{folder}: has no operations to show; operations.parquet is missing or empty")
         file = folder / SCENARIO_FILE
@@ -103,10 +103,10 @@ class StoredRun:
         for run in plan(self.setup, [seed]):
             if (run.purpose, run.protocol) == ("main", protocol):
                 return self.subject(run)
-        raise NotReproduced(f"{self.results.folder}: {SCENARIO_FILE} does not list {protocol}")
+        raise _NotReproduced(f"{self.results.folder}: {SCENARIO_FILE} does not list {protocol}")
 
     def record(self, subject: Subject, since_ns: int, until_ns: int) -> RecordedWorld:
-        """Record a window. Raises ``NotReproduced`` unless all responses up to its end come at the stored times."""
+        """Record a window. Raises ``_NotReproduced`` unless all responses up to its end come at the stored times."""
         world, table = subject.record(since_ns, until_ns), self.results.operations
         stored: Frame = table[(table["protocol"] == subject.run.protocol) & (table["seed"] == subject.run.seed)]
         until_ns = min(until_ns, int(stored["answered_ns"].fillna(0).max()))

@@ -13,7 +13,7 @@ from consensus_bench.reruns.panels import PanelBuilder
 from consensus_bench.reruns.stored_run import Subject
 from consensus_bench.simulation.calls import Call, RecordedWorld, Sent
 
-MAX_CALLS: Final = 2000
+_MAX_CALLS: Final = 2000
 """The number of handler calls up to which a window stays legible, and its page small."""
 
 
@@ -34,8 +34,8 @@ def window_scene(window: Window) -> Scene:
     """Show every call and message. Raises ``ConfigError`` if there are none or too many."""
     subject, world, start_ns, end_ns = window
     calls, protocol = window.calls(), subject.run.protocol
-    if not 0 < len(calls) <= MAX_CALLS:
-        remedy = f"at most {MAX_CALLS:,} can be drawn; shorten it or use --format perfetto" if calls else "lengthen it"
+    if not 0 < len(calls) <= _MAX_CALLS:
+        remedy = f"at most {_MAX_CALLS:,} can be drawn; shorten it or use --format perfetto" if calls else "lengthen it"
         raise ConfigError(f"--between: {protocol} has {len(calls):,} events in this window; {remedy}")
     messages = [sent for sent in world.messages if sent.arrive_ns >= start_ns and sent.leave_ns <= end_ns]
     responses = [sent for sent in messages if sent.is_response and sent.arrive_ns <= end_ns]

@@ -11,19 +11,19 @@ from consensus_bench.checking.explorer.nodes import Choice
 from consensus_bench.checking.explorer.properties import PROPERTIES
 from consensus_bench.checking.harness.trace import Trace
 
-MAX_STATES = 300_000
+_MAX_STATES = 300_000
 
 _State: TypeAlias = tuple[tuple[int, ...], int]
 
 
 def witness(campaign: Campaign, report: Report) -> Trace | None:
-    """Search breadth-first for the last property that ``report`` has reached. Returns None after ``MAX_STATES``."""
+    """Search breadth-first for the last property that ``report`` has reached. Returns None after ``_MAX_STATES``."""
     search, fact = campaign.search(), PROPERTIES[report.reached[-1]].fact
     search.nodes.lagging = report.lagging_disks
     nodes, environment = search.begin()
     paths: dict[_State, tuple[Choice, ...]] = {(tuple(nodes), environment): ()}
     queue = deque(paths)
-    while queue and len(paths) < MAX_STATES:
+    while queue and len(paths) < _MAX_STATES:
         state = queue.popleft()
         for move, after in search.steps(*state):
             me, path = move.choice.replica, (*paths[state], move.choice)

@@ -49,7 +49,7 @@ from consensus_bench.experiments.upgrades.releases import (
 
 VERSION: Final = 2
 """Version 1 records only the options that were set, so its meaning depends on the release that wrote it."""
-CYCLE_VERSION: Final = 3
+_CYCLE_VERSION: Final = 3
 """Version 3 adds ``cycle``. Only livelocks are written in it, so that earlier releases can read all other traces."""
 MAX_BYTES: Final = 256_000_000
 MAX_REPLICAS: Final = 1000
@@ -234,7 +234,7 @@ class Trace(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     def with_cycle(self, first: int, last: int, changed: str) -> Trace:
         """Return this trace as a livelock."""
         cycle = Cycle(first=first, last=last, changed=changed)
-        return msgspec.structs.replace(self, version=CYCLE_VERSION, cycle=cycle)
+        return msgspec.structs.replace(self, version=_CYCLE_VERSION, cycle=cycle)
 
     def with_defaults_of(self, release: str, protocol: type[Replica]) -> Trace:
         """Return this version 1 trace with the defaults of ``release`` made explicit where they have since changed."""
@@ -284,8 +284,8 @@ def read_trace(path: Path) -> Trace:
     try:
         check_nesting(path, data := msgspec.json.decode(text))
         version = data.get("version", 1) if isinstance(data, dict) else VERSION
-        if version not in range(1, CYCLE_VERSION + 1):
-            raise ConfigError(f"{path}: not a trace of a supported version (1 to {CYCLE_VERSION}): {version=}")
+        if version not in range(1, _CYCLE_VERSION + 1):
+            raise ConfigError(f"{path}: not a trace of a supported version (1 to {_CYCLE_VERSION}): {version=}")
         trace = _from_version_1(data) if version == 1 else msgspec.convert(data, Trace)
     except msgspec.DecodeError as error:
         raise ConfigError(f"{path}: not a trace: {error}") from error

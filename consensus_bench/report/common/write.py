@@ -16,7 +16,7 @@ from consensus_bench.report.common.markdown import page_markdown
 from consensus_bench.report.common.page import Section, page_html
 
 
-class FinishedRun(Protocol):
+class _FinishedRun(Protocol):
     """A run folder and its parsed manifest."""
 
     folder: Path
@@ -24,7 +24,7 @@ class FinishedRun(Protocol):
 
 
 def write_run_report(
-    run: FinishedRun, title: str, parts: list[Section], draw: Callable[[Path], dict[str, str]] = lambda _stage: {}
+    run: _FinishedRun, title: str, parts: list[Section], draw: Callable[[Path], dict[str, str]] = lambda _stage: {}
 ) -> Path:
     """Write a report that opens with the run's limits, and return the path of its HTML file.
 

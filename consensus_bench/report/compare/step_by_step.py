@@ -11,7 +11,7 @@ from consensus_bench.report.player.figure import operations_figure
 from consensus_bench.report.player.page import player, player_script
 from consensus_bench.report.player.stored import LIVE, read_scenes
 
-FIGURE = "critical_path"
+_FIGURE = "critical_path"
 
 
 def step_by_step(run: Run) -> Section:
@@ -25,7 +25,7 @@ def step_by_step(run: Run) -> Section:
         section.text += stored.notes
         if stored.scenes:
             section.player, section.script = player(stored.scenes), player_script()
-            section.stills = [(FIGURE, "The messages of one operation, and its critical path.")]
+            section.stills = [(_FIGURE, "The messages of one operation, and its critical path.")]
             section.notes.append(
                 "The critical path is the chain of messages and waits that ends in the response. Its parts add up to "
                 "the latency. The command 'consensus-bench view' shows other sites, percentiles and time windows."
@@ -39,5 +39,5 @@ def draw_critical_path(run: Run, folder: Path) -> dict[str, str]:
     for scene in stored.scenes if stored else ():
         if scene.compact:
             with drawing():
-                return {FIGURE: save(operations_figure(scene), folder, FIGURE)}
+                return {_FIGURE: save(operations_figure(scene), folder, _FIGURE)}
     return {}

@@ -11,7 +11,7 @@ import msgspec
 
 LEADER: Final = "leader"
 DOWN: Final = "down"
-TONES: Final = 6
+_TONES: Final = 6
 """The number of colours, which count from 1. Tone 0 is grey."""
 
 Mark: TypeAlias = Literal["", "request", "timer", "crash", "elected", "commit", "answer", "conflict"]
@@ -145,4 +145,4 @@ class Scene(_Record):
 
 def tone_of(number: int) -> int:
     """Return the tone of the command or protocol at index ``number``."""
-    return number % TONES + 1
+    return number % _TONES + 1

@@ -11,7 +11,7 @@ from consensus_bench.contract.output import writing
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.report.player.scene import Scene
 
-SCENES_FILE: Final = "scenes.json"
+_SCENES_FILE: Final = "scenes.json"
 LIVE: Final = "a live run cannot be repeated step by step; view its folder simulated/ instead"
 _FORMAT: Final = 1
 
@@ -34,13 +34,13 @@ def _identity(folder: Path) -> str:
 def save_scenes(folder: Path, scenes: StoredScenes) -> None:
     """Write ``scenes.json``."""
     with writing(folder) as stage:
-        (stage / SCENES_FILE).write_bytes(msgspec.json.encode(msgspec.structs.replace(scenes, run=_identity(folder))))
+        (stage / _SCENES_FILE).write_bytes(msgspec.json.encode(msgspec.structs.replace(scenes, run=_identity(folder))))
 
 
 def read_scenes(folder: Path) -> StoredScenes | None:
     """Read ``scenes.json``, or return None if it is missing, damaged or left over from other results."""
     try:
-        found = msgspec.json.decode((folder / SCENES_FILE).read_bytes(), type=StoredScenes)
+        found = msgspec.json.decode((folder / _SCENES_FILE).read_bytes(), type=StoredScenes)
     except (OSError, ValueError, RecursionError, msgspec.MsgspecError):
         return None
     return found if (found.format, found.run) == (_FORMAT, _identity(folder)) else None

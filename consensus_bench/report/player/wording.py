@@ -9,7 +9,7 @@ from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.player.scene import LEADER, State
 
 NO_VOTE: Final = "no vote"
-NO_LEADER: Final = "no leader"
+_NO_LEADER: Final = "no leader"
 _MAX_LISTED: Final = 3
 _VOTES: Final = {"preaccepted": "pre-accepts", "accepted": "accepts"}
 
@@ -17,7 +17,7 @@ _VOTES: Final = {"preaccepted": "pre-accepts", "accepted": "accepts"}
 def role_of(me: int, leader: int | None, lanes: Sequence[str], has_leaders: bool) -> str:
     """Name the role of replica ``me``, which follows ``leader``."""
     if leader is None:
-        return NO_LEADER if has_leaders else ""
+        return _NO_LEADER if has_leaders else ""
     return LEADER if leader == me else f"follows {lanes[leader]}"
 
 
