@@ -34,6 +34,7 @@ FROM_START = [name for name, row in ROWS.items() if row["after"] == "0" and int(
 AFTER_PREFIX = [
     "epaxos-ExecutesTwice", "multi-paxos-RejoinsWithoutAcceptedValues",
     "multi-paxos-ProposesLowestBallotValue", "raft-CountsNewMembersOnly", "raft-CountsOlderTerms",
+    "raft-AcceptsReadIndexFromBeforeRestart",
 ]  # fmt: skip
 
 

@@ -120,6 +120,7 @@ class Search:
         tracks_history = (
             bool(bounds.damages or getattr(self.options, "snapshot_every", Snapshot in self.protocol.messages))
             or getattr(self.options, "reads", "") == "quorum"
+            or getattr(self.options, "follower_reads", False)
             or any(event.kind == "crash" and event.argument is not None for event in events)
         )
         return Handlers(self.protocol, self.options, bounds, self.cluster, commands, last_round, tracks_history)
