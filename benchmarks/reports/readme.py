@@ -5,7 +5,6 @@ from __future__ import annotations
 from io import StringIO
 from math import ceil
 from pathlib import Path
-from statistics import median
 
 import pandas as pd
 from rich.console import Console
@@ -14,8 +13,7 @@ from benchmarks.reports.pages import RESULTS, ROOT, replace_block, table
 from consensus_bench.report import load
 from consensus_bench.report.common.page import print_table
 from consensus_bench.report.compare.scorecard import summary
-from consensus_bench.reproduce.figures import unit_of
-from consensus_bench.reproduce.report import Reproduction, score
+from consensus_bench.reproduce.report import Reproduction
 
 
 def _scorecard() -> str:
@@ -31,14 +29,14 @@ def _live(kind: str) -> pd.DataFrame:
 def _accuracy() -> str:
     latency = 100 * _live("latency")["deviation"].abs().max()
     downtime = 100 * _live("downtime").query("site == 'ALL' and metric == 'unavailable'")["deviation"]
-    run = Reproduction(RESULTS / "reproduce")
-    values = [each for each in run.compared if run.experiments[each.experiment].verified and not each.fitted]
-    error = median(abs(each.deviation) for each in values if unit_of(each) and each.deviation is not None)
+    real, others = Reproduction(RESULTS / "reproduce").category_tables()
     rows = [
         ("Live clusters on an emulated WAN: median latency, one client per site", f"within {ceil(latency)} %"),
         ("Live etcd: median downtime under four leader faults", f"{downtime.min():+.0f} to {downtime.max():+.0f} %"),
-        ("Published values, not fitted", f"{score(values)} within tolerance; median error {100 * error:.1f} %"),
     ]
+    published = [(f"Published for real systems: {row[0]}", *row[1:3]) for row in real.rows if row[0] != "Total"]
+    published += [row[:3] for row in others.rows if row[0] == "Other simulators"]
+    rows += [(name, f"{within} within tolerance; median {error}") for name, within, error in published]
     return table(["Reference", "Deviation of the simulation"], rows, 2)
 
 
