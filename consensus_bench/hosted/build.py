@@ -46,7 +46,12 @@ class Recipe(NamedTuple):
     @property
     def tool(self) -> str:
         """The name of the build tool."""
-        return "go" if (SOURCES / self.host / "go.mod").exists() else "cargo"
+        return "go" if manifest_of(self.host) == "go.mod" else "cargo"
+
+
+def manifest_of(host: str) -> str:
+    """Return the name of the file that declares the package of ``host``, and that of its library."""
+    return "go.mod" if (SOURCES / host / "go.mod").exists() else "Cargo.toml"
 
 
 def find_tool(name: str) -> str | None:
@@ -57,21 +62,24 @@ def find_tool(name: str) -> str | None:
 def built(recipe: Recipe) -> tuple[Path, str]:
     """Return the host's program and its library's version. Builds the host unless the cache has it."""
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache").absolute() / "consensus-bench" / "hosts"
-    folder = cache / f"{recipe.host}-{_digest(recipe)}"
+    try:
+        folder = cache / f"{recipe.host}-{_digest(recipe)}"
+    except OSError as error:
+        raise ConfigError(f"lib-{recipe.host}: cannot read {error.filename}: {error.strerror}") from error
     program, version = folder / "host", folder / "version"
-    if not (program.exists() and version.exists()):
-        if (tool := find_tool(recipe.tool)) is None:
-            raise ConfigError(f"lib-{recipe.host} is built on first use: install {_TOOLS[recipe.tool][1]}")
-        try:
+    try:
+        if not (program.exists() and version.exists()):
+            if (tool := find_tool(recipe.tool)) is None:
+                raise ConfigError(f"lib-{recipe.host} is built on first use: install {_TOOLS[recipe.tool][1]}")
             folder.mkdir(parents=True, exist_ok=True)
             with _locked(FileLock(folder / "lock"), recipe.host):
                 if not (program.exists() and version.exists()):
                     _build(recipe, tool, folder)
-        except OSError as error:
-            raise ConfigError(
-                f"lib-{recipe.host}: cannot be built in {cache}: {error.strerror}; XDG_CACHE_HOME selects the cache"
-            ) from error
-    return program, version.read_text(encoding="utf-8")
+        return program, version.read_text(encoding="utf-8")
+    except OSError as error:
+        raise ConfigError(
+            f"lib-{recipe.host}: cannot be built in {cache}: {error.strerror}; XDG_CACHE_HOME selects the cache"
+        ) from error
 
 
 def _locked(lock: FileLock, host: str) -> AbstractContextManager[object]:

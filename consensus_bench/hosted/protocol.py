@@ -17,7 +17,7 @@ from consensus_bench.contract import ConfigError, HandOver, Message, Snapshot, u
 from consensus_bench.contract.errors import HostError
 from consensus_bench.contract.replica import Implementation
 from consensus_bench.contract.values import handler_name
-from consensus_bench.hosted.build import SOURCES, Recipe, built
+from consensus_bench.hosted.build import SOURCES, Recipe, built, manifest_of
 from consensus_bench.hosted.conformance import check_conformance
 from consensus_bench.hosted.options import options_type
 from consensus_bench.hosted.process import Process
@@ -83,8 +83,19 @@ def _hash(program: Path, _stamp: object) -> str:
 
 def find_hosted(spec: str) -> type[Hosted]:
     """Resolve ``exec:PATH``, ``lib-NAME``, ``lib-NAME@VERSION`` or ``lib-NAME@FOLDER``. Nothing is built yet."""
+    try:
+        return _find(spec)
+    except OSError as error:
+        raise ConfigError(f"protocol '{spec}': the path cannot be read: {error.strerror}") from error
+
+
+def _path(text: str) -> Path:
+    return Path(os.path.expanduser(text)).absolute()  # noqa: PTH111 - pathlib raises for the ~ of an unknown user
+
+
+def _find(spec: str) -> type[Hosted]:
     if spec.startswith("exec:"):
-        program = Path(spec.removeprefix("exec:")).expanduser().absolute()
+        program = _path(spec.removeprefix("exec:"))
         if pinned := user_code.pinned_program(spec):
             return _users(spec, program, pinned)
         if not program.is_file():
@@ -92,12 +103,12 @@ def find_hosted(spec: str) -> type[Hosted]:
         if not os.access(program, os.R_OK if program.suffix == ".py" else os.R_OK | os.X_OK):
             raise ConfigError(f"protocol '{spec}': the file must be readable and executable: use chmod +rx")
         return _users(spec, program, _digest(program))
-    _, at, wanted = spec.partition("@")
+    name, at, wanted = spec.partition("@")
     if not at or _VERSION.fullmatch(wanted):
         return _shipped(spec, None)
-    checkout = Path(wanted).expanduser().absolute()
-    if not (wanted and any((checkout / name).is_file() for name in ("go.mod", "Cargo.toml"))):
-        raise ConfigError(f"protocol '{spec}': expected a version such as 1.2.3, or a folder with go.mod or Cargo.toml")
+    checkout, manifest = _path(wanted), manifest_of(name.removeprefix("lib-"))
+    if not (wanted and (checkout / manifest).is_file()):
+        raise ConfigError(f"protocol '{spec}': expected a version such as 1.2.3, or a folder with {manifest}")
     return _shipped(spec, checkout)
 
 

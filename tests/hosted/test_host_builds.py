@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.config import catalogue
 from consensus_bench.hosted import build
 from consensus_bench.hosted.build import SOURCES, Recipe, built
@@ -63,6 +64,28 @@ def test_an_unusable_cache_is_reported(calls, tmp_path):
     (tmp_path / "cache").touch()
     with pytest.raises(ConfigError, match="XDG_CACHE_HOME"):
         built(RECIPE)
+
+
+def test_a_cache_that_cannot_be_searched_is_reported(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / ("x" * 300)))  # unlike permissions, this stops root too
+    with pytest.raises(ConfigError, match="XDG_CACHE_HOME"):
+        built(RECIPE)
+
+
+def test_an_unreadable_checkout_is_reported(tmp_path):
+    with pytest.raises(ConfigError, match=r"cannot read .*removed"):
+        built(RECIPE._replace(checkout=tmp_path / "removed"))
+
+
+@pytest.mark.parametrize(
+    ("name", "has", "needs"), [("lib-etcd-raft", "Cargo.toml", "go.mod"), ("lib-raft-rs", "go.mod", "Cargo.toml")]
+)
+def test_a_checkout_must_be_in_the_language_of_its_host(tmp_path, name, has, needs):
+    (tmp_path / has).touch()
+    with pytest.raises(ConfigError, match=f"a folder with {needs}"):
+        find_protocol(f"{name}@{tmp_path}")
+    (tmp_path / needs).touch()
+    assert find_protocol(f"{name}@{tmp_path}").name == name
 
 
 def test_only_running_a_library_needs_its_toolchain(tmp_path, monkeypatch):

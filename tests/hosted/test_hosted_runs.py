@@ -134,7 +134,11 @@ def test_failover_spreads_its_faults_over_an_election_timeout():
         ("soak lib-etcd-raft --set max_inflight=0", "at least 1"),
         ("soak lib-etcd-raft@", "expected a version"),
         ("soak lib-etcd-raft@missing", "expected a version"),
+        ("soak lib-etcd-raft@~no-such-user/raft", "expected a version"),
+        pytest.param(f"soak lib-etcd-raft@{'x' * 300}", "cannot be read", id="unreadable checkout"),
         ("soak exec:missing", "no file"),
+        ("soak exec:~no-such-user/host", "no file"),
+        pytest.param(f"soak exec:{'x' * 300}", "cannot be read", id="unreadable program"),
         (f"soak exec:{shlex.quote(str(ROOT / 'LICENSE'))}", "executable"),
     ],
 )
