@@ -14,7 +14,7 @@ import msgspec
 from consensus_bench.api.uncompiled import call_uncompiled
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.output import check_output, writing
-from consensus_bench.contract.registry import protocol_names
+from consensus_bench.contract.registry import is_hosted, protocol_names
 from consensus_bench.experiments.config.flag_values import check_choice, names
 from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.report.common.style import displayable
@@ -117,7 +117,8 @@ def _single_scene(source: str | Path | Trace | type[Replica], has_options: bool)
     from consensus_bench.checking.report.trace_views import lesson_scene, replayed_scene
 
     is_file = isinstance(source, str | Path) and Path(source).exists()
-    if isinstance(source, str | Path) and not (is_file or source in protocol_names() or ":" in str(source)):
+    is_protocol = source in protocol_names() or ":" in str(source) or is_hosted(str(source))
+    if isinstance(source, str | Path) and not (is_file or is_protocol):
         raise ConfigError(f"{source}: there is no such trace, run folder or protocol")
     if has_options:
         raise ConfigError("only --out applies to a trace or a protocol; the other options select from a run folder")

@@ -213,6 +213,13 @@ def test_the_guides_host_passes_a_soak(tmp_path):
 
 
 @pytest.mark.slow
+def test_a_hosts_name_stays_text_in_a_soaks_summary(edited, tmp_path):
+    spec = edited('"example-raft"', '"a`<b>\\n# c"')
+    consensus_bench.soak(spec, runs=1, replicas=3, jobs=1, out=tmp_path / "out")
+    assert "Library: a\\`&lt;b> # c " in (tmp_path / "out/summary.md").read_text(encoding="utf-8")
+
+
+@pytest.mark.slow
 def test_the_soak_finds_an_acknowledgement_before_the_fsync_and_its_trace_replays(edited, tmp_path):
     spec = edited("synced=True", "synced=False")
     result = consensus_bench.soak(spec, runs=2, replicas=3, shrink=1, jobs=1, out=tmp_path / "out")

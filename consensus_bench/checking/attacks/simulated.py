@@ -72,6 +72,8 @@ class Simulated(msgspec.Struct, frozen=True, kw_only=True):
                 "protocols": [f"attacked={protocol}"],
                 "sites": list(self.sites),
                 "leader": self.leader,
+                # A new leader then answers the pending writes of a deposed leader's clients, which go on reading there.
+                "route": "direct",
                 "workload": {**LOAD, **workload},
                 "duration": self.duration_s,
                 "client_timeout_ms": 2_000.0,

@@ -37,6 +37,7 @@ from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.provenance import code_state
 from consensus_bench.experiments.runs.run_folder import SOAK_FILES, Done, Interrupted, run_in_folder
 from consensus_bench.experiments.runs.runner import Progress, execute, load_results, silent
+from consensus_bench.report.common.markdown import escaped
 from consensus_bench.simulation.faults.parsing import fault_line
 
 DEFAULT_RUNS: Final = 200
@@ -187,7 +188,7 @@ def run_soak(soak: Soak, out: Path | None = None, jobs: int = 0, progress: Progr
         }
         write_pairs(parts.folder, pairs)
         write_runs(parts.folder, soak.protocol, verdicts)
-        hosted = (f"Library: `{host['library']} {host['version']}`." for host in code.get("hosts", {}).values())
+        hosted = (escaped(f"Library: {host['library']} {host['version']}.") for host in code.get("hosts", {}).values())
         write_summary(parts.folder, soak.command(), " ".join([summary_sentence(summary), *hosted]), summary, failures)
         manifest = {
             "kind": "soak",
