@@ -123,9 +123,17 @@ def _table(folder: Path) -> Frame:
         if "recovered90_ms" in frame and not frame["recovered90_ms"].equals(frame["recovered_ms"]):
             frame = frame.drop(columns="recovered_ms")  # the first release defined it differently: not comparable
         frame = frame.fillna({"recovered_ms": math.inf})  # never recovered
+    if "profile" in keys:
+        frame = frame.assign(profile=_without_versions(frame["profile"].tolist()))
     names = [name for name in measures if name in frame]
     table = frame.astype({"seed": int}).groupby([*keys, "seed"], sort=False, observed=True)[names].max()
     return pd.concat([table, *_scorecard(folder)], axis=1)
+
+
+def _without_versions(profiles: list[str]) -> list[str]:
+    """Rename ``NAME@1`` to ``NAME``, as an earlier release's study calls it, unless both are among ``profiles``."""
+    present = set(profiles)
+    return [name if (plain := name.removesuffix("@1")) in present else plain for name in profiles]
 
 
 def _scorecard(folder: Path) -> Iterator[Frame]:

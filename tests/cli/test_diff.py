@@ -97,6 +97,20 @@ def test_noise_in_many_metrics_is_not_a_regression(tmp_path: Path) -> None:
     assert (totals(output)["worse"], totals(output)["threshold"]) == (1, 1)
 
 
+@pytest.mark.parametrize(
+    ("earlier", "later"),
+    [
+        (["m5-large", "zero"], ["m5-large@1", "zero"]),
+        (["m5-large", "m5-large@1"], ["m5-large", "m5-large@1"]),
+    ],
+)
+def test_a_study_of_profiles_pairs_with_its_rerun(tmp_path: Path, earlier: list[str], later: list[str]) -> None:
+    common = {"protocol": "raft", "seed": 1, "site": "ALL", "metric": "execute", "mean_ms": [100.0, 50.0]}
+    folders = [study(tmp_path / name, {"profile": each} | common) for name, each in (("a", earlier), ("b", later))]
+    status, output = diff(*folders)
+    assert (status, totals(output)["compared"], totals(output)["changed"]) == (0, 2, 0)
+
+
 def test_failover_is_compared_at_the_worst_site(tmp_path: Path) -> None:
     """Downtime at one site grows from 3 s to 7 s, and half of the trials never recover."""
     seeds = [seed for seed in range(1, 21) for _ in range(2)]

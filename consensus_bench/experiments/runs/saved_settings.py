@@ -13,7 +13,7 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.toml import load_toml
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.upgrades.manifests import upgrade_manifest
-from consensus_bench.experiments.upgrades.releases import FIRST, FORMER_DEFAULTS, default_values
+from consensus_bench.experiments.upgrades.releases import BEFORE_ADDED_OPTIONS, FIRST, FORMER_DEFAULTS, default_values
 
 
 def differences(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:
@@ -41,8 +41,8 @@ def _settings(folder: Path) -> dict[str, Any]:
 def _options(folder: Path, manifest: Mapping[str, Any], release: str) -> dict[str, dict[str, Any]]:
     """The options of each protocol, by label. No user code is imported.
 
-    If the early ``release`` that wrote the folder lacked an option, the option gets the value that reproduces the
-    behaviour of that release.
+    If the release that wrote the folder lacked an option, the option gets the value that reproduces the behaviour of
+    that release.
     """
     scenario, kind = manifest["scenario"], manifest.get("kind")
     protocols, given = scenario.get("protocols", Scenario().protocols), scenario.get("options", {})
@@ -51,8 +51,13 @@ def _options(folder: Path, manifest: Mapping[str, Any], release: str) -> dict[st
         protocols, recorded, given = [scenario["protocol"]], {scenario["protocol"]: given}, {}
     elif kind == "study" and (folder / "scenario.toml").exists():
         recorded = load_toml(folder / "scenario.toml", "a scenario in TOML").get("defaults", {})
+    unrecorded = {} if kind == "elections" else BEFORE_ADDED_OPTIONS  # an election records only the given options
     implied = {
-        label or spec: {**default_values(find_protocol(spec)), **FORMER_DEFAULTS.get(release, {}).get(spec, {})}
+        label or spec: {
+            **default_values(find_protocol(spec)),
+            **unrecorded.get(spec, {}),
+            **FORMER_DEFAULTS.get(release, {}).get(spec, {}),
+        }
         for label, spec in map(split_entry, protocols)
         if spec in protocol_names()
     }

@@ -165,6 +165,16 @@ def test_a_nemesis_that_a_release_did_not_save_is_restored(command, scenario, tm
         check_folder_matches(faulty, Scenario().identity())
 
 
+def test_an_option_that_a_release_did_not_record_was_off(tmp_path):
+    scenario = Scenario(protocols=("raft-etcd",)).identity()
+    for name, recorded in {"earlier": {}, "off": {"follower_reads": False}, "on": {"follower_reads": True}}.items():
+        (tmp_path / name).mkdir()
+        options = {"raft-etcd": {"reads": "index", **recorded}}
+        write_manifest(tmp_path / name, {"code": {"version": "0.2.0"}, "scenario": scenario, "options": options})
+    assert differences(tmp_path / "earlier", tmp_path / "off") == {}
+    assert differences(tmp_path / "earlier", tmp_path / "on") == {"options.raft-etcd.follower_reads": (False, True)}
+
+
 def test_a_nemesis_that_the_user_deleted_stays_deleted(tmp_path):
     folder = released_folder(tmp_path / "run", "consensus-bench compare --nemesis crash", nemesis={"kinds": ["crash"]})
     assert load_scenario(folder / "scenario.toml").nemesis is None
