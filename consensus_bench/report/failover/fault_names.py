@@ -66,7 +66,8 @@ def _on_replicas(fault: k.Fault, sites: Sequence[str]) -> str:
             return f"{_describe(selector)} {'fails with its' if one else 'fail with their'} clients"
         case k.Crash():
             lost = " and loses its disk" if fault.disk == "lose" else ""
-            return f"{target} crashes{lost}" + (", with the clients at its site" if fault.clients else "")
+            closed = " and its connections close" if fault.connections == "close" else ""
+            return f"{target} crashes{lost}{closed}" + (", with the clients at its site" if fault.clients else "")
         case k.TornCrash():
             return f"{target} crashes during a write"
         case k.Pause():
