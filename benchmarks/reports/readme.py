@@ -18,7 +18,7 @@ from consensus_bench.reproduce.report import Reproduction
 
 def _scorecard() -> str:
     text = StringIO()
-    print_table(summary(load(RESULTS / "reference")).headline[0], Console(file=text))
+    print_table(summary(load(RESULTS / "reference")).headline[0], Console(file=text, soft_wrap=True))
     return "\n".join(["```", *map(str.rstrip, text.getvalue().rstrip().splitlines()), "```"])
 
 
@@ -36,7 +36,7 @@ def _accuracy() -> str:
     ]
     published = [(f"Published for real systems: {row[0]}", *row[1:3]) for row in real.rows if row[0] != "Total"]
     published += [row[:3] for row in others.rows if row[0] == "Other simulators"]
-    rows += [(name, f"{within} within tolerance; median {error}") for name, within, error in published]
+    rows += [(name, f"{within} within tolerance; median error {error}") for name, within, error in published]
     return table(["Reference", "Deviation of the simulation"], rows, 2)
 
 
