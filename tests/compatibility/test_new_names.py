@@ -12,8 +12,6 @@ ROOT = HERE.parents[1]
 SOURCES = ("consensus_bench", "protocols")
 USERS = (*SOURCES, "benchmarks", "docs", "tests")
 TEXT = (".py", ".md", ".j2", ".toml", ".ipynb")
-PENDING = {"consensus_bench/verification/graph_order.py: is_vector"}
-"""Names that still lack their underscore. This set may only shrink."""
 
 
 def released_names():
@@ -54,4 +52,4 @@ def test_new_module_local_names_start_with_an_underscore():
     files += [path for folder in USERS for path in (ROOT / folder).rglob("*") if path.suffix in TEXT]
     texts = {path.relative_to(ROOT): path.read_text(encoding="utf-8") for path in files}
     del texts[Path(__file__).relative_to(ROOT)]  # its mention of a name is not a use
-    assert set(local_names(texts, released_names())) == PENDING
+    assert set(local_names(texts, released_names())) == set()
