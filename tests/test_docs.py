@@ -29,7 +29,10 @@ COMMAND = re.compile(
 )
 
 
-PLACEHOLDERS = ("Class", "ClassName", "NAME__data", "Type", "Unsafe", "on_", "sourceRegion", "test_file", "test_name")
+PLACEHOLDERS = (
+    "Class", "ClassName", "ElectionTicks", "NAME__data", "Type", "Unsafe", "on_", "sourceRegion", "tcp_wmem",
+    "test_file", "test_name",
+)  # fmt: skip
 """Names in docstrings that are placeholders or belong to other programs."""
 
 

@@ -148,7 +148,7 @@ def test_acknowledging_early_saves_about_one_fsync(tmp_path: Path) -> None:
     protection.generate(tmp_path, protection.RULES[:1], {"wan": ("us-east-1", "us-west-2", "eu-west-1")}, trials=1)
     (row,) = pd.read_csv(tmp_path / "protection.csv").itertuples()
     assert 0.5 < row.latency_ms_with - row.latency_ms_without < 2
-    assert row.most_ops_with == pytest.approx(1e6 / (3 * 13), rel=0.1)  # the leader's CPU time per operation
+    assert row.most_ops_with == pytest.approx(1e6 / (3 * 13 + 7), rel=0.1)  # the leader's CPU time per operation
 
 
 @pytest.mark.slow

@@ -41,17 +41,19 @@ def leader_first(deployment: dict[str, Any]) -> list[str]:
 
 
 @pytest.mark.slow
-def test_best_plan_matches_the_closed_form(tmp_path: Path) -> None:
-    args = ("--users", USERS, "--replicas", "3", "--protocols", "raft", "--json")
+@pytest.mark.parametrize("route", ["direct", "nearest"])
+def test_best_plan_matches_the_closed_form(route: str, tmp_path: Path) -> None:
+    args = ("--users", USERS, "--replicas", "3", "--protocols", "raft", "--route", route, "--json")
     found = json.loads(plan(tmp_path, *args, "--today", "eu-central-1,us-east-1,sa-east-1"))
     best = found["plans"][0]
     topology = load_topology("aws-2025").select(best["replicas"], found["plans"][0]["per_site_ms"])
-    summary = summarise(topology, best["replicas"], list(best["per_site_ms"]))
+    summary = summarise(topology, best["replicas"], list(best["per_site_ms"]), route)
     assert summary.best_leader == best["leader"]
     expected = next(each for each in summary.latencies if each.leader == best["leader"])
     assert best["mean_ms"] == pytest.approx(expected.mean_ms)
-    assert best["mean_ms"] <= 125.82  # Ohio, Virginia and São Paulo, with the leader in Virginia
-    assert found["today"]["mean_ms"] == pytest.approx(205.889, abs=0.001)  # the same with Frankfurt instead of Ohio
+    if route == "direct":
+        assert best["mean_ms"] <= 125.82  # Ohio, Virginia and São Paulo, with the leader in Virginia
+        assert found["today"]["mean_ms"] == pytest.approx(205.889, abs=0.001)  # with Frankfurt instead of Ohio
     means = [each["mean_ms"] for each in found["plans"]]
     assert means == sorted(means)
 

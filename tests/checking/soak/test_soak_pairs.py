@@ -45,7 +45,7 @@ def test_rare_pairs_are_preferred(protocol: str, monkeypatch: pytest.MonkeyPatch
         total = 0
         for first in (1, 101, 201):
             drawn = [draw(protocol, seed) for seed in range(first, first + 40)]
-            exercised = [combination(each.options[protocol], each.faults) for each in drawn]
+            exercised = [combination(each.options[protocol] | {"route": each.route}, each.faults) for each in drawn]
             total += list(count_pairs(possible_pairs(protocol, Fixed()), exercised).values()).count(0)
         scenarios._history.cache_clear()
         return total

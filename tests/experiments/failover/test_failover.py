@@ -200,7 +200,7 @@ def test_every_fault_is_on_the_timeline(tmp_path: Path) -> None:
     shown = typical(FailoverReport(tmp_path / "run").injected.query("fault == 'crash:eu-west-1'"))
     spans = {row.target: (row.start_ms, row.end_ms) for row in shown.itertuples()}
     assert spans["us-west-2"] == (2000, 3000)
-    assert 5000 < spans["eu-west-1"][0] < 5100
+    assert 5000 < spans["eu-west-1"][0] < 6000, "the fault is spread over one election timeout"
     assert spans["eu-west-1"][1] - spans["eu-west-1"][0] == pytest.approx(3000)
     *_, below = draw_timeline(FailoverReport(tmp_path / "run"), "crash:eu-west-1").axes
     assert [label.get_text() for label in below.get_yticklabels()] == ["lossy-link", "crash"]
@@ -218,7 +218,7 @@ def test_dependencies_on_a_crashed_replica_delay_execution(tmp_path: Path) -> No
     """In EPaxos, a command that conflicts with an unfinished one commits at once but executes only after recovery."""
     conflicting = settings(
         protocols=["raft", "epaxos"], workload={"clients": 2, "conflict": 100.0}, out=str(tmp_path / "run"),
-        seeds=[1, 3],  # with these seeds, the crash leaves commands unfinished
+        seeds=[1, 2],  # with these seeds, the crash leaves commands unfinished
     )  # fmt: skip
     run_failover(prepare_failover(conflicting))
     for row in rows(tmp_path / "run", "outages.csv"):

@@ -75,7 +75,7 @@ def test_the_scorecard_is_the_same_everywhere(tmp_path: Path, monkeypatch: pytes
     ]  # fmt: skip
     run = consensus_bench.load(folder)
     table = " ".join(["Raft EPaxos", *(cell.strip() for row in scorecard(run).rows for cell in row)])
-    assert terminal(folder).startswith(table)
+    assert terminal(folder).startswith(f"{scorecard(run).caption} {table}")
     for text in (repr(run), write_report(folder).read_text("utf-8"), (folder / "report.md").read_text("utf-8")):
         assert table in " ".join(re.sub(r"<[^>]*>|[|\\]|---:?", " ", text).split())
     assert len(sentences(run)) == 3

@@ -29,7 +29,7 @@ def shown(page: Path, clicks: str, fragment: str = "") -> dict[str, str]:
 def expected(replicas: list[str], leader: str) -> dict[str, str]:
     """The latencies that ``consensus-bench topology`` prints for this deployment."""
     topology = load_topology("aws-2025").select(replicas, [*USERS])
-    rows = summarise(topology, replicas, [*USERS]).latencies
+    rows = summarise(topology, replicas, [*USERS], "nearest").latencies
     return {site: f"{ms:.1f}" for row in rows if row.leader == leader for site, ms in row.per_site_ms.items()}
 
 
