@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 from base64 import b64decode, b64encode
 from pathlib import Path
 
@@ -12,6 +13,12 @@ from nbclient import NotebookClient
 
 from benchmarks.reports.compress import palette_png
 from benchmarks.reports.pages import RESULTS
+
+
+def _without_player(html: str) -> str:
+    """Keep only a player's static diagram. Viewers do not run the scripts of a notebook that was saved elsewhere."""
+    html = re.sub(r"(?s)<trace-player [^']*'[^']*'>(.*?)</trace-player><script>.*?</script>", r"\1", html)
+    return html.replace("The step-through player needs JavaScript.", "Run this cell to get the step-through player.")
 
 
 def execute(source: Path, target: Path) -> None:
@@ -25,6 +32,8 @@ def execute(source: Path, target: Path) -> None:
         for output in cell.get("outputs", ()):
             if png := output.get("data", {}).get("image/png"):
                 output["data"]["image/png"] = b64encode(palette_png(b64decode(png))).decode()
+            if html := output.get("data", {}).get("text/html"):
+                output["data"]["text/html"] = _without_player(html)
     nbformat.write(notebook, target)
 
 

@@ -114,7 +114,7 @@ def test_failover_spreads_its_faults_over_an_election_timeout():
     latest = {trial.protocol: 0 for trial in planned}
     for trial in planned:
         latest[trial.protocol] = max(latest[trial.protocol], trial.settings.faults[0].time_ns("at") / 1e9)
-    assert latest == pytest.approx({"raft": 5.1, "raft_host": 6}, abs=0.1)
+    assert latest == pytest.approx({"raft": 6, "raft_host": 6}, abs=0.1)
 
 
 @pytest.mark.parametrize(

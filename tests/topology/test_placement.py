@@ -142,7 +142,7 @@ def test_search_matches_the_topology_summary() -> None:
     candidates, users = SITES[9:25:2], ["eu-central-1", "us-east-1", "ap-south-1"]
     expected = {}
     for replicas in combinations(candidates, 3):
-        summary = summarise(AWS.select(replicas, users), replicas, users)
+        summary = summarise(AWS.select(replicas, users), replicas, users, "nearest")
         expected |= {(replicas, each.leader): each.mean_ms for each in summary.latencies if each.leader is not None}
     found = Placement(AWS, Demand(users=dict.fromkeys(users, 1.0))).search(candidates, (3,), protocols=("raft",))
     assert found.considered == len(expected) == 3 * 56
