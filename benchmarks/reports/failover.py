@@ -16,7 +16,9 @@ from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.runs.tables import write_csv
-from consensus_bench.report.common.style import drawing, look, save
+from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.style import drawing, save
 from consensus_bench.report.failover.sections import write_failover_report
 from consensus_bench.report.failover.tables import rows_of
 
@@ -195,11 +197,13 @@ def draw_timeouts(folder: Path) -> None:
 
     with drawing():
         figure, (left, right) = plt.subplots(1, 2, figsize=(10, 4.2), layout="constrained")
-        for index, (protocol, rows) in enumerate(pd.read_csv(folder / "timeouts.csv").groupby("protocol")):
+        table = pd.read_csv(folder / "timeouts.csv")
+        looks = Looks(table["protocol"])
+        for protocol, rows in table.groupby("protocol"):
             x, p50, p90 = rows["election_timeout_low_ms"], rows["outage_p50_ms"] / 1000, rows["outage_p90_ms"] / 1000
-            left.plot(x, p50, label=protocol, **look(index))
-            left.fill_between(x, p50, p90, alpha=0.15, color=look(index)["color"], lw=0)
-            right.plot(x, rows["false_elections_per_minute"], **look(index))
+            left.plot(x, p50, label=display_name(protocol), **looks.marks(protocol))
+            left.fill_between(x, p50, p90, alpha=0.15, color=looks.colour(protocol), lw=0)
+            right.plot(x, rows["false_elections_per_minute"], **looks.marks(protocol))
         for axes in (left, right):
             axes.set(xscale="log", xlabel="minimum election timeout (ms); the maximum is twice that", ylim=(0, None))
             axes.set_xticks(TIMEOUTS_MS, [f"{ms:,}" for ms in TIMEOUTS_MS])

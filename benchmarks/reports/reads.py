@@ -10,7 +10,8 @@ from benchmarks.reports.pages import RESULTS, table
 from benchmarks.reports.runs import capacities, comparison
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES
 from consensus_bench.experiments.runs.tables import write_csv
-from consensus_bench.report.common.style import drawing, look, save
+from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.style import drawing, save
 
 
 class Mode(NamedTuple):
@@ -110,7 +111,7 @@ def _draw(run: Any, modes: Sequence[Mode]) -> Any:
     for index, mode in enumerate(modes):
         reads = _operations(run, mode).query("is_read")
         medians = reads.groupby("site", observed=True)["ms"].median().reindex(DEFAULT_SITES)
-        color = look(("multi-paxos", "raft", "epaxos").index(mode.protocol))["color"]
+        color = Looks(each.protocol for each in modes).colour(mode.protocol)
         x = ticks + (index - (len(modes) - 1) / 2) * width
         bars = axes.bar(x, medians, width * 0.9, color=color, alpha=OPACITY[mode.reads], label=mode.title, linewidth=0)
         axes.bar_label(bars, fmt="%.0f", padding=2, fontsize=6.5)

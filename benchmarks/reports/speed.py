@@ -21,7 +21,9 @@ from benchmarks.cases import Case, world_of
 from benchmarks.reports.pages import RESULTS, ROOT, replace_block, run_parts, table
 from consensus_bench import IS_COMPILED
 from consensus_bench.experiments.runs.tables import read_csv, write_csv
-from consensus_bench.report.common.style import RC, look, save
+from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.style import RC, save
 from consensus_bench.simulation.world import World
 
 PROTOCOLS: Final = ("multi-paxos", "raft", "epaxos")
@@ -102,13 +104,13 @@ def draw(folder: Path) -> None:
             ),
             strict=True,
         ):
-            for number, protocol in enumerate(PROTOCOLS):
+            for protocol in PROTOCOLS:
                 for engine, dashes in (("pure", "-"), ("compiled", "--")):
                     chosen = [r for r in rows if (r["protocol"], r["engine"], r[fixed]) == (protocol, engine, value)]
                     line = sorted((int(row[x]), float(row["us_per_commit"])) for row in chosen)
-                    name = protocol if engine == "pure" else f"{protocol}, compiled"
+                    name = display_name(protocol) + ", compiled" * (engine != "pure")
                     if line:
-                        panel.plot(*zip(*line, strict=True), dashes, label=name, markersize=4, **look(number))
+                        panel.plot(*zip(*line, strict=True), dashes, label=name, **Looks(PROTOCOLS).marks(protocol, 4))
             panel.set(xscale="log", yscale="log", xlabel=label)
             ticks = sorted({int(row[x]) for row in rows if row[fixed] == value})
             panel.set_xticks(ticks, [f"{tick:,}" for tick in ticks])

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -11,7 +11,9 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.elections.tables import read_elections, summary
 from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import Section, Table, print_lines
 from consensus_bench.report.common.style import BOUND, RC, drawing, line, literal_text, save, svg
 from consensus_bench.report.common.write import write_run_report
@@ -57,7 +59,11 @@ class ElectionTimes(Folder):
     def label(self) -> str:
         """A short description of the cluster, for titles and legends."""
         scenario = self.manifest["scenario"]
-        return f"{scenario['protocol']}, {scenario['servers']} servers, {scenario['down']} down"
+        return f"{self._protocol}, {scenario['servers']} servers, {scenario['down']} down"
+
+    @property
+    def _protocol(self) -> str:
+        return display_name(self.manifest["scenario"]["protocol"].rpartition(":")[2])
 
     @property
     def results(self) -> DataFrame:
@@ -68,7 +74,8 @@ class ElectionTimes(Folder):
 
     def figure(self) -> Figure:
         """Draw the cumulative distribution of the election time."""
-        return _distributions({self.label: self.elect_ms}, {}, self.label)
+        name = self._protocol
+        return _distributions({name: self.elect_ms}, {}, self.label, [Looks([name]).line(name)])
 
     def pictures(self) -> dict[str, str]:
         return {"elections": svg(self.figure())}
@@ -100,8 +107,8 @@ def write_election_report(folder: Path) -> Path:
     times = ElectionTimes(folder)
 
     def draw(stage: Path) -> dict[str, str]:
-        series = {times.label: times.elect_ms}
-        return {"elections": draw_elections(series, {}, stage / "figures", "elections", times.label)}
+        with drawing():
+            return {"elections": save(times.figure(), stage / "figures", "elections")}
 
     return write_run_report(times, f"Leader election: {times.label}", [times.summary_section()], draw)
 
@@ -131,22 +138,24 @@ def draw_elections(
     ``published`` maps a series' name to reference quantiles (share -> ms), which are drawn as crosses.
     """
     with drawing():
-        return save(_distributions(series, published, title), folder, name)
+        return save(_distributions(series, published, title, map(line, range(len(series)))), folder, name)
 
 
 def _distributions(
-    series: Mapping[str, Sequence[float | None]], published: Mapping[str, Mapping[float, float]], title: str
+    series: Mapping[str, Sequence[float | None]],
+    published: Mapping[str, Mapping[float, float]],
+    title: str,
+    styles: Iterable[Mapping[str, Any]],
 ) -> Figure:
     import matplotlib.pyplot as plt
 
     with literal_text(RC):
         figure, axes = plt.subplots(figsize=(4.6, 3.6), layout="constrained")
         all_times = []
-        for number, (label, times) in enumerate(series.items()):
+        for (label, times), style in zip(series.items(), styles, strict=True):
             completed = sorted(t for t in times if t is not None)
             all_times += [*completed, *published.get(label, {}).values()]
             shares = [(i + 1) / len(times) for i in range(len(completed))]
-            style = line(number)
             axes.step(completed, shares, where="post", label=label, **style)
             known = published.get(label, {})
             axes.plot(list(known.values()), list(known), ls="", marker="x", ms=9, mew=2.2, color=style["color"])

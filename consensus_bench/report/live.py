@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from consensus_bench.experiments.runs.tables import ALL, read_csv
-from consensus_bench.report.common.formatting import Places
+from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import MISSING, Section, Table, number
 
 DEVIATION_FILE: Final = "deviation.csv"
@@ -58,13 +58,13 @@ def busy_warning(manifest: Mapping[str, Any]) -> str:
 
 def _text(manifest: Mapping[str, Any]) -> list[str]:
     live = manifest["live"]
-    violated = dict.fromkeys(f"{each['property']} ({each['protocol']})" for each in manifest["violations"])
+    violated = dict.fromkeys(f"{v['property']} ({display_name(v['protocol'])})" for v in manifest["violations"])
     text = [f"VIOLATED: {', '.join(violated)}."] if violated else []
     if warning := busy_warning(manifest):
         text.append(f"Warning: {warning}.")
     text.append(f"Measured on loopback ({live['host']}). Simulated with the profile {manifest['profile']['name']}.")
     if live["etcd"]:
-        text.append(f"etcd {live['etcd']} is simulated as raft-etcd. Its commit latency includes execution.")
+        text.append(f"etcd {live['etcd']} is simulated as Raft (etcd). Its commit latency includes execution.")
     if manifest.get("kind") == "failover" and len(manifest["seeds"]) < MIN_TRIALS:
         text.append(f"Election timeouts are random: use --runs {MIN_TRIALS} or more to compare medians.")
     return text

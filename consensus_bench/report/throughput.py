@@ -9,7 +9,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.report.common.caveats import NOT_SATURATED, hosted_libraries
 from consensus_bench.report.common.checks import alerts, safety, verification
-from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import MISSING, Section, Table, number, print_section, print_table
 from consensus_bench.report.common.settings import settings
 from consensus_bench.report.common.write import write_run_report
@@ -49,7 +49,7 @@ class Throughput(RunWithFigures):
             rows["  without the latency target (ops/s)"] = [number(ops, 0) for ops in found["saturation_ops"]]
             text.append(f"Latency target: {', '.join(f'{name} ≤ {ms:g}' for name, ms in slo.items())}.")
         rows |= {
-            "Bottleneck": [*map(bottleneck, found["bottleneck"])],
+            "Bottleneck": [Places(self.manifest).named(bottleneck(cell)) for cell in found["bottleneck"]],
             "CPU per operation, all replicas (µs)": [*map(number, found["cpu_us_per_op"])],
             "  at the busiest replica (µs)": [*map(number, found["busiest_cpu_us_per_op"])],
             "Batch size": [str(self.manifest["options"][name].get("batch_size", "")) for name in self.protocols],

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from consensus_bench.experiments.runs.measure import ANSWERED, NO_ERROR
-from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.common.formatting import display_name, plural
 from consensus_bench.report.common.page import MISSING, Section, Table
 from consensus_bench.report.load import Run
 
@@ -77,7 +77,7 @@ def verification(run: Run) -> Section:
         "completion of operations is not checked in them."
     )
     section.tables = [
-        Table("", ["property", *run.protocols], rows),
+        Table("", ["property", *map(display_name, run.protocols)], rows),
         Table(
             caption, columns, details, 3, grouped=True, collapsed="" if _count(run, "violated") else "What was checked"
         ),

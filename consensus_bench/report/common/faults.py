@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.load import Frame, Run
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
 from consensus_bench.simulation.faults.kinds import KINDS, AdminCommand, Fault
@@ -27,6 +28,11 @@ def occurrences(faults: Frame) -> Frame:
         return faults
     groups = faults.assign(effective=faults.get("outcome") == TOOK_EFFECT).groupby(columns, sort=False)["effective"]
     return groups.agg(runs="size", effective="sum").reset_index().sort_values(["start_ms", "kind"])
+
+
+def with_cities(faults: Frame, places: Places) -> Frame:
+    """Return the rows of ``faults.csv`` with cities as their targets."""
+    return faults.assign(target=faults["target"].map(places.named, na_action="ignore")) if len(faults) else faults
 
 
 def shade(axes: Any, faults: Frame) -> None:
@@ -84,7 +90,8 @@ def outcomes(faults: Frame) -> list[str]:
         because = f": {reason}" if reason else ""
         preposition = "by" if is_admin[first.name] else "on"  # an admin command is executed by its target
         at = f"{first['start_ms'] / 1e3:.3f} s"
-        lines.append(f"{protocol}: {kind} {preposition} {first['target']} at {at} {result}{after}{runs}{because}")
+        what = f"{kind} {preposition} {first['target']} at {at}"
+        lines.append(f"{display_name(protocol)}: {what} {result}{after}{runs}{because}")
     return lines
 
 
@@ -99,7 +106,7 @@ def without_target(run: Run) -> list[str]:
     for fault in run.manifest["scenario"].get("faults", []):
         key, value = ("kind", fault["kind"]) if older else ("fault", fault_line(parse_fault(fault)))
         injected = set(rows[rows[key] == value]["protocol"]) if len(rows) else set()
-        not_injected = [protocol for protocol in run.protocols if protocol not in injected]
+        not_injected = [display_name(protocol) for protocol in run.protocols if protocol not in injected]
         if not_injected:
             lines.append(f"{fault['kind']}:{fault['target']} was never injected under {', '.join(not_injected)}")
     return lines
@@ -107,7 +114,7 @@ def without_target(run: Run) -> list[str]:
 
 def effects(run: Run) -> list[str]:
     """Summarize which faults had an effect, and the outcomes of admin commands."""
-    notable, not_injected = outcomes(run.faults), without_target(run)
+    notable, not_injected = outcomes(with_cities(run.faults, Places(run.manifest))), without_target(run)
     if len(run.faults) and not not_injected and (run.faults["outcome"] == TOOK_EFFECT).all():
         notable.insert(0, "every fault had an effect under every protocol")
     return notable + not_injected

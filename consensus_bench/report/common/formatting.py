@@ -96,6 +96,13 @@ class Places:
                 return self.city(site)
             return site if _has_several_names(site) else f"{self.city(site)} ({site})"
 
-        codes = "|".join(re.escape(site) for site in sorted(self.cities, key=len, reverse=True))
-        named = re.sub(rf"(?<![\w-])(?:{codes})(?:-?[a-z])?(?![\w-])", name, text)
+        named = self._sites().sub(name, text)
         return f"{named[:1].upper()}{named[1:]}" if capitalize else named
+
+    def named(self, text: str) -> str:
+        """Replace site names in ``text`` with cities alone, as in "CPU at Dublin"."""
+        return self._sites().sub(lambda match: self.city(match[0]), text)
+
+    def _sites(self) -> re.Pattern[str]:
+        codes = "|".join(re.escape(site) for site in sorted(self.cities, key=len, reverse=True))
+        return re.compile(rf"(?<![\w-])(?:{codes})(?:-?[a-z])?(?![\w-])")

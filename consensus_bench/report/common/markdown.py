@@ -50,4 +50,4 @@ def table_markdown(table: Table) -> list[str]:
     rule = ["---"] * table.texts + ["---:"] * (len(table.columns) - table.texts)
     caption = [f"*{escaped(table.caption)}*", ""] if table.caption else []
     footnote = [f"*{escaped(table.footnote)}*", ""] if table.footnote else []
-    return [*caption, row(table.columns), row(rule), *map(row, table.rows), "", *footnote]
+    return [*caption, row(table.columns), row(rule), *map(row, table.shown_rows), "", *footnote]

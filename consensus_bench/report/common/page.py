@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from consensus_bench.report.common.formatting import filled
+from consensus_bench.report.common.formatting import display_name, filled
 from consensus_bench.report.common.style import NARROW_INCHES
 
 if TYPE_CHECKING:
@@ -34,6 +34,12 @@ class Table(msgspec.Struct, frozen=True):
     grouped: bool = False
     collapsed: str = ""
     footnote: str = ""
+
+    @property
+    def shown_rows(self) -> list[list[str]]:
+        """The rows as a reader sees them: a column headed "protocol" has display names."""
+        at = self.columns.index("protocol") if "protocol" in self.columns else None
+        return [[display_name(cell) if i == at else cell for i, cell in enumerate(row)] for row in self.rows]
 
 
 class Section(msgspec.Struct):
@@ -72,7 +78,7 @@ def print_table(table: Table, console: Console) -> None:
     grid = Grid(box=None, pad_edge=False)
     for index, name in enumerate(table.columns):
         grid.add_column(Text(name), justify="left" if index < table.texts else "right", overflow="fold")
-    for row in table.rows:
+    for row in table.shown_rows:
         grid.add_row(*map(Text, row))
     print_lines([table.caption], console)
     if not console.is_terminal:  # in a pipe or a file, each row is one line

@@ -48,13 +48,13 @@ PANEL: Final[dict[str, Any]] = {"figure.figsize": (4.0, 3.2), "font.size": 9}
 
 
 def look(number: int) -> dict[str, Any]:
-    """Return the colour and marker of the protocol at index ``number``."""
+    """Return the colour and marker of the series at index ``number``. Protocols and sites use ``Looks``."""
     cycle, index = divmod(number, len(PALETTE))
     return {"color": PALETTE[index], "marker": MARKERS[(index + cycle) % len(MARKERS)]}
 
 
 def line(number: int) -> dict[str, Any]:
-    """Return the colour and dash pattern of the protocol at index ``number``."""
+    """Return the colour and dash pattern of the series at index ``number``."""
     return {"color": PALETTE[number % len(PALETTE)], "ls": DASHES[number % len(DASHES)], "lw": 1.8}
 
 

@@ -52,10 +52,10 @@ def test_admin_command_outcomes_are_reported(tmp_path: Path) -> None:
     folder = run_folder.write(tmp_path / "run")
     (folder / "faults.csv").write_text(ADMIN_COMMANDS)
     done, refused = outcomes(load(folder).faults)
-    assert mentions(done, "raft", "hand-over", "us-east-1", TOOK_EFFECT) and numbers(done) == [6, 170, 2]
+    assert mentions(done, "Raft", "hand-over", "us-east-1", TOOK_EFFECT) and numbers(done) == [6, 170, 2]
     recorded = load(folder).faults["outcome"].iloc[-1]
     assert recorded.startswith("refused: ") and refused.endswith(recorded)
-    assert mentions(refused, "multi-paxos", "hand-over", "us-east-1") and numbers(refused) == [6]
+    assert mentions(refused, "Multi-Paxos", "hand-over", "us-east-1") and numbers(refused) == [6]
     (folder / "faults.csv").write_text(ROWS)
     assert outcomes(load(folder).faults) == [], "older folders have no outcomes"
 
@@ -76,8 +76,8 @@ def test_faults_without_an_effect_are_reported(tmp_path: Path) -> None:
     run = load(folder)
     assert [row[-2:] for row in rows_of(run.faults)] == [["2", "2"], ["2", "1"]]
     [ineffective], [not_injected] = outcomes(run.faults), without_target(run)
-    assert mentions(ineffective, "raft", "slow-cpu", "us-east-1", NO_EFFECT) and numbers(ineffective) == [3]
-    assert mentions(not_injected, "pause:leader", "raft")
+    assert mentions(ineffective, "Raft", "slow-cpu", "us-east-1", NO_EFFECT) and numbers(ineffective) == [3]
+    assert mentions(not_injected, "pause:leader", "Raft")
     assert effects(run) == [ineffective, not_injected]
     folder = run_folder.write(tmp_path / "all", scenario={"faults": faults[:1], "duration": 10}, protocols=["raft"])
     (folder / "faults.csv").write_text("\n".join(EFFECTS.splitlines()[:3]))
@@ -96,8 +96,8 @@ def test_faults_without_a_target_are_reported(tmp_path: Path) -> None:
     folder = run_folder.write(tmp_path / "run", scenario={"faults": faults, "duration": 10})
     (folder / "faults.csv").write_text(ROWS)
     corruption, pause = without_target(load(folder))
-    assert mentions(corruption, "corrupt-record:any 1", "injected", "raft") and "epaxos" not in corruption
-    assert mentions(pause, "pause:leader", "injected", "raft", "epaxos")
+    assert mentions(corruption, "corrupt-record:any 1", "injected", "Raft") and "EPaxos" not in corruption
+    assert mentions(pause, "pause:leader", "injected", "Raft", "EPaxos")
 
 
 def test_fault_descriptions_come_from_the_manifest(tmp_path: Path) -> None:

@@ -61,12 +61,11 @@ def test_the_report_matches_the_summary(written: Path) -> None:
     markdown = (written / "report.md").read_text()
     for (protocol, site), row in s.iterrows():
         if site != "ALL":
-            assert re.search(
-                rf"\| {site} \| {protocol} \| 100% \| 120 \| {row.mean_ms:.1f} \| {row.p50_ms:.1f} \|", markdown
-            )
+            name = {"raft": "Raft", "epaxos": "EPaxos"}[protocol]
+            assert f"| {site} | {name} | 100% | 120 | {row.mean_ms:.1f} | {row.p50_ms:.1f} |" in markdown
     expected = s.loc["raft"].drop("ALL")["mean_ms"].mean()
     assert overall(run).loc["raft", "sites_mean_ms"] == pytest.approx(expected)
-    assert f"| raft | 100% | 120 | {expected:.1f} |" in markdown
+    assert f"| Raft | 100% | 120 | {expected:.1f} |" in markdown
 
 
 def test_captions_state_how_means_are_weighted(written: Path) -> None:
@@ -215,7 +214,7 @@ def test_runs_side_by_side(written: Path, tmp_path: Path, monkeypatch: pytest.Mo
         r"^\| (made-up|slower) \| (\w+) \|.*\| ([^|]*) \|$", (tmp_path / "both" / "report.md").read_text(), re.M
     )
     assert [row[:2] for row in rows] == [
-        ("made-up", "raft"), ("made-up", "epaxos"), ("slower", "epaxos"), ("slower", "raft"),
+        ("made-up", "Raft"), ("made-up", "EPaxos"), ("slower", "EPaxos"), ("slower", "Raft"),
     ]  # fmt: skip
     assert rows[0][2] == "" and float(rows[3][2].rstrip("%")) > 10  # the fixture adds 20 ms to the second protocol
     assert (tmp_path / "both" / "figures" / "slower-distribution.png").is_file()
