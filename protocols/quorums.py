@@ -21,14 +21,14 @@ def fast_quorum(size: int) -> int:
     return size - min(f, (size - f + 1) // 2)
 
 
-def require_intersection(first: int, second: int, size: int, unsafe: bool) -> None:
+def require_intersection(first: int, second: int, size: int, unsafe: bool, of: str = "replicas") -> None:
     """Raise ``ConfigError`` if a quorum size is outside 1 to ``size`` or, unless ``unsafe`` is set, if phase 1 and
     phase 2 quorums of these sizes need not intersect (Flexible Paxos, Howard et al. 2016)."""
     for label, quorum in (("phase-1", first), ("phase-2", second)):
         if not 1 <= quorum <= size:
-            raise ConfigError(f"{label} quorum of {quorum} cannot be formed from {size} replicas: choose 1 to {size}")
+            raise ConfigError(f"{label} quorum of {quorum} cannot be formed from {size} {of}: choose 1 to {size}")
     if first + second <= size and not unsafe:
         raise ConfigError(
-            f"quorums of {first} (phase 1) and {second} (phase 2) need not intersect among {size} replicas: "
+            f"quorums of {first} (phase 1) and {second} (phase 2) need not intersect among {size} {of}: "
             f"their sum must exceed {size} (or set unsafe_quorums = true)"
         )

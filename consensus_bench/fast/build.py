@@ -18,7 +18,7 @@ MODULES: Final = tuple(
     for package, modules in {
         "contract": "context replica state store values",
         "protocols": (
-            "batching fifo flow_control follower_reads forwarded_reads leadership peers quorums sessions slots"
+            "batching fifo flow_control follower_reads forwarded_reads leadership peers quorums roles sessions slots"
         ),
         "protocols.epaxos": (
             "attributes batching catch_up core epaxos graph isolation late_votes messages numbering payloads"

@@ -62,6 +62,7 @@ from consensus_bench.protocols.multi_paxos.thrifty import Commit, Thrifty
 from consensus_bench.protocols.multi_paxos.transfer import Alive, Declined, Durable, Resigned, TakeOver, Transfer
 from consensus_bench.protocols.peers import Probe, ProbeReply
 from consensus_bench.protocols.quorums import majority, require_intersection
+from consensus_bench.protocols.roles import validate_roles
 from consensus_bench.protocols.slots import CHOSEN
 from consensus_bench.protocols.ticks import rounded_timeout, ticked_range, validate_ticks
 
@@ -71,7 +72,7 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
 
     phase1_quorum: int = 0
     """Number of promises needed to become leader, including the candidate's own; 0 means a majority. The two quorum
-    sizes must sum to more than the number of replicas (Flexible Paxos). If either is 1, a lost disk cannot be repaired,
+    sizes must sum to more than the number of voters (Flexible Paxos). If either is 1, a lost disk cannot be repaired,
     because it may have held the only copy of a promise or a chosen value."""
     phase2_quorum: int = 0
     """Number of acceptances needed to choose a value, including the leader's own; 0 means a majority."""
@@ -125,14 +126,22 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
     snapshot_every: int = 0
     """Number of executed slots between snapshots; 0 disables them. Compaction keeps this many of the slots that the
     snapshot covers, so that slow replicas can catch up from the log."""
+    witnesses: tuple[int, ...] = ()
+    """Replicas, by number, that vote and store the log, but serve no clients and do not keep the leadership."""
+    learners: tuple[int, ...] = ()
+    """Replicas that store the log and serve reads as with ``follower_reads``, but never vote or lead."""
+    preferred_leaders: tuple[int, ...] = ()
+    """Leadership moves to the first of these replicas that has been healthy for three election timeouts."""
 
     def validate(self, size: int) -> None:
         """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""
         super().validate(size)
         if self.tick_timeouts:
             validate_ticks(self)
-        first, second = self.phase1_quorum or majority(size), self.phase2_quorum or majority(size)
-        require_intersection(first, second, size, self.unsafe_quorums)
+        validate_roles(self, size)
+        voters = size - len(self.learners)
+        first, second = self.phase1_quorum or majority(voters), self.phase2_quorum or majority(voters)
+        require_intersection(first, second, voters, self.unsafe_quorums, "voters" if self.learners else "replicas")
         if self.batch_size < 1:
             raise ConfigError(f"batch_size = {self.batch_size}: must be at least 1 (1 turns batching off)")
         if self.batch_ms < 0:

@@ -67,6 +67,7 @@ from consensus_bench.protocols.raft.salvage import FetchGap, GapEntries, Salvage
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot, Snapshots
 from consensus_bench.protocols.raft.thrifty import AppendNoAck, Thrifty
 from consensus_bench.protocols.raft.transfer import Declined, Durable, Resigned, TimeoutNow, Transfer
+from consensus_bench.protocols.roles import validate_roles
 from consensus_bench.protocols.ticks import rounded_timeout, ticked_range, validate_ticks
 
 
@@ -130,6 +131,12 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     snapshot_every: int = 0
     """Number of entries between snapshots (section 7); 0 disables them. Compaction keeps this many entries before the
     snapshot index, so that slow followers can catch up from the log."""
+    witnesses: tuple[int, ...] = ()
+    """Replicas, by number, that vote and store the log, but serve no clients and do not keep the leadership."""
+    learners: tuple[int, ...] = ()
+    """Replicas that store the log and serve reads as with ``follower_reads``, but never vote or lead."""
+    preferred_leaders: tuple[int, ...] = ()
+    """Leadership moves to the first of these replicas that has been healthy for three election timeouts."""
 
     def validate(self, size: int) -> None:
         """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""
@@ -146,6 +153,7 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
             raise ConfigError(f"snapshot_every = {self.snapshot_every}: must not be negative (0: no snapshots)")
         if self.first_members < 0 or self.first_members > size:
             raise ConfigError(f"first_members = {self.first_members}: there are {size} replicas (0: all are members)")
+        validate_roles(self, size, self.first_members)
         if self.reads == "lease" and not self.check_quorum:
             raise ConfigError('reads = "lease": needs check_quorum = true, so that followers withhold their votes')
         if not 0 <= self.clock_drift_bound < 1:
