@@ -45,6 +45,9 @@ class CommonSettings(TypedDict, total=False):
     table: Mapping[str, str]
     sites: Sequence[str]
     client_sites: Sequence[str]
+    witnesses: Sequence[str]
+    learners: Sequence[str]
+    preferred_leaders: Sequence[str]
     leader: str
     route: Literal["nearest", "leader", "direct"]
     protocols: Sequence[str | type[Replica]]
@@ -69,7 +72,7 @@ class CommonSettings(TypedDict, total=False):
     limits: Sequence[str] | Mapping[str, float]
     conflict: float
     read_percent: float
-    read_by: Literal["log", "lease", "quorum", "index"]
+    read_by: Literal["log", "lease", "quorum", "index", "local"]
     size: int | str
     seed: int
     election_timeout: Sequence[float] | str | None

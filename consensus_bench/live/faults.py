@@ -74,7 +74,7 @@ class Injector:
         if isinstance(fault, Partition):
             target, undo = self._partition(fault, rng)
         else:
-            chosen = choose(selectors[0], cluster.sites, cluster.leader, rng)
+            chosen = choose(selectors[0], cluster.sites, cluster.leader, rng, cluster.settings.learners)
             members = [member for member in chosen if member in cluster.processes]
             target, undo = self._crash(members, fault.clients) if isinstance(fault, Crash) else self._pause(members)
         if not target:
@@ -122,7 +122,9 @@ class Injector:
         cluster = self._cluster
         # The simulator's link selection also works on live links, because it reads only their endpoints.
         links: list[Any] = [*cluster.peer_links.values(), *cluster.uplinks.values(), *cluster.downlinks.values()]
-        chosen = SelectedLinks(parse_links(fault.target), links, cluster.sites, cluster.leader, rng)
+        chosen = SelectedLinks(
+            parse_links(fault.target), links, cluster.sites, cluster.leader, rng, cluster.settings.learners
+        )
         affected: list[Any] = chosen.faulty_links
 
         def add_cuts(change: int) -> None:

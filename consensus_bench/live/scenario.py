@@ -63,7 +63,7 @@ def prepare_live(
     if etcd_path and not etcd:
         raise ConfigError("--etcd: add etcd to --protocols")
     if etcd:
-        data = merged(_with_etcd_timeouts(file, given, list(etcd)), changes)
+        data = _without_roles(merged(_with_etcd_timeouts(file, given, list(etcd)), changes))
         data["protocols"] = [f"{etcd_labels[entry]}={MODEL}" if entry in etcd_labels else entry for entry in given]
     data |= {"load_rates": [], "conflict_levels": [], "jobs": data.get("jobs") or 1}
     data["route"] = _route(data.get("route"), only_etcd=bool(given) and len(etcd_labels) == len(given))
@@ -91,6 +91,19 @@ def _reject_unsupported(data: Mapping[str, Any]) -> None:
     for key in ("nemesis", "processes", "precision"):
         if data.get(key) not in (None, 0, [], ()):
             raise ConfigError(f"{key}: is available only in simulation")
+
+
+def _without_roles(data: dict[str, Any]) -> dict[str, Any]:
+    """Adapt a scenario to a real etcd. Of its preferred leaders, the first is kept as the initial leader."""
+    for role in ("witnesses", "learners"):
+        if data.get(role):
+            raise ConfigError(f"{role}: a live etcd cluster has only full voters; use the protocol {MODEL} instead")
+    match data.get("preferred_leaders"):
+        case [str() as first, *_]:
+            warn_once("etcd has no preferred leaders; no protocol of this run moves the leadership back to one")
+            leader = data.get("leader", "best")
+            return data | {"preferred_leaders": [], "leader": first if leader == "best" else leader}
+    return data
 
 
 def _route(wanted: Any, only_etcd: bool) -> Any:

@@ -88,8 +88,8 @@ class ClientSite:
         self.alive = True
 
     def starting_at(self, leader: int) -> tuple[int, ...]:
-        """Return ``contacts`` with ``leader`` first."""
-        if leader == NO_LEADER:
+        """Return ``contacts`` with ``leader`` first, unless it is ``NO_LEADER`` or a witness."""
+        if leader not in self.contacts:
             return self.contacts
         return (leader, *[replica for replica in self.contacts if replica != leader])
 

@@ -54,7 +54,7 @@ class Geography(msgspec.Struct, frozen=True):
     """The sites of a run. ``replicas`` and ``clients`` are indices into ``places``.
 
     ``one_way_ns[a][b]`` is the base delay from a to b. ``spread[a][b]`` supplies empirical jitter where it was
-    measured.
+    measured. ``witnesses`` and ``learners`` are the numbers of the replicas that have this role in any protocol.
     """
 
     places: tuple[str, ...]
@@ -62,20 +62,27 @@ class Geography(msgspec.Struct, frozen=True):
     replicas: tuple[int, ...]
     clients: tuple[int, ...]
     spread: tuple[tuple[Spread | None, ...], ...] = ()
+    witnesses: tuple[int, ...] = ()
+    learners: tuple[int, ...] = ()
 
     def replica_delays(self) -> tuple[tuple[int, ...], ...]:
         """Return the one-way delays between replicas, by replica number."""
         return tuple(tuple(self.one_way_ns[a][b] for b in self.replicas) for a in self.replicas)
 
+    def tolerated(self) -> int:
+        """Return how many replicas may stop, whichever they are, and still leave a majority that can serve clients."""
+        voters = [r for r in range(len(self.replicas)) if r not in self.learners]
+        return min((len(voters) - 1) // 2, len([r for r in voters if r not in self.witnesses]) - 1)
+
     def contacts(self, client: int) -> tuple[int, ...]:
-        """Sort the replicas by RTT from a client site. A local replica comes first; ties are broken by number."""
+        """Sort the replicas that are not witnesses by RTT from a client site, then by number. A local one is first."""
         place = self.clients[client]
 
         def distance(r: int) -> tuple[bool, int, int]:
             other = self.replicas[r]
             return other != place, self.one_way_ns[place][other] + self.one_way_ns[other][place], r
 
-        return tuple(sorted(range(len(self.replicas)), key=distance))
+        return tuple(sorted([r for r in range(len(self.replicas)) if r not in self.witnesses], key=distance))
 
 
 class Jitter(msgspec.Struct, frozen=True):

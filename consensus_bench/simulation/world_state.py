@@ -62,6 +62,11 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     route: Route = "direct"
 
     @property
+    def learners(self) -> tuple[int, ...]:
+        """The replicas that never vote in this run. A protocol without this role runs voters at their sites."""
+        return self.geography.learners if self.options.get("learners") else ()
+
+    @property
     def has_faults(self) -> bool:
         """Whether the run can inject faults."""
         return bool(self.faults or self.processes) or self.nemesis is not None

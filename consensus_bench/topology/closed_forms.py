@@ -5,13 +5,14 @@
 replica at the same site; a replica's own vote takes no time. Results are in milliseconds, exact to the nanosecond.
 
 A client's *entry replica* is the local one, or else the one with the lowest RTT. In EPaxos, it orders the client's
-requests and responds. With a leader, the path depends on the ``Route``.
+requests and responds. With a leader, the path depends on the ``Route``. A witness is never an entry replica, and a
+learner is in no quorum.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final, Literal, TypeAlias, get_args
+from collections.abc import Iterable, Sequence
+from typing import Final, Literal, NamedTuple, TypeAlias, get_args
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.replica import NS_PER_MS
@@ -27,6 +28,36 @@ Route: TypeAlias = Literal["nearest", "leader", "direct"]
 ROUTES: Final[tuple[Route, ...]] = get_args(Route)
 DEFAULT_ROUTE: Final[Route] = "nearest"
 """The route of scenarios and plans. The functions below default to "direct", as their earlier callers expect."""
+
+
+class Roles(NamedTuple):
+    """The replicas that have a role. They are numbered like the ``replicas`` that they are used with."""
+
+    witnesses: tuple[int, ...] = ()
+    """They vote, but serve no clients and do not keep the leadership."""
+    learners: tuple[int, ...] = ()
+    """They serve clients, but neither vote nor lead."""
+    preferred_leaders: tuple[int, ...] = ()
+    """The first healthy one leads."""
+
+    def voters(self, replicas: Iterable[int]) -> list[int]:
+        """Return the replicas that count in quorums."""
+        return [replica for replica in replicas if replica not in self.learners]
+
+    def serving(self, replicas: Iterable[int]) -> list[int]:
+        """Return the replicas that clients may contact."""
+        return [replica for replica in replicas if replica not in self.witnesses]
+
+    def full_voters(self, replicas: Iterable[int]) -> list[int]:
+        """Return the replicas that can keep the leadership."""
+        return self.serving(self.voters(replicas))
+
+    def at(self, places: Sequence[int]) -> Roles:
+        """Replace each replica number with its entry in ``places``, such as its index in a matrix."""
+        return Roles(*(tuple(places[replica] for replica in replicas) for replicas in self))
+
+
+NO_ROLES: Final = Roles()
 
 
 def majority(size: int) -> int:
@@ -56,38 +87,73 @@ def leader_based_ms(
     leader: int,
     quorum: int | None = None,
     route: Route = "direct",
+    roles: Roles = NO_ROLES,
 ) -> float:
     """Return the latency of Multi-Paxos or Raft.
 
     It is the ``route`` to the leader and back, plus the leader's round trip to a phase-2 ``quorum`` (default: a
-    majority).
+    majority of the voters).
     """
-    entry = leader if route == "leader" else entry_replica(delay_ns, replicas, client)
+    entry = leader if route == "leader" else entry_replica(delay_ns, roles.serving(replicas), client)
     there, back = delay_ns[client][entry], delay_ns[leader][client]
     if entry != leader:
         there += delay_ns[entry][leader]
         if route == "nearest":
             back = delay_ns[leader][entry] + delay_ns[entry][client]
-    round_trip = _quorum_round(delay_ns, replicas, leader, _default(quorum, majority(len(replicas))))
+    voters = roles.voters(replicas)
+    round_trip = _quorum_round(delay_ns, voters, leader, _default(quorum, majority(len(voters))))
     return (there + round_trip + back) / NS_PER_MS
 
 
-def epaxos_fast_ms(delay_ns: Delays, replicas: Sequence[int], client: int, fast_quorum: int | None = None) -> float:
-    """Return the EPaxos fast-path latency: one round trip from the entry replica to a fast quorum."""
-    entry = entry_replica(delay_ns, replicas, client)
+def read_ms(
+    delay_ns: Delays,
+    replicas: Sequence[int],
+    client: int,
+    leader: int,
+    reads: str,
+    follower_reads: bool = False,
+    route: Route = DEFAULT_ROUTE,
+    roles: Roles = NO_ROLES,
+) -> float:
+    """Return the latency of a read in Multi-Paxos or Raft with majority quorums, while no write is in flight.
+
+    ``reads`` and ``follower_reads`` are the options of these names. A read through the "log" or by "index" takes as
+    long as a write, and a "lease" saves the quorum's round trip. The entry replica serves a "quorum" read after its own
+    round trip to a majority, and a "local" read at once.
+    """
+    entry = leader if route == "leader" else entry_replica(delay_ns, roles.serving(replicas), client)
+    if reads in ("quorum", "local"):
+        voters = roles.voters(replicas)
+        round_trip = _quorum_round(delay_ns, voters, entry, majority(len(voters))) if reads == "quorum" else 0
+        return (delay_ns[client][entry] + round_trip + delay_ns[entry][client]) / NS_PER_MS
+    if reads != "log" and route == "direct" and (follower_reads or entry in roles.learners):
+        route = "nearest"  # the entry replica responds
+    return leader_based_ms(delay_ns, replicas, client, leader, 1 if reads == "lease" else None, route, roles)
+
+
+def epaxos_fast_ms(
+    delay_ns: Delays, replicas: Sequence[int], client: int, fast_quorum: int | None = None, roles: Roles = NO_ROLES
+) -> float:
+    """Return the EPaxos fast-path latency: one round trip from the entry replica to a fast quorum.
+
+    Every replica votes, whatever its role.
+    """
+    entry = entry_replica(delay_ns, roles.serving(replicas), client)
     round_trip = _quorum_round(delay_ns, replicas, entry, _default(fast_quorum, epaxos_fast_quorum(len(replicas))))
     return (delay_ns[client][entry] + round_trip + delay_ns[entry][client]) / NS_PER_MS
 
 
-def epaxos_slow_ms(delay_ns: Delays, replicas: Sequence[int], client: int) -> float:
+def epaxos_slow_ms(delay_ns: Delays, replicas: Sequence[int], client: int, roles: Roles = NO_ROLES) -> float:
     """Return the EPaxos slow-path latency: the fast path plus an Accept round with a majority."""
-    entry = entry_replica(delay_ns, replicas, client)
+    entry = entry_replica(delay_ns, roles.serving(replicas), client)
     accept_round = _quorum_round(delay_ns, replicas, entry, majority(len(replicas)))
-    return epaxos_fast_ms(delay_ns, replicas, client) + accept_round / NS_PER_MS
+    return epaxos_fast_ms(delay_ns, replicas, client, roles=roles) + accept_round / NS_PER_MS
 
 
-def floor_ms(delay_ns: Delays, replicas: Sequence[int], client: int, quorum: int | None = None) -> float:
-    """Return a lower bound on the latency of any protocol that needs a ``quorum`` (default: a majority).
+def floor_ms(
+    delay_ns: Delays, replicas: Sequence[int], client: int, quorum: int | None = None, roles: Roles = NO_ROLES
+) -> float:
+    """Return a lower bound on the latency of any protocol that needs a ``quorum`` (default: a majority of the voters).
 
     The bound assumes that a client contacts one replica at a time. It does not apply to reads that need no quorum, such
     as lease reads.
@@ -96,14 +162,14 @@ def floor_ms(delay_ns: Delays, replicas: Sequence[int], client: int, quorum: int
     that is faster than the direct link. If relaying never helps and the client has a local replica, the bound is that
     replica's RTT to its nearest quorum, plus the RTT within the site.
     """
-    size = _checked_quorum(_default(quorum, majority(len(replicas))), replicas)
-    shortest = _shortest_paths(delay_ns, replicas)
     indices = range(len(replicas))
-    from_client = [_via(delay_ns[client], replicas, [row[r] for row in shortest]) for r in indices]
-    to_client = [_via([row[client] for row in delay_ns], replicas, shortest[r]) for r in indices]
-    via_quorum = [
-        [sorted(shortest[a][q] + shortest[q][b] for q in indices)[size - 1] for b in indices] for a in indices
-    ]
+    voters = [r for r in indices if replicas[r] not in roles.learners]
+    serving = [r for r in indices if replicas[r] not in roles.witnesses]
+    size = _checked_quorum(_default(quorum, majority(len(voters))), voters)
+    shortest = _shortest_paths(delay_ns, replicas)
+    from_client = [min(delay_ns[client][replicas[first]] + shortest[first][r] for first in serving) for r in indices]
+    to_client = [min(shortest[r][last] + delay_ns[replicas[last]][client] for last in serving) for r in indices]
+    via_quorum = [[sorted(shortest[a][q] + shortest[q][b] for q in voters)[size - 1] for b in indices] for a in indices]
     return min(from_client[a] + via_quorum[a][b] + to_client[b] for a in indices for b in indices) / NS_PER_MS
 
 
@@ -113,18 +179,19 @@ def best_leader(
     clients: Sequence[int],
     shares: Sequence[float] = (),
     route: Route = "direct",
+    roles: Roles = NO_ROLES,
 ) -> tuple[int, float]:
-    """Return the leader that minimizes the mean client latency, and that latency in ms.
+    """Return the full voter that, as the leader, minimizes the mean client latency, and that latency in ms.
 
     ``shares`` weights the client sites; by default they count equally.
     """
     weights = shares or (1.0,) * len(clients)
 
     def mean_ms(leader: int) -> float:
-        latencies = (leader_based_ms(delay_ns, replicas, client, leader, route=route) for client in clients)
+        latencies = (leader_based_ms(delay_ns, replicas, client, leader, None, route, roles) for client in clients)
         return sum(share * ms for share, ms in zip(weights, latencies, strict=True)) / sum(weights)
 
-    leader = min(replicas, key=mean_ms)
+    leader = min(roles.full_voters(replicas), key=mean_ms)
     return leader, mean_ms(leader)
 
 
@@ -150,8 +217,3 @@ def _shortest_paths(delay_ns: Delays, replicas: Sequence[int]) -> list[list[int]
         for row in shortest:
             row[:] = [min(direct, row[relay] + rest) for direct, rest in zip(row, onward, strict=True)]
     return shortest
-
-
-def _via(first_leg: Sequence[int], replicas: Sequence[int], second_leg: Sequence[int]) -> int:
-    """Return the lowest delay through any replica. ``first_leg`` is indexed by site, ``second_leg`` by replica."""
-    return min(first_leg[place] + rest for place, rest in zip(replicas, second_leg, strict=True))

@@ -76,6 +76,12 @@ SHARED: dict[str, list[Sample]] = {
     "--topology": ["{table}"],
     "--sites": [THREE, ZONES],
     "--client-sites": [None, "Frankfurt=3,Virginia"],
+    "--witnesses": [None, "Virginia"],
+    "--learners": [
+        None,
+        "none",
+    ],  # a learner needs a fourth replica; tests/experiments/config/test_site_roles.py has one
+    "--preferred-leaders": [None, "Oregon,Dublin"],
     "--leader": [None, "Dublin"],
     "--route": [None, "leader", "direct"],
     "--method": [None, "1"],

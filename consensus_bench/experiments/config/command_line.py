@@ -23,8 +23,9 @@ _DEFAULT = Scenario()
 def command_line(scenario: Scenario, command: str = "compare", default: Scenario = _DEFAULT) -> str:
     """Return ``command`` with a flag for each setting in which ``scenario`` differs from ``default``."""
     seeds = scenario.seeds
-    if scenario.client_sites == scenario.sites:
-        default = msgspec.structs.replace(default, client_sites=scenario.sites)
+    serving = tuple(site for site in scenario.sites if site not in scenario.witnesses)
+    if scenario.client_sites == serving and not any(table.get("witnesses") for table in scenario.options.values()):
+        default = msgspec.structs.replace(default, client_sites=serving)
     if scenario.workload.keys == "trace":
         default = msgspec.structs.replace(default, duration=0.0)  # the default is the length of the trace
     is_one_seed = len(seeds) == 1 and seeds != (1,)

@@ -26,6 +26,11 @@ def names(name: str, value: str | Iterable[str]) -> list[str]:
     return found
 
 
+def names_or_none(name: str, text: str) -> list[str]:
+    """Parse a list of names. The word "none" is the empty list."""
+    return [] if text.strip() == "none" else names(name, text)
+
+
 def repeated(value: str | Iterable[str]) -> tuple[str, ...]:
     """Normalize a single string or several strings to a tuple."""
     return (value,) if isinstance(value, str) else tuple(value)

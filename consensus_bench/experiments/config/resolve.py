@@ -15,6 +15,15 @@ from consensus_bench.contract.registry import display_name, find_protocol, is_ho
 from consensus_bench.experiments.config.host_faults import check_host_faults
 from consensus_bench.experiments.config.memory_limit import check_size
 from consensus_bench.experiments.config.profile_tables import COST_KEYS, at_replicas
+from consensus_bench.experiments.config.roles import (
+    check_transfers,
+    combined,
+    replicas_named,
+    resolve_roles,
+    role_options,
+    roles_in,
+    with_non_members,
+)
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, MIN_REPLICAS, Scenario, type_hints
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.notices import warn_once
@@ -31,8 +40,8 @@ from consensus_bench.simulation.processes import find_process
 from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology import Topology, load_topology
-from consensus_bench.topology.closed_forms import best_leader
-from consensus_bench.topology.deployment import join_names, matching_sites, resolve_sites, split_share
+from consensus_bench.topology.closed_forms import NO_ROLES, Roles, Route, best_leader
+from consensus_bench.topology.deployment import join_names, resolve_sites, split_share
 from consensus_bench.topology.matrix import format_sites
 
 FEW_SITES = 7
@@ -67,6 +76,11 @@ class ProtocolEntry(msgspec.Struct, frozen=True):
         """The options for a cluster of ``size`` replicas, with defaults filled in."""
         return make_options(self.protocol, self.options, size)
 
+    def initial_roles(self, size: int) -> Roles:
+        """The roles that this protocol gives to the replicas at the start, by replica number."""
+        options = self.all_options(size)
+        return with_non_members(roles_in(self.protocol, options), options, size)
+
 
 class Setup(msgspec.Struct, frozen=True, metaclass=RenamedFields):
     """A resolved scenario.
@@ -90,6 +104,20 @@ class Setup(msgspec.Struct, frozen=True, metaclass=RenamedFields):
     replay: Replay | None = None
     reading: tuple[str, ...] = ()
     """How the workload file was read, if there is one."""
+    roles: Roles = NO_ROLES
+    """The replicas to which the scenario or any protocol's options give a role, by replica number."""
+
+    @property
+    def witnesses(self) -> tuple[int, ...]:
+        return self.roles.witnesses
+
+    @property
+    def learners(self) -> tuple[int, ...]:
+        return self.roles.learners
+
+    @property
+    def preferred_leaders(self) -> tuple[int, ...]:
+        return self.roles.preferred_leaders
 
     @property
     def workload(self) -> Workload:
@@ -122,26 +150,34 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
     users = [split_share(site) for site in join_names(topology, scenario.client_sites)]
     users = users or trace_sites(scenario.workload, topology)
     sites, client_sites = resolve_sites(topology, replicas, [name for name, _ in users])
-    client_sites = client_sites if users else default_client_sites(scenario.workload, sites)
-    shares = tuple(share for name, share in users for _ in resolve_sites(topology, replicas, [name])[1])
-    shares = shares or (1.0,) * len(client_sites)
     if len(sites) < MIN_REPLICAS:
         raise ConfigError(f"sites = {','.join(sites)}: too few replicas; tolerating a failure requires {MIN_REPLICAS}")
-    entries = tuple(_entries(scenario, len(sites)))
+    size = len(sites)
+    named = resolve_roles(scenario, topology.select(sites, client_sites), sites)
+    entries = tuple(_entries(scenario, size, named))
+    roles = combined([named, *(roles_in(entry.protocol, entry.all_options(size)) for entry in entries)])
+    if not users:
+        client_sites = default_client_sites(scenario.workload, tuple(sites[r] for r in roles.serving(range(size))))
+    shares = tuple(share for name, share in users for _ in resolve_sites(topology, replicas, [name])[1])
+    shares = shares or (1.0,) * len(client_sites)
     jitter = parse_jitter(scenario.jitter)
     selected = topology.select(sites, client_sites)
     geography = _geography(selected, scenario, sites, client_sites, jitter)
+    geography = msgspec.structs.replace(geography, witnesses=roles.witnesses, learners=roles.learners)
     replay = plan_replay(scenario, selected, client_sites, topology)
     check_size(msgspec.structs.replace(scenario, workload=replay.workload) if replay else scenario, geography)
     for process in scenario.processes:
         find_process(process)
-    first_leader, choice = _first_leader(scenario, sites, geography, selected, shares)
+    initial = combined([named, *(entry.initial_roles(size) for entry in entries)])
+    initial = initial if scenario.leader == "best" else roles
+    first_leader, choice = _first_leader(scenario, sites, geography, selected, shares, initial)
     faults = resolve_site_names(scenario.faults, selected)
     if scenario.separate_faults:
         faults = tuple(dict.fromkeys(faults))  # a repeated fault would count each of its trials twice
     for together in [(fault,) for fault in faults] if scenario.separate_faults else [faults]:
         check_faults(together, sites, client_sites, scenario.duration)
     check_admin_commands(faults, entries)
+    check_transfers(faults, selected, sites, named)
     if scenario.nemesis is not None:
         scenario.nemesis.validate(len(sites), scenario.duration)
     profile = at_replicas(find_profile(scenario.profile), selected, sites)
@@ -156,7 +192,8 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
             if len(set(shares)) == 1
             else tuple(f"{site}={share:.15g}" for site, share in zip(client_sites, shares, strict=True)),
             faults=faults,
-            options={c.label: c.options for c in entries if c.options},
+            options={c.label: own for c in entries if (own := _without_roles(c, named))},
+            **{role: tuple(sites[replica] for replica in replicas) for role, replicas in named._asdict().items()},
         ),
         topology=selected,
         sites=sites,
@@ -170,7 +207,14 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
         leader_choice=choice,
         replay=replay,
         reading=announce_reading(scenario.workload, replay, len(client_sites)),
+        roles=roles,
     )
+
+
+def _without_roles(entry: ProtocolEntry, named: Roles) -> dict[str, Any]:
+    """The entry's options, except those that follow from the scenario's roles."""
+    implied = role_options(entry.protocol, named)
+    return {name: value for name, value in entry.options.items() if name not in implied}
 
 
 def default_sites(topology: Topology) -> tuple[str, ...]:
@@ -224,7 +268,7 @@ def check_admin_commands(faults: Sequence[Fault], entries: Sequence[ProtocolEntr
             raise ConfigError(f"fault '{fault_line(fault)}': {fault.kind} is not supported by {labels}")
 
 
-def _entries(scenario: Scenario, size: int) -> list[ProtocolEntry]:
+def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]:
     if not scenario.protocols:
         raise ConfigError(f"protocols: name at least one of {', '.join(protocol_names())}")
     common = scenario.options.get("*", {})
@@ -244,7 +288,10 @@ def _entries(scenario: Scenario, size: int) -> list[ProtocolEntry]:
         check_host_faults(scenario, label, protocol)
         known = protocol.options_type.__struct_fields__
         options = {name: value for name, value in common.items() if name in known} | scenario.options.get(label, {})
-        found[label] = ProtocolEntry(label, spec, _given_options(label, protocol, options, size))
+        implied = role_options(protocol, named)
+        for name in (name for name in implied if name in options):
+            raise ConfigError(f"option '{label}.{name}' cannot be combined with the setting {name}; use only one")
+        found[label] = ProtocolEntry(label, spec, _given_options(label, protocol, options | implied, size))
     known_options = {name for entry in found.values() for name in entry.protocol.options_type.__struct_fields__}
     for name in common:
         if name not in known_options:
@@ -271,7 +318,8 @@ def ineffective_options(scenario: Scenario, entries: Sequence[ProtocolEntry]) ->
     """Yield a warning for each valid option that has no effect on some protocol."""
     for name in scenario.options.get("*", {}):
         lacking = [entry.label for entry in entries if name not in entry.options]
-        if lacking and not hasattr(scenario, name):  # no warning for scenario keys, such as failover's timeouts
+        is_setting = hasattr(scenario, name) and name not in Roles._fields  # such as failover's timeouts
+        if lacking and not is_setting:
             yield f"option '{name}' does not apply to {', '.join(lacking)}"
     for label, options in scenario.options.items():
         if options and label not in ("*", *(entry.label for entry in entries)):
@@ -317,6 +365,8 @@ def _expected(hint: Any) -> str:
     """Describe the values that an option of type ``hint`` accepts."""
     if get_origin(hint) is Literal:
         return f"choose from {', '.join(map(str, get_args(hint)))}"
+    if hint == tuple[int, ...]:
+        return "expected replica numbers, such as 0,2; to name sites, use the flag of the same name"
     if get_origin(hint) is tuple:
         return "expected LOW,HIGH"
     names = {bool: "true or false", int: "a whole number", float: "a number", str: "text"}
@@ -325,22 +375,34 @@ def _expected(hint: Any) -> str:
 
 
 def _first_leader(
-    scenario: Scenario, sites: tuple[str, ...], geography: Geography, topology: Topology, shares: Sequence[float]
+    scenario: Scenario,
+    sites: tuple[str, ...],
+    geography: Geography,
+    topology: Topology,
+    shares: Sequence[float],
+    roles: Roles,
 ) -> tuple[int | None, str]:
     requested = scenario.leader
+    candidates = roles.full_voters(range(len(sites)))
+    if not candidates:
+        raise ConfigError("no replica can lead in every protocol: each is a witness or a learner in one of them")
     if requested == "none":
         return None, "The first election determines the leader."
     if requested != "best":
-        matches = matching_sites(topology, requested, sites)
-        if not matches:
-            is_known = matching_sites(topology, requested, topology.sites)  # a client-only site
-            listed = f": choose from {', '.join(sites)}, or 'best' or 'none'"
-            hint = listed if is_known else topology.did_you_mean(requested, listed)
-            raise ConfigError(f"leader '{requested}' is not a replica's site{hint}")
-        return sites.index(matches[0]), f"{matches[0]} is set by the scenario."
-    leader, mean_ms = best_leader(geography.one_way_ns, geography.replicas, geography.clients, shares, scenario.route)
-    number = geography.replicas.index(leader)
+        number = replicas_named("leader", requested, topology, sites, roles, also=", or 'best' or 'none'")[0]
+        return number, f"{sites[number]} is set by the scenario."
+    for number in roles.full_voters(roles.preferred_leaders):
+        return number, f"{sites[number]} is the first preferred leader."
+    number, mean_ms = best_replica(geography, shares, scenario.route, roles)
+    among = "" if len(candidates) == len(sites) else " of the replicas that can lead"
     return number, (
-        f"{sites[number]} has the lowest closed-form mean latency over the client sites, {rounded(mean_ms)} ms: "
+        f"{sites[number]} has the lowest closed-form mean latency{among} over the client sites, {rounded(mean_ms)} ms: "
         "the round trip to the leader plus the leader's round trip to its nearest majority."
     )
+
+
+def best_replica(geography: Geography, shares: Sequence[float], route: Route, roles: Roles) -> tuple[int, float]:
+    """Like ``best_leader``, in replica numbers."""
+    places = geography.replicas
+    place, mean_ms = best_leader(geography.one_way_ns, places, geography.clients, shares, route, roles.at(places))
+    return places.index(place), mean_ms

@@ -95,10 +95,13 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     client_sites: Annotated[tuple[str, ...], Setting(
         "Place the clients at these sites; Frankfurt=5 gives that site a weight of 5 in averages.",
         "SITE[:COUNT][=SHARE],...", "Cluster", common=True, aliases=("users",), parse=flag_values.names,
-        show=_show_sites, default_text="the replica sites", always_saved=True)] = ()
+        show=_show_sites, default_text="the replica sites, except witnesses", always_saved=True)] = ()
+    witnesses: Annotated[tuple[str, ...], shared.WITNESSES] = ()
+    learners: Annotated[tuple[str, ...], shared.LEARNERS] = ()
+    preferred_leaders: Annotated[tuple[str, ...], shared.PREFERRED_LEADERS] = ()
     leader: Annotated[str, Setting(
-        "Choose the initial leader. 'best' minimizes the mean latency, and 'none' starts with an election.",
-        "SITE|best|none", "Cluster", always_saved=True)] = "best"
+        "Choose the initial leader. 'best' is the first preferred leader, or else minimizes the mean latency; 'none' "
+        "starts with an election.", "SITE|best|none", "Cluster", always_saved=True)] = "best"
     route: Annotated[Route, shared.ROUTE] = DEFAULT_ROUTE
     protocols: Annotated[tuple[str, ...], Setting(
         "Run these protocols. Each is a name or FILE.py:CLASS, optionally preceded by LABEL=.", "NAME,...", "Protocols",

@@ -24,6 +24,15 @@ ROUTE: Final = Setting(
     "Choose the path of requests. With nearest, the nearest replica forwards the request and sends the response, as in "
     "etcd. With leader, clients send to the leader. With direct, the nearest replica forwards and the leader responds.",
     "", "Cluster", always_saved=True)
+WITNESSES: Final = Setting(
+    "Make the replicas at these sites witnesses, which vote but serve no clients and do not keep the leadership "
+    "(docs/roles.md).", "SITE,...", "Cluster", parse=flag_values.names_or_none, default_text="none")
+LEARNERS: Final = Setting(
+    "Make the replicas at these sites learners (read replicas), which serve clients but neither vote nor lead.",
+    "SITE,...", "Cluster", parse=flag_values.names_or_none, default_text="none")
+PREFERRED_LEADERS: Final = Setting(
+    "Keep the leadership at the first healthy site of this list.", "SITE,...", "Cluster",
+    parse=flag_values.names_or_none, default_text="none")
 TABLE: Final = Setting(
     "Override how the topology file is read, for example its `unit`.", has_flag=False, accepts="Mapping[str, str]",
     fixed="only controls how the latency file is read")
@@ -63,8 +72,9 @@ READ_PERCENT: Final = Setting(
     "Set the percentage of operations that are reads.", "PERCENT", "Load", common=True, default_text="0",
     key="read_percent", type=float)
 READ_BY: Final = Setting(
-    "Serve reads through the log, under a leader lease, from a quorum (Multi-Paxos) or by ReadIndex (Raft).", "",
-    "Load", default_text="log", key="read_by", type=Literal["log", "lease", "quorum", "index"])
+    "Serve reads through the log, under a leader lease, from a quorum (Multi-Paxos), by ReadIndex, or from local "
+    "state, which may be stale.", "", "Load", default_text="log", key="read_by",
+    type=Literal["log", "lease", "quorum", "index", "local"])
 SIZE: Final = Setting(
     "Set the value size, in bytes (16) or with a unit (64KB).", "BYTES", "Load", accepts="int | str",
     parse=lambda _, text: parse_size(text), least=0, key="size")

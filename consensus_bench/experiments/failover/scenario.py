@@ -158,6 +158,7 @@ def resolve_failover(given: Failover, where: str = "") -> Setup:
     """Resolve and validate a failover scenario. Raises ``ConfigError`` for invalid settings."""
     # Imported late, because it loads the simulator and the help of several commands needs this module.
     from consensus_bench.experiments.config.resolve import check_admin_commands, prepare
+    from consensus_bench.experiments.config.roles import check_transfers
 
     setup = prepare(given, where)
     scenario = setup.scenario
@@ -167,6 +168,7 @@ def resolve_failover(given: Failover, where: str = "") -> Setup:
     setup = replace(setup, scenario=scenario)
     check_faults(scenario.background, setup.sites, setup.client_sites, scenario.duration)
     check_admin_commands(scenario.background, setup.entries)
+    check_transfers(scenario.background, setup.topology, setup.sites, setup.roles)
     reroute_pairs(setup, scenario)
     return setup
 
@@ -174,12 +176,16 @@ def resolve_failover(given: Failover, where: str = "") -> Setup:
 def reroute_pairs(setup: Setup, scenario: Failover) -> tuple[tuple[int, int], ...]:
     """Resolve ``scenario.reroute`` to (client site index, replica index) pairs."""
     pairs = []
+    serving = [setup.sites[replica] for replica in setup.roles.serving(range(len(setup.sites)))]
     for site, other in scenario.reroute.items():
         clients = matching_sites(setup.topology, site, setup.client_sites)
         if not clients:
             raise ConfigError(f"reroute: '{site}' is not a client site: choose from {', '.join(setup.client_sites)}")
-        replicas = [replica for replica in matching_sites(setup.topology, other, setup.sites) if replica not in clients]
+        replicas = [replica for replica in matching_sites(setup.topology, other, serving) if replica not in clients]
         if not replicas:
-            raise ConfigError(f"reroute: '{other}' is not another replica's site: choose from {', '.join(setup.sites)}")
+            note = " (witnesses serve no clients)" * bool(setup.witnesses)
+            raise ConfigError(
+                f"reroute: '{other}' is not another replica's site{note}: choose from {', '.join(serving)}"
+            )
         pairs += [(setup.client_sites.index(client), setup.sites.index(replicas[0])) for client in clients]
     return tuple(pairs)

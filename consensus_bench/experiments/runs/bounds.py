@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
-from consensus_bench.topology.closed_forms import epaxos_fast_ms, floor_ms, leader_based_ms, majority
+from consensus_bench.topology.closed_forms import Roles, epaxos_fast_ms, floor_ms, leader_based_ms, majority
 from consensus_bench.topology.placement import LEADER_BASED as LEADER_BASED
 
 LEADERLESS: Final = ("epaxos",)
@@ -40,7 +40,7 @@ def bounds(setup: Setup) -> list[Bound]:
             entry.label,
             setup.client_sites[number],
             _bound(setup, entry, client),
-            floor_ms(delays, replicas, client, _smallest_quorum(setup, entry)),
+            floor_ms(delays, replicas, client, _smallest_quorum(setup, entry), _roles(setup, entry)),
         )
         for entry in setup.entries
         for number, client in enumerate(geography.clients)
@@ -50,14 +50,20 @@ def bounds(setup: Setup) -> list[Bound]:
 def _bound(setup: Setup, entry: ProtocolEntry, client: int) -> float | None:
     geography = setup.geography
     delays, replicas = geography.one_way_ns, geography.replicas
-    options = entry.all_options(len(replicas))
+    options, roles = entry.all_options(len(replicas)), _roles(setup, entry)
     if entry.spec in LEADERLESS:
         # The formula does not cover timestamp-ordered queueing (toq), which deliberately delays PreAccept messages.
-        return None if getattr(options, "toq", False) else epaxos_fast_ms(delays, replicas, client)
-    if entry.spec not in LEADER_BASED or setup.first_leader is None:
+        return None if getattr(options, "toq", False) else epaxos_fast_ms(delays, replicas, client, roles=roles)
+    first_leader = None if setup.first_leader is None else replicas[setup.first_leader]
+    leader = next(iter(roles.full_voters(roles.preferred_leaders)), first_leader)
+    if entry.spec not in LEADER_BASED or leader is None:
         return None  # the message pattern or the leader is unknown
-    leader = replicas[setup.first_leader]
-    return leader_based_ms(delays, replicas, client, leader, _phase2_quorum(setup, entry), setup.scenario.route)
+    return leader_based_ms(delays, replicas, client, leader, _phase2_quorum(setup, entry), setup.scenario.route, roles)
+
+
+def _roles(setup: Setup, entry: ProtocolEntry) -> Roles:
+    """The protocol's roles as indices into the matrix. Clients avoid a witness' site under every protocol."""
+    return entry.initial_roles(len(setup.sites))._replace(witnesses=setup.witnesses).at(setup.geography.replicas)
 
 
 def _phase2_quorum(setup: Setup, entry: ProtocolEntry) -> int | None:
@@ -65,5 +71,5 @@ def _phase2_quorum(setup: Setup, entry: ProtocolEntry) -> int | None:
 
 
 def _smallest_quorum(setup: Setup, entry: ProtocolEntry) -> int:
-    majority_size = majority(len(setup.sites))
+    majority_size = majority(len(_roles(setup, entry).voters(setup.geography.replicas)))
     return min(majority_size, _phase2_quorum(setup, entry) or majority_size)

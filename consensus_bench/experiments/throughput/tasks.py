@@ -18,7 +18,8 @@ import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
+from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup, best_replica
+from consensus_bench.experiments.config.roles import combined
 from consensus_bench.experiments.config.run_list import Run, leader_capacity, plan_run, run_settings, two_digits
 from consensus_bench.experiments.metrics.latency import NS_PER_S
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
@@ -33,7 +34,7 @@ from consensus_bench.experiments.throughput.search import (
     within_slo,
 )
 from consensus_bench.simulation.world import Settings
-from consensus_bench.topology.closed_forms import Route, best_leader
+from consensus_bench.topology.closed_forms import Route
 
 Variant: TypeAlias = Literal["unbatched", "batched", "forwarded", "configured"]
 """``compare`` estimates the maximum without and with batching. With "batched", clients send to the leader; with
@@ -155,8 +156,9 @@ class Search(msgspec.Struct, frozen=True):
         duration, warmup = (scenario.duration, scenario.warmup) if configured else (1.5, 0.5)
         base = run_settings(setup, self.entry, self.seed, replace(scenario.workload, rate=rate), duration, warmup)
         if base.first_leader is None:  # preset a leader, because an election would outlast the probe
-            place, _ = best_leader(geography.one_way_ns, geography.replicas, geography.clients, route=base.route)
-            base = replace(base, first_leader=geography.replicas.index(place))
+            roles = combined([setup.roles, self.entry.initial_roles(len(setup.sites))])
+            preferred = roles.full_voters(roles.preferred_leaders)
+            base = replace(base, first_leader=next(iter(preferred), best_replica(geography, (), base.route, roles)[0]))
         if configured and scenario.faults:
             return slowed(replace(base, faults=scenario.faults), slowdown)
         measured = max(duration - warmup, min(operations * slowdown / rate, MAX_SECONDS))

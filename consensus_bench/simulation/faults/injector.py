@@ -55,7 +55,7 @@ class Injector:
         client_sites = tuple(places[place] for place in settings.geography.clients)
         faults = settings.faults
         if settings.nemesis is not None:
-            faults += settings.nemesis.draw(world.seed, self.sites, settings.duration_s)
+            faults += settings.nemesis.draw(world.seed, self.sites, settings.duration_s, settings.geography.tolerated())
         check_faults(faults, self.sites, client_sites, settings.duration_s)
         self._world = world
         self._stop_ns = world.stop_ns  # no scheduled fault begins after this time, even if the run is extended
@@ -65,6 +65,7 @@ class Injector:
         self._awaiting_leader: list[_Plan] = []
         self._env = world.env
         self._first_leader = settings.first_leader or 0
+        self._learners = settings.learners
         self.leaderless = world.protocol.decides != "log"
         self.next_election = world.env.event()
         """The event behind ``Simulation.leader_elected``. Its value is the new leader's replica number."""
@@ -291,7 +292,7 @@ class Injector:
         end_ns = now + duration_ns if duration_ns else NEVER_NS
         if isinstance(target, Links):
             assert isinstance(fault, LinkFault)
-            chosen = SelectedLinks(target, self.faulty_links, self.sites, leader, plan.draw)
+            chosen = SelectedLinks(target, self.faulty_links, self.sites, leader, plan.draw, self._learners)
             impairment, undo = inject_into_links(self._world, fault, chosen, end_ns, plan.draw)
             entry = LogEntry(now, fault, chosen.text, [undo], impairment=impairment)
         else:
@@ -314,7 +315,7 @@ class Injector:
         now = self._env.now
         inject, hits = REPLICA_FAULTS[type(fault)]
         affected, undo, hits_at_start = [], [], 0
-        for replica in choose(target, self.sites, leader, draw):
+        for replica in choose(target, self.sites, leader, draw, self._learners):
             machine = self.machines[replica]
             initial_hits = 0 if hits is None else hits(machine)
             end_fault = inject(Injection(self._world, fault, machine, end_ns, draw))

@@ -36,7 +36,13 @@ class SelectedLinks:
     """
 
     def __init__(
-        self, links: Links, faulty_links: Sequence[FaultyLink], sites: Sequence[str], leader: int | None, draw: Random
+        self,
+        links: Links,
+        faulty_links: Sequence[FaultyLink],
+        sites: Sequence[str],
+        leader: int | None,
+        draw: Random,
+        learners: Sequence[int] = (),
     ):
         all_sites = list(dict.fromkeys(faulty_link.origin.site for faulty_link in faulty_links))
         named: dict[int, list[str]] = {}
@@ -45,7 +51,7 @@ class SelectedLinks:
                 if side.role == "sites":
                     named[position] = [site for name in side.sites for site in sites_at(name, all_sites)]
                 else:
-                    named[position] = [sites[replica] for replica in choose(side, sites, leader, draw)]
+                    named[position] = [sites[replica] for replica in choose(side, sites, leader, draw, learners)]
         # "all" selects the links between every pair of sites
         selects_all = any(side.role == "all" for side in links.sides)
         excluded = set() if selects_all else {site for names in named.values() for site in names}

@@ -37,7 +37,7 @@ class Nemesis(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     All faults begin and end between ``start`` and ``stop`` (default: the end of the load). ``gap`` is the mean time
     between the starts of consecutive faults; ``duration`` is the range of their lengths. With ``swarm``, each run uses
     a random subset of the kinds and scales ``gap`` by a factor between 0.5 and 2. ``stopped_at_most`` limits the
-    number of replicas that are stopped at once; -1 means a minority.
+    number of replicas that are stopped at once; -1 means a minority of the voters that leaves a full voter running.
     """
 
     kinds: tuple[str, ...] = ()
@@ -73,14 +73,21 @@ class Nemesis(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
         stop = parse_ns(self.stop, "nemesis.stop") if self.stop else round(duration_s * 1e9)
         return parse_ns(self.start, "nemesis.start"), stop
 
-    def draw(self, seed: int, sites: Sequence[str], duration_s: float) -> tuple[Fault, ...]:
-        """Return the faults for ``seed``, ordered by start time."""
+    def draw(
+        self, seed: int, sites: Sequence[str], duration_s: float, tolerated: int | None = None
+    ) -> tuple[Fault, ...]:
+        """Return the faults for ``seed``, ordered by start time.
+
+        ``tolerated`` is the number of stopped replicas that the cluster survives, by default a minority of ``sites``.
+        """
         self.validate(len(sites), duration_s)
         draw = plain_stream(seed, "nemesis")
         start, stop = self._span_ns(duration_s)
         weights = self._weights(draw)
         gap_ns = parse_ns(self.gap) * (2 ** draw.uniform(-1, 1) if self.swarm else 1)
-        max_stopped = self.stopped_at_most if self.stopped_at_most >= 0 else (len(sites) - 1) // 2
+        max_stopped = self.stopped_at_most
+        if max_stopped < 0:
+            max_stopped = (len(sites) - 1) // 2 if tolerated is None else tolerated
         stops: list[tuple[int, int, str]] = []  # (start, end, target) of the faults that stop a process
         faults: list[Fault] = []
         now = start

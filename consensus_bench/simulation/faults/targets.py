@@ -1,7 +1,7 @@
 """Parses and resolves fault targets.
 
 A selector is a list of sites (a region means all its zones), ``leader``, ``followers``, ``all``, or a random choice:
-``follower``, ``any K``, ``minority`` or ``majority``.
+``follower``, ``any K``, ``minority`` or ``majority``. A learner is not a follower, and is in no minority or majority.
 
 A link target joins sides with ``|`` (both directions) or ``>`` (one direction). A side is a selector, ``*`` (all other
 sites), ``replicas`` (at other sites) or ``clients`` (at all sites). Selecting two sites also selects the links between
@@ -12,7 +12,7 @@ bare selector means ``selector|*``.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from random import Random
 from typing import Final, NamedTuple
 
@@ -108,9 +108,11 @@ def needs_leader(selector: Selector) -> bool:
     return selector.role in ("leader", "follower", "followers")
 
 
-def choose(selector: Selector, sites: Sequence[str], leader: int | None, draw: Random) -> list[int]:
+def choose(
+    selector: Selector, sites: Sequence[str], leader: int | None, draw: Random, learners: Collection[int] = ()
+) -> list[int]:
     """Resolve a selector to replica numbers, ignoring sites without a replica."""
-    replicas = list(range(len(sites)))
+    replicas = [replica for replica in range(len(sites)) if replica not in learners or selector.role in ("all", "any")]
     if selector.role == "sites":
         return [sites.index(site) for name in selector.sites for site in sites_at(name, sites)]
     if needs_leader(selector):
@@ -118,7 +120,7 @@ def choose(selector: Selector, sites: Sequence[str], leader: int | None, draw: R
         others = [replica for replica in replicas if replica != leader]
         if selector.role == "leader":
             return [leader]
-        return others if selector.role == "followers" else [draw.choice(others)]
+        return [draw.choice(others)] if others and selector.role == "follower" else others
     if selector.role == "all":
         return replicas
-    return sorted(draw.sample(replicas, size_of(selector, len(sites))))
+    return sorted(draw.sample(replicas, size_of(selector, len(replicas))))

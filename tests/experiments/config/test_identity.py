@@ -33,6 +33,9 @@ COMMON = {
     "sites": [SITES, SITES[::-1]],
     "client_sites": [["Dublin"], ["Dublin=2", "Oregon"], ["Dublin", "Oregon"]],
     "leader": ["none", "Oregon"],
+    "witnesses": [["Virginia"]],
+    "learners": [["Tokyo"], ["Tokyo", "Singapore"]],
+    "preferred_leaders": [["Oregon"], ["Oregon", "Dublin"], ["Dublin", "Oregon"]],
     "protocols": [["raft"], ["raft", "epaxos"]],
     "workload": [{"conflict": 0}, {"swaps": 0}, {"reads": 1}, {"size": 0}, {"think_ms": 5}, {"preset": "ycsb-a"}],
     "profile": ["zero", {"fsync_ms": 0}],
@@ -100,6 +103,8 @@ def test_different_scenarios_have_different_identities_and_survive_saving(kind, 
         data.pop(key, None)
         if "reroute" in (*data, key):
             data.pop("client_sites", None)
+        if "learners" in (*data, key):  # three replicas are too few
+            data.pop("sites" if key != "sites" else "learners", None)
         scenarios = [PREPARE[kind](each).scenario for each in (data, *(data | {key: one} for one in values[key]))]
         identities = [scenario.identity() for scenario in scenarios]
         for scenario, identity in zip(scenarios, identities, strict=True):
