@@ -145,8 +145,7 @@ def _build(recipe: Recipe, tool: str, folder: Path) -> None:
 
     program, version = (_with_go if recipe.tool == "go" else _with_cargo)(recipe, work / recipe.host, run)
     (folder / "version").write_text("(local checkout)" if recipe.checkout else version, encoding="utf-8")
-    shutil.copy(program, work / "host")
-    (work / "host").replace(folder / "host")
+    program.replace(folder / "host")
     shutil.rmtree(work)
 
 
@@ -185,7 +184,10 @@ def _with_cargo(recipe: Recipe, source: Path, run: Callable[..., str]) -> tuple[
         pin = re.compile(rf'^({re.escape(recipe.library)} = \{{ )version = "[^"]*"', re.MULTILINE)
         manifest.write_text(pin.sub(lambda found: found[1] + origin, manifest.read_text("utf-8")), "utf-8")
     target = Path(os.environ.get("CARGO_TARGET_DIR") or source / "target").absolute()
-    run("build", "--release", f"--target-dir={target}", *([] if changed else ["--locked"]))
+    target.mkdir(parents=True, exist_ok=True)
+    with _locked(FileLock(target / "host.lock"), recipe.host):  # builds of other versions write the same file
+        run("build", "--release", f"--target-dir={target}", *([] if changed else ["--locked"]))
+        shutil.copy(target / "release" / f"{recipe.host}-host", source / "host")
     packages = tomllib.loads((source / "Cargo.lock").read_text("utf-8"))["package"]
     version = next(package["version"] for package in packages if package["name"] == recipe.library)
-    return target / "release" / f"{recipe.host}-host", version
+    return source / "host", version
