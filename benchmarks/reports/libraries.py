@@ -6,23 +6,28 @@ or if no seed finds the stale read of release 3.6.0.
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
+import statistics
 from collections import defaultdict
 from pathlib import Path
 from typing import Final
 
 from benchmarks.reports.pages import RESULTS, ROOT, replace_block, run_parts, table
 from benchmarks.reports.runs import checked
+from consensus_bench import IS_COMPILED
 from consensus_bench.checking.soak.campaign import Soak, run_soak
 from consensus_bench.checking.soak.failures import Failure
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.comparison.run import run_prepared
 from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.runs.tables import write_csv
 from consensus_bench.report.compare.scorecard import scorecard
 from consensus_bench.report.load import load
+from consensus_bench.simulation.world import World
 
 PAGE: Final = ROOT / "docs" / "libraries.md"
 WORK: Final = RESULTS / "runs" / "libraries"
@@ -61,6 +66,27 @@ def soak(folder: Path) -> None:
         raise SystemExit(f"expected {FIXED} to pass and {REGRESSION} to serve a stale read; see {folder}/failures.csv")
 
 
+def cost(_folder: Path) -> None:
+    """Measure the CPU time per operation of short comparisons, the hosts' processes included."""
+    costs = {spec: statistics.median(_cpu_per_operation(spec, seed) for seed in (1, 2, 3)) for spec in PROTOCOLS}
+    rows = [(f"`{spec}`", f"{1e6 * each:,.0f}", f"{each / costs['raft']:.1f}") for spec, each in costs.items()]
+    heading = f"CPU time per operation (µs), {'compiled' if IS_COMPILED else 'SimPy'} engine"
+    replace_block(PAGE, "cost", table(["Protocol", heading, "Relative to `raft`"], rows, 1))
+
+
+def _cpu_per_operation(spec: str, seed: int) -> float:
+    [run] = plan(prepare(make_scenario({"protocols": [spec], "seed": seed, "duration": 8, "no_sweeps": True})))
+    host = getattr(find_protocol(spec), "process", None)
+    if host:
+        host().close()  # a child's CPU time is counted when it ends
+    before = sum(os.times()[:4])
+    world = World(run.settings)
+    world.run()
+    if host:
+        host().close()
+    return (sum(os.times()[:4]) - before) / len(world.operations)
+
+
 def _check(failure: Failure) -> str:
     """Return the violated invariant, or else the property."""
     named = re.search(r"\(invariant '([^']+)'", failure.detail)
@@ -76,4 +102,4 @@ def _by_check(failures: list[Failure]) -> str:
 
 if __name__ == "__main__":
     (RESULTS / "libraries").mkdir(exist_ok=True)
-    run_parts(__doc__, {"compare": compare, "soak": soak}, RESULTS / "libraries")
+    run_parts(__doc__, {"compare": compare, "soak": soak, "cost": cost}, RESULTS / "libraries")
