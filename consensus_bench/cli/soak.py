@@ -36,7 +36,7 @@ SHOWN = [
 @output_options("soak-PROTOCOL")
 @click.pass_context
 def command(ctx: click.Context, /, protocol: str, strict: bool, as_json: bool, quiet: bool, **flags: Any) -> int:
-    """Test PROTOCOL (a name or FILE.py:CLASS) for safety and liveness under random faults.
+    """Test PROTOCOL (a name, FILE.py:CLASS or exec:PATH) for safety and liveness under random faults.
 
     Each seed determines the sites, cluster size, load, protocol options and faults; --replicas and --set override
     them. After the temporary faults end, a majority is up and connected, and it must converge and serve requests. For

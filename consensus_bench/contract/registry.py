@@ -77,7 +77,8 @@ def find_protocol(spec: str) -> type[Replica]:
             _import(spec, target)
         found: type[Replica] = _registered()[spec].load()
         return found
-    raise ConfigError(f"protocol '{spec}' is unknown{did_you_mean(spec, [*protocol_names(), 'FILE.py:CLASS'])}")
+    hint = did_you_mean(spec, [*protocol_names(), "FILE.py:CLASS", "exec:PATH"])
+    raise ConfigError(f"protocol '{spec}' is unknown{hint}")
 
 
 def named_in(path: Path, entries: object) -> None:

@@ -11,7 +11,7 @@ import msgspec
 
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.contract import ConfigError, Options, Replica, did_you_mean
-from consensus_bench.contract.registry import display_name, find_protocol, is_hosted, make_options, protocol_names
+from consensus_bench.contract.registry import display_name, find_protocol, make_options, protocol_names
 from consensus_bench.experiments.config.host_faults import check_host_faults
 from consensus_bench.experiments.config.memory_limit import check_size
 from consensus_bench.experiments.config.profile_tables import COST_KEYS, at_replicas
@@ -275,8 +275,6 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
     found: dict[str, ProtocolEntry] = {}
     for entry in scenario.protocols:
         label, spec = split_entry(entry)
-        if ".py:" not in spec and spec not in protocol_names() and not is_hosted(spec):
-            raise ConfigError(f"protocol '{spec}' is unknown{did_you_mean(spec, [*protocol_names(), 'FILE.py:CLASS'])}")
         protocol = find_protocol(spec)
         label = label or display_name(spec)
         if not re.fullmatch(r"[^\W_][\w .()+-]*", label):  # the label becomes part of file names

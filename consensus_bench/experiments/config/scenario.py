@@ -104,10 +104,10 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "starts with an election.", "SITE|best|none", "Cluster", always_saved=True)] = "best"
     route: Annotated[Route, shared.ROUTE] = DEFAULT_ROUTE
     protocols: Annotated[tuple[str, ...], Setting(
-        "Run these protocols. Each is a name or FILE.py:CLASS, optionally preceded by LABEL=.", "NAME,...", "Protocols",
-        common=True, aliases=("protocol",), accepts="Sequence[str | type[Replica]]", parse=flag_values.names,
-        fixed="every protocol runs at every combination; list them with --protocols", always_saved=True,
-    )] = shared.DEFAULT_PROTOCOLS
+        "Run these protocols. Each is a name, FILE.py:CLASS or exec:PATH, optionally preceded by LABEL=.", "NAME,...",
+        "Protocols", common=True, aliases=("protocol",), accepts="Sequence[str | type[Replica]]",
+        parse=flag_values.names, fixed="every protocol runs at every combination; list them with --protocols",
+        always_saved=True)] = shared.DEFAULT_PROTOCOLS
     workload: Annotated[Workload, Setting(
         "Use a built-in workload, a trace (CSV or Parquet) or a YCSB properties file (docs/workloads.md). Adjust it "
         "with --set workload.KEY=VALUE.", "NAME|FILE", "Load", accepts="str | Path | Mapping[str, Any]",
