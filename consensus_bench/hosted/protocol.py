@@ -21,7 +21,7 @@ from consensus_bench.hosted.build import SOURCES, Recipe, built, manifest_of
 from consensus_bench.hosted.conformance import check_conformance
 from consensus_bench.hosted.options import options_type
 from consensus_bench.hosted.process import Process
-from consensus_bench.hosted.replica import Durable, Hosted, Packet
+from consensus_bench.hosted.replica import Durable, Hosted, Packet, SnapshotPacket
 from consensus_bench.hosted.wire import Description
 
 _VERSION: Final = re.compile(r"v?(\d+\.\d+\.\d+[\w.+-]*)")
@@ -133,12 +133,17 @@ def _users(spec: str, program: Path, _sha256: str) -> type[Hosted]:
 
 
 def _define(name: str, spec: str, description: Description, host: _Host) -> type[Hosted]:
-    if unknown := set(description.forwards) - set(description.messages):
-        raise TypeError(f"forwards: {min(unknown)} is not among the messages")
+    for field in ("forwards", "snapshot_messages"):
+        if unknown := set(getattr(description, field)) - set(description.messages):
+            raise TypeError(f"{field}: {min(unknown)} is not among the messages")
     # Each message type has its own class, because random schedules treat types differently.
     packets: dict[str, Any] = {
         kind: msgspec.defstruct(
-            kind, [], bases=(Packet,), module=__name__, namespace={"is_request": kind in description.forwards}
+            kind,
+            [],
+            bases=(SnapshotPacket if kind in description.snapshot_messages else Packet,),
+            module=__name__,
+            namespace={"is_request": kind in description.forwards},
         )
         for kind in description.messages
     }

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, ClassVar, Final, NoReturn
 
+from msgspec.structs import replace
+
 from consensus_bench.contract import (
     CORRUPT,
     LOST,
@@ -55,6 +57,12 @@ class Packet(Message, frozen=True):
         for command in self.commands:
             size += 25 + command.size + (len(command.key) if isinstance(command.key, str) else 8)
         return size
+
+
+class SnapshotPacket(Packet, frozen=True):
+    """A message that carries its sender's snapshot. The simulator adds the size of the values and streams it."""
+
+    snapshot: Snapshot | None = None
 
 
 class Durable(Message, frozen=True):
@@ -246,6 +254,8 @@ class Hosted(Replica):
         if (kind := self.packets.get(effect.kind)) is None:
             raise HostError(f"host {self.name}: sent the message type {effect.kind!r}, which its description lacks")
         packet = kind(effect.term, effect.size, effect.body, tuple(map(command_of, effect.payloads)))
+        if isinstance(packet, SnapshotPacket) and self._disk.snapshot:
+            packet = replace(packet, snapshot=self._disk.snapshot[1])
         if packet.commands and self._is_catch_up(packet) and effect.to != self.me:
             ctx.send_catch_up(self._replica(effect.to), packet, effect.synced)
         else:

@@ -31,6 +31,7 @@ class Description(Struct, frozen=True, forbid_unknown_fields=True):
     version: str = ""
     about: str = ""
     forwards: tuple[str, ...] = ()
+    snapshot_messages: tuple[str, ...] = ()
     features: tuple[Literal["reads", "snapshots", "transfer"], ...] = ()
     adopts: Literal["", "log", "entry"] = ""
     exempt_from: dict[str, str] = {}

@@ -56,6 +56,7 @@ def wait_until(condition):
         (('"Vote", ', '"Snapshot", '), "Snapshot is reserved"),
         (('"Vote", ', ""), "'Vote', which its description lacks"),
         (('"forwards": ["Forward"]', '"forwards": ["Other"]'), "Other is not among"),
+        (('"forwards": ["Forward"]', '"snapshot_messages": ["Other"]'), "Other is not among"),
         (('"max_entries": {', '"validate": {'), "'validate' is reserved"),
         (('"adopts": "log"', '"exempt_from": {"agreement": "no"}'), "invalid description.*agreement"),
         (at_tick(r"sys.stdout.buffer.write(b'\xff\n')"), "invalid reply to 'tick'"),

@@ -6,6 +6,8 @@ import pytest
 from test_hosted_runs import SMALL, simulate
 
 import consensus_bench
+from consensus_bench.checking.soak.liveness_scenarios import draw_liveness
+from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.contract import HandOver, Snapshot
 from consensus_bench.contract.registry import find_protocol, is_hosted, protocol_names
 
@@ -29,6 +31,14 @@ def test_the_library_survives_restarts_with_every_feature_it_has(library, spec):
     ]
     world = simulate(spec, faults, **({"snapshot_every": 5} if Snapshot in messages else {}))
     assert HandOver not in messages or world.elections[-1][1] == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("spec", ["lib-etcd-raft", "lib-raft-rs"])
+def test_a_snapshot_that_fills_the_nic_causes_no_election(library, spec):
+    scenario = draw_liveness(library(spec), 69)
+    verdict = run_scenario(scenario)
+    assert (scenario.name, verdict.property, verdict.elections) == ("large-snapshot", "", 1)
 
 
 @pytest.mark.slow

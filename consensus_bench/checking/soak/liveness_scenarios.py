@@ -85,12 +85,6 @@ class _ScenarioBuilder:
         """Whether the protocol is leaderless, or supports PreVote and CheckQuorum."""
         return self.protocol.decides == "graph" or _GUARDS.keys() <= set(self.protocol.options_type.__struct_fields__)
 
-    @property
-    def controls_flow(self) -> bool:
-        """Whether the protocol paces its snapshots and queued requests. A library leaves that to its application, and
-        the adapter for hosts sends both at once."""
-        return not self.protocol.host_spec
-
     def time(self, rtts: float) -> str:
         return f"{round(rtts * self.rtt_ms)} ms"
 
@@ -308,7 +302,7 @@ def _large_snapshot(builder: _ScenarioBuilder) -> Scenario | None:
     The snapshot is large because of either its values or its keys. A leaderless protocol keeps the log for a replica
     that is down, so there the replica also loses its disk.
     """
-    if "snapshot_every" not in builder.protocol.options_type.__struct_fields__ or not builder.controls_flow:
+    if "snapshot_every" not in builder.protocol.options_type.__struct_fields__:
         return None
     peers, leaderless = len(builder.sites) - 1, builder.protocol.decides == "graph"
     size = 10_000 if leaderless else builder.random.choice((0, 10_000))
@@ -327,9 +321,10 @@ def _large_snapshot(builder: _ScenarioBuilder) -> Scenario | None:
 def _backlog_after_outage(builder: _ScenarioBuilder) -> Scenario | None:
     """A majority is down while large requests queue at the leader. They would fill its NIC for many timeouts.
 
-    A leaderless protocol has no such queue, because each request is proposed when it arrives.
+    A leaderless protocol has no such queue, because each request is proposed when it arrives. A host cannot limit
+    its messages by size, because its payloads omit the values (docs/hosts.md#limits).
     """
-    if builder.protocol.decides == "graph" or not builder.controls_flow:
+    if builder.protocol.decides == "graph" or builder.protocol.host_spec:
         return None
     down = ",".join(builder.sites[-builder.minority - 1 :])
     fault = Crash(target=down, at=builder.time(FAULT_RTTS), duration=builder.time(24 * builder.period))
