@@ -13,6 +13,7 @@ import msgspec
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, DOWNTIMES, MAXIMA, OF_FAILOVER, OF_THROUGHPUT
+from consensus_bench.experiments.metrics.by_kind import split_kind, variants
 from consensus_bench.experiments.metrics.definition import RATE
 from consensus_bench.experiments.metrics.intervals import CONFIDENCE, Interval, ratio
 from consensus_bench.experiments.runs.limits import metrics_of
@@ -26,7 +27,8 @@ from consensus_bench.report.readers import kind_of
 
 _METRICS: Final = {"throughput_ops": RATE} | metrics_of((BY_PROTOCOL, STUDY_MEASUREMENTS))
 LESS_IS_WORSE: Final = tuple(name for name, metric in _METRICS.items() if metric.better == "higher")
-COMPARISON_METRICS: Final[tuple[str, ...]] = ("mean_ms", "p50_ms", "p99_ms", "throughput_ops", "in_time_share")
+_LATENCIES: Final = ("mean_ms", "p50_ms", "p99_ms")
+COMPARISON_METRICS: Final[tuple[str, ...]] = (*_LATENCIES, "throughput_ops", "in_time_share", *variants(_LATENCIES))
 """Columns of ``summary.csv``."""
 FAILOVER_METRICS: Final[tuple[str, ...]] = OF_FAILOVER
 """Columns of ``failover.csv``. Each trial contributes its worst site."""
@@ -72,6 +74,8 @@ def changes(before: str | Path, after: str | Path) -> tuple[list[Change], list[s
     for key, rows in both.groupby(names[0][:-1], sort=False, observed=True):
         where = dict(zip(names[0], key, strict=False))
         for column in tables[0].columns.intersection(tables[1].columns):  # an older release may lack some metrics
+            if all(_repeats_all_operations(table, column) for table in tables):
+                continue
             pairs = rows[[column, f"{column} after"]].dropna().astype(float)
             for measure, old, new in _finite(column, *(pairs[name].tolist() for name in pairs)):
                 means = sum(old) / len(old), sum(new) / len(new)
@@ -85,6 +89,12 @@ def changes(before: str | Path, after: str | Path) -> tuple[list[Change], list[s
     return _mark_significant(found, p_values), sorted(
         {name.partition(".")[0] for name in differences(Path(before), Path(after))}
     )
+
+
+def _repeats_all_operations(table: Frame, column: str) -> bool:
+    """Whether ``column`` is the variant of a metric for the workload's only kind of operation."""
+    kind, plain = split_kind(column)
+    return bool(kind) and table[column].equals(table[plain])
 
 
 def _elections(folder: Path) -> Frame:

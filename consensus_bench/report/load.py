@@ -21,7 +21,7 @@ from consensus_bench.experiments.metrics.latency import (
     survival_curve,
 )
 from consensus_bench.experiments.runs import tables
-from consensus_bench.simulation.operations import COLUMNS, NEVER
+from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
@@ -97,15 +97,20 @@ class Run:
     def summary(self) -> Frame:
         """Latency, throughput and availability by protocol, seed, site and metric. "ALL" marks pooled rows.
 
-        If the file is from an older release and lacks columns, the table is recomputed from the operations.
+        If the file is from an older release, the columns that it lacks are computed from the operations. Without
+        availability, its latencies were not censored, so the whole table is recomputed.
         """
-        path = self.folder / "summary.csv"
-        if path.is_file():
-            with path.open(encoding="utf-8") as file:
-                known = file.readline().strip().split(",")
-            if not {*tables.SUMMARY} <= {*known} and len(self.operations):
-                return self._summary_of_operations()
-        return self._csv("summary.csv", tables.SUMMARY)
+        import pandas as pd
+
+        path, stored = self.folder / "summary.csv", self._csv("summary.csv", tables.SUMMARY)
+        known = pd.read_csv(path, nrows=0).columns if path.is_file() else tables.SUMMARY
+        missing = [name for name in tables.SUMMARY if name not in known]
+        if not (missing and len(self.operations)):
+            return stored
+        computed, keys = self._summary_of_operations(), ["protocol", "seed", "site", "metric"]
+        if "in_time_share" in missing:
+            return computed
+        return stored.drop(columns=missing).merge(computed[keys + missing], "left", keys)[stored.columns]
 
     def _summary_of_operations(self) -> Frame:
         import pandas as pd
@@ -116,14 +121,16 @@ class Run:
             operations = self.operations[self.operations["protocol"] == protocol]
             runs = [(seed, window, self._as_numbers(found)) for seed, found in operations.groupby("seed")]
             rows += tables.summary_rows(protocol, runs, self.client_sites, open_loop=rate > 0) if runs else ()
-        return pd.DataFrame(rows, columns=list(tables.SUMMARY)).astype({"seed": str})
+        frame = pd.DataFrame(rows, columns=list(tables.SUMMARY))
+        return frame.astype({"seed": str} | dict.fromkeys(frame.columns[frame.isna().all()], float))
 
     def _as_numbers(self, operations: Frame) -> Table:
         """Convert the columns that summaries need back to the simulator's integer table."""
         names = [name for name in COLUMNS if name.endswith("_ns") or name in ("client", "attempts")]
         numbers = operations.reindex(columns=COLUMNS)
         numbers["site"] = operations["site"].map({site: i for i, site in enumerate(self.client_sites)}).astype("int64")
-        found: Table = numbers[["site", *names]].reindex(columns=COLUMNS).fillna(NEVER).to_numpy("int64")
+        numbers["kind"] = operations["kind"].map(KIND_CODES).astype("int64")
+        found: Table = numbers[["site", "kind", *names]].reindex(columns=COLUMNS).fillna(NEVER).to_numpy("int64")
         return found
 
     load = csv_table("load.csv", tables.LOAD)

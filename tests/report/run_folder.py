@@ -79,7 +79,9 @@ def _write_latencies(folder: Path, protocols: tuple[str, ...], seeds: int) -> No
                 for metric in ("commit", "execute"):
                     summary.append((protocol, seed, site, metric, len(ms), len(ms) / 9, ms.mean(), *q, ms.max()))
                     summary[-1] += (0.0, 1.0, 120.0, 0, 0)  # full availability
-    pd.DataFrame(summary, columns=list(SUMMARY)).to_csv(folder / "summary.csv", index=False)
+    pd.DataFrame(summary, columns=SUMMARY[: len(summary[0])]).reindex(columns=SUMMARY).to_csv(
+        folder / "summary.csv", index=False
+    )
     columns = "protocol,site,metric,bound_ms,floor_ms".split(",")
     pd.DataFrame(bounds, columns=columns).to_csv(folder / "bounds.csv", index=False)
     table.to_parquet(folder / "operations.parquet")

@@ -11,6 +11,7 @@ from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.failover import tables as failover
 from consensus_bench.experiments.metrics.availability import SITE_METRICS
+from consensus_bench.experiments.metrics.by_kind import check_kind, latency_metrics
 from consensus_bench.experiments.metrics.definition import RATE, TIME
 from consensus_bench.experiments.metrics.latency import Latencies
 from consensus_bench.experiments.runs.limits import Limit, Measurements
@@ -33,17 +34,18 @@ def _site_rows(folder: Path) -> list[dict[str, str]]:
 
 
 def _scorecard_rows(folder: Path) -> list[dict[str, str]]:
-    counts = {row["protocol"]: row["count"] for row in _pooled_rows(folder) if row["site"] == ALL}
-    return [row | {"count": counts.get(row["protocol"], "0")} for row in read_csv(folder / "scorecard.csv")]
+    """The rows of the scorecard, with the numbers of samples from the summary."""
+    pooled = {row["protocol"]: row for row in _pooled_rows(folder) if row["site"] == ALL}
+    return [pooled.get(row["protocol"], {"count": "0"}) | row for row in read_csv(folder / "scorecard.csv")]
 
 
 BY_SITE: Final = Measurements(
-    {name: TIME for name in Latencies.__struct_fields__ if name.endswith("_ms")}
+    latency_metrics([name for name in Latencies.__struct_fields__ if name.endswith("_ms")])
     | {name: each.metric for name, each in SITE_METRICS.items() if each.metric},
     _site_rows,
 )
 BY_PROTOCOL: Final = Measurements(
-    dict.fromkeys(SCORECARD_LATENCIES, TIME) | dict.fromkeys(MAXIMA, RATE) | dict.fromkeys(DOWNTIMES, TIME),
+    latency_metrics(SCORECARD_LATENCIES) | dict.fromkeys(MAXIMA, RATE) | dict.fromkeys(DOWNTIMES, TIME),
     _scorecard_rows,
 )
 OF_COMPARISON: Final = tuple(BY_SITE.metrics)
@@ -53,9 +55,10 @@ OF_THROUGHPUT: Final = tuple(throughput.MEASUREMENTS.metrics)
 
 
 def check_measured(limits: Iterable[Limit], setup: Setup) -> None:
-    """Raise ``ConfigError`` if a limit refers to a scorecard metric that this comparison will not measure."""
+    """Raise ``ConfigError`` if a limit refers to a metric that this comparison will not measure."""
     searched = {(MAXIMA[each.variant != "unbatched"], each.entry.label) for each in scorecard_searches(setup)}
     for protocol, measure, _ in limits:
+        check_kind("--limit", measure, [setup.workload])
         if measure in (*MAXIMA, *DOWNTIMES) and setup.scenario.load_rates != "auto":
             raise ConfigError(f"--limit {measure}: not measured with --no-sweeps or --load-rates")
         if measure in RECOVERIES and setup.scenario.method == 1:

@@ -4,18 +4,27 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, recoveries
+from consensus_bench.experiments.comparison.limits import SCORECARD_LATENCIES
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run, two_digits
+from consensus_bench.experiments.metrics.by_kind import (
+    OPERATION_KINDS,
+    for_each_kind,
+    kinds_in,
+    prefixed,
+    samples_by_kind,
+    variants,
+)
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.latency import (
     METRICS,
     LatencySamples,
     column,
-    latency_samples,
     pooled,
     summarise,
     weighted_percentile_ms,
@@ -32,9 +41,9 @@ if TYPE_CHECKING:
 
 SCORECARD_FILE: Final = "scorecard.csv"
 SCORECARD: Final = (
-    "protocol", "commit_p50_ms", "commit_p99_ms", "execute_p50_ms", "execute_p99_ms", "max_throughput_ops",
+    "protocol", *SCORECARD_LATENCIES, "max_throughput_ops",
     "max_throughput_batched_ops", "bottleneck", "failover_ms", "failover_worst_site_ms", "bottleneck_batched",
-    "worst_site", "batch_size", "cpu_us_per_op", "flip_factor", "safety", *RECOVERIES,
+    "worst_site", "batch_size", "cpu_us_per_op", "flip_factor", "safety", *RECOVERIES, *variants(SCORECARD_LATENCIES),
 )  # fmt: skip
 SAMPLES_FILE: Final = "scorecard_samples.csv"
 SAMPLES: Final = ("protocol", "seed", "metric", "value")
@@ -55,7 +64,11 @@ def write_scorecard(
     rows: dict[str, dict[str, Any]] = {entry.label: {"protocol": entry.label} for entry in setup.entries}
     for line in read_csv(folder / "summary.csv"):
         if line["seed"] == line["site"] == ALL:
-            rows[line["protocol"]] |= {f"{line['metric']}_{name}": line[name] for name in ("p50_ms", "p99_ms")}
+            rows[line["protocol"]] |= {
+                prefixed(kind, f"{line['metric']}_{name}"): line.get(prefixed(kind, name))
+                for kind in ("", *OPERATION_KINDS)
+                for name in _PERCENTILES
+            }
     samples: dict[tuple[str, str], list[float]] = {}
     for line in read_csv(folder / SAMPLES_FILE):
         if line["seed"] == ALL or line["metric"] in RECOVERIES:
@@ -95,19 +108,33 @@ def write_samples(setup: Setup, runs: Sequence[Run], results: Mapping[str, Resul
 
 
 def _weighted_latencies(tables: Sequence[tuple[Run, Table]], shares: Sequence[float]) -> Iterator[Row]:
-    """Yield (seed, metric, value). A percentile that is unbounded over all operations stays unbounded."""
+    """Yield (seed, metric, value)."""
+    kinds = sorted({kind for _, table in tables for kind in kinds_in(table)})
     for metric in METRICS if tables else ():
-        by_seed: dict[int | str, list[LatencySamples]] = {}
+        by_seed: dict[int | str, list[dict[str, LatencySamples]]] = {}
         for run, table in tables:
             groups = [*(table[column(table, "site") == site] for site in range(len(shares))), table]
-            by_seed[run.seed] = [latency_samples(rows, window_of(run.settings), metric) for rows in groups]
-        by_seed[ALL] = [pooled(samples) for samples in zip(*by_seed.values(), strict=True)]
-        for seed, (*sites, together) in by_seed.items():
-            unweighted = summarise(together)
-            for name, percentile in _PERCENTILES.items():
-                if (ms := getattr(unweighted, name)) is not None:
-                    weighted_ms = ms if math.isinf(ms) else weighted_percentile_ms(sites, shares, percentile)
-                    yield seed, f"{metric}_{name}", weighted_ms
+            by_seed[run.seed] = [samples_by_kind(rows, window_of(run.settings), metric, kinds) for rows in groups]
+        by_seed[ALL] = [
+            {kind: pooled([run[kind] for run in runs]) for kind in runs[0]}
+            for runs in zip(*by_seed.values(), strict=True)
+        ]
+        for seed, samples in by_seed.items():
+            for kind, values in for_each_kind(kinds, partial(_weighted_percentiles, samples, shares)).items():
+                yield from ((seed, prefixed(kind, f"{metric}_{name}"), ms) for name, ms in values.items())
+
+
+def _weighted_percentiles(
+    samples: Sequence[Mapping[str, LatencySamples]], shares: Sequence[float], kind: str
+) -> dict[str, float]:
+    """``samples`` are those of each site, and last those of all. A percentile that is unbounded there stays so."""
+    *sites, together = (each[kind] for each in samples)
+    unweighted = summarise(together)
+    return {
+        name: ms if math.isinf(ms) else weighted_percentile_ms(sites, shares, percentile)
+        for name, percentile in _PERCENTILES.items()
+        if (ms := getattr(unweighted, name)) is not None
+    }
 
 
 def flip_factor(winner: Capacity, runner_up_ops: float) -> float | None:

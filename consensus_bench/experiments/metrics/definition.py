@@ -13,6 +13,8 @@ class Metric(NamedTuple):
     better: Literal["lower", "higher"]
     empty_is_unbounded: bool = False
     """Whether an empty cell means that an event never happened. Otherwise it means that nothing was measured."""
+    samples: str = "count"
+    """The column with the number of samples behind a percentile. It is empty if the run has no such operations."""
 
 
 TIME = Metric("ms", "lower")

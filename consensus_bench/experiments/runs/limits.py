@@ -19,7 +19,7 @@ class Measurements(NamedTuple):
     """A table to which limits apply, and its metrics by column.
 
     ``rows`` reads the table from a run folder. Besides the metrics, a row has a ``protocol``, a description of
-    ``where`` it was measured if the protocol has several rows, and the ``count`` of samples behind any percentiles.
+    ``where`` it was measured if the protocol has several rows, and the number of samples behind any percentiles.
     """
 
     metrics: Mapping[str, Metric]
@@ -105,17 +105,21 @@ def verdicts(folder: Path, limits: Iterable[Limit], tables: Collection[Measureme
         yield from found
 
 
+def _number(cell: Any) -> float:
+    return math.nan if cell is None or cell == "" else float(cell)
+
+
 def _judged(row: Mapping[str, Any], metric: Metric, blank: LimitVerdict) -> tuple[tuple[int, float], LimitVerdict]:
     """Return a key that sorts the worst row last, and the verdict on ``row``."""
-    cell = row.get(blank.measure)
-    value = math.nan if cell is None or cell == "" else float(cell)
+    value = _number(row.get(blank.measure))
     value = math.inf if math.isnan(value) and metric.empty_is_unbounded else value
     sign, needed = 1 if metric.better == "lower" else -1, samples_needed(blank.measure)
+    count = _number(row.get(metric.samples))
     found: dict[str, Any] = {"verdict": "passed", "where": row.get("where", "")}
     if sign * value > sign * blank.limit:
         found["verdict"] = "exceeded"
-    elif needed and int(row["count"]) < needed:
-        found |= {"verdict": "inconclusive", "reason": f"{int(row['count']):,} samples, but {needed:,} are needed"}
+    elif count < needed:
+        found |= {"verdict": "inconclusive", "reason": f"{count:,.0f} samples, but {needed:,} are needed"}
     elif math.isnan(value):
         found = {"verdict": "not measured"}
     if not math.isnan(value):

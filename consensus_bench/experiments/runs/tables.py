@@ -19,6 +19,7 @@ import msgspec
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run
 from consensus_bench.experiments.metrics.availability import SITE_METRICS, Values, over_runs, site_metrics
+from consensus_bench.experiments.metrics.by_kind import kinds_in, prefixed, samples_by_kind, summarise_by_kind, variants
 from consensus_bench.experiments.metrics.latency import (
     METRICS,
     NS_PER_MS,
@@ -28,9 +29,6 @@ from consensus_bench.experiments.metrics.latency import (
     Metric,
     Window,
     column,
-    latency_samples,
-    pooled,
-    summarise,
     throughput,
 )
 from consensus_bench.experiments.notices import warn_once
@@ -49,6 +47,7 @@ FAILURES: Final = "failures"
 _LATENCIES: Final = Latencies.__struct_fields__
 SUMMARY: Final = (
     "protocol", "seed", "site", "metric", "count", "throughput_ops", *_LATENCIES[1:], *SITE_METRICS,
+    *variants(_LATENCIES),
 )  # fmt: skip
 LOAD: Final = (
     "protocol", "seed", "offered_ops", "count", "throughput_ops", "mean_ms", "p50_ms", "p99_ms", "busiest_site",
@@ -161,22 +160,23 @@ def summary_rows(
 
     Rows for single seeds precede the pooled rows, and rows for single sites precede those for all sites.
     """
-    samples: dict[tuple[str, Metric], list[LatencySamples]] = {}
+    samples: dict[tuple[str, Metric], list[dict[str, LatencySamples]]] = {}
     rates: dict[str, list[float]] = {}
     availability: dict[str, list[Values]] = {}
     for seed, window, table in runs:
+        kinds = kinds_in(table)
         by_site = [(site, table[column(table, "site") == number]) for number, site in enumerate(sites)]
         for site, rows in (*by_site, (ALL, table)):
             rate, metrics = throughput(rows, window), site_metrics(rows, window, open_loop=open_loop)
             rates.setdefault(site, []).append(rate)
             availability.setdefault(site, []).append(metrics)
             for metric in METRICS:
-                sample = latency_samples(rows, window, metric)
+                sample = samples_by_kind(rows, window, metric, kinds)
                 samples.setdefault((site, metric), []).append(sample)
-                yield _summary_row(protocol, seed, site, metric, rate, summarise(sample), metrics)
+                yield _summary_row((protocol, seed, site, metric), rate, [sample], metrics)
     for (site, metric), found in samples.items():
         rate = sum(rates[site]) / len(rates[site])
-        yield _summary_row(protocol, ALL, site, metric, rate, summarise(pooled(found)), over_runs(availability[site]))
+        yield _summary_row((protocol, ALL, site, metric), rate, found, over_runs(availability[site]))
 
 
 def rows_of_run(run: Run, table: Table) -> list[tuple[Any, ...]]:
@@ -197,10 +197,12 @@ def mean_over_sites_ms(rows: Iterable[Row], shares: Mapping[str, float]) -> floa
     return float(sum(shares[name] * value for name, value in means.items()) / sum(shares[name] for name in means))
 
 
-def _summary_row(
-    protocol: str, seed: int | str, site: str, metric: str, rate: float, numbers: Latencies, metrics: Values
-) -> Row:
-    return (protocol, seed, site, metric, numbers.count, rate, *msgspec.structs.astuple(numbers)[1:], *metrics.values())
+def _summary_row(key: Row, rate: float, runs: Sequence[Mapping[str, LatencySamples]], metrics: Values) -> Row:
+    """Pool the samples of ``runs``. The columns of a kind of operation that no run has stay empty."""
+    latencies = summarise_by_kind(runs)
+    cells = {prefixed(kind, name): getattr(each, name) for kind, each in latencies.items() for name in _LATENCIES}
+    cells |= {"throughput_ops": rate, **metrics}
+    return (*key, *map(cells.get, SUMMARY[len(key) :]))
 
 
 # The other tables.

@@ -22,6 +22,7 @@ from consensus_bench.experiments.comparison.limits import BY_SITE
 from consensus_bench.experiments.elections.tables import MEASUREMENTS as ELECTIONS
 from consensus_bench.experiments.elections.tables import TIMES
 from consensus_bench.experiments.failover.tables import MEASUREMENTS as FAILOVER
+from consensus_bench.experiments.metrics.by_kind import variants
 from consensus_bench.experiments.runs.checkpoints import read_manifest, write_atomically
 from consensus_bench.experiments.runs.limits import Measurements, metrics_of
 from consensus_bench.experiments.study.grid import format_point
@@ -37,6 +38,7 @@ _TEXT_COLUMNS: Final = ("protocol", "site", "metric", "fault", "bottleneck", "bo
 _INTEGER_COLUMNS: Final = (
     "seed",
     "count",
+    *variants(["count"]),
     "unanswered",
     "given_up",
     "failed",

@@ -20,10 +20,11 @@ from small import BROKEN, HERE, PRIMARY, SITES, small
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
-from consensus_bench.experiments.comparison.limits import OF_SCORECARD, exceeded, parse_limits
+from consensus_bench.experiments.comparison.limits import OF_SCORECARD, SCORECARD_LATENCIES, exceeded, parse_limits
 from consensus_bench.experiments.comparison.run import compare
 from consensus_bench.experiments.comparison.scorecard import write_scorecard
 from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.metrics.by_kind import variants
 from consensus_bench.experiments.runs import measure as measuring
 from consensus_bench.experiments.runs.run_folder import Interrupted
 from consensus_bench.experiments.study.run import run_study
@@ -90,7 +91,7 @@ def test_diff_finds_lost_throughput(compared: Path, tmp_path: Path, factor: floa
     table.loc[table["variant"] == "batched", "max_throughput_ops"] *= factor
     table.to_csv(after / "capacity.csv", index=False)
     found, _ = changes(compared, after)
-    assert {change.measure for change in found} >= set(OF_SCORECARD)
+    assert {change.measure for change in found} >= set(OF_SCORECARD) - {*variants(SCORECARD_LATENCIES)}  # one kind
     assert {c.measure for c in found if c.is_worse(0.01)} == ({"max_throughput_batched_ops"} if worse else set())
 
 

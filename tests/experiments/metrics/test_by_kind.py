@@ -1,0 +1,140 @@
+"""Reads and writes have their own latency metrics, limits and differences."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+import pytest
+
+import consensus_bench
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.metrics.by_kind import latencies_by_kind, variants
+from consensus_bench.experiments.metrics.latency import Latencies, Window
+from consensus_bench.report.diff import changes
+from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
+
+MS = 1_000_000
+SMALL = {
+    "protocols": ["raft"], "sites": ["Virginia", "Ohio", "Oregon"], "clients": 2, "duration": 2, "warmup": 0.5,
+    "think_ms": 10, "seeds": [1, 2], "no_sweeps": True, "jobs": 1,
+}  # fmt: skip
+MIXED = SMALL | {"read_percent": 80, "options": {"raft": {"reads": "lease"}}}
+
+
+def operations(*groups: tuple[str, int, int | None]) -> np.ndarray:
+    """Each group is a kind, its number of operations, spread over 10 s, and their latency in ms."""
+    rows = []
+    for kind, count, ms in groups:
+        for due in range(0, 10_000 * MS, 10_000 * MS // count):
+            end = NEVER if ms is None else due + ms * MS
+            cells = {"kind": KIND_CODES[kind], "due_ns": due, "given_up_ns": NEVER}
+            cells |= dict.fromkeys(("committed_ns", "executed_ns", "answered_ns"), end)
+            rows.append([cells.get(name, 0) for name in COLUMNS])
+    return np.array(rows)
+
+
+def latencies(stored: pd.DataFrame) -> pd.DataFrame:
+    measured = stored.query("measured").eval("ms = (answered_ns - due_ns) / 1e6")
+    return measured.assign(kind=np.where(measured["kind"] == "get", "read", "write"))
+
+
+@pytest.fixture(scope="module")
+def mixed(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return consensus_bench.compare(**MIXED, out=tmp_path_factory.mktemp("mixed")).folder
+
+
+def test_a_swap_is_a_write() -> None:
+    found = latencies_by_kind(operations(("get", 100, 1), ("put", 10, 20), ("swap", 10, 40)), Window(0, 10_000 * MS))
+    reads, writes = found["read_execute"], found["write_execute"]
+    assert (reads.count, reads.max_ms, writes.count, writes.p50_ms, writes.max_ms) == (100, 1, 20, 20, 40)
+    assert (found["execute"].count, writes.mean_ms) == (120, pytest.approx(30))
+
+
+def test_stuck_writes_leave_the_reads_bounded() -> None:
+    found = latencies_by_kind(operations(("get", 1000, 1), ("put", 100, None)), Window(0, 10_000 * MS))
+    assert (found["read_execute"].p99_ms, found["write_execute"].p50_ms) == (1, np.inf)
+
+
+def test_a_single_kind_equals_all_operations() -> None:
+    found = latencies_by_kind(operations(("put", 10, 20)), Window(0, 10_000 * MS))
+    assert found["write_commit"] == found["commit"] and "read_commit" not in found
+
+
+def test_the_summary_agrees_with_the_operations(mixed: Path) -> None:
+    run = consensus_bench.load(mixed)
+    summary = run.summary.query("seed == 'ALL' and metric == 'execute'").set_index("site")
+    for (site, name), ms in latencies(run.operations).groupby(["site", "kind"], observed=True)["ms"]:
+        expected = len(ms), ms.mean(), np.quantile(ms, 0.9, method="inverted_cdf")
+        assert [summary.loc[site, f"{name}_{each}"] for each in ("count", "mean_ms", "p90_ms")] == pytest.approx(
+            expected, abs=1e-6
+        )
+
+
+def test_the_scorecard_weights_the_sites_of_each_kind(mixed: Path) -> None:
+    run = consensus_bench.load(mixed)
+    for name, rows in latencies(run.operations).groupby("kind"):
+        weights = 1 / rows.groupby("site", observed=True)["ms"].transform("size").to_numpy(float)
+        expected = np.quantile(rows["ms"].to_numpy(float), 0.99, method="inverted_cdf", weights=weights)
+        assert run.scorecard.loc[0, f"{name}_execute_p99_ms"] == pytest.approx(expected)
+
+
+@pytest.mark.parametrize(
+    ("limit", "verdict"),
+    [
+        ("read_p50_ms=100", "passed"),
+        ("write_p50_ms=5", "exceeded"),
+        ("p95_ms=1000", "passed"),
+        ("write_p95_ms=1000", "inconclusive"),
+        ("read_execute_p99_ms=1000", "passed"),
+        ("write_p999_ms=1000", "inconclusive"),
+    ],
+)
+def test_each_kind_needs_its_own_samples(mixed: Path, limit: str, verdict: str) -> None:
+    result = consensus_bench.compare(**MIXED, out=mixed, limits=[limit])
+    assert [each.verdict for each in result.limits] == [verdict]
+    assert json.loads(json.dumps(result.to_dict()))["summary"][0]["write_count"] > 0
+
+
+@pytest.mark.parametrize(("read_percent", "name"), [(0, "read_p50_ms"), (100, "write_execute_p99_ms")])
+def test_a_limit_on_a_missing_kind_is_rejected(read_percent: int, name: str, tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match="the workload has no"):
+        consensus_bench.compare(**SMALL, read_percent=read_percent, limits=[f"{name}=1"], out=tmp_path / "run")
+    assert not (tmp_path / "run").exists()
+
+
+@pytest.mark.slow
+def test_a_study_checks_the_combinations_that_have_the_kind(tmp_path: Path) -> None:
+    settings = {key: value for key, value in SMALL.items() if key != "no_sweeps"} | {"seeds": [1], "duration": 1}
+    settings |= {"limits": ["read_p50_ms=1000"], "out": tmp_path / "study"}
+    with pytest.raises(ConfigError, match="the workload has no reads"):
+        consensus_bench.study(vary={"size": [1, 2]}, **settings)
+    result = consensus_bench.study(vary={"read_percent": [0, 50]}, **settings)
+    assert [each.verdict for each in result.limits] == ["passed"]
+    assert result.results.groupby("read_percent")["read_p50_ms"].count().tolist() == [0, 8]
+
+
+def test_an_earlier_folder_gets_the_columns_from_its_operations(mixed: Path, tmp_path: Path) -> None:
+    folder = shutil.copytree(mixed, tmp_path / "earlier")
+    stored = pd.read_csv(folder / "summary.csv").drop(columns=[*variants(Latencies.__struct_fields__)])
+    stored.assign(p50_ms=7.0).to_csv(folder / "summary.csv", index=False)
+    expected = consensus_bench.load(mixed).summary.assign(p50_ms=7.0)
+    pd.testing.assert_frame_equal(consensus_bench.load(folder).summary, expected, atol=1e-6)
+
+
+def test_diff_finds_a_regression_of_one_kind(mixed: Path, tmp_path: Path) -> None:
+    folder = shutil.copytree(mixed, tmp_path / "after")
+    pd.read_csv(folder / "summary.csv").eval("write_p50_ms = 2 * write_p50_ms").to_csv(
+        folder / "summary.csv", index=False
+    )
+    found, _ = changes(mixed, folder)
+    assert {"read_mean_ms", "write_execute_p99_ms"} <= {each.measure for each in found}
+    assert [each.measure for each in found if each.is_worse(0.5)] == ["write_p50_ms"]
+
+
+def test_diff_does_not_repeat_the_only_kind(tmp_path: Path) -> None:
+    folder = consensus_bench.compare(**SMALL | {"duration": 1}, out=tmp_path).folder
+    assert not [each for each in changes(folder, folder)[0] if each.measure.startswith(("read_", "write_"))]
