@@ -16,9 +16,9 @@ from consensus_bench.experiments.config.run_list import Run, plan
 from consensus_bench.experiments.config.scenario import make_scenario, read_toml
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE
+from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.load import Frame, load
-from consensus_bench.report.player.scene import tone_of
 from consensus_bench.report.player.stored import LIVE
 from consensus_bench.simulation.calls import RecordedWorld
 
@@ -96,7 +96,7 @@ class StoredRun:
     def subject(self, run: Run) -> Subject:
         """Prepare ``run`` for a rerun."""
         replicas, clients = ([*map(self.city, sites)] for sites in (self.setup.sites, self.setup.client_sites))
-        return Subject(run, replicas, clients, tone_of(self.results.protocols.index(run.protocol)))
+        return Subject(run, replicas, clients, Looks(self.results.protocols).number(run.protocol) + 1)
 
     def latency_run(self, protocol: str, seed: int) -> Subject:
         """Return the simulation whose operations are stored under ``protocol`` and ``seed``."""

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from consensus_bench.experiments.runs.tables import ALL
-from consensus_bench.report.common.faults import FAULT, lanes
+from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.faults import FAULT, lanes, with_cities
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.style import legend_above, line
+from consensus_bench.report.common.style import legend_above
 from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.failover.timeline import timeline_of
 from consensus_bench.report.load import Frame
 
 if TYPE_CHECKING:
@@ -39,14 +41,15 @@ def _cdfs(run: FailoverResults, shown: dict[str, Frame]) -> Figure:
     """Draw a CDF per entry of ``shown``. A curve stays below 1 if the event did not occur in every trial."""
     import matplotlib.pyplot as plt
 
+    looks = Looks(run.protocols)
     figure, panels = plt.subplots(len(shown), layout="constrained")
     for axes, (title, times) in zip(panels, shown.items(), strict=True):
-        for position, protocol in enumerate(run.protocols):
+        for protocol in run.protocols:
             rows = times[times.index == protocol]
             if rows.notna().any():
                 values = [0.0, *sorted(rows.dropna() / 1000)]
                 shares = [i / len(rows) for i in range(len(values))]
-                axes.step(values, shares, where="post", label=display_name(protocol), **line(position))
+                axes.step(values, shares, where="post", label=display_name(protocol), **looks.line(protocol))
         if not axes.lines:
             axes.text(0.5, 0.5, "never occurred", ha="center", transform=axes.transAxes)
         axes.set_xlim(left=0)
@@ -56,29 +59,54 @@ def _cdfs(run: FailoverResults, shown: dict[str, Frame]) -> Figure:
 
 
 def draw_timeline(run: FailoverResults, fault: str) -> Figure:
-    """Draw the median and range of total throughput over time, with the injected faults below it."""
+    """Draw total throughput and latency over time, with the injected faults below them."""
     import matplotlib.pyplot as plt
 
-    faults = typical(run.injected[run.injected["fault"] == fault])
-    frame = run.timeline[run.timeline["fault"] == fault]
-    heights = [2.7, 0.15 + 0.25 * faults["kind"].nunique()]
-    figure, (axes, below) = plt.subplots(2, sharex=True, layout="constrained", height_ratios=heights)
-    for position, protocol in enumerate(run.protocols):
-        rows = frame[frame["protocol"] == protocol].groupby(["seed", "second"])["completed_ops"].sum().unstack("second")
-        if len(rows):
-            edges, style = range(len(rows.columns) + 1), line(position)
-            # Draw steps, because an interpolated line would start to fall before the fault.
-            axes.stairs(rows.max(), edges, baseline=rows.min(), fill=True, color=style["color"], alpha=0.15, lw=0)
-            axes.stairs(rows.median(), edges, baseline=None, label=display_name(protocol), **style)
-    for at_ms in (*faults["start_ms"], *faults["end_ms"]):
-        axes.axvline(at_ms / 1000, color=FAULT, lw=1)
-    axes.set_ylim(bottom=0)
-    axes.set_ylabel("throughput, ops/s")
+    found, looks = timeline_of(run, fault), Looks(run.protocols)
+    faults, has_latency = typical(with_cities(found.faults, run.places)), found.bins["median_ms"].notna().any()
+    heights = [*[2.0] * (1 + has_latency), 0.15 + 0.25 * faults["kind"].nunique()]
+    width, height = plt.rcParams["figure.figsize"]
+    figure, (*charts, below) = plt.subplots(
+        len(heights), sharex=True, layout="constrained", height_ratios=heights, figsize=(width, height + has_latency)
+    )
+    for protocol in run.protocols:
+        ops, name = found.by_trial(protocol, "ops"), display_name(protocol)
+        if len(ops):
+            _steps(charts[0], found.edges, ops.median(), (ops.min(), ops.max()), name, looks.line(protocol))
+        if len(ops) and has_latency:
+            median = found.by_trial(protocol, "median_ms").median().where(ops.median() > 0)
+            slowest = found.by_trial(protocol, "max_ms").max()
+            _steps(charts[1], found.edges, median, (median, slowest), name, looks.line(protocol))
+    charts[0].set(ylabel="throughput, ops/s", ylim=(-0.03 * charts[0].get_ylim()[1], None))
+    if has_latency:
+        charts[1].set(ylabel="latency, ms", yscale="log")
+        _label_log_axis(charts[1])
+    for axes in charts:
+        for row in faults.itertuples():
+            axes.axvline(row.start_ms / 1000, color=FAULT, lw=1)
+            axes.axvline(row.end_ms / 1000, color=FAULT, lw=1, ls=":")
     legend_above(figure)
-    below.set_xlim(0, run.manifest["scenario"]["duration"])
-    lanes(below, faults)
-    below.set_xlabel("time, s")
+    below.set_xlim(found.edges[0], found.edges[-1])
+    lanes(below, faults.assign(start_ms=faults["start_ms"].clip(lower=1000 * found.edges[0])))
+    below.set_xlabel(f"time since the fault, s (bins of {found.width})")
     return figure
+
+
+def _steps(axes: Any, edges: Any, values: Frame, band: tuple[Frame, Frame], name: str, style: dict[str, Any]) -> None:
+    """Draw steps, because an interpolated line would start to fall before the fault."""
+    low, high, values = ([*each, each.iloc[-1]] for each in (*band, values))
+    axes.fill_between(edges, low, high, step="post", color=style["color"], alpha=0.15, lw=0)
+    axes.step(edges, values, where="post", label=name, **style | {"lw": 1.3})
+
+
+def _label_log_axis(axes: Any) -> None:
+    from matplotlib.ticker import LogLocator
+
+    low, high = axes.get_ylim()
+    axes.set_ylim(min(low, high / 5), high * 1.1)
+    axes.yaxis.set_major_locator(LogLocator(subs=(1, 2, 5) if high < 100 * low else (1,)))
+    axes.yaxis.set_major_formatter("{x:,.9g}")
+    axes.minorticks_off()
 
 
 def typical(injected: Frame) -> Frame:

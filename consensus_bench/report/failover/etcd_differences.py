@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.load import Frame
 
 LINK_FAULTS: Final = frozenset({"partition", "flapping", "swizzle", "slow-link", "lossy-link", "dropping-link"})
@@ -21,16 +22,16 @@ def etcd_caveats(options: Mapping[str, Mapping[str, Any]], injected: Frame, tria
     resubmitting: dict[bool, list[str]] = {True: [], False: []}
     for protocol, settings in options.items():
         if "resubmit_requests" in settings and (elected["protocol"] == protocol).any():
-            resubmitting[settings["resubmit_requests"]].append(protocol)
+            resubmitting[settings["resubmit_requests"]].append(display_name(protocol))
         if not settings.get("check_quorum"):
             continue
         faults = injected[injected["fault"].isin(elected.loc[elected["protocol"] == protocol, "fault"])]
         kinds = set(faults.loc[faults["protocol"] == protocol, "kind"])
         like_etcd = settings.get("periodic_quorum_check", False) and not settings.get("transfer_on_step_down", True)
         if kinds & LINK_FAULTS and not like_etcd:
-            links.append(protocol)
+            links.append(display_name(protocol))
         if kinds & DISK_FAULTS:
-            disks.append(protocol)
+            disks.append(display_name(protocol))
     caveats = []
     if resubmitting[True]:
         caveats.append(

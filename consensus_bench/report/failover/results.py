@@ -11,8 +11,13 @@ from typing import Any, Final
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.failover.downtime import crashed_sites
 from consensus_bench.experiments.failover.tables import FAILOVER, FAULTS, OUTAGES, SUMMARY, TIMELINE
+from consensus_bench.experiments.failover.trial import fault_names
+from consensus_bench.experiments.metrics.latency import NS_PER_MS
 from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.load import Frame, csv_table, read_table
+from consensus_bench.simulation.faults.effects import NO_EFFECT
+from consensus_bench.simulation.faults.kinds import AdminCommand, Fault
+from consensus_bench.simulation.faults.parsing import parse_fault, parse_faults
 from consensus_bench.simulation.faults.targets import sites_at
 
 SITE_CRASH_PREFIX: Final = "crash-site:"
@@ -63,6 +68,21 @@ class FailoverResults:
     def faults(self) -> list[str]:
         """The faults that had an effect, in command-line order."""
         return list(dict.fromkeys(self.failover["fault"]))
+
+    def definition(self, fault: str) -> Fault:
+        """Return the scenario's fault that the tables call ``fault``."""
+        faults = parse_faults(self.manifest["scenario"]["faults"])
+        return dict(zip(fault_names(faults), faults, strict=True)).get(fault) or parse_fault(fault)
+
+    def fault_starts_ms(self, fault: str) -> Frame:
+        """Return when ``fault`` began in each trial in which it had an effect, indexed by protocol and seed."""
+        tested, trial = self.definition(fault), ["protocol", "seed"]
+        earliest_ms = max(tested.time_ns("at") / NS_PER_MS, 1000 * self.manifest["scenario"]["warmup"])
+        rows = self.injected.merge(self.failover[[*trial, "fault"]].drop_duplicates())
+        rows = rows[(rows["fault"] == fault) & (rows["kind"] == tested.kind) & (rows["start_ms"] >= earliest_ms)]
+        if "outcome" in rows and not isinstance(tested, AdminCommand):
+            rows = rows[rows["outcome"] != NO_EFFECT]
+        return rows.groupby(trial)["start_ms"].min()
 
     @property
     def no_effect_messages(self) -> list[str]:

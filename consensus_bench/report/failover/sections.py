@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.runs.tables import ALL
@@ -12,9 +12,10 @@ from consensus_bench.report.common.caveats import coordinated_omission
 from consensus_bench.report.common.checks import VERDICTS, check_label
 from consensus_bench.report.common.faults import kind_descriptions, outcomes
 from consensus_bench.report.common.folder import Folder
-from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.common.formatting import display_name, plural
 from consensus_bench.report.common.impact import DOWNTIME, overview
 from consensus_bench.report.common.page import Section, Table, print_lines, print_section, print_table
+from consensus_bench.report.common.scenario_rows import scenario_rows
 from consensus_bench.report.common.settings import preamble
 from consensus_bench.report.common.style import PANEL, drawing, save
 from consensus_bench.report.common.variants import variants
@@ -36,6 +37,11 @@ from consensus_bench.report.live import live_sections
 if TYPE_CHECKING:
     from rich.console import Console
 
+_TIMELINE: Final = (
+    "Throughput (median and range of the trials) and latency (median operation, shaded up to the slowest) by the time "
+    "of the response. Solid vertical lines mark the start of a fault, and dotted ones its end."
+)
+
 
 class FailoverReport(FailoverResults, Folder):
     """Failover results that display their scorecard in a notebook or a REPL."""
@@ -49,7 +55,7 @@ def write_failover_report(folder: Path) -> Path:
     run = FailoverResults(folder)
     first, details = summary(run), [_fault(run, fault) for fault in run.faults]
     figures = (
-        ("timeline", draw_timeline, "Throughput over time: median and range of the trials."),
+        ("timeline", draw_timeline, _TIMELINE),
         ("outage", draw_outage, "Distribution of the longest gap between responses."),
         ("phases", draw_phases, "Distribution of detection and election time."),
     )
@@ -84,7 +90,8 @@ def summary_text(run: FailoverResults) -> list[str]:
     all_sites = run.trials[run.trials["site"] == ALL]
     failed = all_sites.groupby("protocol", sort=False)["failed"].sum()
     if failed.any():
-        text.append(f"Operations without a response: {', '.join(f'{name} {n:,}' for name, n in failed.items() if n)}.")
+        counted = (f"{display_name(name)} {count:,}" for name, count in failed.items() if count)
+        text.append(f"Operations without a response: {', '.join(counted)}.")
     if short := int(all_sites["after_ops"].isna().sum()):
         text.append(
             f"In {short} of {len(all_sites)} trials the run was too short to measure latency after recovery at some "
@@ -114,15 +121,19 @@ def summary(run: FailoverResults) -> Section:
             run.places.with_cities(describe_fault(fault, run.manifest["sites"])),
             run.trials_of(fault),
             run.surviving_sites(fault),
-            f"0: no gap longer than usual; clients retry after {_timeout_s(run):g} s (--client-timeout)",
+            f"0: no gap longer than usual; {_retries(run, fault)}",
         )
         for fault in run.faults
     ]
     return Section("answer", "Scorecard", summary_text(run), headline=tables)
 
 
-def _timeout_s(run: FailoverResults) -> float:
-    return float(run.manifest["scenario"].get("client_timeout_ms", Failover().client_timeout_ms)) / 1000
+def _retries(run: FailoverResults, fault: str) -> str:
+    """Say when clients retry after ``fault``."""
+    if getattr(run.definition(fault), "connections", "") == "close":
+        return "the crashed replica's clients retry at once (connections=close)"
+    timeout_ms = run.manifest["scenario"].get("client_timeout_ms", Failover().client_timeout_ms)
+    return f"clients retry after {timeout_ms / 1000:g} s (--client-timeout)"
 
 
 def _notes(run: FailoverResults, fault: str) -> list[str]:
@@ -163,14 +174,10 @@ def _checks(run: FailoverResults) -> Section:
 
 
 def _settings(run: FailoverResults) -> Section:
-    scenario = run.manifest["scenario"]
-    rows = [
-        [key, json.dumps(value) if isinstance(value, dict | list) else str(value)] for key, value in scenario.items()
-    ]
+    rows = [["command", run.manifest["command"]], *scenario_rows(run.manifest["scenario"])]
     for protocol, options in run.manifest["options"].items():
         timers = {k: options[k] for k in ("heartbeat_ms", "election_timeout_ms", "retry_ms") if k in options}
-        rows.append([f"{protocol}: timeouts", json.dumps(timers)])
-    rows.insert(0, ["command", run.manifest["command"]])
+        rows += scenario_rows(timers, f"{display_name(protocol)}: ")
     tables = [variants(run.manifest), Table("", ["setting", "value"], rows, 2, collapsed="All settings")]
     leader = run.manifest.get("leader_choice")
     notes = [f"Leader: {leader}"] if leader else []

@@ -8,7 +8,7 @@ from typing import Final
 
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.caveats import TOO_SHORT
-from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.common.formatting import display_name, plural
 from consensus_bench.report.common.impact import after_fault, impact_table, median_trial
 from consensus_bench.report.common.page import Table, number
 from consensus_bench.report.failover.fault_names import describe_fault
@@ -89,7 +89,7 @@ def impact_tables(run: FailoverResults, fault: str) -> list[Table]:
     description = run.places.with_cities(describe_fault(fault, run.manifest["sites"]))
     groups = dict(list(run.trials[run.trials["fault"] == fault].groupby("protocol")))
     return [
-        impact_table(f"{description}: {name}", groups[name], sites)
+        impact_table(f"{description}: {display_name(name)}", groups[name], sites)
         for name in run.protocols
         if name in groups and sites
     ]
@@ -125,7 +125,7 @@ def sites_table(run: FailoverResults, fault: str) -> Table:
             row += [f"{t[name].sum():.0f}" for name in (["given_up"] if given_up else []) + ["failed", "retried"]]
             for unit in ("ops", "ms"):
                 row.append(f"{number(o[f'before_{unit}'].mean())} → {after_fault(o, f'after_{unit}', number)}")
-            per_site.append(["all sites" if site == ALL else run.places.both(site), protocol, *row])
+            per_site.append(["all sites" if site == ALL else run.places.city(site), protocol, *row])
     columns = [
         "site", "protocol", "gap before ms", "gap after, median ms", "gap after, worst ms", "slower than 1 s",
         *(["abandoned"] if given_up else []), "no response", "retried", "ops/s", "latency ms",

@@ -5,7 +5,8 @@ from __future__ import annotations
 import textwrap
 from typing import TYPE_CHECKING, Final
 
-from consensus_bench.report.common.style import PALETTE, RC, literal_text
+from consensus_bench.report.common.colours import COLOURS
+from consensus_bench.report.common.style import RC, literal_text
 from consensus_bench.report.player.scene import LEADER, Panel, Scene
 
 if TYPE_CHECKING:
@@ -32,7 +33,7 @@ def operations_figure(scene: Scene, width: float = 10.0) -> Figure:
             _draw_events(axes, panel)
             _draw_path(axes, panel, (width - 1.5) / end / _CHARACTER_INCHES)
             title = textwrap.fill(f"{panel.title}: {panel.result}. {panel.summary}", int(11.5 * width))
-            axes.set_title(title, loc="left", fontsize=10, color=PALETTE[panel.tone - 1])
+            axes.set_title(title, loc="left", fontsize=10, color=COLOURS[panel.tone - 1])
         axes.set_xlabel("time since the request (ms)")
         figure.suptitle(scene.title, x=0.01, ha="left", fontweight="bold")
     return figure
@@ -54,7 +55,7 @@ def _draw_events(axes: Axes, panel: Panel) -> None:
     end = panel.path[-1].t1
     for arrow in sorted(panel.arrows, key=lambda arrow: arrow.hot):
         if arrow.t1 is not None and arrow.t1 <= end:
-            color, weight = (PALETTE[panel.tone - 1], 2.0) if arrow.hot else (_FAINT, 0.8)
+            color, weight = (COLOURS[panel.tone - 1], 2.0) if arrow.hot else (_FAINT, 0.8)
             style = {"arrowstyle": "-|>", "color": color, "lw": weight, "shrinkA": 0, "shrinkB": 1}
             axes.annotate("", (arrow.t1, arrow.to), (arrow.t0, arrow.source), arrowprops=style)
     for step in panel.steps:
@@ -67,7 +68,7 @@ def _draw_path(axes: Axes, panel: Panel, characters_per_ms: float) -> None:
     y = len(panel.lanes) + 0.15
     for leg in panel.path:
         length = leg.t1 - leg.t0
-        color = PALETTE[panel.tone - 1] if leg.lane is None else _INK
+        color = COLOURS[panel.tone - 1] if leg.lane is None else _INK
         axes.barh(y, length, left=leg.t0, height=0.85, color=color, edgecolor="white", lw=0.5)
         labels = (f"{leg.text.partition(':')[0]} {length:.0f} ms", f"{length:.0f} ms")
         if label := next((each for each in labels if len(each) < length * characters_per_ms), ""):

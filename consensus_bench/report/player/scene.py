@@ -12,7 +12,7 @@ import msgspec
 LEADER: Final = "leader"
 DOWN: Final = "down"
 _TONES: Final = 6
-"""The number of colours, which count from 1. Tone 0 is grey."""
+"""The number of colours for commands. Tones count from 1, in the order of ``colours.COLOURS``; 0 is grey."""
 
 Mark: TypeAlias = Literal["", "request", "timer", "crash", "elected", "commit", "answer", "conflict"]
 
@@ -144,5 +144,5 @@ class Scene(_Record):
 
 
 def tone_of(number: int) -> int:
-    """Return the tone of the command or protocol at index ``number``."""
+    """Return the tone of the command at index ``number``."""
     return number % _TONES + 1

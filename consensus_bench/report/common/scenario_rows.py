@@ -1,0 +1,43 @@
+"""Lists a manifest's scenario as table rows, with a row per value of a nested table."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
+
+
+def scenario_rows(scenario: Mapping[str, Any], prefix: str = "") -> list[list[str]]:
+    """Return (setting, value) rows. A nested key is written as in ``--set``, such as workload.clients."""
+    rows = []
+    for key, value in scenario.items():
+        if isinstance(value, Mapping):
+            rows += scenario_rows(value, prefix if key in ("options", "*") else f"{prefix}{key}.")
+        elif key in ("faults", "background") and isinstance(value, list):
+            rows.append([prefix + key, "; ".join(map(_fault, value)) or "none"])
+        else:
+            rows.append([prefix + key, setting_text(value)])
+    return rows
+
+
+def setting_text(value: Any) -> str:
+    """Format a value or a list of values. Items that contain commas are separated by semicolons."""
+    if isinstance(value, Mapping):
+        return ", ".join(f"{key} = {setting_text(each)}" for key, each in value.items())
+    if isinstance(value, list | tuple):
+        if len(value) > 10 and type(value[0]) is int and [*value] == [*range(value[0], value[0] + len(value))]:
+            return f"{value[0]} to {value[-1]}"
+        items = [*map(setting_text, value)]
+        return ("; " if any("," in item for item in items) else ", ").join(items) or "none"
+    if isinstance(value, bool) or value is None:
+        return str(value).lower()
+    return f"{value:.9g}" if isinstance(value, float) else str(value)
+
+
+def _fault(fault: Any) -> str:
+    try:
+        return fault if isinstance(fault, str) else fault_line(parse_fault(fault))
+    except ConfigError:  # a kind or parameter of another release
+        return setting_text(fault)

@@ -1,0 +1,122 @@
+"""Throughput and latency over time, in bins that resolve an outage.
+
+Each trial has its fault at another time. Times therefore count from the fault; otherwise an outage that is shorter than
+the spread of these times would vanish from the median over trials.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from itertools import groupby
+from typing import Any, Final, NamedTuple
+
+from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
+from consensus_bench.experiments.runs.tables import ALL
+from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.load import Frame
+
+_USUAL_BIN_S: Final = 0.2
+_WIDEST_BIN_S: Final = 0.5
+_BINS_PER_OUTAGE: Final = 3
+_MAX_BINS: Final = 400
+"""Beyond this number, bins are merged except at the start and end of an outage."""
+
+
+class Timeline(NamedTuple):
+    """The trials of one fault. ``edges`` and the times of ``faults`` count from the fault under test.
+
+    ``bins`` has the columns protocol, seed, bin, ops, median_ms and max_ms. ``edges`` are in seconds.
+    """
+
+    edges: Any
+    bins: Frame
+    faults: Frame
+
+    @property
+    def width(self) -> str:
+        """The width of the bins, in words."""
+        widths = sorted({round(float(width), 6) for width in self.edges[1:] - self.edges[:-1]})
+        return f"{'up to ' * (len(widths) > 1)}{widths[-1]:g} s"
+
+    def by_trial(self, protocol: str, column: str) -> Frame:
+        """Return ``column`` with a row per trial and a column per bin."""
+        rows = self.bins[self.bins["protocol"] == protocol]
+        return rows.pivot(index="seed", columns="bin", values=column).reindex(columns=range(len(self.edges) - 1))
+
+
+def timeline_of(run: FailoverResults, fault: str) -> Timeline:
+    """Bin the stored operations. A folder without them has only the throughput of each second."""
+    import numpy as np
+
+    starts_ms, scenario = run.fault_starts_ms(fault), run.manifest["scenario"]
+    faults = run.injected[run.injected["fault"] == fault].join(starts_ms.rename("origin"), on=["protocol", "seed"])
+    faults = faults.assign(**{end: faults[end] - faults["origin"] for end in ("start_ms", "end_ms")})
+    faults, origin_s = faults.dropna(subset="origin"), starts_ms.median() / 1000
+    if not (run.folder / "operations.parquet").is_file():
+        seconds = run.timeline[run.timeline["fault"] == fault].rename(columns={"second": "bin", "completed_ops": "ops"})
+        bins = seconds.groupby(["protocol", "seed", "bin"], as_index=False)["ops"].sum()
+        edges = np.arange(math.ceil(scenario["duration"]) + 1) - origin_s
+        return Timeline(edges, bins.assign(median_ms=math.nan, max_ms=math.nan), faults)
+    width = _bin_s(run, fault)
+    first, last = ((scenario[end] - origin_s) / width for end in ("warmup", "duration"))
+    edges = np.arange(math.ceil(first), math.floor(last) + 1) * width
+    found = Timeline(edges, _binned(run, fault, starts_ms, edges), faults)
+    if len(edges) <= _MAX_BINS:
+        return found
+    kept = np.arange(len(edges)) % math.ceil(len(edges) / _MAX_BINS) == 0
+    kept[-1] = True
+    for protocol in run.protocols:
+        kept[1:-1] |= np.diff(found.by_trial(protocol, "ops").median().to_numpy() == 0)
+    return Timeline(edges[kept], _binned(run, fault, starts_ms, edges[kept]), faults)
+
+
+def _bin_s(run: FailoverResults, fault: str) -> float:
+    """Return a round width that fits several times into every protocol's outage.
+
+    Within that limit, it grows with the ordinary gaps between responses, so that they do not look like outages.
+    """
+    trials = run.trials[(run.trials["fault"] == fault) & (run.trials["site"] == ALL)]
+    down = trials[trials["unavailable_ms"] >= trials["usual_ms"] + MIN_EXTRA_GAP_MS]
+    outages_ms = down.groupby("protocol")["unavailable_ms"].median()
+    usual_s = min(max(_USUAL_BIN_S, 2.5 * trials["usual_ms"].median() / 1000), _WIDEST_BIN_S)
+    most = min([usual_s, *(outages_ms / 1000 / _BINS_PER_OUTAGE)])
+    unit: float = 10.0 ** math.floor(math.log10(most))
+    return unit * max(step for step in (1, 2, 5) if step == 1 or step * unit <= most)
+
+
+def _binned(run: FailoverResults, fault: str, starts_ms: Frame, edges: Any) -> Frame:
+    """Assign each operation to the bin of its response. A bin counts only if it lies within the trial's load."""
+    import numpy as np
+    import pandas as pd
+
+    scenario, parts = run.manifest["scenario"], []
+    for (protocol, seed), rows in _trials(run, fault):
+        if (protocol, seed) in starts_ms.index:
+            times_s = edges + starts_ms[protocol, seed] / 1000
+            done = rows.dropna(subset="answered_ns")
+            place = np.searchsorted(times_s * NS_PER_S, done["answered_ns"], side="right") - 1
+            groups = ((done["answered_ns"] - done["due_ns"]) / NS_PER_MS).groupby(place)
+            within = np.flatnonzero((times_s[:-1] >= scenario["warmup"]) & (times_s[1:] <= scenario["duration"]))
+            part = groups.agg(ops="size", median_ms="median", max_ms="max").reindex(within)
+            ops = part["ops"].fillna(0) / np.diff(edges)[within]
+            parts.append(part.assign(protocol=protocol, seed=seed, bin=within, ops=ops))
+    return pd.concat(parts, ignore_index=True)
+
+
+def _trials(run: FailoverResults, fault: str) -> Iterator[tuple[Any, Frame]]:
+    """Yield each trial's protocol and seed, as in the CSV tables, with its operations. Reads one trial at a time."""
+    import pandas as pd
+    import pyarrow.parquet as pq
+
+    with pq.ParquetFile(run.folder / "operations.parquet") as file:
+        columns = ["protocol", "seed", "fault", "due_ns", "answered_ns"]
+        groups = (file.read_row_group(number, columns).to_pandas() for number in range(file.num_row_groups))
+        pieces = (
+            piece
+            for rows in groups
+            for piece in rows[rows["fault"] == fault].groupby(["protocol", "seed"], observed=True, sort=False)
+        )
+        for trial, same in groupby(pieces, lambda piece: piece[0]):
+            yield (trial[0], str(trial[1])), pd.concat(rows for _, rows in same)
