@@ -37,11 +37,12 @@ TAKE_SNAPSHOT: Final = 12  # (position, None)
 INSTALL: Final = 13  # (snapshot, None)
 READ: Final = 14  # (command, None)
 DECIDE: Final = 15  # (position, decision)
+READ_LOCAL: Final = 16  # (command, None)
 
 EFFECT_NAMES: Final = (
     "send", "broadcast", "send_unsynced", "broadcast_unsynced", "persist", "forget",
     "set_timer", "cancel_timer", "commit", "execute", "answer", "note",
-    "take_snapshot", "install", "read", "decide",
+    "take_snapshot", "install", "read", "decide", "read_local",
 )  # fmt: skip
 
 
@@ -167,6 +168,14 @@ class Context:
         The protocol must ensure that the read is not stale; the client history is checked for this.
         """
         self._record((READ, command, None))
+
+    def read_local(self, command: Command) -> None:
+        """Respond to a get with a possibly stale value from the state machine, without waiting for the disk.
+
+        The read does not see executions that still wait for the disk. It is exempt from linearizability, so the call
+        is a violation unless the user has changed the protocol's option ``reads`` to "local".
+        """
+        self._record((READ_LOCAL, command, None))
 
     def take_snapshot(self, position: int) -> None:
         """Request a snapshot of the state machine, which has executed all positions up to ``position``.

@@ -176,7 +176,8 @@ def parse_options(protocol: type[Replica], settings: dict[str, Any]) -> Options:
         if name not in known:
             raise ConfigError(f"option '{protocol.name}.{name}' is unknown{did_you_mean(name, sorted(known))}")
     try:
-        values = {name: _parsed(value) for name, value in settings.items()}
+        lists = {field.name for field in msgspec.structs.fields(protocol.options_type) if field.default == ()}
+        values = {name: _parsed(value, name in lists) for name, value in settings.items()}
         return msgspec.convert(values, protocol.options_type, strict=False)
     except msgspec.ValidationError as error:
         raise ConfigError(f"option of {protocol.name}: {error}") from error
@@ -192,8 +193,13 @@ def make_options(protocol: type[Replica], settings: dict[str, Any], size: int) -
     return options
 
 
-def _parsed(value: Any) -> Any:
-    """Split a ``LOW,HIGH`` string into a list. ``msgspec`` converts numbers and booleans."""
+def _parsed(value: Any, is_list: bool) -> Any:
+    """Split a ``LOW,HIGH`` string into a list. ``msgspec`` converts numbers and booleans.
+
+    For an option that ``is_list``, a single value is a list of one, and "" is the empty list.
+    """
     if isinstance(value, str) and "," in value:
         return [part.strip() for part in value.split(",")]
+    if is_list and isinstance(value, str | int):
+        return [] if value == "" else [value]
     return value

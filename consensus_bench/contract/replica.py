@@ -152,7 +152,7 @@ class Replica(State, metaclass=ABCMeta):
     """
     exempt_from: ClassVar[Mapping[str, str]] = {}
     """The invariants of ``soak`` that do not apply to this protocol, each with the reason (docs/soak.md#exemptions).
-    Agreement, linearizability and the other properties that clients can observe are always checked."""
+    Agreement, linearizability and the other properties that clients can observe cannot be listed."""
     host_spec: ClassVar[str] = ""
     """For a protocol that runs in a host program (docs/hosts.md), the spec that selects it."""
 

@@ -21,6 +21,7 @@ from consensus_bench.simulation.network import TICK_BITS, TICKS
 from consensus_bench.simulation.operations import PATHS
 from consensus_bench.simulation.world import Settings
 from consensus_bench.verification import Check
+from consensus_bench.verification.local_reads import LocalReads
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
@@ -53,6 +54,8 @@ class LiveCluster(ABC):
 
     deduplicates: ClassVar[bool]
     """Whether a retried command executes at most once."""
+    local_reads: LocalReads | None = None
+    """In a run with local reads, their staleness. ``verify`` fills it in."""
 
     def __init__(self, settings: Settings, sandbox: Sandbox) -> None:
         self.settings, self.sandbox = settings, sandbox

@@ -24,6 +24,7 @@ from consensus_bench.live.wal import WriteAheadLog
 from consensus_bench.live.wire import COORDINATOR, Note, Response
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.read_results import ReadResults
+from consensus_bench.verification.local_reads import selects_local_reads
 
 JOURNAL_KEY: Final = b"journal"
 _JOURNAL_BATCH: Final = 1000
@@ -52,6 +53,8 @@ class Driver:
         self._journal_frames = FrameStream(JOURNAL_KEY)
         self._timers: dict[Any, asyncio.TimerHandle] = {}
         self._store: dict[Key, int] = {}
+        self._visible_store: dict[Key, int] | None = {} if selects_local_reads(replica.options) else None
+        """The state machine without the executions that wait for the disk, which local reads must not see."""
         self._results = ReadResults(lambda client: self.oldest_pending[client] if self.oldest_pending else 0)
         self._commit_times: dict[tuple[int, int], int] = {}
         self._unsynced: list[bytes] = []
@@ -118,6 +121,8 @@ class Driver:
                 return tag, a, None
             case effects.READ:
                 self._keep_result(a, self._store.get(a.key))
+            case effects.READ_LOCAL:
+                self._read_local(a)
             case effects.SEND_UNSYNCED:
                 self._broadcast((a,), b)
             case effects.BROADCAST_UNSYNCED:
@@ -131,6 +136,12 @@ class Driver:
                 command = (b.client, b.sequence) if isinstance(b, Command) else None
                 self._send((COORDINATOR,), Note(self._clock.now(), a, command))
         return None
+
+    def _read_local(self, command: Command) -> None:
+        now, result = self._clock.now(), (self._visible_store or {}).get(command.key)
+        self._write_journal(now, [(effects.READ_LOCAL, command, result)])
+        response = Response(command.client, command.sequence, NEVER if result is None else result, now, now)
+        self._send((COORDINATOR,), response)
 
     def _keep_result(self, command: Command, result: int | None) -> None:
         """Store a command's result for its response and for snapshots.
@@ -169,6 +180,10 @@ class Driver:
                     self._commit_times[b.client, b.sequence] = now
                 case effects.EXECUTE:
                     executed[a.client, a.sequence] = self._commit_times.pop((a.client, a.sequence), now)
+                    if self._visible_store is not None:
+                        apply(self._visible_store, a)
+                case effects.INSTALL if self._visible_store is not None:
+                    self._visible_store = dict(a.items)
                 case effects.ANSWER:
                     committed_ns = executed.get((a.client, a.sequence), now)
                     self._send((COORDINATOR,), Response(a.client, a.sequence, b, committed_ns, now))

@@ -20,7 +20,7 @@ import msgspec
 
 from consensus_bench.contract import Cluster, Command, ConfigError, Message, PropertyViolated, ProtocolBug, Snapshot, ns
 from consensus_bench.contract import context as effects
-from consensus_bench.contract.registry import find_protocol, user_snapshots
+from consensus_bench.contract.registry import find_protocol, make_options, user_snapshots
 from consensus_bench.experiments.runs.measure import NO_ERROR, check_requested
 from consensus_bench.live import server, wire
 from consensus_bench.live.cluster import LiveCluster
@@ -32,6 +32,7 @@ from consensus_bench.live.timing import until
 from consensus_bench.live.wal import read_records
 from consensus_bench.simulation.world import Settings
 from consensus_bench.verification import Check, Verifier
+from consensus_bench.verification.local_reads import LocalReads, check_permitted, selects_local_reads
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
@@ -53,6 +54,8 @@ class ReplicaCluster(LiveCluster):
         super().__init__(settings, sandbox)
         self._protocol = find_protocol(settings.protocol)
         self._code = user_snapshots([settings.protocol])
+        if selects_local_reads(make_options(self._protocol, settings.options, len(self.members))):
+            self.local_reads = LocalReads(len(self.members))
         self._codec = Codec()
         self._secret = secrets.token_bytes(32)
         self._listeners = [sandbox.listen() for _ in self.members]
@@ -164,7 +167,7 @@ class ReplicaCluster(LiveCluster):
         # The verifier compares snapshots by identity, so map equal decoded copies to a single object.
         snapshots: dict[Snapshot, Snapshot] = {}
         try:
-            for _, member, (tag, a, b) in heapq.merge(*journals, key=itemgetter(0)):
+            for at_ns, member, (tag, a, b) in heapq.merge(*journals, key=itemgetter(0)):
                 match tag:
                     case effects.COMMIT:
                         verifier.committed(member, a, b)
@@ -176,6 +179,10 @@ class ReplicaCluster(LiveCluster):
                         verifier.snapshot(member, snapshots.setdefault(a, a))
                     case effects.INSTALL:
                         verifier.installed(member, snapshots.setdefault(a, a))
+                    case effects.READ_LOCAL:
+                        check_permitted(self.local_reads is not None, member, a)
+                if self.local_reads is not None:
+                    self.local_reads.follow(member, (tag, a, b), at_ns)
         except PropertyViolated as violation:
             return [Check(violation.name, "violated", len(table), violation.detail)]
         except ProtocolBug as error:
@@ -186,6 +193,8 @@ class ReplicaCluster(LiveCluster):
         for incarnation, path in enumerate(self._journals[member]):
             if incarnation:
                 verifier.restarted(member)
+                if self.local_reads is not None:
+                    self.local_reads.restarted(member)
             for record in read_records(path, FrameStream(JOURNAL_KEY)):
                 time_ns, *entries = self._codec.decode(record)
                 for entry in entries:

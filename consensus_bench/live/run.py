@@ -14,6 +14,7 @@ import psutil
 from consensus_bench.contract import ConfigError, ns
 from consensus_bench.experiments.metrics import latency
 from consensus_bench.experiments.metrics.backlog import backlog
+from consensus_bench.experiments.metrics.staleness import with_staleness
 from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.measure import Numbers, Result
 from consensus_bench.experiments.runs.runner import Stopped
@@ -125,11 +126,13 @@ class LiveRun:
         table = self._clients.operations.table()
         table = table[np.argsort(latency.column(table, "due_ns"), kind="stable")]
         detail = f"{pending} of {len(table)} operations had no response {self._drain_s:g} s after the load ended"
-        checks = [
-            *self.cluster.verify(table),
-            measure.check_linearizable(table),
-            Check(measure.ANSWERED, "not decided" if pending else "holds", len(table), detail),
-        ]
+        checks = self.cluster.verify(table)
+        if self.cluster.local_reads is not None:
+            if any(check.verdict == "violated" for check in checks):  # the later local reads are not identified
+                return Result(key, checks, None), table
+            table = with_staleness(table, self.cluster.local_reads.served)
+        checks += measure.check_history(table)
+        checks.append(Check(measure.ANSWERED, "not decided" if pending else "holds", len(table), detail))
         is_violated = any(check.verdict == "violated" for check in checks)
         return Result(key, checks, None if is_violated else self._numbers(table)), table
 

@@ -43,7 +43,10 @@ class Client:
     An open-loop workload uses one client per site, which can have many operations in flight.
     """
 
-    __slots__ = ("contact", "contacts", "enabled", "idle", "leader", "number", "pending", "sequence", "site", "stream")
+    __slots__ = (
+        "contact", "contacts", "enabled", "idle", "leader", "number", "pending", "read_contact", "sequence", "site",
+        "stream",
+    )  # fmt: skip
 
     def __init__(self, number: int, site: ClientSite, stream: Iterator[Operation]) -> None:
         self.number = number
@@ -56,6 +59,7 @@ class Client:
         self.leader = first_leader if site.world.follows_leader and first_leader is not None else NO_LEADER
         self.contacts = site.starting_at(self.leader)
         self.contact = 0  # index into the contacts; advances after a timeout
+        self.read_contact = 0  # the same for local reads under the route "leader", which use the site's contacts
         self.pending: dict[int, _Request] = {}
 
     def follow(self, leader: int) -> None:
@@ -110,7 +114,7 @@ class ClientSite:
         request = client.pending.pop(command.sequence, None)
         if request is None:
             return
-        if event.leader != client.leader:
+        if event.leader != client.leader and not (population.reads_nearby and command.kind == "get"):
             client.follow(event.leader)
         now = event.arrive_ns
         result = event.result
@@ -144,6 +148,8 @@ class Population:
         self.record = world.operations.add
         self.think_ns = round(workload.think_ms * 1e6)
         self.open_loop = workload.rate > 0
+        self.reads_nearby = world.follows_leader and world.visible_stores is not None
+        """Whether gets go to the nearest replica and only writes to the leader. Only writes then learn of a new one."""
         per_site = 1 if self.open_loop else workload.clients
         count = len(sites) * per_site
         self.clients = [_new_client(world, number, sites[number // per_site], count) for number in range(count)]
@@ -199,9 +205,15 @@ class Population:
         command = Command(client.number, client.sequence, kind, key, value, size)
         if size != self.world.workload.size and kind != "get":
             self.world.transfers.value_sizes[value] = size
-        if client.contact and self.world.reachable(client.site.index, client.contacts[0]):
-            client.contact = 0
-        request = client.pending[client.sequence] = _Request(command, due_ns, client.contacts, client.contact)
+        if self.reads_nearby and kind == "get":
+            if client.read_contact and self.world.reachable(client.site.index, client.site.contacts[0]):
+                client.read_contact = 0
+            request = _Request(command, due_ns, client.site.contacts, client.read_contact)
+        else:
+            if client.contact and self.world.reachable(client.site.index, client.contacts[0]):
+                client.contact = 0
+            request = _Request(command, due_ns, client.contacts, client.contact)
+        client.pending[client.sequence] = request
         client.site.send(request, due_ns)
         deadlines = self._deadlines
         if not deadlines:
@@ -259,7 +271,9 @@ class Population:
         """Retry at the next replica in ``contacts``. New requests also go there while the first is unreachable."""
         request.attempts += 1
         request.contact = (request.contact + 1) % len(request.contacts)
-        if request.contacts == client.contacts:  # otherwise the client has learned of another leader since
+        if self.reads_nearby and request.command.kind == "get":
+            client.read_contact = request.contact
+        elif request.contacts == client.contacts:  # otherwise the client has learned of another leader since
             client.contact = request.contact
         client.site.send(request, now)
 

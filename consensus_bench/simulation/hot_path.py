@@ -25,6 +25,7 @@ from consensus_bench.simulation.hardware import Hardware, LocalClock, ps_per_byt
 from consensus_bench.simulation.network import Link
 from consensus_bench.simulation.routes import KnownLeader, Relayed, relayed_bytes
 from consensus_bench.simulation.transfers import snapshot_fields
+from consensus_bench.verification.local_reads import check_permitted
 
 RESPONSE_BYTES: Final = FRAME_BYTES + 16
 """Size of a response without its value: the frame and the operation ID."""
@@ -129,6 +130,7 @@ class SimulatorContext(Context):
         "_transfers",
         "_value_bytes",
         "_verifier",
+        "_visible_stores",
         "_waiting",
         "_window_bytes",
         "_window_ps",
@@ -151,6 +153,7 @@ class SimulatorContext(Context):
         self._results = machine.results
         self._env: Clock = machine.world.env
         self._verifier = verifier
+        self._visible_stores = machine.world.visible_stores
         self._committed, self._executed = verifier.committed, verifier.executed
         self._value_bytes = machine.world.workload.size
         self._preloaded = machine.world.workload.preloaded
@@ -220,6 +223,8 @@ class SimulatorContext(Context):
         self._known_leader = KnownLeader(at_ns)
         if self._relays:
             self._handlers[Relayed] = self._on_relayed
+        if self._visible_stores is not None:
+            self._visible_stores.change(self._incarnation, None, at_ns, at_ns)
 
     def take_costs(self) -> None:
         """Reload the CPU costs from the machine."""
@@ -624,6 +629,8 @@ class SimulatorContext(Context):
             self._applied_commit_ns = self._last_commit_ns
         else:
             self._applied_commit_ns = self._commit_times.pop((command.client, command.sequence), visible)
+        if self._visible_stores is not None and command.kind != "get":
+            self._visible_stores.change(self._incarnation, command, self._env.now, visible)
         if command.kind == "put":
             self._store[command.key] = command.value
             self._applied_result = None
@@ -644,8 +651,25 @@ class SimulatorContext(Context):
         has_value = result is not None or (self._preloaded and command.kind != "put")
         size = RESPONSE_BYTES + self._value_bytes if has_value else RESPONSE_BYTES
         if not self._relays or self._owes_response(command):
-            self._respond(command, result, committed_ns, executed_ns, size, self._me)
-            return
+            self._respond(command, result, committed_ns, executed_ns, size, self._me, True)
+        else:
+            self._relay_result(command, result, committed_ns, executed_ns, size)
+
+    def read_local(self, command: Command) -> None:
+        stores, at_ns = self._visible_stores, self._cpu_free
+        check_permitted(stores is not None, self._me, command)
+        assert stores is not None
+        result = stores.read(self._me, command, self._env.now, at_ns)
+        size = RESPONSE_BYTES + self._value_bytes if result is not None or self._preloaded else RESPONSE_BYTES
+        if not self._relays or self._owes_response(command):
+            self._respond(command, result, at_ns, at_ns, size, self._me, False)
+        else:
+            self._relay_result(command, result, at_ns, at_ns, size)
+
+    def _relay_result(
+        self, command: Command, result: int | None, committed_ns: int, executed_ns: int, size: int
+    ) -> None:
+        """Queue a result for the replica that the client contacted."""
         contact = self._contacted.get((command.client, command.sequence), self._me)
         if contact != self._me:  # otherwise no replica owes a response
             relayed = self._to_relay.get(contact)
@@ -664,7 +688,7 @@ class SimulatorContext(Context):
     def _on_relayed(self, _context: Context, source: int, message: Relayed) -> None:
         for command, result, committed_ns, executed_ns, size in message.results:
             if self._owes_response(command):
-                self._respond(command, result, committed_ns, executed_ns, size, source)
+                self._respond(command, result, committed_ns, executed_ns, size, source, False)
 
     def _owes_response(self, command: Command) -> bool:
         """Return whether the client waits for ``command`` at this replica, which must then respond."""
@@ -677,9 +701,16 @@ class SimulatorContext(Context):
         return True
 
     def _respond(
-        self, command: Command, result: int | None, committed_ns: int, executed_ns: int, size: int, source: int
+        self,
+        command: Command,
+        result: int | None,
+        committed_ns: int,
+        executed_ns: int,
+        size: int,
+        source: int,
+        synced: bool,
     ) -> None:
-        """Send the client a result from replica ``source``. Only this replica's own results wait for its disk."""
+        """Send the client a result from replica ``source``. If ``synced``, it waits for this replica's disk."""
         self._sent += 1
         self._sent_bytes += size
         cost = self._send_ns + size * self._byte_ps // 1000
@@ -689,7 +720,7 @@ class SimulatorContext(Context):
             self._cpu_free if self._cpu_free > self._nic_free else self._nic_free
         ) + size * self._ps_per_byte // 1000
         link = self._response_links[command.client]
-        if source == self._me:
+        if synced:
             leave = self._nic_free if self._nic_free > self._durable else self._durable
             arrive = link.synced.arrival_ns(leave)
         else:
@@ -720,6 +751,8 @@ class SimulatorContext(Context):
         self._verifier.installed(self._me, snapshot)
         self._store.clear()
         self._store.update(snapshot.items)
+        if self._visible_stores is not None:
+            self._visible_stores.change(self._incarnation, snapshot, self._env.now, self._visible_ns())
 
     def set_timer(self, name: Any, low_ns: int, high_ns: int | None = None) -> None:
         timer = self._timers.get(name)

@@ -18,10 +18,12 @@ from consensus_bench.simulation.network import NO_JITTER, Geography, Jitter
 from consensus_bench.simulation.operations import Operations
 from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.transfers import Transfers
+from consensus_bench.simulation.visible_stores import VisibleStores
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.workload_trace import WorkloadTrace
 from consensus_bench.topology.closed_forms import Route
 from consensus_bench.topology.matrix import Topology
+from consensus_bench.verification.local_reads import selects_local_reads
 
 SECOND_NS: Final = 1_000_000_000
 _PATHS: Final = {"fast_path": 1, "slow_path": 2}
@@ -122,6 +124,8 @@ class WorldState(ABC):
         self.keeps_disks = settings.crashable or settings.has_faults
         """Whether disks store their contents, which restarts require."""
         self.verifier = DurableVerifier(size, self.protocol.decides, self.env, self.keeps_disks)
+        self.visible_stores = VisibleStores(size) if selects_local_reads(self.options) else None
+        """Set only in a run with local reads."""
 
     def profile_of(self, replica: int) -> Profile:
         """Return the cost profile of one replica."""

@@ -70,9 +70,10 @@ class EPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_field
     wait_for_fast_quorum: bool = False
     """Start the slow path only once the whole fast quorum has voted, as fantoch does, unless too many of its members
     are suspected or overdue. Otherwise it starts once a majority has voted and one vote differs."""
-    reads: Literal["log", "quorum"] = "log"
+    reads: Literal["log", "quorum", "local"] = "log"
     """How reads are served. "log": a read is replicated like any command. "quorum": the replica asks a majority for the
-    latest writes and reads locally after executing them. Neither depends on clocks."""
+    latest writes and reads locally after executing them. "local": it reads at once, so the value may be
+    stale. None depends on clocks."""
     snapshot_every: int = 0
     """Number of compacted instances after which a snapshot replaces them on disk. With 0, the disk keeps all
     decisions."""
@@ -242,9 +243,14 @@ class EPaxos(EPaxosCore):
     # --- phase 1 ------------------------------------------------------------------------------------------------------
 
     def on_request(self, ctx: Context, command: Command) -> None:
-        """Start a quorum read (not in the paper) or submit the command (Figure 3, lines 8-10)."""
+        """Serve a quorum or local read (not in the paper), or submit the command (Figure 3, lines 8-10).
+
+        A replica under repair may lack the oldest keys, so it defers a local read like a write.
+        """
         if self.uses_quorum_reads and command.kind == "get":
             self.quorum_reads.on_read(self, ctx, command)
+        elif command.kind == "get" and self.options.reads == "local" and not self.repair.lost_state:
+            ctx.read_local(command)
         else:
             EPaxosCore.on_request(self, ctx, command)
 

@@ -87,10 +87,10 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
     broadcast_commit: bool = False
     """Send a heartbeat whenever more slots are executed, as etcd broadcasts its commit index. With ``check_quorum`` it
     is acknowledged, which doubles the messages per write. Otherwise followers wait for the next Accept or heartbeat."""
-    reads: Literal["log", "lease", "quorum", "index"] = "log"
+    reads: Literal["log", "lease", "quorum", "index", "local"] = "log"
     """How reads are served. "log": in a slot, like writes. "lease": by the leader while it holds a lease. "quorum": by
     any replica, once it has executed every slot that a phase-1 quorum reports. "index": by the leader, after
-    enough replicas have confirmed its ballot (ReadIndex)."""
+    enough replicas have confirmed its ballot (ReadIndex). "local": by the contacted replica at once, possibly stale."""
     follower_reads: bool = False
     """With ``reads`` set to "index" or "lease", the contacted replica serves a read itself, once it has executed the
     log up to an index that it gets from the leader. Otherwise it forwards the read."""
@@ -432,6 +432,11 @@ class MultiPaxos(MultiPaxosCore):
         """Serve reads without a slot if the ``reads`` option allows it, and pass other requests to the core."""
         if not self.reads_bypass_log or command.kind != "get":
             MultiPaxosCore.on_request(self, ctx, command)
+        elif self.options.reads == "local":
+            if self.repair.lost_state or self.repair.damaged:  # the state machine may lack the oldest keys
+                MultiPaxosCore.on_request(self, ctx, command)
+            else:
+                ctx.read_local(command)
         elif self.options.reads == "quorum":
             self.quorum_reads.on_read(self, ctx, command)
         elif self.options.follower_reads and (self.role != LEADER or self.options.one_read_batch):
@@ -441,7 +446,7 @@ class MultiPaxos(MultiPaxosCore):
 
     def on_forward(self, ctx: Context, source: int, message: Forward) -> None:
         if not self.epochs.reject_if_outdated(self, ctx, source, message):
-            if self.reads_bypass_log and message.command.kind == "get" and self.role == LEADER:
+            if message.command.kind == "get" and self.role == LEADER and self.options.reads not in ("log", "local"):
                 self.leases.forwarded.receive(source, message.command)
             super().on_forward(ctx, source, message)
 

@@ -17,7 +17,7 @@ class EtcdOptions(RaftOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     transfer_on_step_down: bool = False
     resubmit_requests: bool = False
     max_inflight: int = 512
-    reads: Literal["log", "index", "lease"] = "index"
+    reads: Literal["log", "index", "lease", "local"] = "index"
     follower_reads: bool = True
     one_read_batch: bool = True
     broadcast_commit: bool = True

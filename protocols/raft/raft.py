@@ -112,10 +112,10 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     """Maximum time that a command waits for its batch to fill. With 0 it waits only while the CPU is busy."""
     thrifty: bool = False
     """Only the nearest responsive majority acknowledges each entry; the other followers do so once per heartbeat."""
-    reads: Literal["log", "index", "lease"] = "log"
+    reads: Literal["log", "index", "lease", "local"] = "log"
     """How reads are served. "log": as log entries. "index": by the leader, after a majority has confirmed its
     leadership (ReadIndex, thesis section 6.4). "lease": by the leader, without a round trip while the last confirmation
-    is more recent than the minimum election timeout."""
+    is more recent than the minimum election timeout. "local": by the contacted replica at once, possibly stale."""
     follower_reads: bool = False
     """With ``reads`` set to "index" or "lease", the contacted replica serves a read itself, once it has executed the
     log up to an index that it gets from the leader. Otherwise it forwards the read."""
@@ -236,6 +236,7 @@ class Raft(RaftCore):
     def recover(self, ctx: Context, disk: Mapping[Any, Any]) -> None:
         """Restore the readable part of the persistent state."""
         self.snapshots.read_disk(self, ctx, disk)
+        self.reads.recover(self)
         self.follower_reads.recover(ctx)
         self.elections.heard_ns = ctx.clock_ns  # a lease granted before the crash may still be valid (reads.py)
         ctx.set_timer("election", *self.election_ns)
@@ -423,6 +424,8 @@ class Raft(RaftCore):
         batching or transferring leadership."""
         if self.reads.bypass_log and command.kind == "get" and (self.leader is not None or self.options.follower_reads):
             self.reads.on_read(self, ctx, command)
+        elif self.reads.local and command.kind == "get" and self.reads.may_read_locally(self):
+            ctx.read_local(command)
         elif self.role == LEADER and (self.batches or self.transfer.transferee is not None):
             if self._is_new(ctx, command):
                 self._enqueue(ctx, command)

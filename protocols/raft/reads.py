@@ -50,14 +50,17 @@ class Reads(State):
     """The leader's lease and the reads that wait for a confirmation round."""
 
     __slots__ = (
-        "bypass_log", "confirmed", "forwarded", "lease_end_ns", "lease_ns", "may_lease", "round", "round_sent_ns",
-        "unconfirmed",
+        "bypass_log", "confirmed", "forwarded", "lease_end_ns", "lease_ns", "local", "may_lease", "restart_index",
+        "round", "round_sent_ns", "unconfirmed",
     )  # fmt: skip
-    constants: ClassVar[tuple[str, ...]] = ("bypass_log", "lease_ns")
+    constants: ClassVar[tuple[str, ...]] = ("bypass_log", "lease_ns", "local")
 
     def __init__(self, size: int, options: RaftOptions, election_timeout_ns: int) -> None:
-        self.bypass_log = options.reads != "log"
-        """Whether reads bypass the log."""
+        self.bypass_log = options.reads in ("index", "lease")
+        """Whether linearizable reads bypass the log."""
+        self.local = options.reads == "local"
+        self.restart_index = 0
+        """With local reads, the last index that this server recovered from its disk, until it has caught up."""
         duration_ns = election_timeout_ns / (1 + options.clock_drift_bound)
         self.lease_ns = int(duration_ns) if options.reads == "lease" else 0
         self.forwarded = ForwardedReads()
@@ -76,6 +79,17 @@ class Reads(State):
         self.lease_end_ns = NO_LEASE
         self.may_lease = self.lease_ns > 0
         self.forwarded.received.clear()
+
+    def recover(self, raft: Raft) -> None:
+        """Note how far this server may have executed before it crashed. The commit index is not on disk."""
+        if self.local:
+            self.restart_index = raft.log.last_index
+
+    def may_read_locally(self, raft: Raft) -> bool:
+        """Return whether the state machine has been rebuilt after a restart. Until then it may lack the oldest keys."""
+        if raft.commit_index >= min(self.restart_index, raft.log.last_index):
+            self.restart_index = 0
+        return not self.restart_index and not raft.repair.is_damaged()
 
     def on_read(self, raft: Raft, ctx: Context, command: Command) -> None:
         """Serve a read, request a read index for it, or forward it to the leader."""

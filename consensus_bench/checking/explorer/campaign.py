@@ -13,7 +13,7 @@ from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.explorer.counterexample import choices_along, event_of, make_trace, path_to
 from consensus_bench.checking.explorer.nodes import Choice
 from consensus_bench.checking.explorer.prefix import prefix_of
-from consensus_bench.checking.explorer.properties import Property, find_properties
+from consensus_bench.checking.explorer.properties import Property, find_properties, invariant_names
 from consensus_bench.checking.explorer.search import Search
 from consensus_bench.checking.explorer.walks import Plan, random_walks
 from consensus_bench.checking.harness.trace import Trace
@@ -141,7 +141,7 @@ def _report(campaign: Campaign, search: Search, choices: list[Choice], extent: E
         left_out=search.nodes.handlers.beyond,
         levels=result.levels,
         lagging_disks=search.nodes.lagging,
-        always=[p.name for p in chosen if p.kind == "always"],
+        always=invariant_names(chosen, search.options),
         reached=[p.name for p in chosen if p.kind == "reachable" and p.fact in result.facts],
         missing=[p.name for p in chosen if p.kind == "reachable" and p.fact not in result.facts],
         trace=make_trace(search, events, campaign.spec, campaign.settings) if violated else None,

@@ -23,7 +23,18 @@ from consensus_bench.checking.explorer.bounds import Bounds, round_of
 from consensus_bench.checking.explorer.incarnations import NEW, Incarnation, Snapshots, extended, installed
 from consensus_bench.checking.harness.events import NO_EXCEPTION, OWN_INVARIANTS, damaged
 from consensus_bench.checking.harness.trace import Damage, StepKind
-from consensus_bench.contract import OPERATOR, Cluster, Command, ConfigError, Context, Effect, Message, Options, Replica
+from consensus_bench.contract import (
+    OPERATOR,
+    Cluster,
+    Command,
+    ConfigError,
+    Context,
+    Effect,
+    Message,
+    Options,
+    PropertyViolated,
+    Replica,
+)
 from consensus_bench.contract.context import (
     ANSWER,
     BROADCAST,
@@ -33,6 +44,7 @@ from consensus_bench.contract.context import (
     INSTALL,
     NOTE,
     PERSIST,
+    READ_LOCAL,
     SEND,
     SEND_UNSYNCED,
     SET_TIMER,
@@ -40,6 +52,7 @@ from consensus_bench.contract.context import (
 )
 from consensus_bench.contract.state import freeze
 from consensus_bench.contract.steps import Deliver, Input, Recover, Request, Start, Timer, feed, write
+from consensus_bench.verification.local_reads import check_permitted, selects_local_reads
 from consensus_bench.verification.online import VALIDITY
 
 NORMAL: Final = 0
@@ -47,7 +60,7 @@ LAGGING: Final = 1
 
 Event: TypeAlias = tuple[int, Any, Any]
 """A visible effect: (COMMIT, position, command), (DECIDE, position, decision), or (tag, argument, None) for EXECUTE,
-READ, ANSWER, TAKE_SNAPSHOT and INSTALL."""
+READ, READ_LOCAL, ANSWER, TAKE_SNAPSHOT and INSTALL."""
 
 
 class LocalState:
@@ -150,6 +163,7 @@ class Handlers:
         self.uses_unsynced = False
         """Whether any step has sent a message that does not wait for earlier writes to become durable."""
         self._options = options
+        self._reads_locally = selects_local_reads(options)
         self._bounds = bounds
         self._last_round = last_round
         self._cluster = cluster
@@ -223,6 +237,8 @@ class Handlers:
             local.broken = (OWN_INVARIANTS, str(error) or "an assertion of the protocol fails")
         except ConfigError:
             raise
+        except PropertyViolated as violation:
+            local.broken = (violation.name, violation.detail)
         except _UnknownSnapshot as error:
             local.broken = (VALIDITY, str(error))
         except Exception as error:  # any exception in protocol code is a violation
@@ -265,6 +281,9 @@ class Handlers:
                     write(run.local.disk, [(tag, a, b)])
             elif tag == NOTE:
                 run.notes.append(a)
+            elif tag == READ_LOCAL:
+                check_permitted(self._reads_locally, me, a)
+                run.events.append((tag, a, b))
             elif not run.blocked:
                 self._become_visible(run, me, (tag, a, b))
 

@@ -26,17 +26,18 @@ from consensus_bench.checking.harness.events import Event, NotEnabled
 from consensus_bench.checking.harness.trace import Damage, StepKind
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.contract import CORRUPT, LOST, ConfigError
-from consensus_bench.contract.context import ANSWER, COMMIT, DECIDE, EXECUTE, INSTALL, READ, TAKE_SNAPSHOT
+from consensus_bench.contract.context import ANSWER, COMMIT, DECIDE, EXECUTE, INSTALL, READ, READ_LOCAL, TAKE_SNAPSHOT
 from consensus_bench.contract.replica import checked_view
 from consensus_bench.verification.online import VALIDITY
 
 _FACTS: Final = {
-    COMMIT: "committed",
-    EXECUTE: "executed",
-    ANSWER: "answered",
-    READ: "read",
-    TAKE_SNAPSHOT: "snapshot",
-    INSTALL: "installed",
+    COMMIT: ("committed",),
+    EXECUTE: ("executed",),
+    ANSWER: ("answered",),
+    READ: ("read",),
+    READ_LOCAL: ("read", "answered"),
+    TAKE_SNAPSHOT: ("snapshot",),
+    INSTALL: ("installed",),
 }
 _OBSERVED: Final = (COMMIT, DECIDE, EXECUTE, READ, TAKE_SNAPSHOT, INSTALL)
 
@@ -252,7 +253,7 @@ class Nodes:
             command,
             tuple(responses),
         )
-        facts = (*outcome.notes, *[_FACTS[event[0]] for event in outcome.events if event[0] in _FACTS])
+        facts = (*outcome.notes, *[fact for event in outcome.events for fact in _FACTS.get(event[0], ())])
         return Move(choice, node, self._environments.intern(change), facts)
 
     def _ballots_started(self, sent: frozenset[int]) -> int:

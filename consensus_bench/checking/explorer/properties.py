@@ -14,8 +14,9 @@ import msgspec
 
 from consensus_bench.checking.harness.events import NO_EXCEPTION, OWN_INVARIANTS
 from consensus_bench.compat.structs import RenamedFields
-from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.contract import ConfigError, Options, did_you_mean
 from consensus_bench.verification.linearizability import LINEARIZABILITY
+from consensus_bench.verification.local_reads import CONSISTENT_PREFIX, LINEARIZABLE_WRITES, selects_local_reads
 from consensus_bench.verification.online import AGREEMENT, EXACTLY_ONCE, EXECUTION_ORDER, VALIDITY
 
 PropertyKind: TypeAlias = Literal["always", "reachable", "eventually"]
@@ -100,6 +101,19 @@ def find_properties(names: Iterable[str], crashes: int, decides: str, damages: i
         if damages:
             chosen.append(PROPERTIES["a disk is damaged"])
     return tuple(chosen)
+
+
+def invariant_names(properties: Iterable[Property], options: Options) -> list[str]:
+    """Name the invariants that a search for ``properties`` establishes.
+
+    Linearizability leaves out local reads. The model derives their results from the replica's executions, so they see a
+    consistent prefix wherever those are committed and in order.
+    """
+    names = [each.name for each in properties if each.kind == "always"]
+    if not selects_local_reads(options):
+        return names
+    implied = [CONSISTENT_PREFIX] if {AGREEMENT, VALIDITY, EXACTLY_ONCE, EXECUTION_ORDER} <= set(names) else []
+    return [LINEARIZABLE_WRITES if name == LINEARIZABILITY else name for name in names] + implied
 
 
 def property_label(name: str) -> str:

@@ -232,12 +232,11 @@ def is_covered(world: World, me: ReplicaId, view: View, position: Any, command: 
 def is_quorum(world: World, replicas: set[ReplicaId], members: tuple[int, ...], option: str) -> bool:
     """Whether ``replicas`` form a quorum of every configuration in ``members``.
 
-    Each configuration is a bit mask of replicas; the default is the whole cluster. A quorum is a majority unless the
+    Each configuration is a bit mask of replicas; the default is all voters. A quorum is a majority unless the
     protocol option named ``option`` sets its size.
     """
-    everyone = (1 << len(world.servers)) - 1
     fixed = int(getattr(world.options, option, 0))
-    for each in members or (everyone,):
+    for each in members or (world.voters,):
         among = sum(each >> me & 1 for me in replicas)
         if among < (fixed or each.bit_count() // 2 + 1):
             return False

@@ -257,7 +257,7 @@ class Execution(Observer):
 
     def _on_response(self, replica: int, command: Command, result: int | None) -> None:
         self._effects["answered"].append(Response(command=command, result=result))
-        if (command.client, command.sequence) not in self._responses:
+        if (command.client, command.sequence) not in self._responses and command not in self.world.read_locally:
             self._responses[command.client, command.sequence] = (result, len(self.steps))
             if reason := linearizability_violation(self._commands, self._invoked, self._responses):
                 raise PropertyViolated(LINEARIZABILITY, reason)

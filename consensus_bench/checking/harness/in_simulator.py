@@ -162,7 +162,9 @@ class ScriptedWorld(World):
         return lambda event: self.sent.append(_Envelope(to, event))
 
     def _on_response(self, event: Response) -> None:
-        self._responses.setdefault((event.command.client, event.command.sequence), (event.result, self._step))
+        request = (event.command.client, event.command.sequence)
+        if self.visible_stores is None or (*request, event.executed_ns) not in self.visible_stores.checker.served:
+            self._responses.setdefault(request, (event.result, self._step))
 
     def oldest_in_flight(self, client: int) -> int:
         """Report every request as outstanding, so that replicas keep all results: a trace may retry any request."""

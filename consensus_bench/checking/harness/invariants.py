@@ -167,7 +167,7 @@ class InvariantChecker:
                 self.restarted = False
                 self._require(_DURABLE, lost_decision(self.world))
             return
-        everyone = ((1 << len(servers)) - 1,)
+        everyone = (self.world.voters,)
         self.members_changed |= any(view.members not in ((), everyone) for view in changed.values())
         for me, view in changed.items():
             self._require("elections", self._two_leaders(me, view))

@@ -12,7 +12,7 @@ effects to the verifier:
 
 A *record* holds the writes of one handler call. A send, commit or response waits until all earlier writes of its
 replica are durable, whichever handler issued them (the *disk barrier*; see ``contract.context``). Only unsynced sends
-bypass the barrier. Executions wait in the same queue, so their results appear in order.
+and local reads bypass the barrier. Executions wait in the same queue, so their results appear in order.
 """
 
 from __future__ import annotations
@@ -50,6 +50,7 @@ from consensus_bench.contract.context import (
     NOTE,
     PERSIST,
     READ,
+    READ_LOCAL,
     SEND,
     SEND_UNSYNCED,
     SET_TIMER,
@@ -59,6 +60,7 @@ from consensus_bench.contract.replica import checked_view
 from consensus_bench.contract.steps import Deliver, Input, Recover, Request, Start, Timer, write
 from consensus_bench.contract.storage import Lost
 from consensus_bench.verification import Verifier
+from consensus_bench.verification.local_reads import LocalReads, check_permitted, selects_local_reads
 
 CLIENT: Final = -2
 """The source of a client's request."""
@@ -115,8 +117,8 @@ class World:
     """
 
     __slots__ = (
-        "answered", "clock", "cluster", "context", "draw", "in_flight", "looked_up", "now_ns", "observer", "options",
-        "protocol", "servers", "summary", "verifier",
+        "answered", "clock", "cluster", "context", "draw", "in_flight", "local_reads", "looked_up", "now_ns",
+        "observer", "options", "protocol", "read_locally", "servers", "summary", "verifier", "voters",
     )  # fmt: skip
 
     def __init__(
@@ -140,9 +142,14 @@ class World:
         self.observer = observer
         self.verifier = Verifier(cluster.size, protocol.decides)
         self.servers = [LaggingServer() for _ in range(cluster.size)]
+        self.voters = sum(1 << me for me in range(cluster.size) if me not in getattr(options, "learners", ()))
+        """The bit mask of all replicas except the learners."""
         self.in_flight: list[Packet] = []
         self.looked_up: set[Command] = set()
         """Reads that were served without going through the log."""
+        self.local_reads = LocalReads(cluster.size) if selects_local_reads(options) else None
+        self.read_locally: set[Command] = set()
+        """Reads that some replica served as local reads. The linearizability check leaves them out."""
         self.summary = Summary()
         self.context = Context()
 
@@ -294,6 +301,8 @@ class World:
         assert server.replica is None, f"replica {me} is up"
         self.summary.recoveries += 1
         self.verifier.restarted(me)
+        if self.local_reads is not None:
+            self.local_reads.restarted(me)
         server.replica = self.protocol(me, self.cluster, self.options)
         server.incarnation += 1
         disk = dict(server.disk)
@@ -354,6 +363,8 @@ class World:
                 else:
                     write(server.disk, (effect,))
                     server.disk_view = None
+            elif tag == READ_LOCAL:
+                self._read_local(me, a, server.store.get(a.key))
             elif barrier > durable:
                 server.waiting.append((barrier, (tag, tuple(a), b) if tag == BROADCAST else effect))
             else:
@@ -361,6 +372,15 @@ class World:
         if effects:  # to save time, do not check the many steps without effects, which rarely change state
             assert server.replica is not None
             server.replica.check()
+
+    def _read_local(self, me: ReplicaId, command: Command, result: int | None) -> None:
+        check_permitted(self.local_reads is not None, me, command)
+        assert self.local_reads is not None
+        self.local_reads.read(me, command, result, 0)
+        self.looked_up.add(command)
+        self.read_locally.add(command)
+        self.summary.answers += 1
+        self.answered(me, command, result)
 
     def _release(self, me: ReplicaId, server: LaggingServer, effect: Effect) -> None:
         """Make ``effect`` visible."""
@@ -373,6 +393,8 @@ class World:
             if self.observer is not None:
                 self.observer.takes_place(me, effect)
             found = server.become_visible(me, effect, self.verifier)
+            if self.local_reads is not None:
+                self.local_reads.follow(me, effect)
             if tag == COMMIT:
                 self.summary.commits += 1
             elif tag == EXECUTE:

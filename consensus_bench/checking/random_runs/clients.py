@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from random import Random
 
 from consensus_bench.checking.random_runs.faults import Load
@@ -99,11 +99,12 @@ class Clients:
             if command not in submitted:
                 raise PropertyViolated(NON_TRIVIALITY, f"{command} is chosen, but no client submitted it")
 
-    def check(self) -> HistoryCheck:
-        """Check the history for linearizability."""
+    def check(self, local_reads: Container[Command] = ()) -> HistoryCheck:
+        """Check the history, except for ``local_reads``, for linearizability."""
         history = History()
         for request, result, answered in self._completed:
-            self._append(history, request, result, answered)
+            if request.command not in local_reads:
+                self._append(history, request, result, answered)
         for request in self.open:
             self._append(history, request, None, None)
         return history.check()

@@ -219,7 +219,8 @@ class RandomRun(ABC, Generic[F]):
     def check(self) -> None:
         """Run the end-of-run checks."""
         self.clients.check_submitted(self.world.verifier.chosen())
-        for check in (*self.world.verifier.finish(settled=self._settled()), self.clients.check()):
+        history = self.clients.check(self.world.read_locally)
+        for check in (*self.world.verifier.finish(settled=self._settled()), history):
             if check.verdict != "holds":
                 raise PropertyViolated(check.property, f"{check.verdict}: {check.detail}")
 

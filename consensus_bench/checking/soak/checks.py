@@ -21,6 +21,7 @@ from consensus_bench.checking.soak.world import BOUND_S, SoakWorld
 from consensus_bench.contract import ns
 from consensus_bench.contract.replica import exemption_hint
 from consensus_bench.experiments.metrics.latency import column, rounded
+from consensus_bench.experiments.metrics.staleness import local_read_column
 from consensus_bench.simulation.faults.kinds import Crash
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.verification import Check
@@ -84,6 +85,7 @@ def check_steady_state(world: SoakWorld, table: Table) -> Check:
     To rule out other causes of such latency, the check applies only if the load is a closed loop that was fast before
     the first fault, all faults are crashes, and the retry interval is far above the round trip.
     """
+    table = table[local_read_column(table, "staleness_ns") == NEVER]  # local reads never wait, and would hide the rest
     retry, due = ns(world.options.retry_ms), column(table, "due_ns")
     latency = column(table, "answered_ns") - due
     before = latency[due + latency < min((fault.start_ns for fault in world.fault_log), default=0)]

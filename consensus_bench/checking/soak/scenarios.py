@@ -46,6 +46,8 @@ SHARED: Final = 0.2
 """The fraction of runs with several replicas in one region."""
 MAX_REPLICAS: Final = 9
 MEMBERS_CHANGED: Final = "change-members ends"
+_LOCAL_READS: Final = 0.15
+"""The fraction of scenarios with local reads. It is small because the linearizability check leaves them out."""
 MAX_OPERATIONS: Final = 600
 """The approximate limit on the operations of a closed-loop run. The clients' think time is chosen to meet it."""
 _BLOCK: Final = 100
@@ -354,7 +356,9 @@ def read_modes(protocol: type[Replica]) -> tuple[str, ...]:
 
 def _reads(protocol: type[Replica], drawn: float) -> str:
     """Pick a read mode that does not rely on clocks, since random scenarios include clock faults."""
-    modes = [mode for mode in read_modes(protocol) if mode != "lease"]
+    if drawn < _LOCAL_READS and "local" in read_modes(protocol):
+        return "local"
+    modes = [mode for mode in read_modes(protocol) if mode not in ("lease", "local")]
     return modes[int(drawn * len(modes))] if modes else "log"
 
 

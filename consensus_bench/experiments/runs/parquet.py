@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, Self
 
 from consensus_bench.experiments.config.run_list import Run
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, column, due_within, latencies_ns
+from consensus_bench.experiments.metrics.staleness import local_read_column
 from consensus_bench.experiments.runs.measure import window_of
 from consensus_bench.simulation.operations import KINDS, NEVER, PATHS
 
@@ -98,7 +99,7 @@ class OperationsFile(_ParquetFile):
                 ("protocol", names), ("seed", number), ("site", names), ("client", number), ("sequence", number),
                 ("key", number), ("kind", names), *((name, number) for name in _TIMES), ("path", names),
                 ("attempts", number), ("value", number), ("result", number), ("measured", pa.bool_()),
-                ("given_up_ns", number),
+                ("given_up_ns", number), ("staleness_ns", number), ("outdated", pa.bool_()),
             ]
         )  # fmt: skip
 
@@ -116,6 +117,7 @@ class OperationsFile(_ParquetFile):
             return pa.array(column(table, name), pa.int64())
 
         has_response = column(table, "answered_ns") != NEVER
+        outdated = local_read_column(table, "outdated")
         return [
             protocol,
             seed,
@@ -131,6 +133,8 @@ class OperationsFile(_ParquetFile):
             _nullable(column(table, "result")),
             pa.array(due_within(table, window_of(run.settings)) & has_response),
             _nullable(column(table, "given_up_ns")),
+            _nullable(local_read_column(table, "staleness_ns")),
+            pa.array(outdated == 1, mask=outdated == NEVER),
         ]
 
 
