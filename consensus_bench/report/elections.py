@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
 LOG_SPREAD: Final = 15
 """The time axis is logarithmic if the ratio of the longest to the shortest time exceeds this."""
+_PUBLISHED: Final = "published quantiles"
+_CROSS: Final[dict[str, Any]] = {"ls": "", "marker": "x", "ms": 9, "mew": 2.2}
 _START_OF_TIMING: Final = {
     "last-heartbeat": "Time is measured from the last heartbeat that the followers received",
     "crash": "Time is measured from the leader's crash (uniformly distributed within a heartbeat interval)",
@@ -158,9 +160,9 @@ def _distributions(
             shares = [(i + 1) / len(times) for i in range(len(completed))]
             axes.step(completed, shares, where="post", label=label, **style)
             known = published.get(label, {})
-            axes.plot(list(known.values()), list(known), ls="", marker="x", ms=9, mew=2.2, color=style["color"])
+            axes.plot(list(known.values()), list(known), color=style["color"], label=f"_: {_PUBLISHED}", **_CROSS)
         if any(published.values()):
-            axes.plot([], [], ls="", marker="x", ms=9, mew=2.2, color=BOUND, label="published quantiles")
+            axes.plot([], [], color=BOUND, label=_PUBLISHED, **_CROSS)
         if all_times and max(all_times) > LOG_SPREAD * min(all_times):
             axes.set_xscale("log")
             axes.xaxis.set_major_formatter(lambda v, _: f"{v:,.0f}")

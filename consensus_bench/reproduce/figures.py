@@ -32,8 +32,11 @@ def _scatter(axes: Axes, points: Sequence[tuple[Value, float, float]]) -> None:
         return "fitted" if value.fitted else "within tolerance" if value.within else "miss"
 
     for label, mark in _MARKS.items():
-        if chosen := [(x, y) for value, x, y in points if label_of(value) == label]:
-            axes.plot(*zip(*chosen, strict=True), ls="", ms=4, label=label, **mark)
+        chosen = [point for point in points if label_of(point[0]) == label]
+        for value, x, y in chosen:  # one artist each, so that a tooltip can name the case
+            axes.plot(x, y, ls="", ms=4, label=f"_: {value.case}, {value.measure.replace('@', ' at ')}", **mark)
+        if chosen:
+            axes.plot([], [], ls="", ms=4, label=label, **mark)
 
 
 def parity_plot(values: Sequence[Value]) -> Figure:
@@ -44,8 +47,8 @@ def parity_plot(values: Sequence[Value]) -> Figure:
     numbers = [number for _, *pair in points for number in pair]
     low, high, tolerance = 0.8 * min(numbers), 1.15 * max(numbers) or 1, min(value.tolerance for value in values)
     edges = [[end * factor for end in (low, high)] for factor in (1 - tolerance, 1 + tolerance)]
-    axes.fill_between([low, high], edges[0], edges[1], color=PALETTE[0], alpha=0.13, lw=0)
-    axes.plot([low, high], [low, high], color=BOUND, lw=0.7)
+    axes.fill_between([low, high], edges[0], edges[1], color=PALETTE[5], alpha=0.2, lw=0)
+    axes.plot([low, high], [low, high], color="black", lw=0.5)
     _scatter(axes, points)
     if high > 30 * low > 0:
         axes.set(xscale="log", yscale="log")
@@ -63,8 +66,8 @@ def deviation_plot(values: Sequence[Value]) -> Figure:
     """Plot the deviation of each value, with one row per experiment."""
     names = list(dict.fromkeys(value.experiment for value in values))
     figure = Figure(figsize=(4.4, 1.1 + 0.3 * len(names)), layout="constrained")
-    axes = figure.add_subplot(xlabel="simulated vs. published (%)", ylim=(len(names) - 0.5, -0.5))
-    axes.axvline(0, color=BOUND, lw=0.7)
+    axes = figure.add_subplot(xlabel="simulated vs. published (%, at most 100)", ylim=(len(names) - 0.5, -0.5))
+    axes.axvline(0, color="black", lw=0.5)
     points = [
         (value, 100 * min(value.deviation, MAX_DEVIATION), names.index(value.experiment) + (index % 5 - 2) / 9)
         for index, value in enumerate(values)

@@ -52,7 +52,9 @@ def lanes(axes: Any, faults: Frame) -> None:
     for row in rows.itertuples():
         width = max((row.end_ms - row.start_ms) / 1e3, SHORTEST_SHARE * (high - low))
         lane = kinds.index(row.kind)
-        axes.barh(lane, width, left=row.start_ms / 1e3, height=0.6, color=FAULT, alpha=0.25 + 0.5 * row.runs / runs)
+        label = f"_: {row.target}" if width == (row.end_ms - row.start_ms) / 1e3 else "_guide"
+        alpha = 0.25 + 0.5 * row.runs / runs
+        axes.barh(lane, width, left=row.start_ms / 1e3, height=0.6, color=FAULT, alpha=alpha, label=label)
         if len(rows) <= MAX_LABELS and _labels_fit(rows[rows["kind"] == row.kind], axes):
             axes.text(
                 row.start_ms / 1e3 + 0.004 * (high - low), lane, row.target, va="center", fontsize=8, clip_on=True

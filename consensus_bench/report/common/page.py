@@ -107,7 +107,9 @@ def print_lines(lines: Iterable[str], console: Console) -> None:
 
 def page_html(title: str, parts: list[Section], drawn: dict[str, str]) -> str:
     """Render a page. ``drawn`` maps figure names to SVG."""
-    return _rendered("report.html.j2", drawn, title=title, sections=parts, keys={part.key for part in parts})
+    has_charts = any(' class="chart">' in drawn.get(name, "") for part in parts for name, _ in part.figures)
+    keys = {part.key for part in parts}
+    return _rendered("report.html.j2", drawn, title=title, sections=parts, keys=keys, has_charts=has_charts)
 
 
 def section_html(part: Section, drawn: dict[str, str]) -> str:
@@ -135,5 +137,5 @@ def _inches(svg: str) -> float:
 
 def _inline_svg(svg: str, name: str) -> str:
     """Make the SVG's ids unique within the page, and remove its fixed size so that it scales."""
-    svg = re.sub(r'(id="|url\(#|href="#)', rf"\g<1>{name}-", svg)
+    svg = re.sub(r'(id="|url\(#|href="#)(?=[^<>]*>)', rf"\g<1>{name}-", svg)
     return re.sub(r'<svg ([^>]*?)width="[^"]*" height="[^"]*"|<svg height="[^"]*"', r"<svg \1", svg, count=1)

@@ -116,8 +116,13 @@ def drawing(settings: Mapping[str, Any] | None = None) -> Iterator[None]:
 
 
 def save(figure: Figure, folder: Path, name: str, dpi: int = 150) -> str:
-    """Write ``name.png`` and ``name.svg``, and return the SVG element. The same data give the same bytes."""
+    """Write ``name.png`` and ``name.svg``, and return the SVG element with its hover values.
+
+    The same data give the same bytes.
+    """
     import matplotlib.pyplot as plt
+
+    from consensus_bench.report.common.hover import Annotations
 
     folder.mkdir(parents=True, exist_ok=True)
     with literal_text({key: RC[key] for key in ("svg.hashsalt", "svg.fonttype")}):
@@ -125,11 +130,12 @@ def save(figure: Figure, folder: Path, name: str, dpi: int = 150) -> str:
             engine.execute(figure)
             figure.set_layout_engine(None)
         figure.savefig(folder / f"{name}.png", dpi=dpi, metadata={"Software": None})
+        annotations = Annotations(figure)
         text = _svg_document(figure)
     warn_of_missing_glyphs(figure)
     plt.close(figure)
     (folder / f"{name}.svg").write_text(text, encoding="utf-8")
-    return text[text.index("<svg") :]
+    return annotations.added_to(text[text.index("<svg") :])
 
 
 def svg(figure: Figure) -> str:

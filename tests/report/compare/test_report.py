@@ -77,7 +77,7 @@ def test_captions_state_how_means_are_weighted(written: Path) -> None:
 
 def test_the_html_is_self_contained(written: Path) -> None:
     html = (written / "report.html").read_text()
-    assert "<script" not in html
+    assert html.count("<script") == html.count("<script>") == 1
     assert not re.search(r'(src|href)="(?!#|data:)', re.sub(r"<a [^>]*>", "", html))
     assert not re.search(r"url\((?!#)", html)
     ids = re.findall(r'\bid="([^"]+)"', html)

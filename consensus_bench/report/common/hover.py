@@ -1,0 +1,187 @@
+"""Annotates a figure's SVG with its series and values, from which ``charts.js`` makes tooltips and legend toggles.
+
+Nothing is declared twice: the annotations come from the finished figure. An artist belongs to the series of its label
+or, without one, to the first series of its colour. Two kinds of label, which legends ignore, refine this:
+
+- ``"_: p99"`` adds a detail, as in "Raft, p99". A legend entry "p99" toggles all artists with that detail.
+- ``"_guide"`` shows no values. It is for artists at invented positions, such as infinity at the top of the axes.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from html import escape
+from itertools import count
+from typing import Any, Final
+
+import msgspec
+from matplotlib.collections import Collection, LineCollection, QuadMesh
+from matplotlib.colors import to_hex
+from matplotlib.figure import Figure
+from matplotlib.lines import Line2D
+from matplotlib.patches import Patch
+
+from consensus_bench.report.common.plotted import Plotted, Reading, one_line
+
+_GUIDE: Final = "_guide"
+_DETAIL: Final = "_: "
+
+
+class _Series(msgspec.Struct):
+    """Values under one name. A point is (x, y, heading, value), with x and y in the units of the SVG."""
+
+    toggles: list[int]
+    name: str
+    colour: str
+    points: list[tuple[float, float, str, str]] = []
+
+
+class _Plot(msgspec.Struct):
+    """One axes. ``box`` is (left, top, right, bottom).
+
+    ``pick`` says what the pointer selects: a "row" or "column" of categories, each series at an "x", or one "point".
+    """
+
+    box: tuple[float, ...]
+    pick: str
+    title: str
+    heading_label: str
+    value_label: str
+    series: list[_Series]
+
+
+class Annotations:
+    """Reads a figure whose layout is final, and gives its artists the ids that ``added_to`` looks for."""
+
+    def __init__(self, figure: Figure) -> None:
+        self._figure, self._ids = figure, count()
+        self._names: list[str] = []
+        self._by_colour: dict[str, str] = {}
+        # Maps and diagrams have no labelled axis.
+        charts = [a for a in figure.axes if a.axison and a.get_label() != "<colorbar>" and any(_axis_labels(a))]
+        legends = [*figure.legends, *filter(None, (axes.get_legend() for axes in charts))]
+        self._labels = {artist: label for axes in charts for artist, label in _labelled(axes)}
+        for artist, label in self._labels.items():
+            self._add_series(label, artist)
+        for legend in legends:
+            for handle, text in zip(legend.legend_handles, legend.get_texts(), strict=True):
+                self._add_series(text.get_text(), handle)
+        toggled = set()
+        for artist in (artist for axes in charts for artist in _drawn(axes)):
+            if toggles := self._identify(artist)[1]:
+                artist.set_gid(f"series-{'-'.join(map(str, toggles))}_{next(self._ids)}")
+                toggled |= {*toggles}
+        for legend in legends:
+            handle_points = (legend.handlelength + legend.handletextpad) * legend.prop.get_size_in_points()
+            for text in legend.get_texts():
+                if (number := self._number(text.get_text())) in toggled:
+                    text.set_gid(f"legend-{number}-{handle_points:.0f}_{next(self._ids)}")
+        self._plots = [plot for axes in charts if (plot := self._plot(axes)).series]
+
+    def added_to(self, svg: str) -> str:
+        """Return the figure's SVG element with the annotations, or unchanged if it has no values."""
+        if not self._plots:
+            return svg
+        data = escape(msgspec.json.encode({"names": self._names, "plots": self._plots}).decode(), quote=False)
+        svg = re.sub(r'<g id="(series|legend)-([\d-]+)_\d+"', r'<g data-\1="\2"', svg)
+        return svg.replace(">", f' class="chart"><metadata class="values">{data}</metadata>', 1)
+
+    def _add_series(self, label: str, artist: Any) -> None:
+        if label and not label.startswith("_"):
+            if self._number(label) is None:
+                self._names.append(one_line(label))
+            self._by_colour.setdefault(_colour(artist), label)
+
+    def _number(self, label: str) -> int | None:
+        """Return the index of the series ``label``, which a legend may have wrapped anywhere."""
+        matches = [i for i, name in enumerate(self._names) if "".join(name.split()) == "".join(label.split())]
+        return matches[0] if matches else None
+
+    def _identify(self, artist: Any) -> tuple[str, list[int]]:
+        """Return the artist's name in a tooltip, and the series whose legend entries hide it."""
+        label = self._labels.get(artist, "")
+        parts = [self._by_colour.get(_colour(artist), "") if label[:1] in ("", "_") else label]
+        parts += [label.removeprefix(_DETAIL)] if label.startswith(_DETAIL) else []
+        numbers = [number for part in parts if (number := self._number(part)) is not None]
+        return one_line(", ".join(filter(None, parts))), numbers
+
+    def _plot(self, axes: Any) -> _Plot:
+        plotted, labels = Plotted(axes), _axis_labels(axes)
+        by_artist: dict[tuple[Any, str], list[Reading]] = {}
+        for reading in plotted.readings():
+            if self._labels.get(reading.artist) != _GUIDE:
+                by_artist.setdefault((reading.artist, reading.colour), []).append(reading)
+        series: dict[tuple[str, str], _Series] = {}
+        kinds = set()
+        for (artist, cell_colour), readings in by_artist.items():
+            (name, toggles), kind = self._identify(artist), readings[0].kind
+            if not name and kind in ("line", "point") and (self._names or not all(labels)):
+                continue  # a reference line, or a part of a diagram
+            if name and kind == "range" and not self._labels[artist] and toggles:
+                name += ", range"
+            kinds.add(kind)
+            colour = cell_colour or _colour(artist)
+            # In a map of categories, the legend says what a cell's colour means.
+            category = one_line(self._by_colour.get(cell_colour, "")) if cell_colour else ""
+            positions = self._in_svg(axes.transData.transform([reading.at for reading in readings]))
+            series.setdefault((name, colour), _Series(toggles, name, colour)).points += [
+                (x, y, each.heading, category or each.value) for (x, y), each in zip(positions, readings, strict=True)
+            ]
+        if kinds <= {"point", "cell"}:
+            pick = "point"
+        else:
+            pick = "row" if plotted.along == 0 else "column" if plotted.has_categories else "x"
+        heading_label, value_label = labels[1 - plotted.along], labels[plotted.along]
+        if plotted.cells:
+            bar = plotted.cells[0].colorbar
+            heading_label, value_label = "; ".join(labels), "".join(_axis_labels(bar.ax)) if bar else ""
+        (left, bottom), (right, top) = self._in_svg(axes.bbox.get_points())
+        title = one_line(axes.get_title() or axes.get_title("left"))
+        return _Plot((left, top, right, bottom), pick, title, heading_label, value_label, [*series.values()])
+
+    def _in_svg(self, pixels: Any) -> Any:
+        figure = self._figure
+        return ((pixels * (1, -1) + (0, figure.bbox.height)) * 72 / figure.dpi).round(1).tolist()
+
+
+def _axis_labels(axes: Any) -> list[str]:
+    """Return the labels of the x and y axis. Panels that share an axis share its label."""
+    xs = (each.get_xlabel() for each in (axes, *axes.get_shared_x_axes().get_siblings(axes)))
+    ys = (each.get_ylabel() for each in (axes, *axes.get_shared_y_axes().get_siblings(axes)))
+    return [one_line(next(filter(None, labels), "")) for labels in (xs, ys)]
+
+
+def _drawn(axes: Any) -> Iterator[Any]:
+    """Yield the artists that show something. An empty line only stands for an entry of the legend."""
+    yield from (line for line in axes.lines if len(line.get_xydata()))
+    yield from (*axes.patches, *axes.collections)
+
+
+def _labelled(axes: Any) -> Iterator[tuple[Any, str]]:
+    """Yield each artist with its label. Bars and error bars have the label of their container."""
+    labels = {artist: _label(artist) for artist in (*axes.lines, *axes.patches, *axes.collections)}
+    for container in axes.containers:
+        if label := _label(container):
+            whiskers = getattr(container, "errorbar", None)
+            labels |= dict.fromkeys([*container.get_children(), *(whiskers.get_children() if whiskers else ())], label)
+    yield from labels.items()
+
+
+def _label(artist: Any) -> str:
+    """Return the label, or "" if it is one of Matplotlib's placeholders."""
+    label = str(artist.get_label() or "")
+    return label if label == _GUIDE or label.startswith(_DETAIL) or not label.startswith("_") else ""
+
+
+def _colour(artist: Any) -> str:
+    """Return the colour by which a reader recognizes the artist, or "" if it has none or several."""
+    if isinstance(artist, Line2D):
+        return to_hex(artist.get_color())
+    if isinstance(artist, Patch):
+        return to_hex(artist.get_facecolor() if artist.get_fill() else artist.get_edgecolor())
+    if isinstance(artist, Collection) and not isinstance(artist, QuadMesh):
+        faces: Any = () if isinstance(artist, LineCollection) else artist.get_facecolor()
+        colours = {to_hex(each) for each in (faces if len(faces) else artist.get_edgecolor())}
+        return colours.pop() if len(colours) == 1 else ""
+    return ""

@@ -1,0 +1,38 @@
+"""Uses the navigation, tooltips and legend toggles in Chromium, at the widths of a desktop and a phone."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+import run_folder
+from browser import BROWSER, inspected
+from matplotlib.figure import Figure
+
+from consensus_bench.report.common.page import Section, page_html
+from consensus_bench.report.common.style import PANEL, drawing, legend_above, save
+from consensus_bench.report.compare.write import write_report
+
+MARKUP = "</metadata></script><u>'&amp;\"<img>"
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(BROWSER is None, reason="Chromium is not installed")]
+
+
+def page_with_markup(folder: Path) -> Path:
+    """Write a page with many sections and one chart, whose every text is markup."""
+    with drawing(PANEL):
+        figure = Figure(layout="constrained")
+        figure.add_subplot(xlabel=MARKUP, ylabel=MARKUP).bar([MARKUP], [42.5], label=MARKUP)
+        legend_above(figure)
+        drawn = {"bar": save(figure, folder, "bar")}
+    parts = [Section(f"part {number}", MARKUP, figures=[("bar", "")] * (number == 0)) for number in range(20)]
+    (page := folder / "markup.html").write_text(page_html("Markup", parts, drawn), encoding="utf-8")
+    return page
+
+
+def test_charts_show_values_and_toggle_series_and_names_stay_text(tmp_path):
+    pages = [write_report(run_folder.write(tmp_path / "run")), page_with_markup(tmp_path)]
+    shown = inspected(tmp_path, Path(__file__).with_name("use_charts.js"), pages)
+    charts, [bar] = shown["report"]["charts"], shown["markup"]["charts"]
+    assert len(charts) >= 5 and charts[0]["switches"] == ["Raft", "EPaxos", "lower bound"]
+    assert (bar["switches"], bar["tips"][0].count(MARKUP), bar["tips"][0].split()[-1]) == ([MARKUP], 4, "42.5")
