@@ -116,7 +116,8 @@ class Annotations:
         kinds = set()
         for (artist, cell_colour), readings in by_artist.items():
             (name, toggles), kind = self._identify(artist), readings[0].kind
-            if not name and kind in ("line", "point") and (self._names or not all(labels)):
+            has_heading = labels[1 - plotted.along] or plotted.has_categories
+            if not name and (not has_heading or (kind in ("line", "point") and (self._names or not all(labels)))):
                 continue  # a reference line, or a part of a diagram
             if name and kind == "range" and not self._labels[artist] and toggles:
                 name += ", range"

@@ -111,6 +111,7 @@ def test_a_long_line_keeps_its_extremes_and_its_unit():
 def test_a_diagram_gets_no_values_and_its_page_no_script():
     axes = new_axes(ylabel="")
     axes.plot([1, 2], [3, 4])
+    axes.barh([5], [2])
     svg = Annotations(axes.figure).added_to("<svg></svg>")
     assert svg == "<svg></svg>"
     assert "<script" not in page_html("t", [Section("k", "s", figures=[("f", "")])], {"f": svg})
