@@ -41,9 +41,16 @@ def validate_roles(options: Any, size: int, first_members: int = 0) -> None:
         raise ConfigError(f"witnesses and learners cannot lead: at least one {among} must be neither")
 
 
-def mask(replicas: Sequence[int]) -> int:
+def mask_of(replicas: Sequence[int]) -> int:
     """Return ``replicas`` as a bit mask."""
     return sum([1 << replica for replica in replicas])
+
+
+def cannot_lead(options: Any, replica: int | None) -> str:
+    """Return the reason for which its role rules out a leadership transfer to ``replica``, or ""."""
+    if replica in options.witnesses:
+        return "the target is a witness"
+    return "the target is a learner" if replica in options.learners else ""
 
 
 class Roles(State):

@@ -19,6 +19,7 @@ MODULES: Final = tuple(
         "contract": "context replica state store values",
         "protocols": (
             "batching fifo flow_control follower_reads forwarded_reads leadership peers quorums roles sessions slots"
+            " succession"
         ),
         "protocols.epaxos": (
             "attributes batching catch_up core epaxos graph isolation late_votes messages numbering payloads"

@@ -209,6 +209,7 @@ class MultiPaxosCore(Replica):
     def __init__(self, me: int, cluster: Cluster, options: Any) -> None:
         super().__init__(me, cluster, options)
         self.everyone = tuple(range(cluster.size))
+        """The acceptors, including this replica."""
         self.phase1_quorum = self.phase2_quorum = majority(cluster.size)
         """Quorum sizes. They need not be majorities, but every phase-1 quorum must intersect every phase-2 quorum
         (Howard, Malkhi and Spiegelman, "Flexible Paxos", 2016)."""
@@ -509,8 +510,8 @@ class MultiPaxosCore(Replica):
         for slot in lost:
             if budget <= 0 or not (self.options.fast_retransmit or slot < self.resend_below):
                 break
-            accept = self.proposed[slot]
-            ctx.broadcast_unsynced(tuple([r for r in self.others if not self.votes[slot] >> r & 1]), accept)
+            accept, voted = self.proposed[slot], self.votes[slot] | 1 << self.me
+            ctx.broadcast_unsynced(tuple([r for r in self.everyone if not voted >> r & 1]), accept)
             self.resent_last, self.resent_before = slot, self.next_slot
             budget -= sum([command_bytes(command) for command in accept.commands])
 

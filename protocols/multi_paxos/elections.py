@@ -38,12 +38,12 @@ class Elections(State):
         """Bit mask of the granted pre-votes, or 0 if no pre-vote is in progress."""
 
     def request_pre_votes(self, paxos: MultiPaxos, ctx: Context) -> None:
-        """Step down and request pre-votes from all other replicas."""
+        """Step down and request pre-votes from the other acceptors."""
         paxos.become_follower(ctx)
         paxos.leader = None
         self.pre_votes = 1 << paxos.me
         ctx.set_timer("election", *paxos.election_ns)
-        ctx.broadcast_unsynced(paxos.others, PreVote())
+        ctx.broadcast_unsynced(paxos.acceptors, PreVote())
 
     def on_pre_vote(self, paxos: MultiPaxos, ctx: Context, source: int) -> None:
         """Grant the pre-vote if no leader is active, or if the request comes from the leader itself, which must have

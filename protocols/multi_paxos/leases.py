@@ -6,7 +6,7 @@ can become leader during a lease, so the holder can serve reads from its state m
 - A replica that grants a lease (a grantor) sends no Promise to another candidate for ``lease_ms`` on its own clock. The
   leader counts from when it *sent* the request, and shortens the lease by ``clock_drift_bound``. Reads can be stale if
   clocks drift by more than that or are set back. A constant offset is harmless.
-- The grantors must intersect every phase-1 quorum. That takes N - Q1 + 1 grants, where N is the number of replicas and
+- The grantors must intersect every phase-1 quorum. That takes N - Q1 + 1 grants, where N is the number of acceptors and
   Q1 is the size of a phase-1 quorum.
 - A restarted replica has forgotten its grants, so it makes no promise for one lease period. This applies even to a
   candidate to which it has granted a lease since the restart, because a forgotten lease may belong to another leader
@@ -72,7 +72,7 @@ class Leases(State):
         """Lease duration for the grantor, or 0 if leases are disabled."""
         self.lease_ns = int(self.promise_ns / (1 + options.clock_drift_bound))
         """Lease duration for the leader, shortened to allow for clock drift."""
-        self.quorum = size - phase1_quorum + 1
+        self.quorum = size - len(options.learners) - phase1_quorum + 1
         # Grantor state.
         self.holder = NO_HOLDER
         """The holder of the latest lease granted. The lease expires at the local time ``granted_until_ns``."""
@@ -161,12 +161,12 @@ class Leases(State):
         self.extend(paxos, ctx)
 
     def extend(self, paxos: MultiPaxos, ctx: Context) -> None:
-        """Grant the lease locally and request it from all other replicas."""
+        """Grant the lease locally and request it from the other acceptors."""
         if self.may_lease:
             self.round += 1
             self.round_sent_ns[self.round] = ctx.clock_ns
             self.grant(paxos, ctx, paxos.me)
-            ctx.broadcast_unsynced(paxos.others, Extend(paxos.promised, self.round))
+            ctx.broadcast_unsynced(paxos.acceptors, Extend(paxos.promised, self.round))
             self.count_grants(paxos, ctx)
 
     def on_extended(self, paxos: MultiPaxos, ctx: Context, source: int, message: Extended) -> None:

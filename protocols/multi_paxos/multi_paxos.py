@@ -12,6 +12,10 @@ The replica extends the core protocol (core.py) and holds one component per exte
     repair.py         recovery from a corrupt or lost disk
     epochs.py         rejection of requests made to an earlier leader (Paxos Made Live, section 5.3)
 
+protocols/roles.py and protocols/succession.py add witnesses, learners and preferred leaders. A learner is no acceptor:
+it is sent heartbeats and chosen values, but no request whose reply would count toward a quorum. A witness never
+campaigns, because phase 1 gives any candidate the values that only the witness has.
+
 This module calls the components and implements batching. Where it calls several components, correctness can depend on
 the order of the calls. docs/options.md describes the assumptions and costs of each option.
 """
@@ -62,8 +66,9 @@ from consensus_bench.protocols.multi_paxos.thrifty import Commit, Thrifty
 from consensus_bench.protocols.multi_paxos.transfer import Alive, Declined, Durable, Resigned, TakeOver, Transfer
 from consensus_bench.protocols.peers import Probe, ProbeReply
 from consensus_bench.protocols.quorums import majority, require_intersection
-from consensus_bench.protocols.roles import validate_roles
+from consensus_bench.protocols.roles import Roles, validate_roles
 from consensus_bench.protocols.slots import CHOSEN
+from consensus_bench.protocols.succession import Attempted, Poll, Reach, Reached, Ready, Succession
 from consensus_bench.protocols.ticks import rounded_timeout, ticked_range, validate_ticks
 
 
@@ -160,17 +165,20 @@ class MultiPaxos(MultiPaxosCore):
     """A Multi-Paxos replica with all extensions."""
 
     __slots__ = (
-        "batch_is_open", "batch_ns", "batches", "broadcasts_commit", "elections", "epochs", "follower_reads",
-        "forwarder", "leases", "quorum_reads", "read_index", "reads_bypass_log", "repair", "snapshots", "thrifty",
-        "transfer", "wake_at",
+        "acceptors", "batch_is_open", "batch_ns", "batches", "broadcasts_commit", "elections", "epochs",
+        "follower_reads", "forwarder", "learners", "leases", "quorum_reads", "read_index", "reads_bypass_log", "repair",
+        "roles", "snapshots", "succession", "thrifty", "transfer", "wake_at",
     )  # fmt: skip
-    constants: ClassVar[tuple[str, ...]] = ("batch_ns", "batches", "broadcasts_commit", "reads_bypass_log")
+    constants: ClassVar[tuple[str, ...]] = (
+        "acceptors", "batch_ns", "batches", "broadcasts_commit", "learners", "reads_bypass_log", "roles",
+    )  # fmt: skip
     name = "multi-paxos"
     options_type = MultiPaxosOptions
     messages: ClassVar[tuple[type[Message], ...]] = (
         *MultiPaxosCore.messages, RepairQuery, RepairReply, Install, Snapshot, Extend, Extended, ReadQuery, ReadReply,
         Fill, HandOver, TakeOver, Declined, Resigned, Durable, Outdated, Alive, PreVote, PreVoteReply, ReadsAnswered,
         ForwardBatch, Commit, Probe, ProbeReply, Confirm, Confirmed, ReadIndexRequest, ReadIndexReply,
+        Poll, Reach, Reached, Ready, Attempted,
     )  # fmt: skip
     repairs_disks = True
 
@@ -182,6 +190,7 @@ class MultiPaxos(MultiPaxosCore):
     read_index_type: ClassVar[type[ReadIndex]] = ReadIndex
     repair_type: ClassVar[type[Repair]] = Repair
     snapshots_type: ClassVar[type[Snapshots]] = Snapshots
+    succession_type: ClassVar[type[Succession]] = Succession
     transfer_type: ClassVar[type[Transfer]] = Transfer
 
     def __init__(self, me: int, cluster: Cluster, options: MultiPaxosOptions) -> None:
@@ -191,8 +200,12 @@ class MultiPaxos(MultiPaxosCore):
             self.election_ns = ticked_range(self.election_ns, self.heartbeat_ns, options.whole_ticks)
             if options.whole_ticks:
                 quorum_timeout_ns = rounded_timeout(quorum_timeout_ns, self.heartbeat_ns)
-        self.phase1_quorum = options.phase1_quorum or self.phase1_quorum
-        self.phase2_quorum = options.phase2_quorum or self.phase2_quorum
+        self.roles = Roles(me, cluster, options)
+        self.everyone, self.learners = self.roles.voters, options.learners
+        self.acceptors = self.roles.other_voters
+        """The other replicas, except the learners."""
+        self.phase1_quorum = options.phase1_quorum or majority(len(self.everyone))
+        self.phase2_quorum = options.phase2_quorum or majority(len(self.everyone))
         self.batches = options.batch_size > 1
         self.batch_ns = ns(options.batch_ms) if self.batches else 0
         self.forwarder = Forwarder(cluster.size, options.batch_size, self.batch_ns, self.heartbeat_ns)
@@ -212,6 +225,9 @@ class MultiPaxos(MultiPaxosCore):
         self.repair = self.repair_type()
         self.snapshots = self.snapshots_type(options.snapshot_every)
         self.transfer = self.transfer_type(cluster.size, quorum_timeout_ns, self.heartbeat_ns)
+        self.succession = self.succession_type(
+            me, cluster, options, self.roles, self.transfer.election_timeout_heartbeats, self.heartbeat_ns
+        )
         self.wake_at = NEVER
         """The lowest value of ``slot_out`` that a component waits for. ``_wake`` is called when it is reached."""
         self._plan_wake()
@@ -228,8 +244,8 @@ class MultiPaxos(MultiPaxosCore):
     # --- phase 1: the candidate ---------------------------------------------------------------------------------------
 
     def _on_election_timeout(self, ctx: Context) -> None:
-        """Start a pre-vote or an election, unless this replica has lost its persisted state (repair.py)."""
-        if self.repair.lost_state:
+        """Start a pre-vote or an election, if this replica is eligible."""
+        if not self._may_campaign():
             self.leader = None
             ctx.set_timer("election", *self.election_ns)
         elif self.options.pre_vote and self.phase1_quorum > 1:
@@ -238,10 +254,16 @@ class MultiPaxos(MultiPaxosCore):
         else:
             super()._on_election_timeout(ctx)
 
+    def _may_campaign(self) -> bool:
+        """Return whether this replica is a full voter that has not lost its persisted state (repair.py)."""
+        return not (self.repair.lost_state or self.roles.is_witness or self.roles.is_learner)
+
     def _campaign(self, ctx: Context) -> None:
         """Campaign, or wait for a granted lease to expire. A leadership transfer waives the old leader's leases."""
         self.transfer.use_offer(self)
-        if self.leases.has_granted(ctx, self.me, self.transfer.waives):
+        if not self._may_campaign():  # it was named as the first leader
+            ctx.set_timer("election", *self.election_ns)
+        elif self.leases.has_granted(ctx, self.me, self.transfer.waives):
             left_ns = max(self.leases.granted_until_ns, self.leases.no_promises_until_ns) - ctx.clock_ns
             low_ns, high_ns = self.election_ns
             ctx.set_timer("election", left_ns, left_ns + high_ns - low_ns)
@@ -299,22 +321,24 @@ class MultiPaxos(MultiPaxosCore):
     # --- phase 2 ------------------------------------------------------------------------------------------------------
 
     def _may_vote(self) -> bool:
-        return not self.repair.lost_state
+        return not (self.repair.lost_state or self.roles.is_learner)
 
     def _send_accept(self, ctx: Context, accept: Accept) -> None:
         if self.thrifty is None:
-            ctx.broadcast_unsynced(self.others, accept)
+            ctx.broadcast_unsynced(self.acceptors, accept)
         else:
             self.thrifty.propose(ctx, accept)
 
     def _announce(self, ctx: Context, accept: Accept) -> None:
         if self.thrifty is not None:
             self.thrifty.announce(self, ctx, accept)
+        elif self.learners:
+            ctx.broadcast_unsynced(self.learners, Commit(accept.ballot, accept.slot, accept.commands))
         if self.broadcasts_commit and accept.slot < self.slot_out:
             ctx.broadcast_unsynced(self.others, Heartbeat(self.promised, self.slot_out))
 
     def on_commit(self, ctx: Context, source: int, message: Commit) -> None:
-        """Learn commands chosen by a thrifty quorum. Like an Accept, the message resets the election timer."""
+        """Learn commands chosen without this replica. Like an Accept, the message resets the election timer."""
         if self.batches:
             self.forwarder.observe(ctx, len(message.commands), message.commands[0])
         if source == self.leader and message.ballot == self.promised:
@@ -409,6 +433,7 @@ class MultiPaxos(MultiPaxosCore):
         if was_leader:
             self.leases.end(self)
             self.read_index.end(self)
+            self.succession.reset_leader_state()
             if self.options.periodic_quorum_check:
                 ctx.cancel_timer("quorum")
         self.elections.pre_votes = 0
@@ -515,6 +540,7 @@ class MultiPaxos(MultiPaxosCore):
         self.leases.extend(self, ctx)
         self.read_index.on_heartbeat(self, ctx)
         self.leases.report_answered(self, ctx)
+        self.succession.poll(ctx, self.slot_out)
         if self.transfer.offered:
             self.transfer.send_offer(self, ctx)
         if self.options.check_quorum:
@@ -531,6 +557,9 @@ class MultiPaxos(MultiPaxosCore):
         """Assert the local invariants."""
         super().check()
         assert not self.repair.lost_state or self.role == FOLLOWER, f"a {self.role} that has lost its state"
+        assert self._may_campaign() or self.role == FOLLOWER, f"a witness or learner is a {self.role}"
+        to = self.transfer.transferee
+        assert to is None or to in self.roles.successors, f"leadership is transferred to {to}, which must not lead"
 
     # --- message dispatch ---------------------------------------------------------------------------------------------
 
@@ -585,7 +614,26 @@ class MultiPaxos(MultiPaxosCore):
             self.thrifty.rotation.on_reply(ctx, source, message)
 
     def on_hand_over(self, ctx: Context, source: int, message: HandOver) -> None:
+        self.succession.on_hand_over(ctx, message)
         self.transfer.on_hand_over(self, ctx, message)
+
+    def on_poll(self, ctx: Context, source: int, message: Poll) -> None:
+        if source == self.leader and self.transfer.may_take_over(self, ctx) and self.slot_out >= message.committed:
+            self.succession.on_poll(ctx, source, message)
+
+    def on_reach(self, ctx: Context, source: int, message: Reach) -> None:
+        if not self.repair.is_damaged_from(self, self.slot_out) and ctx.clock_ns >= self.leases.no_promises_until_ns:
+            ctx.send(source, Reached(message.sent_ns))
+
+    def on_reached(self, ctx: Context, source: int, message: Reached) -> None:
+        if self.succession.count(source).bit_count() >= max(self.phase1_quorum, self.phase2_quorum):
+            self.succession.report(ctx, self.leader, message)
+
+    def on_ready(self, ctx: Context, source: int, message: Ready) -> None:
+        self.transfer.on_ready(self, ctx, source, message)
+
+    def on_attempted(self, ctx: Context, source: int, message: Attempted) -> None:
+        self.succession.on_attempted(ctx, message)
 
     def on_take_over(self, ctx: Context, source: int, message: TakeOver) -> None:
         self.transfer.on_take_over(self, ctx, source, message)

@@ -57,14 +57,15 @@ class QuorumReads(State):
         """(slot, read) pairs. Each read waits until all slots below ``slot`` are executed."""
 
     def on_read(self, paxos: MultiPaxos, ctx: Context, command: Command) -> None:
-        """Query all replicas, unless this read is already pending."""
+        """Query all acceptors, unless this read is already pending."""
         pending = {read for read, _, _ in self.queries.values()} | {read for _, read in self.waiting}
         if command not in pending:
             self.round += 1
             self.queries[self.round] = (command, 0, 0)
             query = ReadQuery(paxos.repair.process, self.round)
-            ctx.broadcast_unsynced(paxos.others, query)
-            self.on_read_query(paxos, ctx, paxos.me, query)
+            ctx.broadcast_unsynced(paxos.acceptors, query)
+            if not paxos.roles.is_learner:
+                self.on_read_query(paxos, ctx, paxos.me, query)
 
     def on_read_query(self, paxos: MultiPaxos, ctx: Context, source: int, message: ReadQuery) -> None:
         """Report the end of the log, unless disk damage makes it unknown."""
@@ -122,7 +123,7 @@ class QuorumReads(State):
             else:
                 ctx.send_unsynced(paxos.leader, fill)
         for number, (_, replied, _) in self.queries.items():
-            missing = tuple(r for r in paxos.others if not replied >> r & 1)
+            missing = tuple(r for r in paxos.acceptors if not replied >> r & 1)
             ctx.broadcast_unsynced(missing, ReadQuery(paxos.repair.process, number))
 
     def on_fill(self, paxos: MultiPaxos, ctx: Context, message: Fill) -> None:

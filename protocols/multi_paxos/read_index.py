@@ -2,7 +2,7 @@
 
 The leader serves a read, or gives another replica a read index (protocols/follower_reads.py), once both of these hold:
 
-- N - Q1 + 1 replicas have confirmed, in a round that started after the request arrived, that they have promised no
+- N - Q1 + 1 acceptors have confirmed, in a round that started after the request arrived, that they have promised no
   higher ballot. They intersect every phase-1 quorum, so no later leader had been elected when the request arrived. A
   replica that has lost its promise confirms nothing until it is repaired (repair.py, invariant 1).
 - The leader has executed all slots recovered in phase 1. No other replica can then have executed more than the leader.
@@ -75,9 +75,9 @@ class ReadIndex(State):
         """Start a confirmation round, and confirm it locally."""
         self.round += 1
         self.confirmed[paxos.me] = self.round
-        ctx.broadcast_unsynced(paxos.others, Confirm(paxos.promised, self.round))
+        ctx.broadcast_unsynced(paxos.acceptors, Confirm(paxos.promised, self.round))
         paxos.wake_at = min(paxos.wake_at, self.awaited_slot(paxos))
-        if paxos.phase1_quorum == paxos.cluster.size:
+        if paxos.phase1_quorum == len(paxos.everyone):
             self.serve_confirmed(paxos, ctx)  # every phase-1 quorum includes the leader
 
     def on_confirmed(self, paxos: MultiPaxos, ctx: Context, source: int, message: Confirmed) -> None:
@@ -88,7 +88,7 @@ class ReadIndex(State):
 
     def confirmed_round(self, paxos: MultiPaxos) -> int:
         """Return the latest round whose confirmations intersect every phase-1 quorum."""
-        return sorted(self.confirmed)[paxos.phase1_quorum - 1]
+        return sorted(self.confirmed)[-paxos.leases.quorum]
 
     def awaited_slot(self, paxos: MultiPaxos) -> int:
         """Return the end of the recovered slots if requests wait for their execution, and otherwise NEVER."""

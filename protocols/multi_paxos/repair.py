@@ -16,6 +16,9 @@ ones, and at which it never proposes. (Only a replica that has lost its state pi
 waits for a leader.) The replica then persists a promise of b and the highest-ballot value of each slot, and rejoins as
 an acceptor.
 
+A learner (protocols/roles.py) has neither ballots nor votes, so it is not queried. If its own disk is damaged, it drops
+the unreadable records and fetches the chosen values again.
+
 Disks can fail in sequence, and old messages can arrive at any time. Two invariants hold for every ballot e at which a
 leader was elected:
 
@@ -138,7 +141,11 @@ class Repair(State):
     def begin(self, paxos: MultiPaxos, ctx: Context) -> None:
         """Start a repair after a restart, if one is needed."""
         self.process = ctx.incarnation
-        self.send_queries(paxos, ctx)
+        if paxos.roles.is_learner and (self.lost_state or self.damaged):
+            ctx.persist("committed", paxos.slot_out)  # the old value may cover the slots that are dropped now
+            self.rejoin(paxos, ctx)
+        else:
+            self.send_queries(paxos, ctx)
 
     def is_damaged_from(self, paxos: MultiPaxos, first: int) -> bool:
         """Return whether an accepted value from slot ``first`` on may be missing."""
@@ -173,7 +180,7 @@ class Repair(State):
             self.replies.clear()
         elif min(paxos.phase1_quorum, paxos.phase2_quorum) > 1:
             ballot, self.queried_from = self.highest_promised, paxos.slot_out
-            missing = tuple(r for r in paxos.others if r not in self.replies or self.replies[r].ballot < ballot)
+            missing = tuple(r for r in paxos.acceptors if r not in self.replies or self.replies[r].ballot < ballot)
             ctx.broadcast_unsynced(missing, RepairQuery(self.process, ballot, paxos.slot_out))
 
     def retry(self, paxos: MultiPaxos, ctx: Context) -> None:
@@ -249,7 +256,7 @@ class Repair(State):
 
     def have_all_replied(self, paxos: MultiPaxos) -> bool:
         """Return whether every other replica has replied. A majority is not enough (invariant 1)."""
-        return len(self.replies) == len(paxos.others)
+        return len(self.replies) == len(paxos.acceptors)
 
     def has_learned_omitted_slots(self, paxos: MultiPaxos) -> bool:
         """Whether all slots that the replies leave out have been learned."""
@@ -261,7 +268,7 @@ class Repair(State):
         ballot = self.highest_promised
         if ballot[1] == paxos.me:
             return ballot == self.fence or (paxos.role == LEADER and ballot == paxos.promised)
-        return self.replies[ballot[1]].leads
+        return ballot[1] in self.replies and self.replies[ballot[1]].leads  # ballot (0, 0) may name a learner
 
     def rejoin(self, paxos: MultiPaxos, ctx: Context) -> None:
         """Persist the merged replies and resume acting as an acceptor."""

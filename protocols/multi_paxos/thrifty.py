@@ -41,7 +41,7 @@ class Thrifty(State):
 
     def choose(self, paxos: MultiPaxos) -> None:
         """Select the fastest followers (protocols/peers.py)."""
-        self.quorum = tuple(self.rotation.ranked()[: paxos.phase2_quorum - 1])
+        self.quorum = tuple([r for r in self.rotation.ranked() if r in paxos.acceptors][: paxos.phase2_quorum - 1])
         self.rotation.use(self.quorum)
 
     def propose(self, ctx: Context, accept: Accept) -> None:

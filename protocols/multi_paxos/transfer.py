@@ -27,7 +27,9 @@ from typing import TYPE_CHECKING
 from consensus_bench.contract import Ballot, Context, HandOver, Message
 from consensus_bench.protocols.leadership import NEVER, Leadership
 from consensus_bench.protocols.multi_paxos.core import LEADER
+from consensus_bench.protocols.roles import cannot_lead
 from consensus_bench.protocols.slots import FIRST_SLOT
+from consensus_bench.protocols.succession import Ready
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos
@@ -91,11 +93,21 @@ class Transfer(Leadership):
 
     def on_hand_over(self, paxos: MultiPaxos, ctx: Context, message: HandOver) -> None:
         """Start the requested transfer, or record why it is rejected."""
-        to = self.best_transferee(paxos.cluster.nearest(paxos.me)[1:]) if message.to is None else message.to
-        reason = self.rejection_reason(paxos.role == LEADER, paxos.others, to)
+        to = self.best_transferee(paxos.succession.candidates()) if message.to is None else message.to
+        reason = cannot_lead(paxos.options, to) or self.rejection_reason(paxos.role == LEADER, paxos.others, to)
         if reason:
             ctx.note(f"refused: {reason}", message)
-            return
+        elif to is not None:
+            self.start(paxos, ctx, to)
+
+    def on_ready(self, paxos: MultiPaxos, ctx: Context, source: int, message: Ready) -> None:
+        """Start a transfer if the sender should lead (protocols/succession.py)."""
+        if paxos.role == LEADER and self.transferee is None and paxos.succession.is_due(ctx, source, message):
+            paxos.succession.record_attempt(ctx, source)
+            self.start(paxos, ctx, source)
+
+    def start(self, paxos: MultiPaxos, ctx: Context, to: int) -> None:
+        """Start a transfer. TakeOver is sent once the proposals in flight are chosen."""
         self.transferee = to
         paxos.window = 0  # queue new requests instead of proposing them
         ctx.set_timer("transfer", paxos.election_ns[0])
@@ -143,12 +155,16 @@ class Transfer(Leadership):
         """Catch up and campaign, or decline if this replica is not eligible. Ignore a stale request."""
         if source != paxos.leader:
             return
-        if not paxos._may_vote() or ctx.clock_ns < paxos.leases.no_promises_until_ns:
+        if not self.may_take_over(paxos, ctx):
             ctx.send_unsynced(source, Declined(message.ballot))
         elif message.ballot == paxos.promised:
             self.offer = message
             paxos._learn_committed(ctx, source, message.ballot, message.committed)
             self.accept_if_ready(paxos, ctx)
+
+    def may_take_over(self, paxos: MultiPaxos, ctx: Context) -> bool:
+        """Return whether this replica may campaign now. A lease that it granted before a restart cannot be waived."""
+        return paxos._may_campaign() and ctx.clock_ns >= paxos.leases.no_promises_until_ns
 
     def accept_if_ready(self, paxos: MultiPaxos, ctx: Context) -> None:
         """Campaign once all slots that TakeOver requires are executed."""
@@ -182,7 +198,7 @@ class Transfer(Leadership):
         responsive = [
             min(missed, self.heartbeats_as_leader) <= max_silence for missed in self.heartbeats_since_response
         ]
-        if not responsive[paxos.me] or sum(responsive) < paxos.phase2_quorum:
+        if not responsive[paxos.me] or sum([responsive[r] for r in paxos.everyone]) < paxos.phase2_quorum:
             self.resign(paxos, ctx)
 
     def on_alive(self, paxos: MultiPaxos, source: int, message: Alive) -> None:
@@ -197,8 +213,8 @@ class Transfer(Leadership):
             self.responded_upto = message.committed
 
     def resign(self, paxos: MultiPaxos, ctx: Context) -> None:
-        """Step down, unless there is no other replica. With ``transfer_on_step_down``, ask a successor to campaign."""
-        to = self.best_transferee(paxos.cluster.nearest(paxos.me)[1:])
+        """Step down, unless no other replica can lead. With ``transfer_on_step_down``, ask a successor to campaign."""
+        to = self.best_transferee(paxos.succession.candidates())
         if to is not None:
             ctx.note("suspected")
             paxos._follow(ctx, paxos.promised, None)

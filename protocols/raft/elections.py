@@ -10,6 +10,9 @@ Two rules together prevent this:
 
 Under the second rule, a leader that reaches only a minority could prevent the election of a successor. CheckQuorum
 (transfer.py) makes such a leader step down.
+
+A witness campaigns last, but it must campaign: if its log is the longest among a bare majority, the election
+restriction lets no other server win.
 """
 
 from __future__ import annotations
@@ -43,11 +46,24 @@ class PreVoteReply(Message, frozen=True, gc=False):
 class Elections(State):
     """Tracks contact with the leader and runs pre-votes."""
 
-    __slots__ = ("heard_ns",)
+    __slots__ = ("has_deferred", "heard_ns")
 
     def __init__(self) -> None:
         self.heard_ns = 0
         """Local time of the last message from a leader."""
+        self.has_deferred = False
+        """On a witness: whether the other servers have had their chance since the last leader or campaign."""
+
+    def defer(self, raft: Raft, ctx: Context) -> bool:
+        """Postpone a witness's campaign until every other server has timed out and had time to win. Return False if it
+        has been postponed already. After a failed campaign, the others get a whole further timeout."""
+        self.has_deferred = not self.has_deferred
+        if self.has_deferred:
+            low, high = raft.election_ns
+            waited = 0 if raft.leader is None else min(max(ctx.clock_ns - self.heard_ns, low), high)
+            raft.leader = None
+            ctx.set_timer("election", high - waited + low // 4, high - waited + low // 2)
+        return self.has_deferred
 
     def has_active_leader(self, raft: Raft, ctx: Context) -> bool:
         """Return whether this server is the leader or has heard from one within the minimum election timeout. Safety
@@ -66,7 +82,7 @@ class Elections(State):
             raft._campaign(ctx)
         else:
             request = PreVote(raft.current_term + 1, raft.log.last_index, raft.log.last_term)
-            ctx.broadcast_unsynced(raft.others, request)
+            ctx.broadcast_unsynced(raft.roles.other_voters, request)
 
     def on_pre_vote(self, raft: Raft, ctx: Context, source: int, message: PreVote) -> None:
         """Grant the pre-vote if no leader is active and this server could vote for the sender in that term."""

@@ -17,6 +17,9 @@ committed or to a later one. A server that is being removed can therefore be ele
 Servers handle RequestVote and AppendEntries from any sender, because their own configuration may be stale (section 6).
 PreVote and CheckQuorum keep a removed server from disrupting the cluster (thesis section 4.2.3).
 
+A change does not alter roles (protocols/roles.py). It can add or remove a witness, but not leave only witnesses, and
+it cannot add a server that the option ``learners`` lists.
+
 Only one change runs at a time. A leader starts one only after it has committed an entry of its own term, which also
 commits all earlier configurations in its log. The leader gives up its read lease (reads.py) when it appends C_old,new,
 because a majority of the new members may not have granted it. A change survives a failover if the new leader's log
@@ -36,6 +39,7 @@ from consensus_bench.protocols.leadership import NO_LEASE
 from consensus_bench.protocols.quorums import majority
 from consensus_bench.protocols.raft.core import LEADER
 from consensus_bench.protocols.raft.log import LogEntry
+from consensus_bench.protocols.roles import mask_of
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.raft import Raft
@@ -54,9 +58,9 @@ class Membership(State):
     __slots__ = ("all_are_voters", "catching_up", "configurations", "everyone", "members")
     constants: ClassVar[tuple[str, ...]] = ("everyone",)
 
-    def __init__(self, size: int, first_members: int) -> None:
+    def __init__(self, size: int, first_members: int, learners: int = 0) -> None:
         self.everyone: Members = ((1 << size) - 1,)
-        self.members: Members = ((1 << (first_members or size)) - 1,)
+        self.members: Members = (((1 << (first_members or size)) - 1) & ~learners,)
         """The latest configuration."""
         self.all_are_voters = self.members == self.everyone
         """Whether all servers are voting members, so that any simple majority is a quorum."""
@@ -126,6 +130,10 @@ class Membership(State):
         """Return whether ``server`` is a member once the change in progress completes."""
         return bool(self.members[-1] >> server & 1)
 
+    def is_changing(self, raft: Raft) -> bool:
+        """Return whether the leader has a membership change in progress."""
+        return self.catching_up is not None or len(self.members) > 1 or self.configurations[-1][0] > raft.commit_index
+
     def may_campaign(self, raft: Raft) -> bool:
         """Return whether this server is in the last configuration known to be committed or in a later one."""
         committed = max(at for at, _ in self.configurations if at <= raft.commit_index)
@@ -154,9 +162,15 @@ class Membership(State):
         """Return the reason to reject a change to the bit mask ``wanted``, or "" if it can start."""
         if raft.role != LEADER:
             return "the replica is not the leader"
+        if wanted & mask_of(raft.options.learners):
+            return "a learner cannot become a member"
+        if not wanted & ~mask_of(raft.options.witnesses):
+            return "all requested members are witnesses"
+        if raft.roles.is_witness:
+            return "a leadership transfer is in progress"
         if not raft._has_committed_in_term():
             return "the leader has not yet committed an entry in its term"
-        if self.catching_up is not None or len(self.members) > 1 or self.configurations[-1][0] > raft.commit_index:
+        if self.is_changing(raft):
             return "another membership change is in progress"
         if raft.transfer.transferee is not None:
             return "a leadership transfer is in progress"

@@ -13,6 +13,8 @@ The server extends the core protocol (core.py) and holds one component per exten
     salvage.py       repair of unreadable entries without a leader
     barrier.py       repair without the servers that a membership change removed
 
+protocols/roles.py and protocols/succession.py add witnesses, learners and preferred leaders.
+
 This module calls the components and implements batching. Where it calls several components, correctness can depend on
 the order of the calls. Sections refer to the paper and the thesis cited in core.py.
 """
@@ -45,6 +47,7 @@ from consensus_bench.protocols.leadership import NEVER
 from consensus_bench.protocols.peers import Probe, ProbeReply
 from consensus_bench.protocols.raft.barrier import AskBarrier, Barrier, BarrierCommitted
 from consensus_bench.protocols.raft.core import (
+    FOLLOWER,
     LEADER,
     PROBE,
     Appended,
@@ -67,7 +70,8 @@ from consensus_bench.protocols.raft.salvage import FetchGap, GapEntries, Salvage
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot, Snapshots
 from consensus_bench.protocols.raft.thrifty import AppendNoAck, Thrifty
 from consensus_bench.protocols.raft.transfer import Declined, Durable, Resigned, TimeoutNow, Transfer
-from consensus_bench.protocols.roles import validate_roles
+from consensus_bench.protocols.roles import Roles, mask_of, validate_roles
+from consensus_bench.protocols.succession import Attempted, Poll, Reach, Reached, Ready, Succession
 from consensus_bench.protocols.ticks import rounded_timeout, ticked_range, validate_ticks
 
 
@@ -126,8 +130,8 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     """Maximum relative difference between clock rates that leases tolerate (0.01 is 1 %). Reads can be stale if it is
     exceeded or a clock is set back."""
     first_members: int = 0
-    """Number of initial members, counted from the first replica; 0 means all. The other replicas are learners until a
-    membership change adds them (section 6)."""
+    """Number of initial members, counted from the first replica; 0 means all. The other replicas only receive the log
+    until a membership change adds them (section 6)."""
     snapshot_every: int = 0
     """Number of entries between snapshots (section 7); 0 disables them. Compaction keeps this many entries before the
     snapshot index, so that slow followers can catch up from the log."""
@@ -165,10 +169,10 @@ class Raft(RaftCore):
 
     __slots__ = (
         "barrier", "batch_ns", "batches", "broadcasts_commit", "elections", "follower_reads", "forwarder", "inflights",
-        "membership", "omits_ack", "reads", "repair", "salvage", "snapshots", "term_start", "thrifty", "transfer",
-        "wake_at",
+        "membership", "omits_ack", "queues", "reads", "repair", "roles", "salvage", "snapshots", "succession",
+        "term_start", "thrifty", "transfer", "wake_at",
     )  # fmt: skip
-    constants: ClassVar[tuple[str, ...]] = ("batch_ns", "batches", "broadcasts_commit", "wake_at")
+    constants: ClassVar[tuple[str, ...]] = ("batch_ns", "batches", "broadcasts_commit", "queues", "roles", "wake_at")
     name = "raft"
     options_type = RaftOptions
     repairs_disks = True
@@ -176,7 +180,7 @@ class Raft(RaftCore):
         Forward, PreVote, PreVoteReply, RequestVote, Vote, AppendEntries, Appended, Conflict, Refused,
         Confirm, Confirmed, TimeoutNow, Declined, Durable, Resigned, HandOver, ChangeMembers, AskTerm, TermReply,
         Snapshot, InstallSnapshot, ReadsAnswered, FetchGap, GapEntries, AskBarrier, BarrierCommitted, ForwardBatch,
-        AppendNoAck, Probe, ProbeReply, ReadIndexRequest, ReadIndexReply,
+        AppendNoAck, Probe, ProbeReply, ReadIndexRequest, ReadIndexReply, Poll, Reach, Reached, Ready, Attempted,
     )  # fmt: skip
 
     elections_type: ClassVar[type[Elections]] = Elections
@@ -188,6 +192,7 @@ class Raft(RaftCore):
     repair_type: ClassVar[type[Repair]] = Repair
     salvage_type: ClassVar[type[Salvage]] = Salvage
     barrier_type: ClassVar[type[Barrier]] = Barrier
+    succession_type: ClassVar[type[Succession]] = Succession
 
     def __init__(self, me: int, cluster: Cluster, options: RaftOptions) -> None:
         super().__init__(me, cluster, options)
@@ -198,6 +203,9 @@ class Raft(RaftCore):
                 quorum_timeout_ns = rounded_timeout(quorum_timeout_ns, self.heartbeat_ns)
         self.max_entries = max(self.max_entries, options.batch_size)
         self.batches = options.batch_size > 1
+        self.roles = Roles(me, cluster, options)
+        self.queues = self.batches or self.roles.is_witness
+        """Whether this server, as leader, queues each request. A witness keeps its queue for its successor."""
         self.batch_ns = ns(options.batch_ms) if self.batches else 0
         self.forwarder = Forwarder(cluster.size, options.batch_size, self.batch_ns, self.heartbeat_ns)
         self.broadcasts_commit = options.broadcast_commit
@@ -215,11 +223,14 @@ class Raft(RaftCore):
         self.reads = self.reads_type(cluster.size, options, self.election_ns[0])
         self.follower_reads = self.follower_reads_type(options.one_read_batch, self.retry_ns)
         self.transfer = self.transfer_type(cluster.size, quorum_timeout_ns, self.heartbeat_ns)
-        self.membership = self.membership_type(cluster.size, options.first_members)
+        self.membership = self.membership_type(cluster.size, options.first_members, mask_of(options.learners))
         self.snapshots = self.snapshots_type(options.snapshot_every)
         self.repair = self.repair_type()
         self.salvage = self.salvage_type()
         self.barrier = self.barrier_type()
+        self.succession = self.succession_type(
+            me, cluster, options, self.roles, self.transfer.election_timeout_heartbeats, self.heartbeat_ns
+        )
         self.membership.use_latest(self)
 
     # --- startup and timers -------------------------------------------------------------------------------------------
@@ -228,7 +239,7 @@ class Raft(RaftCore):
         """Start as a follower, or campaign at once if this server is the configured first leader. That campaign skips
         PreVote, as there is no leader to disrupt."""
         self.elections.heard_ns = ctx.clock_ns - self.election_ns[0]  # no leader has been heard recently
-        if self.membership.includes(self.me):
+        if self.membership.includes(self.me) and not self.roles.is_witness:
             super().on_start(ctx)
         else:
             ctx.set_timer("election", *self.election_ns)
@@ -250,6 +261,7 @@ class Raft(RaftCore):
             self.reads.on_heartbeat(self, ctx)
             self.reads.report_answered(ctx)
             self.membership.catch_up(self, ctx)
+            self._poll_successors(ctx)
             if self.transfer.transferee is not None:
                 self.transfer.maybe_send_timeout_now(self, ctx, self.transfer.transferee)
             ctx.set_timer("heartbeat", self.heartbeat_ns)
@@ -275,6 +287,8 @@ class Raft(RaftCore):
 
     def _on_election_timeout(self, ctx: Context) -> None:
         """Start a pre-vote or an election if this server is eligible."""
+        if self.roles.is_witness and self.elections.defer(self, ctx):
+            return
         self.leader = None
         if not self._may_campaign():
             ctx.set_timer("election", *self.election_ns)
@@ -297,11 +311,11 @@ class Raft(RaftCore):
     def on_request_vote(self, ctx: Context, source: int, message: RequestVote) -> None:
         """Handle RequestVote as the core does, with three exceptions.
 
-        Ignore it if this server has lost its persisted vote (repair.py) or, with CheckQuorum, has recently heard from a
-        leader. Reject it while a lease that this server granted may be valid (reads.py). Only the first exception
-        applies to a leadership transfer.
+        Ignore it if this server is a learner or has lost its persisted vote (repair.py). With CheckQuorum, also ignore
+        it if a leader was heard recently. Reject it while a lease that this server granted may be valid (reads.py).
+        Only the first exception applies to a leadership transfer.
         """
-        if self.repair.vote_lost:
+        if not self._may_vote():
             return
         if not message.transfer:
             if self.options.check_quorum and message.term > self.current_term and self._has_active_leader(ctx):
@@ -310,6 +324,9 @@ class Raft(RaftCore):
                 ctx.send(source, Vote(self.current_term, False, message.incarnation))
                 return
         super().on_request_vote(ctx, source, message)
+
+    def _may_vote(self) -> bool:
+        return not (self.repair.vote_lost or self.roles.is_learner)
 
     def _has_active_leader(self, ctx: Context) -> bool:
         """Return whether an election would disrupt a leader that appears healthy."""
@@ -355,7 +372,12 @@ class Raft(RaftCore):
         self.term_start = self.log.last_index + 1
         self._reclaim_requests()
         reads = self.reads.take_waiting(self)
+        withheld: list[Command] = []
+        if self.roles.is_witness:
+            withheld, self.pending, self.queue = [*self.pending.values(), *self.queue], {}, []
         super().become_leader(ctx)
+        for command in withheld:
+            self.on_request(ctx, command)
         if self.options.thrifty:
             self.thrifty = Thrifty(self, voters)
         elif self.options.max_inflight:
@@ -372,6 +394,10 @@ class Raft(RaftCore):
         self.reads.on_heartbeat(self, ctx)
         self.follower_reads.retry(ctx, self.me)
         self.transfer.respond_for_previous_leader(self, ctx)
+        self._poll_successors(ctx)
+
+    def _poll_successors(self, ctx: Context) -> None:
+        self.succession.poll(ctx, max(self.commit_index, self.term_start))
 
     def _reclaim_requests(self) -> None:
         """Prepare the requests that the previous leader did not complete for resubmission to the new leader.
@@ -399,6 +425,7 @@ class Raft(RaftCore):
         if self.transfer.transferee is not None:
             ctx.cancel_timer("transfer")
         self.transfer.reset_leader_state()
+        self.succession.reset_leader_state()
         self.queue += [command for _, command in self.reads.unconfirmed]
         self.reads.reset_leader_state(self.cluster.size)
         self.follower_reads.unconfirmed.clear()  # their senders repeat them
@@ -413,6 +440,7 @@ class Raft(RaftCore):
     def _follow(self, ctx: Context, term: int, leader: int) -> None:
         """Also forward the reads that an earlier leader has not answered."""
         self.transfer.respond_from = NEVER
+        self.elections.has_deferred = False
         self._reclaim_requests()
         super()._follow(ctx, term, leader)
         self.follower_reads.retry(ctx, leader)
@@ -426,7 +454,7 @@ class Raft(RaftCore):
             self.reads.on_read(self, ctx, command)
         elif self.reads.local and command.kind == "get" and self.reads.may_read_locally(self):
             ctx.read_local(command)
-        elif self.role == LEADER and (self.batches or self.transfer.transferee is not None):
+        elif self.role == LEADER and (self.queues or self.transfer.transferee is not None):
             if self._is_new(ctx, command):
                 self._enqueue(ctx, command)
         else:
@@ -449,7 +477,7 @@ class Raft(RaftCore):
     def _enqueue(self, ctx: Context, command: Command) -> None:
         """Queue a request until its batch is full or times out, or until a leadership transfer ends."""
         self.queue.append(command)
-        if self.transfer.transferee is None:
+        if self.transfer.transferee is None and not self.roles.is_witness:
             if len(self.queue) >= full_batch(self.options.batch_size, command):
                 ctx.cancel_timer("batch")
                 self._append_queue(ctx)
@@ -472,7 +500,7 @@ class Raft(RaftCore):
             self.become_follower(ctx)
         elif self.membership.configurations[-1][0] <= self.commit_index:
             self.membership.continue_change(self, ctx)
-        if self.role == LEADER:
+        if self.role == LEADER and not self.roles.is_witness:
             self._append_queue(ctx)
 
     # --- log replication ----------------------------------------------------------------------------------------------
@@ -562,8 +590,11 @@ class Raft(RaftCore):
         self._plan_wake()
 
     def _has_committed_in_term(self) -> bool:
-        """Return whether the leader has committed an entry of its term. Until then its commit index may be stale."""
-        return self.commit_index >= self.term_start
+        """Return whether the leader has committed an entry of its term. Until then its commit index may be stale.
+
+        A witness never gets past this stage, so reads wait for its successor.
+        """
+        return self.commit_index >= self.term_start and not self.roles.is_witness
 
     def _send_entries(self, ctx: Context, to: int, first: int, count: int) -> int:
         """Send the snapshot instead if entry ``first`` is compacted. Return the number of entries covered."""
@@ -643,7 +674,26 @@ class Raft(RaftCore):
             self.thrifty.rotation.on_reply(ctx, source, message)
 
     def on_hand_over(self, ctx: Context, source: int, message: HandOver) -> None:
+        self.succession.on_hand_over(ctx, message)
         self.transfer.on_hand_over(self, ctx, message)
+
+    def on_poll(self, ctx: Context, source: int, message: Poll) -> None:
+        if source == self.leader and self._may_campaign() and self.log.holds(message.committed, self.current_term):
+            self.succession.on_poll(ctx, source, message)
+
+    def on_reach(self, ctx: Context, source: int, message: Reach) -> None:
+        if self._may_vote():
+            ctx.send(source, Reached(message.sent_ns))
+
+    def on_reached(self, ctx: Context, source: int, message: Reached) -> None:
+        if self._is_quorum(self.succession.count(source)):
+            self.succession.report(ctx, self.leader, message)
+
+    def on_ready(self, ctx: Context, source: int, message: Ready) -> None:
+        self.transfer.on_ready(self, ctx, source, message)
+
+    def on_attempted(self, ctx: Context, source: int, message: Attempted) -> None:
+        self.succession.on_attempted(ctx, message)
 
     def on_timeout_now(self, ctx: Context, source: int, message: TimeoutNow) -> None:
         self.transfer.on_timeout_now(self, ctx, source, message)
@@ -695,6 +745,9 @@ class Raft(RaftCore):
         assert latest <= self.log.last_index and members == active, (
             f"active configuration {active}, latest {members} at index {latest}, last log index {self.log.last_index}"
         )
+        assert not self.roles.is_learner or self.role == FOLLOWER, f"a learner is a {self.role}"
+        to = self.transfer.transferee
+        assert to is None or to in self.roles.successors, f"leadership is transferred to {to}, which must not lead"
         if not self.repair.vote_lost:
             super().check()
 

@@ -93,7 +93,7 @@ class Reads(State):
 
     def on_read(self, raft: Raft, ctx: Context, command: Command) -> None:
         """Serve a read, request a read index for it, or forward it to the leader."""
-        if raft.options.follower_reads and (raft.role != LEADER or raft.options.one_read_batch):
+        if raft.roles.serves_reads and (raft.role != LEADER or raft.options.one_read_batch):
             raft.follower_reads.on_read(ctx, raft.leader, command, raft.options.queue_limit)
         elif raft.role == LEADER:
             self.serve(raft, ctx, command)
@@ -138,7 +138,7 @@ class Reads(State):
         """Start a confirmation round."""
         self.round += 1
         self.round_sent_ns[self.round] = ctx.clock_ns
-        ctx.broadcast_unsynced(raft.others, Confirm(raft.current_term, self.round))
+        ctx.broadcast_unsynced(raft.roles.other_voters, Confirm(raft.current_term, self.round))
         if raft.majority == 1:
             self.count_confirmations(raft, ctx)  # a single member is its own majority
 

@@ -21,6 +21,9 @@ damaged server v voted for candidate c in term t.
   time, and those with intact disks must form a majority. If c was elected, one of them voted for c and reports at least
   t. If a majority of the disks are damaged, committed entries may be lost, and no server rejoins automatically.
 
+A learner (protocols/roles.py) is never a candidate, so it is not asked. It casts no votes either. For its own repair
+it only needs the term of the latest leader, which may remember its lost entries, and an intact majority reports that.
+
 After a membership change some replies may never arrive; barrier.py handles that situation.
 
 *Case 2: entries are lost.* The server records a *goal*: a (term, index) at least as up-to-date (Raft paper, section
@@ -156,7 +159,7 @@ class Repair(State):
     def send_queries(self, raft: Raft, ctx: Context) -> None:
         """Request terms, report the loss to the leader and fetch unreadable entries. Repeats until the repair
         completes."""
-        ctx.broadcast_unsynced(raft.others, AskTerm(self.process, raft.log.last_index, self.round))
+        ctx.broadcast_unsynced(raft.roles.other_voters, AskTerm(self.process, raft.log.last_index, self.round))
         ctx.set_timer("ask", raft.election_ns[0])
         if self.goal is not None and raft.salvage.entries:
             raft.salvage.restore(raft, ctx)
@@ -203,7 +206,7 @@ class Repair(State):
         intact = sum(1 << server for server, reply in replies.items() if reply.members)
         known = {*raft.membership.members, *(mask for reply in replies.values() for mask in reply.members)}
         enough = all((intact & mask).bit_count() >= majority(mask.bit_count()) for mask in known)
-        return len(replies) == len(raft.others) and enough
+        return enough and (raft.roles.is_learner or len(replies) == len(raft.roles.other_voters))
 
     def adopt_highest_term(self, raft: Raft, ctx: Context) -> None:
         """Treat the highest reported term as one in which this server has voted, or start a second round."""

@@ -22,6 +22,8 @@ from typing import TYPE_CHECKING
 from consensus_bench.contract import Context, HandOver, Message
 from consensus_bench.protocols.leadership import NEVER, Leadership
 from consensus_bench.protocols.raft.core import LEADER
+from consensus_bench.protocols.roles import cannot_lead
+from consensus_bench.protocols.succession import Ready
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.raft import Raft
@@ -70,7 +72,7 @@ class Transfer(Leadership):
     def on_hand_over(self, raft: Raft, ctx: Context, message: HandOver) -> None:
         """Start the requested transfer, or record why it is rejected."""
         to = self.next_leader(raft) if message.to is None else message.to
-        why = self.rejection_reason(raft.role == LEADER, raft.others, to)
+        why = cannot_lead(raft.options, to) or self.rejection_reason(raft.role == LEADER, raft.others, to)
         if not why and to is not None and not raft.membership.will_be_member(to):
             why = "the transfer target is not a member"
         if why:
@@ -79,11 +81,24 @@ class Transfer(Leadership):
             self.start(raft, ctx, to)
 
     def next_leader(self, raft: Raft) -> int | None:
-        """Choose a successor, preferring active, then up-to-date, then nearby members. Return None if there is none."""
-        nearest = raft.cluster.nearest(raft.me)[1:]
-        return self.best_transferee(
-            [server for server in nearest if raft.membership.will_be_member(server)], raft.match_index
-        )
+        """Choose a successor among the full voters: active ones first, then preferred leaders that have been sent the
+        whole log, then up-to-date, then nearby ones. Return None if there is none."""
+        succession, log_ends = raft.succession, raft.match_index[:]
+        for server in succession.preferred:
+            if server in raft.replicating and not succession.is_unready(server):
+                log_ends[server] = NEVER
+        members = [server for server in succession.candidates() if raft.membership.will_be_member(server)]
+        return self.best_transferee(members, log_ends)
+
+    def on_ready(self, raft: Raft, ctx: Context, source: int, message: Ready) -> None:
+        """Start a transfer if the sender should lead (protocols/succession.py). Only a witness does so during a
+        membership change, which a new leader might abort."""
+        if raft.role != LEADER or self.transferee is not None or not raft.membership.will_be_member(source):
+            return
+        is_due = raft.succession.is_due(ctx, source, message)
+        if is_due and (raft.roles.is_witness or not raft.membership.is_changing(raft)):
+            raft.succession.record_attempt(ctx, source)
+            self.start(raft, ctx, source)
 
     def start(self, raft: Raft, ctx: Context, to: int) -> None:
         """Start a transfer. New requests are queued while replication of the log continues."""
@@ -140,7 +155,7 @@ class Transfer(Leadership):
             self.resign(raft, ctx)
 
     def resign(self, raft: Raft, ctx: Context) -> None:
-        """Step down, unless there is no other member. With ``transfer_on_step_down``, ask a successor to campaign."""
+        """Step down, unless no other member can lead. With ``transfer_on_step_down``, ask a successor to campaign."""
         to = self.next_leader(raft)
         if to is not None:
             ctx.note("suspected")
