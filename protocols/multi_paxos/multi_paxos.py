@@ -464,7 +464,7 @@ class MultiPaxos(MultiPaxosCore):
                 ctx.read_local(command)
         elif self.options.reads == "quorum":
             self.quorum_reads.on_read(self, ctx, command)
-        elif self.options.follower_reads and (self.role != LEADER or self.options.one_read_batch):
+        elif self.roles.serves_reads and (self.role != LEADER or self.options.one_read_batch):
             self.follower_reads.on_read(ctx, self.leader, command, self.options.queue_limit)
         else:
             self.leases.on_read(self, ctx, command)

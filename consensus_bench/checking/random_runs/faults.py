@@ -237,7 +237,9 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
 
 def survivable(options: Mapping[str, Any], size: int) -> int:
     """Return how many permanent crashes the cluster tolerates: a minority of its initial members, or fewer if
-    ``options`` sets a quorum larger than a majority."""
+    ``options`` sets a quorum larger than a majority. One full voter must survive, and learners do not count."""
     largest = max(int(options.get(name, 0)) for name in ("phase1_quorum", "phase2_quorum"))
-    members = int(options.get("first_members", 0)) or size
-    return min((members - 1) // 2, size - largest)
+    voters = size - len(options.get("learners", ()))
+    members = int(options.get("first_members", 0)) or voters
+    witnesses = sum(replica < (options.get("first_members") or size) for replica in options.get("witnesses", ()))
+    return min((members - 1) // 2, voters - largest, members - witnesses - 1)

@@ -142,7 +142,8 @@ def draw_faults(
     if protocol.repairs_disks and all_restart and survivable(options, len(sites)):  # repair needs redundancy
         damage = _damage(plain_stream(seed, "soak", f"damage{variant or ''}"), sites, timing, faults)
     if changes_members(protocol) and all_restart and not damage:
-        faults += _membership_changes(plain_stream(seed, "soak", "members"), sites, timing)
+        voters = tuple(site for replica, site in enumerate(sites) if replica not in options.get("learners", ()))
+        faults += _membership_changes(plain_stream(seed, "soak", "members"), voters, timing)
     return (*faults, *damage)
 
 

@@ -17,6 +17,7 @@ import msgspec
 
 from consensus_bench.checking.soak.checks import SETTLE_TIMEOUTS, SLOW_RETRY_RTTS
 from consensus_bench.checking.soak.faults import changes_members
+from consensus_bench.checking.soak.roles import ROLES
 from consensus_bench.checking.soak.scenarios import MEMBERS_CHANGED, NOTHING_FIXED, Fixed, draw, read_modes
 from consensus_bench.checking.soak.world import BOUND_S
 from consensus_bench.contract.registry import display_name, find_protocol
@@ -40,7 +41,7 @@ from consensus_bench.topology import load_topology
 EVERY: Final = 3
 """Only seeds that are a multiple of this can have a liveness scenario."""
 LIMITS: Final = frozenset(
-    {"window", "queue_limit", "phase1_quorum", "phase2_quorum", "first_members", "epochs", "execution_order"}
+    {"window", "queue_limit", "phase1_quorum", "phase2_quorum", "first_members", "epochs", "execution_order", *ROLES}
 )
 """Options that give up throughput or availability by design. They keep their defaults unless a scenario sets them. The
 "leases" scenario is an exception: it keeps their randomly drawn values."""
@@ -77,6 +78,9 @@ class _ScenarioBuilder:
         self.minority = (size - 1) // 2
         self.rtt_ms = round(max(MIN_RTT_MS, *(topology.rtt(a, b) for a, b in combinations(self.sites, 2))))
         self.central = min(self.sites, key=lambda a: sum(topology.rtt(a, b) for b in self.sites if b != a))
+        self.spare = [] if fixed.replicas else [site for site in topology.sites if site not in self.sites]
+        self.spare = [a for a in self.spare if all(topology.rtt(a, b) <= self.rtt_ms for b in self.sites)]
+        """The sites at which a further replica would not lengthen the longest round trip."""
         self.period = max(_PERIOD_RTTS, 1000 / self.rtt_ms)
         """The minimum election timeout of ``at_healthy_sites``, in round trips. It is never below the default."""
 
@@ -372,11 +376,43 @@ _SMALL_SIZES: Final = {"large-snapshot": (3,), "backlog-after-outage": (3, 5), "
 """The cluster sizes of the scenarios that have many operations."""
 
 
+_WITH_ROLES: Final = frozenset(
+    {"reads-at-failover", "minority-down", "partial-partition", "repair-under-load", "unreadable-records",
+     "repair-after-membership-change"}
+)  # fmt: skip
+"""The scenarios that can have roles. Those of healthy_sites.py do not allow for the time that a transfer takes."""
+
+
+def _with_roles(scenario: Scenario, builder: _ScenarioBuilder) -> Scenario:
+    """Draw a witness without clients, a preferred leader, and a learner with clients at a further site.
+
+    The voters stay the same, so the scenario's faults leave the same majority.
+    """
+    random, sites, options = builder.random, scenario.sites, scenario.options[builder.label]
+    idle = [replica for replica, site in enumerate(sites) if replica and site not in scenario.client_sites]
+    witnesses = random.sample(idle, min(1, len(idle)))
+    preferred = [random.choice([replica for replica in range(len(sites)) if replica not in witnesses])]
+    drawn = {"witnesses": witnesses, "learners": [len(sites)] if builder.spare else [], "preferred_leaders": preferred}
+    known = builder.protocol.options_type.__struct_fields__
+    roles = {role: tuple(replicas) for role, replicas in drawn.items() if role in known and random.random() < 0.3}
+    added = (random.choice(builder.spare),) if roles.get("learners") else ()
+    return msgspec.structs.replace(
+        scenario,
+        sites=sites + added,
+        client_sites=scenario.client_sites + added,
+        options={builder.label: options | roles},
+    )
+
+
 def draw_liveness(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario | None:
     """Return the liveness scenario of ``seed``, named after its kind, or None. Seeds cycle through the kinds."""
-    if seed % EVERY or LIMITS & fixed.options.keys():
-        return None
     kind = list(KINDS)[seed // EVERY % len(KINDS)]
+    if seed % EVERY or (LIMITS.difference(ROLES) if kind == "leases" else LIMITS) & fixed.options.keys():
+        return None
     random = plain_stream(seed, "soak", "liveness")
-    scenario = KINDS[kind](_ScenarioBuilder(protocol, seed, fixed, random, _SMALL_SIZES.get(kind, _SIZES)))
-    return None if scenario is None else msgspec.structs.replace(scenario, name=kind)
+    builder = _ScenarioBuilder(protocol, seed, fixed, random, _SMALL_SIZES.get(kind, _SIZES))
+    scenario = KINDS[kind](builder)
+    if scenario is None:
+        return None
+    scenario = msgspec.structs.replace(scenario, name=kind)
+    return _with_roles(scenario, builder) if kind in _WITH_ROLES else scenario

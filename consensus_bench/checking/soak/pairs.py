@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
+from consensus_bench.checking.soak.roles import ROLES
 from consensus_bench.simulation.faults import Fault
 from consensus_bench.simulation.faults.kinds import Crash
 
@@ -44,6 +45,8 @@ def combination(options: Mapping[str, Any], faults: Iterable[Fault]) -> Combinat
     for name, value in sorted(options.items()):
         if name in _THRESHOLDS:
             settings.append(f"{name}{'>' if value > _THRESHOLDS[name] else '<='}{_THRESHOLDS[name]}")
+        elif name in ROLES:
+            settings.append(f"{name}={'some' if value else 'none'}")
         elif isinstance(value, bool | str):
             settings.append(f"{name}={str(value).lower()}")
     kinds = {DISK_LOSS if isinstance(fault, Crash) and fault.disk == "lose" else fault.kind for fault in faults}

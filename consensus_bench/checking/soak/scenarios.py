@@ -25,6 +25,7 @@ import msgspec
 from consensus_bench.checking.random_runs.faults import survivable
 from consensus_bench.checking.soak.faults import START_S, Timing, draw_faults, possible_kinds, turbulent
 from consensus_bench.checking.soak.pairs import Combination, combination, rarity
+from consensus_bench.checking.soak.roles import draw_roles, fit_roles, may_lead
 from consensus_bench.checking.soak.world import BOUND_S
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.registry import display_name, find_protocol, parse_options
@@ -110,12 +111,13 @@ def draw(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario:
     drawn, variant = _history(found, fixed.replicas, (seed - 1) // _BLOCK).choice(seed)
     options = _with_fixed(drawn, fixed.parsed(found).options, len(sites))
     random = plain_stream(seed, "soak", "setting")
+    leader = random.choice(("best", "best", "none", random.choice(sites)))
     return Scenario(
         name=f"soak-{label}-{seed}",
         topology=topology.name,
         sites=sites,
         client_sites=client_sites,
-        leader=random.choice(("best", "best", "none", random.choice(sites))),
+        leader="none" if leader in sites and not may_lead(options, sites.index(leader)) else leader,
         protocols=(protocol,),
         workload=_workload(plain_stream(seed, "soak", "workload"), len(client_sites), duration, timing.rtt_ms, options),
         profile=random.choice(("m5-large", "m5-large", "sosp13-large", "zero")),
@@ -136,6 +138,7 @@ def draw(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario:
 def draw_options(protocol: type[Replica], seed: int, size: int, settings: dict[str, Any]) -> dict[str, Any]:
     """Return random options that include ``settings``, without regard to faults."""
     drawn = _options(protocol, plain_stream(seed, "soak", "options"), size, _deployment(seed, size)[3])
+    drawn |= _roles(protocol, plain_stream(seed, "soak", "roles"), size)
     return _with_fixed(drawn, Fixed(size, settings).parsed(protocol).options, size)
 
 
@@ -166,15 +169,17 @@ class _History:
 
     def _choose(self, seed: int) -> None:
         _, sites, _, timing = _deployment(seed, self._replicas)
-        random = plain_stream(seed, "soak", "options")
+        random, roles = plain_stream(seed, "soak", "options"), plain_stream(seed, "soak", "roles")
         faults: dict[tuple[int, int], tuple[AnyFault, ...]] = {}
         candidates = []
         for number in range(_CANDIDATES):
             options, variant = _options(self._protocol, random, len(sites), timing), number % _VARIANTS
-            # Options affect the faults only through the number of crashes that they tolerate.
-            if (key := (survivable(options, len(sites)), variant)) not in faults:
-                faults[key] = draw_faults(self._protocol, seed, sites, options, timing, turbulent(seed), variant)
-            candidates.append((combination(_with_fixed(options, {}, len(sites)), faults[key]), options, variant))
+            options |= _roles(self._protocol, roles, len(sites))
+            valid = _with_fixed(options, {}, len(sites))
+            # Options affect the kinds of fault only through the number of crashes that they tolerate.
+            if (key := (survivable(valid, len(sites)), variant)) not in faults:
+                faults[key] = draw_faults(self._protocol, seed, sites, valid, timing, turbulent(seed), variant)
+            candidates.append((combination(valid, faults[key]), options, variant))
         chosen, options, variant = max(candidates, key=lambda candidate: rarity(candidate[0], self._counts))
         self._counts.update(chosen.pairs())
         self._chosen.append((options, variant))
@@ -320,6 +325,11 @@ def _options(protocol: type[Replica], draw: Random, size: int, timing: Timing) -
     return {name: value for name, value in drawn.items() if name in known}
 
 
+def _roles(protocol: type[Replica], draw: Random, size: int) -> dict[str, Any]:
+    known = protocol.options_type.__struct_fields__
+    return {role: replicas for role, replicas in draw_roles(draw, size).items() if role in known}
+
+
 def _with_fixed(drawn: dict[str, Any], fixed: dict[str, Any], size: int) -> dict[str, Any]:
     """Override the drawn options with the fixed ones, and adjust the drawn options that would conflict with them."""
     options = drawn | fixed
@@ -330,10 +340,12 @@ def _with_fixed(drawn: dict[str, Any], fixed: dict[str, Any], size: int) -> dict
     if {"window", "batch_size"} <= options.keys():  # a batch must fit in the window
         adjust(batch_size=max(1, min(int(options["batch_size"]), int(options["window"]))))
         adjust(window=max(int(options["window"]), int(options["batch_size"])))
+    fit_roles(options, fixed, size)
+    voters = size - len(options.get("learners", ()))
     for one, other in (("phase1_quorum", "phase2_quorum"), ("phase2_quorum", "phase1_quorum")):
         if one in fixed and other in drawn and not fixed.get("unsafe_quorums"):  # quorums must intersect
-            needed = size + 1 - (fixed[one] or majority(size))
-            if (drawn[other] or majority(size)) < needed:
+            needed = voters + 1 - (fixed[one] or majority(voters))
+            if not needed <= (options[other] or majority(voters)) <= voters:
                 adjust(**{other: needed})
     if fixed.get("toq") or fixed.get("unsafe_any_quorum"):
         adjust(rules="sosp13")
@@ -385,5 +397,7 @@ def _has_connected_majority(scenario: Scenario) -> bool:
     the scenario has no permanent partition."""
     cut = [set(f.target.split("|")) for f in scenario.faults if isinstance(f, Partition) and not f.duration]
     lost = {f.target for f in scenario.faults if isinstance(f, Crash) and f.disk == "lose"}
-    majorities = combinations(set(scenario.sites) - lost, len(scenario.sites) // 2 + 1)
+    learners = {replica for options in scenario.options.values() for replica in options.get("learners", ())}
+    voters = {site for replica, site in enumerate(scenario.sites) if replica not in learners}
+    majorities = combinations(voters - lost, majority(len(voters)))
     return not cut or any(not any(link <= set(majority) for link in cut) for majority in majorities)
