@@ -448,6 +448,8 @@ class MultiPaxos(MultiPaxosCore):
         super().on_heartbeat(ctx, source, message)
         if message.ballot >= self.promised:
             self.elections.heard_ns = ctx.clock_ns
+            if self.slot_out >= message.committed:
+                self.repair.is_relearning = False
             if self.options.check_quorum and self._may_vote():
                 ctx.send(source, Alive(message.ballot))
 
@@ -458,11 +460,11 @@ class MultiPaxos(MultiPaxosCore):
         if not self.reads_bypass_log or command.kind != "get":
             MultiPaxosCore.on_request(self, ctx, command)
         elif self.options.reads == "local":
-            if self.repair.lost_state or self.repair.damaged:  # the state machine may lack the oldest keys
+            if self.roles.is_witness or self.repair.may_lack_keys():
                 MultiPaxosCore.on_request(self, ctx, command)
             else:
                 ctx.read_local(command)
-        elif self.options.reads == "quorum":
+        elif self.options.reads == "quorum" and not self.roles.is_witness:
             self.quorum_reads.on_read(self, ctx, command)
         elif self.roles.serves_reads and (self.role != LEADER or self.options.one_read_batch):
             self.follower_reads.on_read(ctx, self.leader, command, self.options.queue_limit)

@@ -95,7 +95,8 @@ class Repair(State):
     """The state of a replica's disk repair."""
 
     __slots__ = (
-        "damaged", "fence", "highest_promised", "incarnation", "lost_state", "process", "queried_from", "replies",
+        "damaged", "fence", "highest_promised", "incarnation", "is_relearning", "lost_state", "process", "queried_from",
+        "replies",
     )  # fmt: skip
 
     def __init__(self) -> None:
@@ -103,6 +104,8 @@ class Repair(State):
         """Whether the promise is unknown. ``promised`` holds the placeholder (0, 0) in the meantime."""
         self.damaged: tuple[int, ...] = ()
         """Slots that were unreadable at startup. A slot is repaired once it holds a value again."""
+        self.is_relearning = False
+        """On a learner that has dropped records: whether it has yet to catch up with a leader."""
         self.incarnation = 0
         """The value of ``process`` when this replica last found its state lost; ordinary restarts do not change it.
         Promises to earlier incarnations are ignored."""
@@ -143,9 +146,14 @@ class Repair(State):
         self.process = ctx.incarnation
         if paxos.roles.is_learner and (self.lost_state or self.damaged):
             ctx.persist("committed", paxos.slot_out)  # the old value may cover the slots that are dropped now
+            self.is_relearning = True
             self.rejoin(paxos, ctx)
         else:
             self.send_queries(paxos, ctx)
+
+    def may_lack_keys(self) -> bool:
+        """Return whether disk damage may have left the state machine without even the oldest keys."""
+        return self.lost_state or bool(self.damaged) or self.is_relearning
 
     def is_damaged_from(self, paxos: MultiPaxos, first: int) -> bool:
         """Return whether an accepted value from slot ``first`` on may be missing."""

@@ -86,10 +86,11 @@ class Reads(State):
             self.restart_index = raft.log.last_index
 
     def may_read_locally(self, raft: Raft) -> bool:
-        """Return whether the state machine has been rebuilt after a restart. Until then it may lack the oldest keys."""
+        """Return whether the state machine has been rebuilt after a restart. Until then it may lack the oldest keys.
+        A witness serves no reads."""
         if raft.commit_index >= min(self.restart_index, raft.log.last_index):
             self.restart_index = 0
-        return not self.restart_index and not raft.repair.is_damaged()
+        return not (self.restart_index or raft.repair.is_damaged() or raft.roles.is_witness)
 
     def on_read(self, raft: Raft, ctx: Context, command: Command) -> None:
         """Serve a read, request a read index for it, or forward it to the leader."""

@@ -10,6 +10,8 @@ majority is up and connected, and these properties must hold:
   must not stall for that long. Not required under a permanent partition.
 - *Repair*: a damaged disk is repaired under load within ``REPAIR_TIMEOUTS`` election timeouts (or retry intervals, if
   longer) of the heal, with the same extension for ``window``. Required only if all members are up and connected.
+- *Leadership*: with roles, a full voter leads in the end, namely the first preferred leader that is a healthy member.
+  Not required under a permanent partition.
 - *Steady state*: once crashes have been detected, at least some operations complete without a retransmission timeout.
 """
 
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
 
 LIVENESS: Final = "liveness"
+LEADERSHIP: Final = "leadership"
 REPAIR: Final = "repair"
 STEADY_STATE: Final = "steady state"
 SETTLE_TIMEOUTS: Final = 3
@@ -77,6 +80,14 @@ def check_repair(world: SoakWorld) -> Check:
     replicas, seconds = ", ".join(map(str, world.unrepaired)), rounded((world.stop_ns - world.heal_ns()) / 1e9)
     detail = f"replica {replicas}: disk not repaired {seconds} s after the faults ended, although all members are up"
     return Check(REPAIR, "violated", len(world.unrepaired), detail)
+
+
+def check_leadership(world: SoakWorld) -> Check:
+    """Check that the leadership came to agree with the roles."""
+    if not world.wrong_leader:
+        return Check(LEADERSHIP, "holds", len(world.elections), "no role rules out the last leader")
+    seconds = rounded((world.env.now - world.heal_ns()) / 1e9)
+    return Check(LEADERSHIP, "violated", len(world.elections), f"{seconds} s after the faults, {world.wrong_leader}")
 
 
 def check_steady_state(world: SoakWorld, table: Table) -> Check:

@@ -6,19 +6,12 @@ from collections.abc import Collection, Mapping
 from random import Random
 from typing import Any, Final
 
-from consensus_bench.checking.soak.world import SoakWorld
-from consensus_bench.contract import ns
-from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.contract import Options, View
 from consensus_bench.topology.closed_forms import Roles, majority
-from consensus_bench.verification import Check
 
 ROLES: Final = Roles._fields
-LEADERSHIP: Final = "leadership"
 _DRAWN: Final = 0.25
 """The probability of each role."""
-_RETURN_TIMEOUTS: Final = 500
-"""The deadline for the right replica to lead, in minimum election timeouts. It allows for the longest backoff (192),
-twice."""
 
 
 def draw_roles(random: Random, size: int) -> dict[str, tuple[int, ...]]:
@@ -67,35 +60,22 @@ def may_lead(options: Mapping[str, Any], replica: int) -> bool:
     return is_member and replica not in (*options.get("witnesses", ()), *options.get("learners", ()))
 
 
-def check_leadership(world: SoakWorld) -> Check:
-    """Run on until the first preferred leader that can lead does so, or else any full voter.
+def wrong_leader(options: Options, size: int, views: Mapping[int, View]) -> str:
+    """Describe how the leadership contradicts the roles, given the ``views`` of the healthy replicas, or return "".
 
-    This is not required without roles, under a permanent partition, or while a disk is damaged.
+    If they form a quorum, the first preferred leader among their members must lead, or else any full voter.
     """
-    roles = Roles(*(tuple(getattr(world.options, role, ())) for role in ROLES))
-    if not any(roles) or world.converged_ns is None:
-        return Check(LEADERSHIP, "holds", 0, "not required")
-    timeout_ns = ns(world.options.election_timeout_ms[0])
-    start_ns = world.env.now
-    while problem := _wrong_leader(world, roles):
-        if world.env.now > start_ns + _RETURN_TIMEOUTS * timeout_ns:
-            waited = rounded((world.env.now - world.heal_ns()) / 1e9)
-            return Check(LEADERSHIP, "violated", 1, f"{waited} s after the faults ended, {problem}")
-        world.env.run(until=world.env.now + timeout_ns)
-    return Check(LEADERSHIP, "holds", 1, "the roles determine the leader")
-
-
-def _wrong_leader(world: SoakWorld, roles: Roles) -> str:
-    views = {me: world.machines[me].replica.view() for me in world.live()}
+    roles = Roles(*(tuple(getattr(options, role, ())) for role in ROLES))
+    if not views:
+        return ""
     latest = max(views.values(), key=lambda view: view.ballot)
     leader = max((me for me in views if views[me].leader == me), key=lambda me: views[me].ballot, default=None)
     members = (latest if leader is None else views[leader]).members
-    voters = [me for me in range(len(world.machines)) if me not in roles.learners]
-    voters = [me for me in voters if not members or members[-1] >> me & 1]
-    able = [me for me in voters if me in views and not world.is_damaged(me)]
-    quorums = (getattr(world.options, name, 0) or majority(len(voters)) for name in ("phase1_quorum", "phase2_quorum"))
+    voters = [me for me in roles.voters(range(size)) if not members or members[-1] >> me & 1]
+    able = [me for me in voters if me in views]
+    quorums = (getattr(options, name, 0) or majority(len(voters)) for name in ("phase1_quorum", "phase2_quorum"))
     preferred = [me for me in roles.preferred_leaders if me in able]
-    wanted = preferred[:1] or [me for me in able if me not in roles.witnesses]
+    wanted = preferred[:1] or roles.full_voters(able)
     if leader in wanted or not wanted or len(able) < max(quorums):
         return ""
     actual = "there is no leader" if leader is None else f"replica {leader} leads"

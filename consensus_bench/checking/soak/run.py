@@ -9,7 +9,13 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from consensus_bench.checking.soak.checks import check_convergence, check_liveness, check_repair, check_steady_state
+from consensus_bench.checking.soak.checks import (
+    check_convergence,
+    check_leadership,
+    check_liveness,
+    check_repair,
+    check_steady_state,
+)
 from consensus_bench.checking.soak.healthy_sites import check_healthy_sites, patience_ns
 from consensus_bench.checking.soak.pairs import Combination, combination
 from consensus_bench.checking.soak.world import SoakWorld
@@ -125,7 +131,13 @@ def _verdict(scenario: Scenario, world: SoakWorld, result: Result, table: Table)
     if violated is not None:
         return verdict_with(property=violated.property, detail=violated.detail)
     liveness, longest_ns = check_liveness(world, table)
-    checks = (liveness, check_repair(world), check_steady_state(world, table), check_convergence(world))
+    checks = (
+        liveness,
+        check_repair(world),
+        check_steady_state(world, table),
+        check_convergence(world),
+        check_leadership(world),
+    )
     violated = next((check for check in checks if check.verdict == "violated"), None)
     if violated is None and (sites := check_healthy_sites(scenario, world, table)).verdict == "violated":
         violated = sites

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from consensus_bench.checking.soak.roles import ROLES, wrong_leader
 from consensus_bench.contract import CORRUPT, LOST, Message, ns
 from consensus_bench.simulation.events import NORMAL, Alarm
 from consensus_bench.simulation.faults.kinds import Partition
@@ -16,6 +17,9 @@ REPAIR_TIMEOUTS: Final = 20
 """The deadline for repairing a damaged disk, in election timeouts (or retry intervals, if longer). It is extended by
 the time that the replica needs to catch up. The deadline is generous because a repair may have to wait for elections or
 EPaxos recoveries."""
+_LEADER_TIMEOUTS: Final = 500
+"""The deadline for the leadership to agree with the roles, in minimum election timeouts. It allows twice for the
+longest probation of a preferred leader."""
 BOUND_S: Final = 20.0
 """The liveness deadline in simulated seconds, several times the longest election timeout of a soak scenario."""
 _BOUND_NS: Final = round(BOUND_S * SECOND_NS)
@@ -35,6 +39,8 @@ class SoakWorld(World):
         """Extends the liveness and convergence deadlines."""
         self.unrepaired: list[int] = []
         """Replicas whose repair missed its deadline."""
+        self.wrong_leader = ""
+        """How the leadership still contradicted the roles at its deadline, if it did."""
         self._damaged: set[int] = set()
         self.listeners.append(self._on_note)
 
@@ -70,7 +76,8 @@ class SoakWorld(World):
         connected."""
         if not self.protocol.repairs_disks or self.is_partitioned():
             return False
-        down = sum(1 << machine.me for machine in self.machines if not machine.alive)
+        learners = getattr(self.options, "learners", ())
+        down = sum(1 << machine.me for machine in self.machines if not machine.alive and machine.me not in learners)
         views = (self.machines[replica].replica.view() for replica in self.live() if replica not in self._damaged)
         return not down or all(view.members and not any(each & down for each in view.members) for view in views)
 
@@ -83,6 +90,7 @@ class SoakWorld(World):
         super().run(progress)
         if self.population.in_flight() or self.unrepaired or self.is_partitioned():
             return  # liveness is violated already, or convergence is not required
+        self._await_leader()
         slowest_before, deadline = -1, 0
         while not self._has_converged():
             slowest = min(self.verifier.executions(replica) for replica in self.live())
@@ -93,6 +101,18 @@ class SoakWorld(World):
             self.env.run(until=self.env.now + DRAIN_STEP_NS)
             self.verifier.check_durable()
         self.converged_ns = self.env.now
+
+    def _await_leader(self) -> None:
+        """Run until a witness has handed over and the preferred leader has returned."""
+        timeout_ns = ns(self.options.election_timeout_ms[0])
+        deadline = self.env.now + _LEADER_TIMEOUTS * timeout_ns
+        while any(getattr(self.options, role, ()) for role in ROLES):
+            views = {me: self.machines[me].replica.view() for me in self.live() if me not in self._damaged}
+            self.wrong_leader = wrong_leader(self.options, len(self.machines), views)
+            if not self.wrong_leader or self.env.now >= deadline:
+                return
+            self.env.run(until=self.env.now + 4 * timeout_ns)
+            self.verifier.check_durable()
 
     def bound_ns(self) -> int:
         """Return the latency limit that applies once the faults have ended."""
