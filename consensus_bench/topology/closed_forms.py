@@ -119,9 +119,10 @@ def read_ms(
 
     ``reads`` and ``follower_reads`` are the options of these names. A read through the "log" or by "index" takes as
     long as a write, and a "lease" saves the quorum's round trip. The entry replica serves a "quorum" read after its own
-    round trip to a majority, and a "local" read at once.
+    round trip to a majority, and a "local" read at once, under every route.
     """
-    entry = leader if route == "leader" else entry_replica(delay_ns, roles.serving(replicas), client)
+    to_leader = route == "leader" and reads != "local"
+    entry = leader if to_leader else entry_replica(delay_ns, roles.serving(replicas), client)
     if reads in ("quorum", "local"):
         voters = roles.voters(replicas)
         round_trip = _quorum_round(delay_ns, voters, entry, majority(len(voters))) if reads == "quorum" else 0

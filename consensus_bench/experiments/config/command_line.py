@@ -88,5 +88,7 @@ def replay_command(scenario: Scenario, entry: str, run: Run) -> str:
         settings = run.settings
         changes |= {"workload": settings.workload, "duration": settings.duration_s, "warmup": settings.warmup_s}
         changes |= {"faults": (), "nemesis": None, "processes": ()}
+        if scenario.preferred_leaders or any(table.get("preferred_leaders") for table in options.values()):
+            changes["leader"] = "best"
     single_run = msgspec.structs.replace(scenario, protocols=(entry,), seeds=(run.seed,), options=options, **changes)
     return command_line(single_run)

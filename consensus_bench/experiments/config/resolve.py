@@ -125,6 +125,11 @@ class Setup(msgspec.Struct, frozen=True, metaclass=RenamedFields):
         return self.replay.workload if self.replay else self.scenario.workload
 
     @property
+    def settled_leader(self) -> int | None:
+        """The leader once a cluster without faults has settled: the first preferred one, or else ``first_leader``."""
+        return next(iter(self.roles.full_voters(self.preferred_leaders)), self.first_leader)
+
+    @property
     def leader_site(self) -> str | None:
         """The site of the initial leader."""
         return None if self.first_leader is None else self.sites[self.first_leader]

@@ -6,7 +6,7 @@ full voter at that site.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, Protocol
 
 from consensus_bench.contract import ConfigError, Options, Replica
@@ -92,6 +92,24 @@ def check_transfers(faults: Iterable[Fault], topology: Topology, sites: Sequence
 def has_role(protocol: type[Replica], role: str) -> bool:
     """Whether ``protocol`` implements ``role``, which is a field of ``Roles``."""
     return bool(type_hints(protocol.options_type).get(role) == tuple[int, ...])
+
+
+def why_missing(protocol: type[Replica], role: str) -> str:
+    """Return why ``protocol`` runs without ``role``, as a key for reports."""
+    if has_role(protocol, role):
+        return "not set"
+    return "hosted" if protocol.host_spec else "no option" if protocol.decides == "log" else "leaderless"
+
+
+def study_roles(data: Mapping[str, Any], protocols: Mapping[str, type[Replica]]) -> dict[str, Any]:
+    """Return the manifest's ``roles`` for the study ``data``. A role that the study varies has no sites."""
+    found = {}
+    for role in Roles._fields:
+        is_varied = any(role in keys for keys in (data.get("vary", ()), *data.get("points", ())))
+        if is_varied or data.get(role):
+            missing = {label: why_missing(each, role) for label, each in protocols.items() if not has_role(each, role)}
+            found[role] = {"sites": [] if is_varied else list(data[role]), "missing": missing}
+    return found
 
 
 def role_options(protocol: type[Replica], roles: Roles) -> dict[str, Any]:

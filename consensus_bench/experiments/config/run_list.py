@@ -131,7 +131,7 @@ def run_settings(
     """The settings of a fault-free run at the load of ``workload``. Raises ``ConfigError`` if the run is too large.
 
     If the workload is a trace, the run uses the trace's operations but not its arrival times. Use ``main_settings`` to
-    replay both.
+    replay both. The run starts with the preferred leader, because it may be too short for the leadership to move there.
     """
     if workload.from_trace:
         workload = msgspec.structs.replace(workload, keys="trace-mix")
@@ -148,7 +148,7 @@ def run_settings(
         seed=seed,
         options=entry.options,
         jitter=setup.jitter,
-        first_leader=setup.first_leader,
+        first_leader=setup.settled_leader,
         duration_s=duration_s,
         warmup_s=warmup_s,
         client_timeout_ms=setup.scenario.client_timeout_ms,
@@ -158,9 +158,10 @@ def run_settings(
 
 
 def main_settings(setup: Setup, entry: ProtocolEntry, seed: int) -> Settings:
-    """The settings of a fault-free run with the scenario's own workload and duration."""
+    """The settings of a fault-free run with the scenario's own workload, duration and initial leader."""
     settings = run_settings(setup, entry, seed, setup.workload, setup.scenario.duration, setup.scenario.warmup)
-    return msgspec.structs.replace(settings, workload=setup.workload, trace=setup.replay.main if setup.replay else None)
+    trace = setup.replay.main if setup.replay else None
+    return msgspec.structs.replace(settings, workload=setup.workload, trace=trace, first_leader=setup.first_leader)
 
 
 def plan_run(setup: Setup, purpose: Purpose, entry: ProtocolEntry, seed: int, level: float | None) -> Run:

@@ -3,7 +3,9 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 
@@ -12,9 +14,10 @@ import msgspec
 from consensus_bench.experiments.config.catalogue import about, fault_meanings
 from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.resolve import Setup
+from consensus_bench.experiments.config.roles import combined, why_missing
 from consensus_bench.experiments.config.run_list import Run, conflict_levels, load_levels
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.runs.measure import Result
+from consensus_bench.experiments.runs.measure import Result, window_of
 from consensus_bench.experiments.runs.provenance import trace_manifest
 from consensus_bench.experiments.runs.run_folder import RunFolder
 
@@ -77,6 +80,7 @@ def manifest_of(
         "violations": violations,
         "undecided": undecided,
         "leaders": _leaders(setup, runs, results),
+        **({"leader_shares": shares} if (shares := _leader_shares(setup, runs, results)) else {}),
         **manifest_settings(setup),
         "load_levels": sorted({run.level for run in runs if run.purpose == "load" and run.level}) or None,
     }
@@ -114,6 +118,39 @@ def _leaders(setup: Setup, runs: list[Run], results: dict[str, Result]) -> dict[
     }
 
 
+def _leader_shares(setup: Setup, runs: list[Run], results: dict[str, Result]) -> dict[str, dict[str, float]]:
+    """Return the share of the main runs' measured time for which each site was the last to have been elected.
+
+    A protocol is omitted if it elected no replica other than the initial leader.
+    """
+    led: dict[str, Counter[str]] = {}
+    for run in (run for run in runs if run.purpose == "main" and run.key in results):
+        numbers, window = results[run.key].numbers, window_of(run.settings)
+        for (start_ns, replica), (end_ns, _) in pairwise([*(numbers.elections if numbers else ()), (window.end_ns, 0)]):
+            measured_ns = min(end_ns, window.end_ns) - max(start_ns, window.start_ns)
+            led.setdefault(run.protocol, Counter())[setup.sites[replica]] += max(0, measured_ns)
+    return {
+        label: {site: round(ns / times.total(), 4) for site, ns in times.most_common()}
+        for label, times in led.items()
+        if times.total() and times.keys() != {setup.leader_site}
+    }
+
+
+def _roles(setup: Setup) -> dict[str, Any]:
+    """Return the sites of each role that is in use, and why some protocols ran without it."""
+    own = {entry.label: entry.initial_roles(len(setup.sites)) for entry in setup.entries}
+    return {
+        role: {
+            "sites": [setup.sites[replica] for replica in replicas],
+            "missing": {
+                e.label: why_missing(e.protocol, role) for e in setup.entries if not getattr(own[e.label], role)
+            },
+        }
+        for role, replicas in combined([setup.roles, *own.values()])._asdict().items()
+        if replicas
+    }
+
+
 def manifest_settings(setup: Setup) -> dict[str, Any]:
     """Return the settings for a manifest, including those that were chosen automatically."""
     scenario, topology = setup.scenario, setup.topology
@@ -134,6 +171,7 @@ def manifest_settings(setup: Setup) -> dict[str, Any]:
         "client_sites": setup.client_sites,
         "shares": dict(zip(setup.client_sites, setup.shares, strict=True)),
         "leader_choice": setup.leader_choice,
+        **({"roles": roles} if (roles := _roles(setup)) else {}),
         "topology": {
             "name": topology.name,
             "source": topology.source,

@@ -157,8 +157,7 @@ class Search(msgspec.Struct, frozen=True):
         base = run_settings(setup, self.entry, self.seed, replace(scenario.workload, rate=rate), duration, warmup)
         if base.first_leader is None:  # preset a leader, because an election would outlast the probe
             roles = combined([setup.roles, self.entry.initial_roles(len(setup.sites))])
-            preferred = roles.full_voters(roles.preferred_leaders)
-            base = replace(base, first_leader=next(iter(preferred), best_replica(geography, (), base.route, roles)[0]))
+            base = replace(base, first_leader=best_replica(geography, (), base.route, roles)[0])
         if configured and scenario.faults:
             return slowed(replace(base, faults=scenario.faults), slowdown)
         measured = max(duration - warmup, min(operations * slowdown / rate, MAX_SECONDS))

@@ -6,7 +6,7 @@ import math
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
-from consensus_bench.report.common.formatting import joined
+from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.load import Frame, Run
 
 FULL_UTILISATION: Final = 0.985
@@ -128,7 +128,7 @@ def offered_load(run: Run) -> list[str]:
     at_capacity = {*s.loc[(s["site"] == "ALL") & backlog, "protocol"]}
     if len(used):
         at_capacity |= {*used.loc[used[["cpu", "network_card"]].max(axis=1) >= FULL_UTILISATION, "protocol"]}
-    capped = [protocol for protocol in s["protocol"].unique() if protocol not in at_capacity]
+    capped = [display_name(protocol) for protocol in s["protocol"].unique() if protocol not in at_capacity]
     if not capped:
         return []
     load = f"{workload['rate']:,g} ops/s" if workload["rate"] else f"closed loop, --clients {workload['clients']}"

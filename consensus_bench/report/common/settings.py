@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from consensus_bench.report.common.caveats import hosted_libraries
-from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.common.formatting import Places, display_name, plural
 from consensus_bench.report.common.page import Section, Table
+from consensus_bench.report.common.roles import leader_notes
 from consensus_bench.report.common.variants import variants
 from consensus_bench.report.load import Run
-from consensus_bench.topology.deployment import abbreviate_zones
 from consensus_bench.topology.matrix import split_zone
 
 KEYS: Final = {
@@ -38,19 +38,22 @@ def settings(run: Run) -> Section:
         ["time", _time(manifest["scenario"])],
         ["seeds", ", ".join(map(str, manifest["seeds"]))],
         ["topology", f"{t['name']}: {t['statistic']}; {t['date']}; {t['source']}; licence {t['licence']}"],
-        ["replicas at", ", ".join(abbreviate_zones(manifest["sites"])) + _between_zones(t["rtt_ms"])],
-        ["clients at", ", ".join(abbreviate_zones(manifest["client_sites"]))],
+        ["replicas at", _sites(manifest, "sites") + _between_zones(t["rtt_ms"])],
+        ["clients at", _sites(manifest, "client_sites")],
         ["route", manifest["scenario"].get("route", "direct")],
         ["jitter", manifest["jitter"]],
         ["machines", _machines(manifest["profile"])],
         ["sweeps", _sweeps(manifest["scenario"])],
-        *[[f"options of {name}", _key_values(options)] for name, options in manifest.get("options", {}).items()],
+        *[
+            [f"options of {display_name(name)}", _key_values(options)]
+            for name, options in manifest.get("options", {}).items()
+        ],
         ["code", f"version {code['version']}, sha256 {code['sha256'][:16]}"],
         ["versions", _key_values(manifest["versions"])],
     ]
     if manifest.get("kind") == "throughput":  # the search for the maximum chooses its own loads and durations
         rows = [row for row in rows if row[0] not in ("time", "sweeps")]
-    notes = [f"Leader: {manifest['leader_choice']}"] if manifest.get("leader_choice") else []
+    notes = leader_notes(manifest)
     notes.append(
         "manifest.json holds the full configuration. The command 'consensus-bench list' describes each option."
     )
@@ -67,6 +70,10 @@ def preamble(manifest: Mapping[str, Any]) -> list[str]:
 def workload_reading(manifest: Mapping[str, Any]) -> list[str]:
     """Paragraphs that say how the workload file was read. Presets and folders of earlier releases have none."""
     return [f"{line}." for line in manifest.get("workload_reading", ())]
+
+
+def _sites(manifest: Mapping[str, Any], key: str) -> str:
+    return Places(manifest).with_cities(", ".join(manifest[key]), capitalize=False)
 
 
 def _between_zones(rtt_ms: dict[str, Any]) -> str:
