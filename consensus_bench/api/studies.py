@@ -67,11 +67,18 @@ class Plot(Curves):
 
     @property
     def points(self) -> DataFrame:
-        """A row per line and x value, with the bounds of the confidence interval."""
+        """A row per line and x value, with the bounds of the confidence interval.
+
+        If ``x`` is a metric, its column and its bounds ``x_low`` and ``x_high`` follow.
+        """
         import pandas as pd
 
-        rows = [(line, x, *value) for line, points in self.intervals().items() for x, value in points.items()]
-        return pd.DataFrame(rows, columns=["line", self.spec.x, self.spec.y, "low", "high"])
+        def table(curves: Curves, *bounds: str) -> DataFrame:
+            rows = [(line, x, *value) for line, points in curves.intervals().items() for x, value in points.items()]
+            return pd.DataFrame(rows, columns=["line", curves.spec.x, curves.spec.y, *bounds])
+
+        ys = table(self, "low", "high")
+        return ys.merge(table(self.across, "x_low", "x_high"), how="left") if self.across else ys
 
     def figure(
         self, width: float | None = None, font_size: float | None = None, labels: Mapping[str, str] | None = None
@@ -99,10 +106,11 @@ def plot(
     font_size: float = 8.0,
     out: str | Path | None = None,
 ) -> Plot:
-    """Plot the measure ``y`` of a study against the varied setting ``x``.
+    """Plot the measure ``y`` of a study against ``x``, a varied setting or another measure.
 
     ``by`` names a second varied setting; each of its values gets a line. ``where`` selects one value for each of the
-    other varied settings. If ``out`` is given, the figure is written there as PDF, SVG and PNG, with a LaTeX table.
+    other varied settings. If ``x`` is a measure, such as "throughput_ops", one setting remains to vary along a line.
+    If ``out`` is given, the figure is written there as PDF, SVG and PNG, with a LaTeX table.
 
     >>> result = consensus_bench.study({"conflict": [0, 100]}, protocols=["epaxos"], clients=1, runs=1, duration=2)
     >>> consensus_bench.plot(result, "conflict").points["mean_ms"].is_monotonic_increasing

@@ -362,6 +362,7 @@ NAMES: Final = {
         **_split_off("report.study.query", "curves", mean_waits="mean_latencies"),
         "Question": "PlotSpec",
     },
+    "report.study.sections": _split_off("report.study.values", "MEASURES"),
     "simulation.clients": {"Site": "ClientSite"},
     "simulation.events": {"Answer": "Response", "Life": "Incarnation"},
     "simulation.faults.faulty_link": {"Trouble": "simulation.faults.impairments:Impairment"},

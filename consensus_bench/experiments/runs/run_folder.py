@@ -42,7 +42,9 @@ FAILOVER_FILES: Final = (
     *_SIMULATED, "failover.csv", "outages.csv", "timeline.csv",
     *images("figures/outage-[0-9]", "figures/timeline-[0-9]", "figures/phases-[0-9]"),
 )  # fmt: skip
-STUDY_FILES: Final = (*REPORT, *images("figures/study-[0-9]"))
+STUDY_FILES: Final = (
+    *REPORT, "combinations.csv", *images("figures/study-[0-9]", "figures/study-1[0-9]", "figures/winner-[12]"),
+)  # fmt: skip
 ELECTION_FILES: Final = (*REPORT, "elections.csv", "quantiles.csv", *images("figures/elections"))
 SOAK_FILES: Final = (
     "runs.csv", "summary.csv", "summary.md",

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from statistics import fmean, median
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
 import msgspec
 
+from consensus_bench.experiments.metrics.by_kind import split_kind
 from consensus_bench.experiments.metrics.intervals import (
     Interval,
     crossing,
@@ -18,9 +19,10 @@ from consensus_bench.experiments.metrics.intervals import (
     median_ratio,
     ratio,
 )
+from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.estimates import NOT_SIGNIFICANT
-from consensus_bench.report.common.formatting import filled, joined
-from consensus_bench.report.common.style import BOUND, RC, literal_text, look
+from consensus_bench.report.common.formatting import display_name, filled, joined
+from consensus_bench.report.common.style import BOUND, DASHES, MARKERS, RC, literal_text
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -31,13 +33,13 @@ AVERAGED: Final = "mean_ms"
 """The only metric that is averaged over sites. The others are computed over all operations."""
 LABELS: Final = {
     "mean_ms": "mean latency, ms", "p50_ms": "median latency, ms", "p99_ms": "p99 latency, ms",
-    "throughput_ops": "ops/s at the offered load", "unavailable_ms": "downtime, ms",
+    "throughput_ops": "achieved throughput, ops/s", "unavailable_ms": "downtime, ms",
     "clients": "clients per site", "conflict": "operations on the hot key, %",
 }  # fmt: skip
 
 
 class PlotSpec(msgspec.Struct, frozen=True):
-    """Selects what to plot: the metric ``y`` against the varied setting ``x``.
+    """Selects what to plot: the metric ``y`` against ``x``, which is a varied setting or another metric.
 
     ``by`` is a second varied setting, with separate lines for each value, and ``where`` fixes the remaining ones.
     ``site`` selects one client site, and ``metric`` selects "commit" or "execute" latency. ``ratio_to`` names a
@@ -59,10 +61,12 @@ class PlotSpec(msgspec.Struct, frozen=True):
 
     def label(self, name: str, labels: Mapping[str, str]) -> str:
         """Return the axis label for ``x`` or ``y``."""
-        text = labels.get(name, LABELS.get(name, name))
+        kind, plain = split_kind(name)
+        known = LABELS[plain].replace("latency", f"{kind} latency".strip()) if plain in LABELS else name
+        text = labels.get(name, known)
         relative = self.ratio_to and name == self.y and name not in labels
         return (
-            f"{text.partition(', ms')[0]},\nrelative to {labels.get(self.ratio_to, self.ratio_to)}"
+            f"{text.partition(', ms')[0]},\nrelative to {labels.get(self.ratio_to, display_name(self.ratio_to))}"
             if relative
             else text
         )
@@ -92,6 +96,8 @@ class Curves(NamedTuple):
     With ``ratio_to``, ``base`` holds the baseline's values under the same keys as ``values``. ``outages`` is set if the
     runs are failover trials or include an outage. Such results are heavy-tailed, so their mean has no reliable
     confidence interval. ``notes`` are caveats to print.
+
+    If the x axis shows a metric, ``across`` holds its curves. ``spec.x`` is then the setting that varies along a line.
     """
 
     spec: PlotSpec
@@ -99,6 +105,7 @@ class Curves(NamedTuple):
     base: Lines
     outages: bool = False
     notes: tuple[str, ...] = ()
+    across: Curves | None = None
 
     @property
     def medians(self) -> bool:
@@ -130,9 +137,9 @@ class Curves(NamedTuple):
     def crossings(self) -> list[Crossing]:
         """Find the pairs of lines that cross exactly once, using the seeds that both have at every point.
 
-        The list is empty for a plot of ratios (``ratio_to``).
+        The list is empty for a plot of ratios (``ratio_to``), and for one of two metrics.
         """
-        found, lines = [], [] if self.base else list(self.values)
+        found, lines = [], [] if self.base or self.across else list(self.values)
         for number, one in enumerate(lines):
             for other in lines[number + 1 :]:
                 if not {*one.split(", ")} & {*other.split(", ")} and self.spec.by:
@@ -163,7 +170,8 @@ class Curves(NamedTuple):
         x, at, (before, after) = self.spec.x, found.at, self.bracket(found)
         estimate = round(at.mean, 1 - math.floor(math.log10(after - before)))
         text = (
-            f"{self.spec.y} is lower under {found.lower} at {x} = {before:g} and under {found.higher} at {after:g}: "
+            f"{self.spec.y} is lower under {line_name(found.lower)} at {x} = {before:g} and under "
+            f"{line_name(found.higher)} at {after:g}: "
             f"the lines cross between {x} = {before:g} and {after:g} (linear interpolation: {estimate:g})"
         )
         if self.outages or found.runs == 1:
@@ -181,7 +189,8 @@ class Curves(NamedTuple):
         findings = [self._crossing_text(each) for each in self.crossings()]
         for line, points in self.intervals().items() if baseline else ():
             if tied := [value_text(x_value) for x_value, value in points.items() if value.holds(1)]:
-                findings.append(f"{line} and {baseline} are {NOT_SIGNIFICANT} at {x} = {joined(tied)}")
+                pair = f"{line_name(line)} and {display_name(baseline)}"
+                findings.append(f"{pair} are {NOT_SIGNIFICANT} at {x} = {joined(tied)}")
         return [*findings, *([f"{y}: {self.estimate}"] if self.outages else []), *self.notes]
 
     def figure(
@@ -198,17 +207,26 @@ class Curves(NamedTuple):
         size = {"figure.figsize": (width, 0.7 * width), "font.size": font_size, "pdf.fonttype": 42}
         with literal_text(RC | size):
             figure, axes = plt.subplots(layout="constrained")
-            for number, (line, points) in enumerate(self.intervals().items()):
+            styles, places = _styles([*self.values]), self.across.intervals() if self.across else {}
+            for line, points in self.intervals().items():
                 finite = {x: value for x, value in points.items() if math.isfinite(value.mean)}
                 xs = [_wrapped(value_text(x), line_chars // len(points)) if isinstance(x, str) else x for x in finite]
-                ends = [(v.mean - v.low, v.high - v.mean) if math.isfinite(v.half) else (0, 0) for v in finite.values()]
-                means = [value.mean for value in finite.values()]
-                errors = [list(side) for side in zip(*ends, strict=True)]
-                name = labels.get(line, _wrapped(line, line_chars))
-                axes.errorbar(xs, means, yerr=errors or None, label=name, lw=1.2, ms=3.5, capsize=2, **look(number))
+                x_errors = None
+                if self.across:
+                    known = {x: at for x, at in places.get(line, {}).items() if math.isfinite(at.mean) and x in finite}
+                    finite = {x: finite[x] for x in known}
+                    xs, x_errors = [at.mean for at in known.values()], _error_bars(known.values())
+                name = labels.get(line, _wrapped(line_name(line), line_chars))
+                axes.errorbar(
+                    xs, [value.mean for value in finite.values()], _error_bars(finite.values()), x_errors,
+                    label=name, lw=1.2, capsize=2, **styles[line],
+                )  # fmt: skip
             if spec.ratio_to:
                 axes.axhline(1, color=BOUND, lw=0.8)
-            axes.set_xlabel(spec.label(spec.x, labels), parse_math=spec.x in labels)
+            x_name = self.across.spec.y if self.across else spec.x
+            axes.set_xlabel(spec.label(x_name, labels), parse_math=x_name in labels)
+            if self.across:
+                axes.set_xlim(left=0)
             over_runs = "\n(median of runs)" if self.medians and spec.y not in labels else ""
             is_label = spec.y in labels or spec.ratio_to in labels
             axes.set_ylabel(spec.label(spec.y, labels) + over_runs, parse_math=is_label)
@@ -216,6 +234,25 @@ class Curves(NamedTuple):
             _legend(figure, 0.9 * font_size, [line in labels for line in self.values])
         plt.close(figure)
         return figure
+
+
+def _styles(lines: Sequence[str]) -> dict[str, dict[str, Any]]:
+    """Colour each line by its protocol, and mark the values of ``by``. Lines of a single protocol differ in colour."""
+    protocols, values = ({line: line.partition(", ")[part] for line in lines} for part in (0, 2))
+    order = [*dict.fromkeys(values.values())]
+    if len(order) == 1:
+        return {line: Looks(protocols.values()).marks(protocols[line], 3.5) for line in lines}
+    colours = protocols if len({*protocols.values()}) > 1 else values
+    return {
+        line: {"color": Looks(colours.values()).colour(colours[line]), "ms": 3.5}
+        | {"marker": MARKERS[number % len(MARKERS)], "ls": DASHES[number % len(DASHES)]}
+        for line, number in zip(lines, map(order.index, values.values()), strict=True)
+    }
+
+
+def _error_bars(values: Iterable[Interval]) -> list[list[float]] | None:
+    ends = [(v.mean - v.low, v.high - v.mean) if math.isfinite(v.half) else (0, 0) for v in values]
+    return [list(side) for side in zip(*ends, strict=True)] or None
 
 
 def _wrapped(name: str, width: int) -> str:
@@ -246,6 +283,12 @@ def _around(xs: Sequence[float], low: float, high: float) -> tuple[float, float]
 
 def _bounded(runs: Mapping[int, float]) -> bool:
     return all(map(math.isfinite, runs.values()))
+
+
+def line_name(line: str) -> str:
+    """Return the name of a line with its protocol's display name."""
+    protocol, comma, rest = line.partition(", ")
+    return f"{display_name(protocol)}{comma}{rest}"
 
 
 def value_text(value: Any) -> str:

@@ -11,7 +11,7 @@ from consensus_bench.contract.output import writing
 from consensus_bench.experiments.metrics.intervals import Interval
 from consensus_bench.report.common.estimates import plus_minus
 from consensus_bench.report.common.style import RC, literal_text, warn_of_missing_glyphs
-from consensus_bench.report.study.curves import Curves, value_text
+from consensus_bench.report.study.curves import Curves, line_name, value_text
 
 _LATEX_ESCAPES: Final = (
     {char: f"\\{char}" for char in "&%$#_{}"}
@@ -37,16 +37,24 @@ def latex(found: Curves, labels: Mapping[str, str]) -> str:
     xs = list(dict.fromkeys(x for points in lines.values() for x in points))
     xs = xs if any(isinstance(x, str) for x in xs) else sorted(xs)
     head = [_escaped(spec.label(spec.x, labels), spec.x in labels)]
-    head += [_escaped(labels.get(line, line), line in labels) for line in lines]
-    rows = [[_escaped(value_text(x), False), *(_cell(points.get(x), found) for points in lines.values())] for x in xs]
+    metrics = [found.across, found] if found.across else [found]
+    columns = [(each, each.intervals().get(line, {})) for line in lines for each in metrics]
+    names = [_escaped(labels.get(line, line_name(line)), line in labels) for line in lines]
+    above = []
+    if found.across:
+        above = ["  " + "".join(f"& \\multicolumn{{2}}{{c}}{{{name}}} " for name in names) + "\\\\"]
+        names = [_escaped(spec.label(each.spec.y, labels), each.spec.y in labels) for each, _ in columns]
+    head += names
+    rows = [[_escaped(value_text(x), False), *(_cell(points.get(x), each) for each, points in columns)] for x in xs]
     caption = spec.label(spec.y, labels).replace("\n", " ")
     body = [f"  {' & '.join(cells)} \\\\" for cells in rows]
     return "\n".join(
         [
             f"% {caption}: {found.estimate}",
             *(f"% {note}" for note in found.notes),
-            f"\\begin{{tabular}}{{l{'r' * len(lines)}}}",
+            f"\\begin{{tabular}}{{l{'r' * len(columns)}}}",
             "  \\toprule",
+            *above,
             f"  {' & '.join(head)} \\\\",
             "  \\midrule",
             *body,

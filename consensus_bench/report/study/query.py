@@ -5,10 +5,13 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
+
+from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.metrics.by_kind import split_kind
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.study.spec import KIND
 from consensus_bench.report.common.caveats import (
@@ -21,7 +24,9 @@ from consensus_bench.report.common.caveats import (
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.formatting import joined, percent
 from consensus_bench.report.load import Frame
-from consensus_bench.report.study.curves import AVERAGED, Curves, Lines, PlotSpec, value_text
+from consensus_bench.report.study.curves import AVERAGED, Curves, Lines, PlotSpec, line_name, value_text
+
+_LOAD_SETTINGS: Final = ("rate", "clients", "workload.rate", "workload.clients")
 
 
 def curves(folder: str | Path, spec: PlotSpec) -> Curves:
@@ -40,9 +45,32 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
         frame = frame[frame["metric"] == spec.metric]
     for key, value in spec.where.items():
         frame = frame[frame[key].map(value_text) == value_text(value)]
+    if spec.x in keys:
+        return _curves(folder, manifest, frame, keys, spec)
+    free = [key for key in keys if key != spec.by]
+    if not free:
+        raise ConfigError(f"--by {spec.by}: with --x {spec.x}, the points of a line are the values of {spec.by}")
+    along = max(free, key=lambda key: (frame[key].nunique() > 1, key in _LOAD_SETTINGS, frame[key].nunique()))
+    found, across = (_curves(folder, manifest, frame, keys, replace(spec, x=along, y=y)) for y in (spec.y, spec.x))
+    xs = across.intervals()
+    drawn = {(line, x) for line, points in xs.items() for x, at in points.items() if math.isfinite(at.mean)}
+    omitted = [
+        f"{line_name(line)} at {along} = {joined(values)}"
+        for line, points in found.intervals().items()
+        if (values := [value_text(x) for x, y in points.items() if (line, x) not in drawn or math.isinf(y.mean)])
+    ]
+    notes = [f"the points of a line are the values of {along}", *found.notes, *across.notes]
+    notes += [f"not drawn, because a value is unbounded or missing: {'; '.join(omitted)}"] * bool(omitted)
+    return found._replace(across=across, notes=tuple(dict.fromkeys(notes)))
+
+
+def _curves(
+    folder: str | Path, manifest: Mapping[str, Any], frame: Frame, keys: Sequence[str], spec: PlotSpec
+) -> Curves:
+    """Aggregate ``frame``, which holds the selected runs, along the varied setting ``spec.x``."""
     outages = has_outage(frame)
     frame = frame.fillna({"recovered_ms": math.inf, "recovered90_ms": math.inf})  # never recovered
-    averaged = "site" in frame and not spec.site and spec.y == AVERAGED
+    averaged = "site" in frame and not spec.site and split_kind(spec.y)[1] == AVERAGED
     if "site" in frame:
         frame = frame[(frame["site"] != "ALL") if averaged else (frame["site"] == (spec.site or "ALL"))]
     if not len(frame):
@@ -137,12 +165,24 @@ def _paired(lines: Lines, to: str) -> tuple[Lines, Lines]:
 
 
 def _validate(frame: Frame, keys: Sequence[str], spec: PlotSpec) -> None:
-    for flag, key in (("--x", spec.x), ("--by", spec.by), *(("--where", key) for key in spec.where)):
+    measures = [name for name in frame if name not in keys and _is_number(frame[name]) and name != "seed"]
+    if spec.x not in (*keys, *measures):
+        choices = f": choose from {', '.join(keys)}, or a metric"
+        raise ConfigError(
+            f"--x {spec.x}: does not vary in this study{did_you_mean(spec.x, [*keys, *measures], choices)}"
+        )
+    for flag, key in (("--by", spec.by), *(("--where", key) for key in spec.where)):
         if key and key not in keys:
             raise ConfigError(f"{flag} {key}: does not vary in this study{did_you_mean(key, keys)}")
-    measures = [name for name in frame if name not in keys and _is_number(frame[name]) and name != "seed"]
     if spec.y not in measures:
+        if split_kind(spec.y)[1] in measures and "metric" in frame and "read_count" not in frame:
+            raise ConfigError(f"--y {spec.y}: this study predates the metric; repeat it")
         raise ConfigError(f"--y {spec.y}: unknown metric{did_you_mean(spec.y, measures)}")
+    for flag, name in (("--x", spec.x), ("--y", spec.y)):
+        if len(frame) and not name.startswith("recovered") and frame[name].isna().all():
+            raise ConfigError(f"{flag} {name}: no run of this study measured it")
+    if spec.ratio_to and spec.x not in keys:
+        raise ConfigError(f"--ratio-to: needs a varied setting as --x, because each protocol has its own {spec.x}")
 
 
 def _is_number(column: Frame) -> bool:

@@ -13,6 +13,7 @@ import pytest
 from click.testing import CliRunner
 from text_checks import mentions, numbers
 
+import consensus_bench
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.intervals import crossing, median_interval
@@ -48,7 +49,7 @@ def test_the_crossover_point_is_found(folder: Path) -> None:
     found = curves(folder, PlotSpec("conflict", where={"clients": "1"}))
     assert list(found.values) == ["raft", "epaxos"]
     [shown] = found.findings()
-    assert shown.index("epaxos") < shown.index("raft")
+    assert shown.index("EPaxos") < shown.index("Raft")
     assert [(each.lower, each.higher, each.runs) for each in found.crossings()] == [("epaxos", "raft", 5)]
     [each] = found.crossings()
     assert each.at.mean == pytest.approx(20, abs=2) and (each.at.low, each.at.high) == (10, 30)
@@ -121,6 +122,23 @@ def test_by_draws_a_line_per_value(folder: Path) -> None:
     assert found["epaxos, clients 10"][40].mean == pytest.approx(2 * found["epaxos, clients 1"][40].mean)
 
 
+@pytest.mark.parametrize(("x", "y"), [("throughput_ops", "mean_ms"), ("mean_ms", "throughput_ops")])
+def test_latency_against_throughput_has_intervals_in_both_directions(folder: Path, x: str, y: str) -> None:
+    table = pd.read_parquet(folder / "results")
+    table["throughput_ops"] = 100.0 * table["clients"] + table["seed"]
+    table.loc[table.eval("protocol == 'epaxos' and clients == 10"), "mean_ms"] = math.inf
+    table.to_parquet(folder / "results" / "1-of-1.parquet")
+    found = consensus_bench.plot(folder, x, y=y, where={"conflict": 10})
+    alone = [curves(folder, PlotSpec("clients", name, where={"conflict": 10})).intervals()["raft"] for name in (x, y)]
+    raft, epaxos = found.figure().axes[0].containers
+    assert raft.lines[0].get_xydata().tolist() == [[alone[0][n].mean, alone[1][n].mean] for n in (1, 10)]
+    for axis, bars in enumerate(raft.lines[2]):
+        assert bars.get_segments()[1][:, axis] == pytest.approx(alone[axis][10][1:])
+    assert len(epaxos.lines[0].get_xydata()) == 1 and mentions(found.findings()[-1], "EPaxos", "clients = 10")
+    assert tuple(found.points.iloc[1][["clients", x, "x_low", "x_high"]]) == (10, *alone[0][10])
+    assert r"$1{,}003.0 \pm 2.0$" in latex(found, {})
+
+
 def test_ratios_are_paired_by_seed(folder: Path) -> None:
     found = curves(folder, PlotSpec("conflict", by="clients", ratio_to="raft"))
     assert list(found.values) == ["epaxos, clients 1", "epaxos, clients 10"]
@@ -128,7 +146,7 @@ def test_ratios_are_paired_by_seed(folder: Path) -> None:
     assert found.findings() == []
     same = curves(folder, PlotSpec("conflict", "throughput_ops", where={"clients": "1"}, ratio_to="raft"))
     [finding] = same.findings()
-    assert mentions(finding, "epaxos", "raft", NOT_SIGNIFICANT, "conflict") and numbers(finding) == [0, 10, 30, 40]
+    assert mentions(finding, "EPaxos", "Raft", NOT_SIGNIFICANT, "conflict") and numbers(finding) == [0, 10, 30, 40]
     with pytest.raises(ConfigError, match=r"--ratio-to rafd: .* 'raft'"):
         curves(folder, PlotSpec("conflict", where={"clients": "1"}, ratio_to="rafd"))
 
@@ -143,7 +161,7 @@ def test_plot_writes_reproducible_files(folder: Path, tmp_path: Path) -> None:
     assert [path.read_bytes() for path in files] == [(tmp_path / "b" / path.name).read_bytes() for path in files]
     assert "E_Paxos" in files[1].read_text()
     table = files[-1].read_text()
-    assert r"operations on the hot key, \% & raft & E\_Paxos \\" in table
+    assert r"operations on the hot key, \% & Raft & E\_Paxos \\" in table
     assert table.count(r"\pm") == 8
 
 
@@ -163,6 +181,9 @@ def test_latex_escaping() -> None:
         (PlotSpec("conflicts"), "--x conflicts: .*'conflict'"),
         (PlotSpec("conflict", "mean"), "--y mean: .*'mean_ms'"),
         (PlotSpec("conflict", where={"clients": "2"}), "no run"),
+        (PlotSpec("conflict", "read_mean_ms"), "--y read_mean_ms: .*predates"),
+        (PlotSpec("throughput_ops"), "--where conflict=0.*--by conflict"),
+        (PlotSpec("throughput_ops", by="conflict", ratio_to="raft"), "--ratio-to"),
     ],
 )
 def test_empty_and_ambiguous_selections_are_rejected(folder: Path, spec: PlotSpec, message: str) -> None:

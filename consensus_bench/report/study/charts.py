@@ -1,0 +1,62 @@
+"""Charts a metric of a study along one setting, with a figure per combination of the other settings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Any, Final
+
+from consensus_bench.report.common.formatting import display_name, filled
+from consensus_bench.report.common.style import PANEL
+from consensus_bench.report.study.curves import Curves, Lines, PlotSpec
+from consensus_bench.report.study.ranking import (
+    Combination,
+    conditions,
+    lines_along,
+    value_words,
+)
+from consensus_bench.report.study.values import Measure, StudyValues
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+MAX_CHARTS: Final = 6
+"""The maximum number of charts of the second metric. The first may have twice as many."""
+
+
+def charted(study: StudyValues, measure: Measure) -> tuple[dict[Combination, list[Combination]], int]:
+    """Choose the lines to draw, evenly among the longest if there are too many. Also return the number of all."""
+    lines = lines_along(study.runs[measure], study.rankings[measure].axis)
+    most = MAX_CHARTS * (2 if measure is study.measures[0] else 1)
+    shortest = min(sorted(map(len, lines.values()))[-most:])
+    long = [fixed for fixed, line in lines.items() if len(line) >= shortest]
+    chosen = long if len(long) <= most else [long[n * (len(long) - 1) // (most - 1)] for n in range(most)]
+    return {fixed: lines[fixed] for fixed in chosen}, len(lines)
+
+
+def charts_of(study: StudyValues, measure: Measure) -> Iterator[tuple[Figure, str]]:
+    """Yield a figure and its caption for each of the ``charted`` lines."""
+    found, runs = study.rankings[measure], study.runs[measure]
+    x = study.keys[found.axis]
+    for fixed, points in charted(study, measure)[0].items():
+        lines: Lines = {display_name(name): {} for name in study.protocols}
+        for point in points:
+            at = value_words(point[found.axis]) if isinstance(point[found.axis], bool) else point[found.axis]
+            for name, seeds in runs[point].items():
+                lines[display_name(name)][at] = seeds
+        curves = Curves(PlotSpec(x, measure.column), lines, {}, study.outages)
+        figure = curves.figure(PANEL["figure.figsize"][0], 8.5, {measure.column: filled(measure.title, 32)})
+        _format_x_axis(figure.axes[0], [point[found.axis] for point in points])
+        has_seeds = any(len(seeds) > 1 for point in points for seeds in runs[point].values())
+        estimate = curves.estimate if has_seeds else "one seed"
+        yield figure, f"{measure.title} by {x}{conditions(found.others, fixed)}; {estimate}."
+
+
+def _format_x_axis(axes: Any, values: Sequence[Any]) -> None:
+    """Use a log scale if the values span orders of magnitude, and a tick per value if there are few."""
+    if not isinstance(values[0], str | bool):
+        if 0 < 50 * min(values) <= max(values):
+            axes.set_xscale("log")
+            axes.minorticks_off()
+        axes.xaxis.set_major_formatter("{x:,.9g}")
+        if len(values) <= 5:
+            axes.set_xticks(values)

@@ -1,0 +1,64 @@
+"""Lists the settings of a study: those that vary, the sites, and the others that its scenario sets."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.resolve import default_sites, topology_of
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.runs.tables import ALL
+from consensus_bench.experiments.study.replica_counts import sites_for
+from consensus_bench.report.common.page import Table
+from consensus_bench.report.common.scenario_rows import scenario_rows, setting_text
+from consensus_bench.report.load import Frame
+from consensus_bench.topology.deployment import resolve_sites
+
+_MAX_VALUES: Final = 30
+_DEFAULTS: Final = ("topology", "leader", "profile", "jitter", "duration", "warmup")
+"""The settings that a study of comparisons lists even at their defaults."""
+
+
+def configuration(manifest: Mapping[str, Any], results: Frame) -> Table:
+    """Tabulate the settings. The values of the varied ones come from ``results``, which may be a partial grid."""
+    scenario = manifest["scenario"]
+    keys = [*results.columns[: results.columns.get_loc("protocol")]]
+    varied = {key: scenario.get("vary", {}).get(key) or results[key].unique().tolist() for key in keys}
+    fixed = {key: value for key, value in scenario.items() if key not in ("vary", "points", *keys)}
+    sites = [] if scenario.get("kind") == "elections" else _sites(scenario, varied, results)
+    if scenario.get("kind") in (None, "study"):
+        fixed |= {key: getattr(Scenario(), key) for key in _DEFAULTS if key not in (*scenario, *keys)}
+    rows = [
+        ["command", manifest["command"]],
+        *([f"{key} (varied)", _abridged(values)] for key, values in varied.items()),
+        *sites,
+        *scenario_rows(fixed),
+        ["version", manifest["code"]["version"]],
+    ]
+    return Table("", ["setting", "value"], rows, 2, footnote="The other settings had their default values.")
+
+
+def _abridged(values: list[Any]) -> str:
+    if len(values) <= _MAX_VALUES:
+        return setting_text(values)
+    return f"{setting_text([*values[:3], '…', values[-1]])} ({len(values):,} values)"
+
+
+def _sites(scenario: Mapping[str, Any], varied: Mapping[str, list[Any]], results: Frame) -> list[list[str]]:
+    """Name the sites of the replicas and of the clients, unless the varied settings name them."""
+    some = " (in some combination)" * (not {"topology", "sites", "client_sites", "replicas"}.isdisjoint(varied))
+    clients = {f"clients at{some}": [site for site in dict.fromkeys(results.get("site", ())) if site != ALL]}
+    named: Mapping[str, Sequence[str]] = clients
+    if {"topology", "table", "sites"}.isdisjoint(varied):
+        with suppress(ConfigError):  # the topology's file may be gone
+            cluster = Scenario.of({key: scenario[key] for key in ("topology", "table", "sites") if key in scenario})
+            topology = topology_of(cluster)
+            replicas: dict[str, Sequence[str]] = {
+                f"{count} replicas at": sites_for(count, topology, cluster.sites)
+                for count in varied.get("replicas", ())
+            }
+            replicas = replicas or {"replicas at": resolve_sites(topology, cluster.sites or default_sites(topology))[0]}
+            named = {name: [*map(topology.label, sites)] for name, sites in {**replicas, **clients}.items()}
+    return [[name, ", ".join(sites)] for name, sites in named.items() if sites]

@@ -1,0 +1,202 @@
+"""Ranks the protocols at each combination of a study, and says where the ranking changes."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import groupby, pairwise
+from statistics import fmean, median
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from consensus_bench.experiments.metrics.intervals import interval, median_interval
+from consensus_bench.report.common.formatting import display_name, joined, plural
+from consensus_bench.report.common.page import Table
+from consensus_bench.report.common.scenario_rows import setting_text
+
+Combination: TypeAlias = tuple[Any, ...]
+"""A value for each varied setting."""
+_Tier: TypeAlias = tuple[str, ...]
+
+_NEGLIGIBLE: Final = 0.01
+_MAX_SENTENCES: Final = 4
+_MAX_ROWS: Final = 300
+TIES: Final = (
+    "Protocols tie if they differ by less than 1 %, or not significantly (95 % confidence, paired by seed). With too "
+    "few seeds for a confidence interval, the better one must be better with every seed."
+)
+
+
+class Ranking(NamedTuple):
+    """Groups of tied protocols, best first. ``lead`` is the gap between the first two, relative to the larger value."""
+
+    tiers: tuple[_Tier, ...]
+    lead: float = 0.0
+
+
+def rank(
+    runs: Mapping[str, Mapping[int, float]], *, higher: bool, medians: bool, lower_bounds: Collection[str] = ()
+) -> Ranking:
+    """Rank protocols by their values per seed. A protocol joins a group if it ties with the group's best.
+
+    The true values of the protocols in ``lower_bounds`` may be larger than the measured ones.
+    """
+    centres = {name: (median if medians else fmean)(values.values()) for name, values in runs.items()}
+
+    def gap(one: str, other: str) -> float:
+        low, high = sorted((centres[one], centres[other]))
+        return 1 - low / high if low < high else 0.0
+
+    def differ(one: str, other: str) -> bool:
+        low, high = sorted((one, other), key=centres.__getitem__)
+        if gap(low, high) < _NEGLIGIBLE or low in lower_bounds:
+            return False
+        return math.isinf(centres[high]) or _is_above(runs[high], runs[low], medians)
+
+    tiers: list[list[str]] = []
+    for name in sorted(centres, key=centres.__getitem__, reverse=higher):
+        if not tiers or differ(tiers[-1][0], name):
+            tiers.append([])
+        tiers[-1].append(name)
+    lead = gap(tiers[0][0], tiers[1][0]) if len(tiers) > 1 else 0.0
+    return Ranking(tuple(tuple(name for name in runs if name in tier) for tier in tiers), lead)
+
+
+def _is_above(high: Mapping[int, float], low: Mapping[int, float], medians: bool) -> bool:
+    gaps = [high[seed] - low[seed] if high[seed] != low[seed] else 0.0 for seed in high if seed in low]
+    if not gaps:
+        return False
+    least = (median_interval if medians else interval)(gaps).low
+    return (least if math.isfinite(least) else min(gaps)) > 0
+
+
+def lines_along(points: Collection[Combination], axis: int) -> dict[Combination, list[Combination]]:
+    """Group ``points`` by all settings but the one at index ``axis``. Numbers are sorted, and text keeps its order."""
+    lines: dict[Combination, list[Combination]] = {}
+    for point in points:
+        lines.setdefault((*point[:axis], *point[axis + 1 :]), []).append(point)
+    return {
+        fixed: sorted(line, key=lambda point: point[axis]) if _is_number(line[0][axis]) else line
+        for fixed, line in lines.items()
+    }
+
+
+def telling_axis(points: Collection[Combination], rankings: Sequence[Mapping[Combination, Ranking]]) -> int:
+    """Return the setting along which most rankings change. Long sweeps, which bracket a change closely, count more."""
+
+    def merit(axis: int) -> tuple[bool, float, bool, int]:
+        lines = [*lines_along(points, axis).values()]
+        changes = sum(len({each[p].tiers for p in line if p in each}) > 1 for each in rankings for line in lines)
+        longest = max(map(len, lines))
+        return longest > 1, longest * changes / len(lines), _is_number(lines[0][0][axis]), longest
+
+    return max(range(len(next(iter(points)))), key=merit)
+
+
+def _is_number(value: Any) -> bool:
+    return not isinstance(value, str | bool)
+
+
+def value_words(value: Any) -> str:
+    """Format the value of a varied setting, with a space after each comma so that it can wrap."""
+    return setting_text(value).replace(",", ", ")
+
+
+def conditions(keys: Sequence[str], values: Combination) -> str:
+    """Format settings as a suffix, such as ", clients = 10"."""
+    return "".join(f", {key} = {value_words(value)}" for key, value in zip(keys, values, strict=True))
+
+
+def winners_text(tier: _Tier) -> str:
+    """Name a protocol, or several that tie."""
+    return joined(map(display_name, tier)) + " (tied)" * (len(tier) > 1)
+
+
+class Rankings(NamedTuple):
+    """The rankings by one metric, read along the setting ``keys[axis]``. ``best`` is such as "lowest mean latency"."""
+
+    keys: Sequence[str]
+    axis: int
+    best: str
+    higher: bool
+    at: Mapping[Combination, Ranking]
+
+    @property
+    def others(self) -> list[str]:
+        """The other varied settings."""
+        return [key for number, key in enumerate(self.keys) if number != self.axis]
+
+    def findings(self) -> list[str]:
+        """Say who wins how often, and between which measured values the winner changes."""
+        wins: dict[_Tier, int] = {}
+        for ranking in self.at.values():
+            wins[ranking.tiers[0]] = wins.get(ranking.tiers[0], 0) + 1
+        opening, total = f"{self.best[0].upper()}{self.best[1:]}", plural(len(self.at), "combination")
+        if len(wins) == 1:
+            return [f"{opening}: {winners_text(*wins)}, in {'all ' * (len(self.at) > 1)}{total}."]
+        counts = (f"{winners_text(tier)} in {count:,}" for tier, count in sorted(wins.items(), key=lambda w: -w[1]))
+        lines = lines_along(self.at, self.axis)
+        changes: dict[str, list[Combination]] = {}
+        for fixed, line in lines.items():
+            if change := self._changes(line):
+                changes.setdefault(change, []).append(fixed)
+        sentences = [
+            f"The {change}." if len(where) == len(lines) else f"With {self._conditions(where)}, the {change}."
+            for change, where in changes.items()
+        ]
+        more = ["The table has the other changes."] * (len(sentences) > _MAX_SENTENCES)
+        return [f"{opening}, of {total}: {'; '.join(counts)}.", *sentences[:_MAX_SENTENCES], *more]
+
+    def _conditions(self, where: Sequence[Combination]) -> str:
+        shown, more = where[:_MAX_SENTENCES], [f"{len(where) - _MAX_SENTENCES:,} more"] * (len(where) > _MAX_SENTENCES)
+        if len(self.others) == 1:
+            return f"{self.others[0]} = {joined([*(value_words(*fixed) for fixed in shown), *more], 'or')}"
+        pairs = ((f"{key} = {value_words(v)}" for key, v in zip(self.others, each, strict=True)) for each in shown)
+        return ", or ".join([*map(joined, pairs), *more])
+
+    def _stretches(self, line: Sequence[Combination], tiers: int | None) -> Iterator[tuple[Any, list[Any]]]:
+        """Yield the first ``tiers`` groups of a ranking with the consecutive values at which they hold."""
+        for found, points in groupby(line, lambda point: self.at[point].tiers[:tiers]):
+            yield found, [point[self.axis] for point in points]
+
+    def _changes(self, line: Sequence[Combination]) -> str:
+        """Describe the changes of the winner along ``line``, or return "" if there are none."""
+        x, stretches = self.keys[self.axis], [(tiers[0], values) for tiers, values in self._stretches(line, 1)]
+        if len(stretches) == 1:
+            return ""
+        if len(stretches) > _MAX_SENTENCES + 1:
+            return f"winner changes {len(stretches) - 1:,} times along {x}"
+        if not _is_number(stretches[0][1][0]):
+            return "winner is " + "; ".join(f"{winners_text(tier)} at {x} = {_span(xs)}" for tier, xs in stretches)
+        ties = {  # a tie between the winners on both sides belongs to one change
+            middle: f", with a tie at {_span(tied[1])}"
+            for middle, (before, tied, after) in enumerate(
+                zip(stretches, stretches[1:], stretches[2:], strict=False), 1
+            )
+            if {*before[0], *after[0]} <= {*tied[0]} and {*before[0]}.isdisjoint(after[0])
+        }
+        parts = [
+            f"from {winners_text(old)} to {winners_text(new)} between {x} = {value_words(until[-1])} and "
+            f"{value_words(since[0])}{ties.get(number + 1, '')}"
+            for (number, (old, until)), (_, (new, since)) in pairwise(
+                each for each in enumerate(stretches) if each[0] not in ties
+            )
+        ]
+        return f"lead passes {', then '.join(parts)}"
+
+    def table(self) -> Table:
+        """Tabulate the whole ranking, with a row per stretch of values in which it holds."""
+        better = " > " if self.higher else " < "
+        rows = [
+            [*map(value_words, fixed), _span(values), better.join(" ≈ ".join(map(display_name, t)) for t in tiers)]
+            for fixed, line in lines_along(self.at, self.axis).items()
+            for tiers, values in self._stretches(line, None)
+        ]
+        caption = f"Ranking at the measured values, {self.best} first; ≈ marks a tie"
+        caption += f"; the first {_MAX_ROWS} of {len(rows):,} rows" * (len(rows) > _MAX_ROWS)
+        return Table(caption, [*self.others, self.keys[self.axis], "ranking"], rows[:_MAX_ROWS], len(self.keys) + 1)
+
+
+def _span(values: Sequence[Any]) -> str:
+    if len(values) > 1 and _is_number(values[0]):
+        return f"{value_words(values[0])} to {value_words(values[-1])}"
+    return " or ".join(map(value_words, values))

@@ -1,0 +1,100 @@
+"""Draws the best protocol at each combination of a study."""
+
+from __future__ import annotations
+
+import math
+import textwrap
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, Any, Final
+
+from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.style import PANEL, RC, literal_text
+from consensus_bench.report.study.ranking import Ranking, Rankings, lines_along, value_words, winners_text
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+_MAX_ROWS: Final = 40
+"""Up to this number of rows, each has a label. More are drawn only if they are the values of a single setting."""
+_MAX_LABELLED_COLUMNS: Final = 10
+_ROW_INCHES: Final = 0.26
+_LABEL_CHARACTERS: Final = 22
+_MAX_CELLS: Final = 250_000
+_ALL_TIED: Final = "#DDDDDD"
+
+
+def winner_map(found: Rankings, protocols: Sequence[str]) -> Figure | None:
+    """Draw a column per value of the main setting, and a row per combination of the others.
+
+    Returns None if only one setting varies, or if the map would be illegible.
+    """
+    import matplotlib.pyplot as plt
+    import numpy as np
+    from matplotlib.patches import Patch
+
+    lines = lines_along(found.at, found.axis)
+    rows = _ordered(lines) if len(found.others) == 1 else [*lines]
+    columns = _ordered((point[found.axis],) for point in found.at)
+    too_large = len(rows) * len(columns) > _MAX_CELLS or (len(rows) > _MAX_ROWS and len(found.others) > 1)
+    if len(rows) < 2 or too_large:
+        return None
+    looks, place = Looks(protocols), {value: number for number, (value,) in enumerate(columns)}
+    colours = {tier: _colour(tier, looks, len(protocols)) for tier in (each.tiers[0] for each in found.at.values())}
+    cells = [(place[p[found.axis]], y, found.at[p]) for y, fixed in enumerate(rows) for p in lines[fixed]]
+    image = np.ones((len(rows), len(columns), 3))
+    for x, y, ranking in cells:
+        image[y, x] = colours[ranking.tiers[0]]
+    row_labels, column_labels = _labels(rows, _MAX_ROWS), _labels(columns, _MAX_LABELLED_COLUMNS)
+    row_inches = max(_ROW_INCHES, 0.15 * max(label.count("\n") + 1 for label in row_labels.values()))
+    is_upright = len(column_labels) * max(map(len, column_labels.values())) > 32
+    height = 0.8 + 0.2 * len(colours) + max(1.3, row_inches * len(row_labels)) + 0.8 * is_upright
+    with literal_text(RC | PANEL):
+        figure, axes = plt.subplots(figsize=(PANEL["figure.figsize"][0], height), layout="constrained")
+        axes.imshow(image, origin="lower", aspect="auto", interpolation="none")
+        if (len(row_labels), len(column_labels)) == (len(rows), len(columns)):
+            _label_cells(axes, cells, image)
+        axes.set_xticks([*column_labels], column_labels.values(), rotation=90 * is_upright)
+        axes.set_yticks([*row_labels], row_labels.values())
+        axes.set(xlabel=found.keys[found.axis], ylabel=textwrap.fill(" / ".join(found.others), 30))
+        axes.grid(visible=False)
+        axes.tick_params(length=0)
+        axes.spines[:].set_visible(False)
+        patches = [Patch(color=colour, label=textwrap.fill(winners_text(t), 50)) for t, colour in colours.items()]
+        figure.legend(handles=patches, loc="outside upper left", fontsize="small", title=found.best, alignment="left")
+    plt.close(figure)
+    return figure
+
+
+def _ordered(values: Iterable[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
+    [line] = lines_along(dict.fromkeys(values), 0).values()
+    return line
+
+
+def _labels(values: Sequence[tuple[Any, ...]], most: int) -> dict[int, str]:
+    """Label at most ``most`` evenly spaced positions."""
+    return {
+        number: textwrap.fill(" / ".join(map(value_words, values[number])), _LABEL_CHARACTERS, max_lines=4)
+        for number in range(0, len(values), math.ceil(len(values) / most))
+    }
+
+
+def _colour(tier: Sequence[str], looks: Looks, protocols: int) -> tuple[float, ...]:
+    """Return a protocol's colour or, for a tie, a pale mixture."""
+    from matplotlib.colors import to_rgb
+
+    if len(tier) == protocols:
+        return to_rgb(_ALL_TIED)
+    parts = [*(to_rgb(looks.colour(name)) for name in tier), *[(1.0, 1.0, 1.0)] * (len(tier) > 1)]
+    return tuple(sum(channel) / len(parts) for channel in zip(*parts, strict=True))
+
+
+def _label_cells(axes: Any, cells: Sequence[tuple[int, int, Ranking]], image: Any) -> None:
+    """Write each winner's lead, and separate the cells."""
+    for x, y, ranking in cells:
+        text = f"{100 * ranking.lead:.0f}" if len(ranking.tiers) > 1 else "tie"
+        axes.text(x, y, text, ha="center", va="center", size=8, color="white" if image[y, x].mean() < 0.5 else "black")
+    rows, columns, _ = image.shape
+    for number in range(1, rows):
+        axes.axhline(number - 0.5, color="white", lw=1.5)
+    for number in range(1, columns):
+        axes.axvline(number - 0.5, color="white", lw=1.5)
