@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
 from consensus_bench.experiments.elections.tables import read_elections, summary
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.colours import Looks
@@ -17,6 +18,7 @@ from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import Section, Table, print_lines
 from consensus_bench.report.common.style import BOUND, RC, drawing, line, literal_text, save, svg
 from consensus_bench.report.common.write import write_run_report
+from consensus_bench.topology import load_topology, topology_names
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -87,21 +89,38 @@ class ElectionTimes(Folder):
         scenario = self.manifest["scenario"]
         numbers = summary(self.elect_ms)
         rows = [[label(name), _format_statistic(value)] for name, value in numbers.items()]
-        settings = [[label(name), str(value)] for name, value in scenario.items() if value not in (None, [], "")]
+        shown = scenario | {"protocol": self._protocol, "sites": _cities(scenario)}
+        settings = [[label(name), _setting(value)] for name, value in shown.items() if value not in (None, [], {}, "")]
         return Section(
             "elections",
-            "Leader election",
+            "Election time",
             [
                 summary_sentence(numbers),
                 f"{_START_OF_TIMING[scenario['since']]} until a candidate has a majority.",
-                f"Command: {self.manifest['command']}",
             ],
             [
-                Table("Election time over all trials, ms.", ["statistic", "value"], rows),
-                Table("", ["setting", "value"], settings, texts=2),
+                Table("Times in ms.", ["statistic", "value"], rows),
+                Table(f"Command: {self.manifest['command']}", ["setting", "value"], settings, 2, collapsed="Settings"),
             ],
             [("elections", "Cumulative distribution of election time.")],
         )
+
+
+def _cities(scenario: Mapping[str, Any]) -> list[str]:
+    """Name the sites. The folder stores no topology, so only the cities of a built-in one are known."""
+    name, sites = scenario.get("topology") or DEFAULT_TOPOLOGY, list(scenario.get("sites") or ())
+    if not sites or name not in topology_names():
+        return sites
+    topology = load_topology(name)
+    return [site if topology.city(site) == site else f"{topology.city(site)} ({site})" for site in sites]
+
+
+def _setting(value: object) -> str:
+    if isinstance(value, dict):
+        return "; ".join(f"{name} {_setting(each)}" for name, each in value.items())
+    if isinstance(value, list):
+        return ", ".join(map(_setting, value)) or "none"
+    return str(value).removesuffix(".0") if isinstance(value, float) else str(value)
 
 
 def write_election_report(folder: Path) -> Path:

@@ -11,6 +11,7 @@ from consensus_bench.report.common.caveats import NOT_SATURATED, hosted_librarie
 from consensus_bench.report.common.checks import alerts, safety, verification
 from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import MISSING, Section, Table, number, print_section, print_table
+from consensus_bench.report.common.roles import role_lines
 from consensus_bench.report.common.settings import settings
 from consensus_bench.report.common.write import write_run_report
 from consensus_bench.report.compare.capacity import OPEN_LOOP, bottleneck, load_table
@@ -59,11 +60,11 @@ class Throughput(RunWithFigures):
         figures = [
             ("throughput", "Maximum throughput."),
             ("load", "Median latency against throughput. Open markers: saturated."),
-            ("load_p99", "Tail latency against throughput."),
+            ("load_p99", "Tail latency against throughput, at the loads with enough operations."),
         ]
         footnote = ESTIMATED if found["bottleneck"].ne(NOT_SATURATED).any() else ""
         table = Table("", ["", *map(display_name, self.protocols)], cells, footnote=footnote)
-        text += [*([] if slo else _ranking(found)), *hosted_libraries(self.manifest)]
+        text += [*([] if slo else _ranking(found)), *role_lines(self.manifest), *hosted_libraries(self.manifest)]
         return Section("answer", "Scorecard", text, figures=figures, headline=[table])
 
 

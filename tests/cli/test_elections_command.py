@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import csv
 import json
+import re
 import sys
 from pathlib import Path
 
 import pytest
+from blank_figures import skip_rendering
 from click.testing import CliRunner
 
 from consensus_bench.cli import main
@@ -31,6 +33,16 @@ def test_the_folder_holds_trials_quantiles_figure_and_report(tmp_path: Path) -> 
     assert output["scenario"]["protocol"] == "multi-paxos"
     for name in ("manifest.json", "quantiles.csv", "report.md", "report.html", "figures/elections.png"):
         assert (out / name).stat().st_size > 0
+
+
+def test_the_report_names_the_protocol_and_the_cities(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
+    arguments = ["--sites", "us-east-2:2,Dublin", "--runs", "3", "--jobs", "1", "--out", str(tmp_path / "run")]
+    assert CliRunner().invoke(command, arguments, catch_exceptions=False).exit_code == 0
+    markdown = (tmp_path / "run" / "report.md").read_text(encoding="utf-8")
+    rows = dict(re.findall(r"^\| (.*?) \| (.*?) \|$", markdown, re.MULTILINE))
+    assert (rows["protocol"], rows["election timeout (ms)"]) == ("Raft", "300, 600")
+    assert rows["sites"] == "Ohio (us-east-2a), Ohio (us-east-2b), Dublin (eu-west-1)"
 
 
 @pytest.mark.parametrize(

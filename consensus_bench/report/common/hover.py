@@ -17,7 +17,7 @@ from typing import Any, Final
 
 import msgspec
 from matplotlib.collections import Collection, LineCollection, QuadMesh
-from matplotlib.colors import to_hex
+from matplotlib.colors import to_hex, to_rgba_array
 from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 from matplotlib.patches import Patch
@@ -182,7 +182,7 @@ def _colour(artist: Any) -> str:
     if isinstance(artist, Patch):
         return to_hex(artist.get_facecolor() if artist.get_fill() else artist.get_edgecolor())
     if isinstance(artist, Collection) and not isinstance(artist, QuadMesh):
-        faces: Any = () if isinstance(artist, LineCollection) else artist.get_facecolor()
-        colours = {to_hex(each) for each in (faces if len(faces) else artist.get_edgecolor())}
+        faces = () if isinstance(artist, LineCollection) else to_rgba_array(artist.get_facecolor())
+        colours = {to_hex(each) for each in (faces if len(faces) else to_rgba_array(artist.get_edgecolor()))}
         return colours.pop() if len(colours) == 1 else ""
     return ""

@@ -136,7 +136,8 @@ class Plotted:
         }
 
     def _stairs(self, patch: StepPatch) -> Iterator[Reading]:
-        values, edges, baseline = patch.get_data()
+        data: Any = patch.get_data()
+        values, edges, baseline = data
         points = np.column_stack([(edges[:-1] + edges[1:]) / 2, values])
         is_band, (x, y) = np.ndim(baseline) == 1, self._scales
         for i in self._distinguishable(points, "line"):
@@ -148,7 +149,8 @@ class Plotted:
         for index, bar in enumerate(bars):
             corners = bar.get_bbox().get_points()
             error = intervals.get((index, self.along), "")
-            yield _Span(bar, corners[:, 1 - self.along].mean(), *corners[:, self.along], error)
+            start, end = corners[:, self.along]
+            yield _Span(bar, corners[:, 1 - self.along].mean(), start, end, error)
 
     def _spans(self, spans: list[_Span]) -> Iterator[Reading]:
         """Word bars by their length if all stand on zero or on each other, and otherwise by both ends."""
