@@ -6,8 +6,13 @@ import math
 
 from consensus_bench.simulation.processes import ProcessGenerator, Simulation
 
+_TRANSFER_S = 2.0
+"""A leader that has not transferred its leadership in this time is stopped anyway."""
 
-def rolling_restart(sim: Simulation, down_s: float = 1.0, pause_s: float = 0.5) -> ProcessGenerator:
+
+def rolling_restart(
+    sim: Simulation, down_s: float = 1.0, pause_s: float = 0.5, graceful: bool = False
+) -> ProcessGenerator:
     """Restart every replica in turn, the leader last, and wait for each to catch up before stopping the next."""
     yield sim.env.timeout(sim.warmup)
     remaining = list(range(len(sim.sites)))
@@ -17,13 +22,22 @@ def rolling_restart(sim: Simulation, down_s: float = 1.0, pause_s: float = 0.5) 
             return
         replica = min(remaining, key=lambda number: number == sim.leader)
         remaining.remove(replica)
-        sim.crash(replica)
+        if graceful and replica == sim.leader and not sim.leaderless:
+            sim.inject("hand-over:leader")
+            yield sim.leader_elected() | sim.env.timeout(sim.seconds(_TRANSFER_S))
+            yield sim.env.timeout(sim.seconds(pause_s))  # the old leader forwards the requests that it has queued
+        sim.crash(replica, connections="close" if graceful else "silent")
         yield sim.env.timeout(sim.seconds(down_s))
         restarted, target = sim.now, max(state.executed for state in sim.replicas)
         sim.restart(replica)
         while sim.replica(replica).executed < target:
             yield sim.env.timeout(sim.milliseconds(10))
         sim.record("catch_up_ms", (sim.now - restarted) / sim.milliseconds(1))
+
+
+def rolling_upgrade(sim: Simulation, down_s: float = 1.0, pause_s: float = 0.5) -> ProcessGenerator:
+    """A rolling restart in which the leader first transfers its leadership, and each process closes its connections."""
+    yield from rolling_restart(sim, down_s, pause_s, graceful=True)
 
 
 def follow_the_sun(sim: Simulation, swing: float = 0.8, steps: int = 24) -> ProcessGenerator:

@@ -19,7 +19,7 @@ from consensus_bench.simulation.clock import ProcessGenerator as ProcessGenerato
 from consensus_bench.simulation.fault_free_world import FaultFreeWorld
 from consensus_bench.simulation.faults.faulty_link import FaultyLink
 from consensus_bench.simulation.faults.injector import Injector
-from consensus_bench.simulation.faults.kinds import Crash, Fault, InstantaneousFault, StallingDisk
+from consensus_bench.simulation.faults.kinds import Fault, InstantaneousFault, StallingDisk
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 from consensus_bench.simulation.faults.site_names import resolve_site_names
 from consensus_bench.simulation.faults.targets import sites_at
@@ -182,9 +182,13 @@ class Simulation:
             return ActiveFault(self._world.env, parsed, end)
         return ActiveFault(self._world.env, parsed, lambda: None)
 
-    def crash(self, replica: int | str, restart_after: float | None = None) -> None:
-        """Crash a replica, unless it is already down. Its disk keeps every durable write."""
-        self.inject(Crash(target=self.sites[self._replica_number(replica)].replace(",", "")), restart_after)
+    def crash(self, replica: int | str, restart_after: float | None = None, connections: str = "silent") -> None:
+        """Crash a replica, unless it is already down. Its disk keeps every durable write.
+
+        If ``connections`` is "close", its clients retry at once, as after a process exit.
+        """
+        target = self.sites[self._replica_number(replica)].replace(",", "")
+        self.inject({"kind": "crash", "target": target, "connections": connections}, restart_after)
 
     def restart(self, replica: int | str) -> None:
         """Restart a replica from its disk, unless it is already up."""

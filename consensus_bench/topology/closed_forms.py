@@ -114,12 +114,16 @@ def read_ms(
     follower_reads: bool = False,
     route: Route = DEFAULT_ROUTE,
     roles: Roles = NO_ROLES,
+    quorum: int | None = None,
 ) -> float:
     """Return the latency of a read in Multi-Paxos or Raft with majority quorums, while no write is in flight.
 
     ``reads`` and ``follower_reads`` are the options of these names. A read through the "log" or by "index" takes as
     long as a write, and a "lease" saves the quorum's round trip. The entry replica serves a "quorum" read after its own
     round trip to a majority, and a "local" read at once, under every route.
+
+    ``quorum`` is the number of voters that confirm a read index, by default a majority. If the number of voters is
+    even, Multi-Paxos needs only half of them, which intersect every majority.
     """
     to_leader = route == "leader" and reads != "local"
     entry = leader if to_leader else entry_replica(delay_ns, roles.serving(replicas), client)
@@ -129,7 +133,7 @@ def read_ms(
         return (delay_ns[client][entry] + round_trip + delay_ns[entry][client]) / NS_PER_MS
     if reads != "log" and route == "direct" and (follower_reads or entry in roles.learners):
         route = "nearest"  # the entry replica responds
-    return leader_based_ms(delay_ns, replicas, client, leader, 1 if reads == "lease" else None, route, roles)
+    return leader_based_ms(delay_ns, replicas, client, leader, 1 if reads == "lease" else quorum, route, roles)
 
 
 def epaxos_fast_ms(

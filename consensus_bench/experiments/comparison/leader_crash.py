@@ -71,7 +71,7 @@ def largest_rtt_ms(setup: Setup) -> float:
 
 def crash_runs(setup: Setup) -> list[Run]:
     """Plan the trials. Each continues after the crash for long enough to cover two elections and any client timeout,
-    but for at most ``MAX_AFTER_S``."""
+    but for at most ``MAX_AFTER_S``. A witness adds an election, and so does the move to a second preferred leader."""
     scenario, rtt_ms = setup.scenario, largest_rtt_ms(setup)
     config = crash_settings(scenario, rtt_ms)
     if config is None:
@@ -81,14 +81,16 @@ def crash_runs(setup: Setup) -> list[Run]:
     for entry in setup.entries:
         options = entry.all_options(len(setup.sites))
         elections_s = 2 * (options.election_timeout_ms[1] + rtt_ms) / 1000
-        warmup_s = max(0.5, 2 * rtt_ms / 1000) + (elections_s if setup.first_leader is None else 0)
-        after_s = min(MAX_AFTER_S, elections_s + config["client_timeout_ms"] / 1000 + 1)
+        warmup_s = max(0.5, 2 * rtt_ms / 1000) + (elections_s if setup.settled_leader is None else 0)
+        outage_s = elections_s * (1.5 if setup.witnesses else 1)
+        moving_s = elections_s if len(setup.preferred_leaders) > 1 else 0
+        after_s = min(MAX_AFTER_S, outage_s + moving_s + config["client_timeout_ms"] / 1000 + 1)
         for seed in more_seeds(scenario.seeds, config["trials"]):
             at_s = warmup_s + BEFORE_S + fault_delay_ms(seed, fault_spread_ms(scenario, options)) / 1000
             base = run_settings(setup, entry, seed, workload, at_s + after_s, warmup_s)
             trials = {"crash": _crashing(replace(base, client_timeout_ms=config["client_timeout_ms"]), at_s, after_s)}
             if scenario.method > 1:
-                probed_s = min(MAX_AFTER_S, elections_s + 1)
+                probed_s = min(MAX_AFTER_S, outage_s + 1)
                 trials[_OTHER_SITES] = _probing(base, 0.0, at_s, probed_s)
                 trials[_CONTENDED] = _probing(base, 100.0, at_s, probed_s)
             for name, settings in trials.items():

@@ -174,7 +174,6 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
     for process in scenario.processes:
         find_process(process)
     initial = combined([named, *(entry.initial_roles(size) for entry in entries)])
-    initial = initial if scenario.leader == "best" else roles
     first_leader, choice = _first_leader(scenario, sites, geography, selected, shares, initial)
     faults = resolve_site_names(scenario.faults, selected)
     if scenario.separate_faults:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
+from itertools import pairwise
 from typing import TYPE_CHECKING, Final, Protocol
 
 import msgspec
@@ -169,6 +170,8 @@ def cost(world: ObservedRun, table: Table, sites: tuple[str, ...]) -> FaultImpac
     """Measure the impact of a finished trial's fault, or return None if it had no effect.
 
     A leadership transfer or membership change is always measured, because even a failed one can disrupt clients.
+    With witnesses or preferred leaders, the leadership moves on by itself: the latency afterwards is then that under
+    the last leader, and such a move is no false election.
     """
     fault, window = world.settings.faults[0], window_of(world.settings)
     earliest_ns = max(fault.time_ns("at"), window.start_ns + 1)
@@ -186,16 +189,28 @@ def cost(world: ObservedRun, table: Table, sites: tuple[str, ...]) -> FaultImpac
     by_site = {site: table[column(table, "site") == number] for number, site in enumerate(sites)}
     detected = [at for at, _ in world.suspicions if at >= fault_ns]
     elected = [(at, replica) for at, replica in world.elections if at >= fault_ns]
+    is_steered = any(world.settings.options.get(role) for role in ("witnesses", "preferred_leaders"))
+    settled_ns = max((at for at, _ in elected if at < window.end_ns), default=0) if is_steered else 0
+    elections = _without_transfers(world) if is_steered else world.elections
     return FaultImpact(
         fault_ns=fault_ns,
         detect_ms=(detected[0] - fault_ns) / NS_PER_MS if detected else None,
         elect_ms=_first_commit_ms(table, elected[0][0], fault_ns) if elected else None,
-        outages={site: outage(rows, window, fault_ns) for site, rows in {**by_site, ALL: table}.items()},
+        outages={site: outage(rows, window, fault_ns, settled_ns) for site, rows in {**by_site, ALL: table}.items()},
         timeline={site: _per_second(rows, world.settings.duration_s) for site, rows in by_site.items()},
         new_leader=elected[-1][1] if elected else None,
         false_alarms=sum(at in before_fault for at, _ in world.suspicions),
-        false_elections=sum(at in before_fault for at, _ in world.elections),
+        false_elections=sum(at in before_fault for at, _ in elections),
     )
+
+
+def _without_transfers(world: ObservedRun) -> list[tuple[int, int]]:
+    """Return the first election, and each later one that followed a suspicion."""
+    return world.elections[:1] + [
+        election
+        for (previous_ns, _), election in pairwise(world.elections)
+        if any(previous_ns <= at <= election[0] for at, _ in world.suspicions)
+    ]
 
 
 def _first_commit_ms(table: Table, elected_ns: int, fault_ns: int) -> float | None:

@@ -74,8 +74,11 @@ class Outage(msgspec.Struct, frozen=True):
     ongoing: bool = False
 
 
-def outage(table: Table, window: Window, fault_ns: int) -> Outage:
-    """Measure the impact on the operations in ``table`` of a fault at ``fault_ns``, which lies within ``window``."""
+def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0) -> Outage:
+    """Measure the impact on the operations in ``table`` of a fault at ``fault_ns``, which lies within ``window``.
+
+    Latency and throughput after the fault are not measured before ``settled_ns``.
+    """
     import numpy as np
 
     before = Window(window.start_ns, fault_ns)
@@ -83,7 +86,7 @@ def outage(table: Table, window: Window, fault_ns: int) -> Outage:
     second_half = Window((fault_ns + window.end_ns) // 2, window.end_ns)
     sites = column(table, "site")
     recoveries = [_recovery_ns(table[sites == site], window, fault_ns) for site in np.unique(sites)]
-    after = Window(max([second_half.start_ns, *recoveries]), window.end_ns)
+    after = Window(max([second_half.start_ns, settled_ns, *recoveries]), window.end_ns)
     too_short = after.end_ns - after.start_ns < MIN_STEADY_NS
     response_ns = column(table, "answered_ns")
     due = column(table, "due_ns")

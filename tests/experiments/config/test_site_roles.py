@@ -87,6 +87,7 @@ def test_a_throughput_probe_without_a_first_leader_starts_with_a_full_voter():
         ({"witnesses": "Tokyo", "leader": "Tokyo"}, "leader 'Tokyo' is a witness and cannot lead"),
         ({"learners": "Tokyo", "leader": "Tokyo"}, "leader 'Tokyo' is a learner and cannot lead"),
         ({"set": ["learners=3,4"], "leader": "Tokyo"}, "leader 'Tokyo' is a learner and cannot lead"),
+        ({"set": ["first_members=3"], "leader": "Frankfurt"}, "leader 'Frankfurt' is a learner and cannot lead"),
         ({"witnesses": "Tokyo", "preferred_leaders": "Ohio,Tokyo"}, "'Tokyo' is a witness and cannot lead"),
         ({"learners": "Tokyo", "preferred_leaders": "Tokyo"}, "'Tokyo' is a learner and cannot lead"),
         ({"witnesses": "Tokyo", "faults": ["hand-over:leader@2,to=Tokyo"]}, "is a witness and cannot lead"),
