@@ -18,6 +18,7 @@ from live_support import live_run, needs_etcd, no_leaks, user_protocol  # noqa: 
 from consensus_bench.contract import Cluster, Command, ConfigError, Options
 from consensus_bench.contract.steps import Deliver, Start
 from consensus_bench.experiments.metrics.latency import column
+from consensus_bench.experiments.metrics.staleness import summarise_staleness
 from consensus_bench.experiments.runs.measure import ANSWERED, LINEARIZABILITY, NO_ERROR
 from consensus_bench.live import timing
 from consensus_bench.live.driver import Driver
@@ -29,6 +30,7 @@ from consensus_bench.live.sandbox import Sandbox
 from consensus_bench.live.timing import Clock, DelayLine, Delays, Tasks, until
 from consensus_bench.live.wire import COORDINATOR, LOOPBACK
 from consensus_bench.simulation.operations import KIND_CODES, NEVER
+from consensus_bench.verification.local_reads import CONSISTENT_PREFIX
 
 MS = 1_000_000
 PROTOCOLS = ["multi-paxos", "raft", "epaxos", pytest.param("etcd", marks=needs_etcd)]
@@ -52,6 +54,15 @@ def test_writes_are_linearizable_and_take_a_round_trip(protocol, monkeypatch):
     assert (column(writes, "answered_ns") - column(writes, "sent_ns")).min() >= 20 * MS
     assert (column(table, "result") != NEVER).any()
     assert [member for _, member in result.numbers.elections[:1]] == ([] if protocol == "epaxos" else [1])
+
+
+@pytest.mark.slow
+def test_local_reads_are_checked_and_have_a_staleness():
+    result, table = live_run("raft", options={"raft": {"reads": "local"}}, workload={"reads": 0.7}).measure()
+    assert set(verdicts(result).values()) == {"holds"} and CONSISTENT_PREFIX in verdicts(result)
+    staleness = summarise_staleness(table)
+    assert staleness.count == (column(table, "kind") == KIND_CODES["get"]).sum()
+    assert staleness.max_ms > 0 and staleness.outdated_share > 0
 
 
 @pytest.mark.slow

@@ -813,7 +813,21 @@ class AcceptsBelowItsPromise(Mutant):
         super().on_accept(ctx, source, message)
 
 
+class ServesSwapsLocally(Mutant):
+    """Takes a swap for a local read because it returns a value, and so loses its write."""
+
+    __slots__ = ()
+    settings: ClassVar[dict[str, Any]] = {"reads": "local"}
+
+    def on_request(self, ctx: Context, command: Command) -> None:
+        if command.kind == "put":
+            super().on_request(ctx, command)
+        else:
+            ctx.read_local(command)
+
+
 MUTANTS: tuple[type[Mutant], ...] = (
+    ServesSwapsLocally,
     AcceptsBelowItsPromise, SingleBallot, RecoveryIgnoresAcceptedValues, JoinsBallotBelowItsPromise,
     IgnoresPossibleFastCommit, FastPathWithDifferingVotes, TieBrokenByArrival, ExecutesInCommitOrder,
     RespondsBeforeExecution, AcceptsWithoutPromising, PromiseNotRecorded, RefusalNotDurable, PreAcceptVoteNotDurable,

@@ -956,7 +956,20 @@ class SendsReadIndexBeforeRecovery(Leases):
         return True
 
 
+class ReadsLocallyWithoutLeader(_IndexReader):
+    """Falls back to a local read while it knows no leader, although linearizable reads were selected."""
+
+    __slots__ = ()
+
+    def on_request(self, ctx: Context, command: Command) -> None:
+        if command.kind == "get" and self.leader is None:
+            ctx.read_local(command)
+        else:
+            super().on_request(ctx, command)
+
+
 MUTANTS = (
+    ReadsLocallyWithoutLeader,
     KeepsFirstAcceptedValue, PromiseOmitsLastSlot, IgnoresPromises, ProposesLowestBallotValue, SkipsUndecidedSlots,
     ShiftsValuesIntoGaps, SkipsPhase1, ServesDuringRecovery, CountsOldVotes, CountsOldPromises, ReusesBallots,
     BallotOmitsReplicaId, ForgetsPromises, ForgetsAcceptances, AcceptsBelowItsPromise, PromiseOmitsUnchosenValues,

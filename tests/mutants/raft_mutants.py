@@ -1005,7 +1005,22 @@ class CommitsReadIndexUnchecked(Reads):
         return index <= raft.log.last_index
 
 
+class ReadsUncommittedLocally(Mutant):
+    """Applies its whole log before a local read, which may then return an uncommitted value."""
+
+    __slots__ = ()
+    settings: ClassVar[dict[str, Any]] = {**Mutant.settings, "reads": "local"}
+
+    def on_request(self, ctx: Context, command: Command) -> None:
+        if command.kind == "get":
+            for entry in self.log.entries:
+                if entry.command.kind != "noop" and self.sessions.add(entry.command):
+                    ctx.execute(entry.command)
+        super().on_request(ctx, command)
+
+
 MUTANTS: tuple[type[Mutant], ...] = (
+    ReadsUncommittedLocally,
     ComparesLastTermsOnly, KeepsTruncatedEntriesOnDisk, VotesForAnyLog, ComparesLengthsOnly, VotesTwice,
     VotedForNotDurable, TermNotDurable, RequestsVotesBeforeFsync, VotesBeforeFsync, CountsOldVotes,
     CountsOldAcknowledgements, AdvancesMatchIndexOnRejection, AcceptsStaleAppendEntries, CountsOlderTerms,

@@ -47,6 +47,10 @@ _OPERATIONS: Final = KINDS | {"set": "put", "delete": "delete", "del": "delete"}
 _CODES: Final = {"0": "get", "1": "put", "2": "append"}  # kvInput in Porcupine's tests
 _STATUS: Final = {"ok": "ok", "fail": "fail", "info": "info", "unknown": "info", "timeout": "info"}
 _NEVER: Final = (None, -1, 2**63 - 1)  # return times of an operation without a response
+_LOCAL_READS: Final = (
+    "local reads (records with a staleness_ns) are held to linearizability, which reads=local does not promise: "
+    "remove them to check the other operations"
+)
 _OBJECT: Final = re.compile(r'^[ \t]*(?:#|//).*|(?P<object>\{)(?=\s*")', re.MULTILINE)
 _PREAMBLE: Final = 100_000  # the first record must start within this many characters
 
@@ -99,6 +103,8 @@ def parse_records(source: Source, records: Iterable[Record], indeterminate: re.P
     for at, record in records:
         fields = _flatten(source, at, from_json(record, at))
         source.ignored_fields.update(fields.keys() - _FIELDS.keys())
+        if fields.get("staleness_ns") is not None:
+            source.assume(_LOCAL_READS, at)
         name = _operation_name(source, at, fields)
         key_value |= name in KEY_VALUE_NAMES
         status = _status(source, at, name, fields, indeterminate)

@@ -54,6 +54,7 @@ def untagged(value: Any) -> Any:
         ("raft", {**DAMAGE, "orders": ("members:0,1", "hand-over:1")}, {"snapshot_every": 1}),
         ("raft", {**READS, "damages": 1, "own_messages": "network"}, {"snapshot_every": 2, "reads": "index"}),
         ("epaxos", {**READS, "damages": 1}, {"snapshot_every": 1, "reads": "quorum"}),
+        ("raft", {**READS, "damages": 1, "orders": ("members:0,1",)}, {"snapshot_every": 1, "reads": "local"}),
         ("epaxos", {**DAMAGE, "own_messages": "network"}, {"snapshot_every": 2, "rules": "sosp13"}),
     ],
 )
