@@ -36,6 +36,7 @@ def command(name: str | None, as_list: bool, run_all: bool, out: Path | None) ->
     """  # fmt: skip
     from consensus_bench.api.broken_variants import break_
     from consensus_bench.checking.attacks.registry import ATTACKS
+    from consensus_bench.report.common.formatting import display_name
 
     if sum((as_list, run_all, name is not None)) != 1:
         raise ConfigError("break: specify exactly one of NAME, --all and --list")
@@ -44,7 +45,8 @@ def command(name: str | None, as_list: bool, run_all: bool, out: Path | None) ->
             raise ConfigError("--out and --list cannot be combined")
         width = max(map(len, ATTACKS))
         for attack in ATTACKS.values():
-            click.echo(f"{attack.name:<{width}}  {attack.protocol:<11}  {attack.expected:<15}  {attack.assumption}")
+            protocol = display_name(attack.protocol)
+            click.echo(f"{attack.name:<{width}}  {protocol:<11}  {attack.expected:<15}  {attack.assumption}")
         return
     result = break_(name, out=out, done=_print_verdict if run_all else _print_details)
     if run_all:
@@ -66,9 +68,10 @@ def _print_verdict(outcome: AttackResult) -> None:
 def _print_details(outcome: AttackResult) -> None:
     from consensus_bench.checking.report.attacks import step_descriptions, verdict_text, what_is_violated
     from consensus_bench.checking.report.labels import readable
+    from consensus_bench.report.common.formatting import display_name
 
     attack, found, control = outcome.attack, outcome.found, outcome.control
-    click.echo(f"{attack.name} ({attack.protocol})")
+    click.echo(f"{attack.name} ({display_name(attack.protocol)})")
     click.echo(f"assumption: {attack.assumption}\nguarantee:  {attack.guarantee}\nchange:     {attack.change}")
     if found.trace is not None:
         for number, line in enumerate(step_descriptions(found.trace), 1):

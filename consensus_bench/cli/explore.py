@@ -91,12 +91,14 @@ def replay_trace(
     """
     from consensus_bench.api.traces import replay
     from consensus_bench.checking.report.model_check import step_lines
+    from consensus_bench.report.common.formatting import display_name
 
     result = replay(path, world="simulator" if simulator else "explorer", draw=draw)
     if not quiet:
         trace = result.trace
         match = f"not as recorded: {result.divergence}" if result.divergence else "all as recorded"
-        click.echo("\n".join([f"{path}: {len(trace.steps)} steps of {trace.protocol}, {match}", *step_lines(trace)]))
+        heading = f"{path}: {len(trace.steps)} steps of {display_name(trace.protocol)}, {match}"
+        click.echo("\n".join([heading, *step_lines(trace)]))
     if result.differences:
         raise PropertyViolated("simulator equivalence", f"{path}: {'; '.join(result.differences)}")
     if simulator:

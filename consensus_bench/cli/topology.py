@@ -249,8 +249,10 @@ def _latencies(replicas: Sequence[str], summary: Summary) -> Iterator[Renderable
 
 
 def _row_label(entry: Latency, best: str | None) -> str:
-    if entry.leader is None:
-        return entry.protocol.replace("floor of", "lower bound,")  # the stored name is part of the JSON output
+    from consensus_bench.report.common.formatting import display_name
+
+    if entry.leader is None:  # the stored name is part of the JSON output
+        return ", ".join(map(display_name, entry.protocol.replace("floor of", "lower bound,").split(", ")))
     return f"leader at {entry.leader}{' (best)' if entry.leader == best else ''}"
 
 

@@ -58,8 +58,7 @@ class Annotations:
         self._figure, self._ids = figure, count()
         self._names: list[str] = []
         self._by_colour: dict[str, str] = {}
-        # Maps and diagrams have no labelled axis.
-        charts = [a for a in figure.axes if a.axison and a.get_label() != "<colorbar>" and any(_axis_labels(a))]
+        charts = [*filter(_is_chart, figure.axes)]
         legends = [*figure.legends, *filter(None, (axes.get_legend() for axes in charts))]
         self._labels = {artist: label for axes in charts for artist, label in _labelled(axes)}
         for artist, label in self._labels.items():
@@ -121,10 +120,12 @@ class Annotations:
                 continue  # a reference line, or a part of a diagram
             if name and kind == "range" and not self._labels[artist] and toggles:
                 name += ", range"
-            kinds.add(kind)
-            colour = cell_colour or _colour(artist)
             # In a map of categories, the legend says what a cell's colour means.
             category = one_line(self._by_colour.get(cell_colour, "")) if cell_colour else ""
+            if not (category or readings[0].value):
+                continue
+            kinds.add(kind)
+            colour = cell_colour or _colour(artist)
             positions = self._in_svg(axes.transData.transform([reading.at for reading in readings]))
             series.setdefault((name, colour), _Series(toggles, name, colour)).points += [
                 (x, y, each.heading, category or each.value) for (x, y), each in zip(positions, readings, strict=True)
@@ -144,6 +145,12 @@ class Annotations:
     def _in_svg(self, pixels: Any) -> Any:
         figure = self._figure
         return ((pixels * (1, -1) + (0, figure.bbox.height)) * 72 / figure.dpi).round(1).tolist()
+
+
+def _is_chart(axes: Any) -> bool:
+    """Whether the coordinates are values, unlike those of a map, a diagram or a colour bar."""
+    is_map = axes.get_aspect() != "auto" and not (axes.images or axes.get_ylabel())
+    return axes.axison and axes.get_label() != "<colorbar>" and any(_axis_labels(axes)) and not is_map
 
 
 def _axis_labels(axes: Any) -> list[str]:

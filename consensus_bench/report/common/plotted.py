@@ -16,6 +16,8 @@ from matplotlib.lines import Line2D
 from matplotlib.patches import StepPatch
 from matplotlib.ticker import FixedLocator, FuncFormatter, PercentFormatter
 
+_MAX_CELLS: Final = 2_500
+"""A larger heat map has no values: its cells are too small to point at, and would bloat the page."""
 _MANY_POINTS: Final = 100
 _RESOLUTION_INCHES: Final = 0.03
 """Among many points, a pointer cannot tell apart those that are closer than this."""
@@ -57,13 +59,13 @@ def one_line(text: str) -> str:
 class _Scale:
     """Words the coordinates of one axis: as the name of a category, as a percentage or as a number."""
 
-    def __init__(self, axis: Any) -> None:
+    def __init__(self, axis: Any, has_cells: bool) -> None:
         formatter, locator = axis.get_major_formatter(), axis.get_major_locator()
         self.categories: dict[float, str] = {}
         if isinstance(locator, FixedLocator | StrCategoryLocator):
             ticks = locator()
             labels = formatter.format_ticks(ticks)
-            if np.allclose(np.diff(ticks), 1) and labels != [f"{tick:g}" for tick in ticks]:
+            if (has_cells or np.allclose(np.diff(ticks), 1)) and labels != [f"{tick:g}" for tick in ticks]:
                 self.categories = dict(zip(ticks, map(one_line, labels), strict=True))
         unit = formatter(1.0, None) if isinstance(formatter, FuncFormatter | PercentFormatter) else ""
         percent = re.fullmatch(r"([\d.]+) ?%", str(unit))
@@ -71,7 +73,8 @@ class _Scale:
 
     def text(self, value: float) -> str:
         if self.categories:
-            return self.categories[min(self.categories, key=lambda tick: abs(tick - value))]
+            tick = min(self.categories, key=lambda tick: abs(tick - value))
+            return "near " * bool(abs(tick - value) > 0.5) + self.categories[tick]
         return f"{_number(self._percent * value)} %" if self._percent else _number(value)
 
     def between(self, start: float, end: float) -> str:
@@ -83,9 +86,9 @@ class Plotted:
 
     def __init__(self, axes: Any) -> None:
         self._axes = axes
-        self._scales = _Scale(axes.xaxis), _Scale(axes.yaxis)
         self._bars = [each for each in axes.containers if isinstance(each, BarContainer)]
         self.cells = [each for each in axes.get_children() if isinstance(each, AxesImage | QuadMesh)]
+        self._scales = [_Scale(axis, bool(self.cells)) for axis in (axes.xaxis, axes.yaxis)]
         has_rows = self._scales[1].categories or any(bars.orientation == "horizontal" for bars in self._bars)
         self.along = 0 if has_rows and not self.cells else 1
         self.has_categories = bool(self._scales[1 - self.along].categories)
@@ -173,6 +176,8 @@ class Plotted:
 
     def _cells(self, artist: Any) -> Iterator[Reading]:
         values = np.ma.masked_invalid(artist.get_array())
+        if values.shape[0] * values.shape[1] > _MAX_CELLS:
+            return
         if isinstance(artist, QuadMesh):
             corners = np.asarray(artist.get_coordinates())
         else:

@@ -98,6 +98,17 @@ def test_heat_maps_show_numbers_or_the_legend_entry_of_their_colour():
     assert values(axes)[""] == [("10; 5", "Raft"), ("20; 5", "EPaxos"), ("10; 6", "EPaxos"), ("20; 6", "EPaxos")]
 
 
+def test_an_unlabelled_cell_is_not_named_by_its_index():
+    axes = new_axes()
+    axes.imshow([[(1.0, 0, 0), (1, 0, 0), (1, 1, 1), (1, 0, 0)]])
+    axes.set_xticks([0, 3], ["10", "80"])
+    axes.legend(handles=[Patch(color="red", label="Raft")])
+    assert values(axes) == {"": [("10; 0", "Raft"), ("near 10; 0", "Raft"), ("80; 0", "Raft")]}
+    axes = new_axes()
+    axes.imshow(np.ones((100, 100)))
+    assert values(axes) == {}
+
+
 def test_a_long_line_keeps_its_extremes_and_its_unit():
     axes, shares = new_axes(), np.random.default_rng(1).uniform(0.2, 0.4, 9_000).round(3)
     shares[[1234, 4321]] = 0.9, 0.001
@@ -115,6 +126,12 @@ def test_a_diagram_gets_no_values_and_its_page_no_script():
     svg = Annotations(axes.figure).added_to("<svg></svg>")
     assert svg == "<svg></svg>"
     assert "<script" not in page_html("t", [Section("k", "s", figures=[("f", "")])], {"f": svg})
+
+
+def test_a_map_gets_no_values():
+    axes = new_axes(xlabel="location unknown: office", ylabel="", aspect="equal")
+    axes.scatter([-6.3], [53.3], label="replica")
+    assert values(axes) == {}
 
 
 def test_panels_share_a_legend_and_values_sit_on_their_markers(tmp_path):
