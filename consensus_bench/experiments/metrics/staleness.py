@@ -1,6 +1,6 @@
 """The staleness of local reads, which verification/local_reads.py defines.
 
-The operations of a run with local reads have the columns ``LOCAL_READ_COLUMNS`` after ``COLUMNS``. They are ``NEVER``
+The operations of a run with local reads have the columns ``_LOCAL_READ_COLUMNS`` after ``COLUMNS``. They are ``NEVER``
 for every other operation.
 """
 
@@ -19,7 +19,7 @@ from consensus_bench.verification.local_reads import Staleness
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
 
-LOCAL_READ_COLUMNS: Final = ("staleness_ns", "outdated")
+_LOCAL_READ_COLUMNS: Final = ("staleness_ns", "outdated")
 
 
 class StalenessSummary(msgspec.Struct, frozen=True):
@@ -36,21 +36,21 @@ class StalenessSummary(msgspec.Struct, frozen=True):
 
 
 def with_staleness(table: Table, served: Mapping[tuple[int, int, int], Staleness]) -> Table:
-    """Append ``LOCAL_READ_COLUMNS``. A read that several replicas served counts as the one whose response arrived."""
+    """Append ``_LOCAL_READ_COLUMNS``. A read that several replicas served counts as the one whose response arrived."""
     import numpy as np
 
     responses = zip(*(column(table, name).tolist() for name in ("client", "sequence", "executed_ns")), strict=True)
     found = np.array([served.get(response, (NEVER, NEVER)) for response in responses], dtype=np.int64)
-    return np.hstack([table, found.reshape(-1, len(LOCAL_READ_COLUMNS))])
+    return np.hstack([table, found.reshape(-1, len(_LOCAL_READ_COLUMNS))])
 
 
 def local_read_column(table: Table, name: str) -> Table:
-    """Return one of ``LOCAL_READ_COLUMNS``, also for the operations of a run without local reads."""
+    """Return one of ``_LOCAL_READ_COLUMNS``, also for the operations of a run without local reads."""
     import numpy as np
 
     if table.shape[1] == len(COLUMNS):
         return np.full(len(table), NEVER, np.int64)
-    values: Table = table[:, len(COLUMNS) + LOCAL_READ_COLUMNS.index(name)]
+    values: Table = table[:, len(COLUMNS) + _LOCAL_READ_COLUMNS.index(name)]
     return values
 
 
