@@ -559,7 +559,9 @@ class MultiPaxos(MultiPaxosCore):
         """Assert the local invariants."""
         super().check()
         assert not self.repair.lost_state or self.role == FOLLOWER, f"a {self.role} that has lost its state"
-        assert self._may_campaign() or self.role == FOLLOWER, f"a witness or learner is a {self.role}"
+        assert self.role == FOLLOWER or not (self.roles.is_witness or self.roles.is_learner), (
+            f"a witness or learner is a {self.role}"
+        )
         to = self.transfer.transferee
         assert to is None or to in self.roles.successors, f"leadership is transferred to {to}, which must not lead"
 

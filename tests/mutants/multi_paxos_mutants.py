@@ -30,6 +30,7 @@ from consensus_bench.protocols.multi_paxos.snapshots import Install, Snapshots
 from consensus_bench.protocols.multi_paxos.transfer import Resigned, Transfer
 from consensus_bench.protocols.sessions import SessionsImage
 from consensus_bench.protocols.slots import CHOSEN, FIRST_SLOT
+from consensus_bench.protocols.succession import Ready, Succession
 
 SCRIPTED: Final = "tests/protocols/test_multi_paxos.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 SNAPSHOTS: Final = (
@@ -44,6 +45,7 @@ LEARNING: Final = (
 REPAIRS: Final = "tests/protocols/test_multi_paxos_repair.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 GRAY: Final = "tests/protocols/test_multi_paxos_check_quorum.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 READ_INDEX: Final = "tests/protocols/test_follower_reads.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+ROLES: Final = "tests/protocols/test_roles.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 FREQUENT_ELECTIONS: Final[dict[str, Any]] = {"pre_vote": False, "check_quorum": False}
 """PreVote and CheckQuorum are disabled, because they make elections rare."""
 
@@ -968,6 +970,49 @@ class ReadsLocallyWithoutLeader(_IndexReader):
             super().on_request(ctx, command)
 
 
+class LearnerAccepts(Mutant):
+    """Sends Accept to learners too, and counts their votes."""
+
+    __slots__ = ()
+    settings: ClassVar[dict[str, Any]] = {**FREQUENT_ELECTIONS, "learners": (3,)}
+    replicas = 4
+
+    def _send_accept(self, ctx: Context, accept: Accept) -> None:
+        ctx.broadcast_unsynced(self.others, accept)
+
+
+class WitnessReportsNoValues(Mutant):
+    """As a witness, promises without reporting the values that it has accepted."""
+
+    __slots__ = ()
+    settings: ClassVar[dict[str, Any]] = {**FREQUENT_ELECTIONS, "witnesses": (2,)}
+
+    def _report(self, first: int) -> tuple[tuple[int, Ballot, Command], ...]:
+        return () if self.roles.is_witness else super()._report(first)
+
+
+class PreferredLeaderIgnoresPromises(Mutant):
+    """As a preferred leader, assumes that it is up to date and ignores the values reported in phase 1."""
+
+    __slots__ = ()
+    settings: ClassVar[dict[str, Any]] = {**FREQUENT_ELECTIONS, "preferred_leaders": (1,)}
+
+    def _highest_accepted(self) -> dict[int, tuple[Ballot, Command]]:
+        if self.me in self.options.preferred_leaders:
+            return self._highest([self._report(self.slot_out)])
+        return super()._highest_accepted()
+
+
+@with_part(Mutant, guards="liveness", settings={"preferred_leaders": (2,)}, killed_by=ROLES)
+class IgnoresPreferredLeader(Succession):
+    """Never transfers leadership to a preferred leader."""
+
+    __slots__ = ()
+
+    def is_due(self, ctx: Context, source: int, message: Ready) -> bool:
+        return self.roles.is_witness
+
+
 MUTANTS = (
     ReadsLocallyWithoutLeader,
     KeepsFirstAcceptedValue, PromiseOmitsLastSlot, IgnoresPromises, ProposesLowestBallotValue, SkipsUndecidedSlots,
@@ -988,6 +1033,7 @@ MUTANTS = (
     CheckQuorumCountsStaleResponses, LeadsWithStalledDisk, OmitsPredecessorResponses, GrantsPreVoteDespiteLeader,
     CountsAVoteTwice, RepairedValuesNotDurable, SendsChosenAfterDiskLoss, IgnoresBallotInSnapshot,
     ConfirmsDeposedLeader, SendsReadIndexBeforeRecovery, NeedsOneConfirmationLess, CountsOldConfirmations,
+    LearnerAccepts, WitnessReportsNoValues, PreferredLeaderIgnoresPromises, IgnoresPreferredLeader,
 )  # fmt: skip
 
 # Traces and results of earlier releases refer to some mutants by a former name.

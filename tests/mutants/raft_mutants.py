@@ -38,6 +38,7 @@ from consensus_bench.protocols.raft.repair import AskTerm, Repair, TermReply
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot, Snapshots
 from consensus_bench.protocols.raft.transfer import TimeoutNow, Transfer
 from consensus_bench.protocols.sessions import SessionsImage
+from consensus_bench.protocols.succession import Ready, Succession
 
 TEST: Final = "test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 SCRIPTED: Final = f"tests/protocols/test_raft.py::{TEST}"
@@ -46,6 +47,7 @@ READS: Final = f"tests/protocols/test_raft_reads.py::{TEST}"
 FOLLOWER_READS: Final = f"tests/protocols/test_follower_reads.py::{TEST}"
 SNAPSHOTS: Final = f"tests/protocols/test_raft_snapshots.py::{TEST}"
 TRANSFER: Final = f"tests/protocols/test_raft_transfer.py::{TEST}"
+ROLES: Final = f"tests/protocols/test_roles.py::{TEST}"
 REPAIR: Final = f"tests/protocols/test_raft_repair.py::{TEST}"
 
 
@@ -1019,6 +1021,59 @@ class ReadsUncommittedLocally(Mutant):
         super().on_request(ctx, command)
 
 
+class CommitsWithLearners(Mutant):
+    """Counts a learner's copy of an entry toward the commit quorum."""
+
+    __slots__ = ()
+    settings: ClassVar[dict[str, Any]] = {**Mutant.settings, "learners": (3,)}
+    replicas = 4
+
+    def _quorum_index(self, reached: Sequence[int]) -> int:
+        return sorted(reached)[-self.majority]
+
+
+class WitnessVotesForAnyLog(Mutant):
+    """As a witness, breaks ties without comparing the candidate's log with its own (section 5.4.1)."""
+
+    __slots__ = ()
+    settings: ClassVar[dict[str, Any]] = {**Mutant.settings, "witnesses": (2,)}
+
+    def _is_up_to_date(self, request: RequestVote | PreVote) -> bool:
+        return self.roles.is_witness or super()._is_up_to_date(request)
+
+
+@with_part(Mutant, guards="liveness", settings={"witnesses": (2,)}, killed_by=ROLES)
+class WitnessKeepsLeadership(Succession):
+    """As a witness, does not transfer leadership after it has been elected."""
+
+    __slots__ = ()
+
+    def is_due(self, ctx: Context, source: int, message: Ready) -> bool:
+        return not self.roles.is_witness and super().is_due(ctx, source, message)
+
+
+class VotesForAnyPreferredLeader(Mutant):
+    """Votes for a preferred leader whose log is less up-to-date (section 5.4.1)."""
+
+    __slots__ = ()
+    settings: ClassVar[dict[str, Any]] = {**Mutant.settings, "preferred_leaders": (1,)}
+
+    def on_request_vote(self, ctx: Context, source: int, message: RequestVote) -> None:
+        if source in self.options.preferred_leaders:
+            message = msgspec.structs.replace(message, last_log_term=message.term)
+        super().on_request_vote(ctx, source, message)
+
+
+@with_part(Mutant, guards="liveness", settings={"preferred_leaders": (2,)}, killed_by=ROLES)
+class IgnoresPreferredLeader(Succession):
+    """Never transfers leadership to a preferred leader."""
+
+    __slots__ = ()
+
+    def is_due(self, ctx: Context, source: int, message: Ready) -> bool:
+        return self.roles.is_witness
+
+
 MUTANTS: tuple[type[Mutant], ...] = (
     ReadsUncommittedLocally,
     ComparesLastTermsOnly, KeepsTruncatedEntriesOnDisk, VotesForAnyLog, ComparesLengthsOnly, VotesTwice,
@@ -1042,6 +1097,8 @@ MUTANTS: tuple[type[Mutant], ...] = (
     ForgetsConfigurationAtRestart, IgnoresConfigurationAfterSnapshot, CountsLearnerConfirmations,
     AcceptsEarlierReadIndex, AcceptsReadIndexFromBeforeRestart, SendsReadIndexUnconfirmed, ReadsBeforeReadIndex,
     CommitsReadIndexUnchecked,
+    CommitsWithLearners, WitnessVotesForAnyLog, WitnessKeepsLeadership, VotesForAnyPreferredLeader,
+    IgnoresPreferredLeader,
 )  # fmt: skip
 """All Raft mutants."""
 
