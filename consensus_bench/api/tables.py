@@ -11,6 +11,8 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
     from pandas import DataFrame
 
+    from consensus_bench.report.load import Run
+
 
 def _from_reader(annotation: str, description: str) -> cached_property[Any]:
     """Return a property with the value of the attribute of the same name in the result's ``run``."""
@@ -53,6 +55,9 @@ class ComparisonTables(ThroughputTables):
     )
     operations = _table("A row per client operation, with times in ns.")
     breakdown = _table("The p50 and p99 of latency by site and protocol, split by cause.")
+    by_kind: cached_property[dict[str, Run]] = _from_reader(
+        "dict[str, Run]", 'These tables for the "read" and the "write" operations alone, if the workload has both.'
+    )
     timeline = _table("Completed operations by protocol, seed, site and simulated second.")
     conflict = _table("Latency and fast-path share by conflict rate.")
     conflict_published = _table("The same with EPaxos' published execution order.")

@@ -16,6 +16,7 @@ from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, DOWNTIMES
 from consensus_bench.experiments.metrics.by_kind import split_kind, variants
 from consensus_bench.experiments.metrics.definition import RATE
 from consensus_bench.experiments.metrics.intervals import CONFIDENCE, Interval, ratio
+from consensus_bench.experiments.metrics.staleness import STALENESS_METRICS
 from consensus_bench.experiments.runs.limits import metrics_of
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.study.store import MEASUREMENTS as STUDY_MEASUREMENTS
@@ -28,7 +29,13 @@ from consensus_bench.report.readers import kind_of
 _METRICS: Final = {"throughput_ops": RATE} | metrics_of((BY_PROTOCOL, STUDY_MEASUREMENTS))
 LESS_IS_WORSE: Final = tuple(name for name, metric in _METRICS.items() if metric.better == "higher")
 _LATENCIES: Final = ("mean_ms", "p50_ms", "p99_ms")
-COMPARISON_METRICS: Final[tuple[str, ...]] = (*_LATENCIES, "throughput_ops", "in_time_share", *variants(_LATENCIES))
+COMPARISON_METRICS: Final[tuple[str, ...]] = (
+    *_LATENCIES,
+    "throughput_ops",
+    "in_time_share",
+    *variants(_LATENCIES),
+    *STALENESS_METRICS,
+)
 """Columns of ``summary.csv``."""
 FAILOVER_METRICS: Final[tuple[str, ...]] = OF_FAILOVER
 """Columns of ``failover.csv``. Each trial contributes its worst site."""

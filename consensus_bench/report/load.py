@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.breakdown import Breakdown, breakdown
+from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed
 from consensus_bench.experiments.metrics.latency import (
     NS_PER_S,
     Window,
@@ -55,6 +56,9 @@ class Run:
 
     ``manifest`` holds the settings. Latencies are in ms in the CSV tables; times in ``operations`` are in ns.
     """
+
+    operation_kind = ""
+    """Is "read" or "write" in a run of ``by_kind``."""
 
     def __init__(self, folder: Path, manifest: dict[str, Any]) -> None:
         self.folder = folder
@@ -187,6 +191,15 @@ class Run:
     crash_timeline = csv_table("crash_timeline.csv", ())
     """Throughput over time around the leader crash."""
 
+    @cached_property
+    def by_kind(self) -> dict[str, Run]:
+        """The run as its "read" and its "write" operations saw it. Empty unless the workload has both.
+
+        ``by_kind["write"].summary["p99_ms"]`` is ``summary["write_p99_ms"]``, and likewise for the other latencies.
+        """
+        is_mixed = not self.operation_kind and 0 < self.manifest.get("workload", {}).get("reads", 0) < 1
+        return {kind: _OneKind(self, kind) for kind in OPERATION_KINDS if is_mixed}
+
     def by_protocol(self, table: Frame) -> Frame:
         """Index a table that has one row per protocol by that protocol, in command-line order."""
         return table.set_index("protocol").reindex(self.protocols)
@@ -276,6 +289,46 @@ class Run:
         if metric == "commit":
             latency = latency - (o["executed_ns"] - o["committed_ns"])
         return latency.astype("float64") / 1e6
+
+
+def _latencies_of_kind(table: str) -> Any:
+    """Return a cached property in which the columns of one kind replace those of all operations in ``table``.
+
+    The table is empty if it lacks them, as the sweeps of an earlier release do.
+    """
+
+    def narrowed(run: _OneKind) -> Frame:
+        frame, prefix = getattr(run.whole, table), prefixed(run.operation_kind, "")
+        own = {name.removeprefix(prefix): frame[name] for name in frame if name.startswith(prefix)}
+        return frame.assign(**own) if any(values.count() for values in own.values()) else frame.iloc[:0]
+
+    return cached_property(narrowed)
+
+
+class _OneKind(Run):
+    """A run whose latencies are those of its reads or its writes. Throughput and availability remain those of all."""
+
+    def __init__(self, whole: Run, kind: str) -> None:
+        super().__init__(whole.folder, whole.manifest)
+        self.whole, self.operation_kind = whole, kind
+
+    summary = _latencies_of_kind("summary")
+    load = _latencies_of_kind("load")
+    conflict = _latencies_of_kind("conflict")
+    conflict_published = _latencies_of_kind("conflict_published")
+    scorecard = _latencies_of_kind("scorecard")
+
+    @cached_property
+    def scorecard_samples(self) -> Frame:
+        rows, prefix = self.whole.scorecard_samples, prefixed(self.operation_kind, "")
+        if not len(rows):
+            return rows
+        return rows.assign(metric=rows["metric"].str.removeprefix(prefix))[rows["metric"].str.startswith(prefix)]
+
+    @cached_property
+    def operations(self) -> Frame:
+        rows = self.whole.operations
+        return rows[rows["kind"].eq("get") == (self.operation_kind == "read")] if len(rows) else rows
 
 
 def load(folder: str | Path) -> Run:

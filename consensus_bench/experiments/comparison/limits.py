@@ -9,11 +9,13 @@ from typing import Final
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.experiments.config.resolve import Setup
+from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.failover import tables as failover
 from consensus_bench.experiments.metrics.availability import SITE_METRICS
 from consensus_bench.experiments.metrics.by_kind import check_kind, latency_metrics
 from consensus_bench.experiments.metrics.definition import RATE, TIME
 from consensus_bench.experiments.metrics.latency import Latencies
+from consensus_bench.experiments.metrics.staleness import STALENESS_METRICS, check_staleness
 from consensus_bench.experiments.runs.limits import Limit, Measurements
 from consensus_bench.experiments.runs.limits import parse_limits as parse_limits
 from consensus_bench.experiments.runs.tables import ALL, read_csv
@@ -41,7 +43,8 @@ def _scorecard_rows(folder: Path) -> list[dict[str, str]]:
 
 BY_SITE: Final = Measurements(
     latency_metrics([name for name in Latencies.__struct_fields__ if name.endswith("_ms")])
-    | {name: each.metric for name, each in SITE_METRICS.items() if each.metric},
+    | {name: each.metric for name, each in SITE_METRICS.items() if each.metric}
+    | STALENESS_METRICS,
     _site_rows,
 )
 BY_PROTOCOL: Final = Measurements(
@@ -59,6 +62,7 @@ def check_measured(limits: Iterable[Limit], setup: Setup) -> None:
     searched = {(MAXIMA[each.variant != "unbatched"], each.entry.label) for each in scorecard_searches(setup)}
     for protocol, measure, _ in limits:
         check_kind("--limit", measure, [setup.workload])
+        check_staleness(measure, (run.settings for run in plan(setup) if protocol in ("", run.protocol)))
         if measure in (*MAXIMA, *DOWNTIMES) and setup.scenario.load_rates != "auto":
             raise ConfigError(f"--limit {measure}: not measured with --no-sweeps or --load-rates")
         if measure in RECOVERIES and setup.scenario.method == 1:

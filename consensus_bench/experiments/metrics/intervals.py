@@ -62,10 +62,10 @@ def median_interval(values: Sequence[float]) -> Interval:
     Its coverage is at least 95 % for any distribution, so it is used for downtime. An interval for the mean would be
     too narrow there, because a small sample often lacks the rare trial that needs a second election.
     """
-    from scipy.stats import binom
+    from scipy.special import bdtr  # much quicker to import than scipy.stats
 
     ordered = sorted(values)
-    rank = int(binom.ppf((1 - CONFIDENCE) / 2, len(ordered), 0.5))
+    rank = int((bdtr(range(len(ordered)), len(ordered), 0.5) < (1 - CONFIDENCE) / 2).sum())
     low, high = (ordered[rank - 1], ordered[-rank]) if rank else (-math.inf, math.inf)
     return Interval(median(ordered), low, high)
 

@@ -19,7 +19,14 @@ import msgspec
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run
 from consensus_bench.experiments.metrics.availability import SITE_METRICS, Values, over_runs, site_metrics
-from consensus_bench.experiments.metrics.by_kind import kinds_in, prefixed, samples_by_kind, summarise_by_kind, variants
+from consensus_bench.experiments.metrics.by_kind import (
+    OPERATION_KINDS,
+    kinds_in,
+    prefixed,
+    samples_by_kind,
+    summarise_by_kind,
+    variants,
+)
 from consensus_bench.experiments.metrics.latency import (
     METRICS,
     NS_PER_MS,
@@ -29,8 +36,10 @@ from consensus_bench.experiments.metrics.latency import (
     Metric,
     Window,
     column,
+    measured,
     throughput,
 )
+from consensus_bench.experiments.metrics.staleness import STALENESS_COLUMNS, staleness_cells, staleness_samples
 from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.runs.bounds import bounds
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
@@ -45,16 +54,18 @@ if TYPE_CHECKING:
 ALL: Final = "ALL"
 FAILURES: Final = "failures"
 _LATENCIES: Final = Latencies.__struct_fields__
+_OF_SWEEPS: Final = ("count", "mean_ms", "p50_ms", "p99_ms")
 SUMMARY: Final = (
     "protocol", "seed", "site", "metric", "count", "throughput_ops", *_LATENCIES[1:], *SITE_METRICS,
-    *variants(_LATENCIES),
+    *variants(_LATENCIES), *STALENESS_COLUMNS,
 )  # fmt: skip
 LOAD: Final = (
     "protocol", "seed", "offered_ops", "count", "throughput_ops", "mean_ms", "p50_ms", "p99_ms", "busiest_site",
-    "busiest_resource", "utilisation", "stuck_share", "saturated", "duration_s",
+    "busiest_resource", "utilisation", "stuck_share", "saturated", "duration_s", *variants(_OF_SWEEPS),
 )  # fmt: skip
 CONFLICT: Final = (
     "protocol", "seed", "conflict_percent", "metric", "count", "fast_share", "mean_ms", "p50_ms", "p99_ms",
+    *variants(_OF_SWEEPS),
 )  # fmt: skip
 COSTS: Final = (
     "protocol", "seed", "commits", "messages_per_commit", "bytes_per_commit", "fsyncs_per_commit",
@@ -75,18 +86,18 @@ def write_tables(setup: Setup, runs: list[Run], results: dict[str, Result], part
     """Write all tables for the finished runs."""
     folder = parts.folder
     done = [(run, numbers) for run in runs if (numbers := _numbers(results, run)) is not None]
-    measured = [(run, numbers) for run, numbers in done if run.purpose == "main"]
-    main = [run for run, _ in measured]
+    passed = [(run, numbers) for run, numbers in done if run.purpose == "main"]
+    main = [run for run, _ in passed]
     write_csv(folder / "summary.csv", SUMMARY, _summary(setup, main, parts))
     write_load(folder, setup, runs, results)
     write_conflict(folder / "conflict.csv", runs, results)
-    write_csv(folder / "costs.csv", COSTS, _costs(measured))
-    write_csv(folder / "resources.csv", RESOURCES, _resources(setup, measured))
+    write_csv(folder / "costs.csv", COSTS, _costs(passed))
+    write_csv(folder / "resources.csv", RESOURCES, _resources(setup, passed))
     write_csv(folder / "bounds.csv", BOUNDS, _bounds(setup))
     if setup.scenario.faults or setup.scenario.nemesis or setup.scenario.processes:
-        write_csv(folder / "faults.csv", FAULTS, _faults(measured))
+        write_csv(folder / "faults.csv", FAULTS, _faults(passed))
     if setup.scenario.processes:
-        write_csv(folder / "metrics.csv", RECORDED, _recorded(measured))
+        write_csv(folder / "metrics.csv", RECORDED, _recorded(passed))
     labels = [entry.label for entry in setup.entries]
     with (
         OperationsFile(folder / "operations.parquet", labels, setup.client_sites) as operations,
@@ -163,20 +174,26 @@ def summary_rows(
     samples: dict[tuple[str, Metric], list[dict[str, LatencySamples]]] = {}
     rates: dict[str, list[float]] = {}
     availability: dict[str, list[Values]] = {}
+    staleness: dict[str, list[Table]] = {}
     for seed, window, table in runs:
-        kinds = kinds_in(table)
+        kinds, has_local_reads = kinds_in(table), len(staleness_samples(table)) > 0
         by_site = [(site, table[column(table, "site") == number]) for number, site in enumerate(sites)]
         for site, rows in (*by_site, (ALL, table)):
             rate, metrics = throughput(rows, window), site_metrics(rows, window, open_loop=open_loop)
             rates.setdefault(site, []).append(rate)
             availability.setdefault(site, []).append(metrics)
+            local_reads = [staleness_samples(measured(rows, window))] if has_local_reads else []
+            staleness.setdefault(site, []).extend(local_reads)
             for metric in METRICS:
                 sample = samples_by_kind(rows, window, metric, kinds)
                 samples.setdefault((site, metric), []).append(sample)
-                yield _summary_row((protocol, seed, site, metric), rate, [sample], metrics)
+                yield _summary_row(
+                    (protocol, seed, site, metric), rate, [sample], metrics | staleness_cells(local_reads)
+                )
     for (site, metric), found in samples.items():
         rate = sum(rates[site]) / len(rates[site])
-        yield _summary_row((protocol, ALL, site, metric), rate, found, over_runs(availability[site]))
+        metrics = over_runs(availability[site]) | staleness_cells(staleness[site])
+        yield _summary_row((protocol, ALL, site, metric), rate, found, metrics)
 
 
 def rows_of_run(run: Run, table: Table) -> list[tuple[Any, ...]]:
@@ -215,7 +232,14 @@ def _load(setup: Setup, done: list[tuple[Run, Numbers]]) -> Iterator[Row]:
         yield (
             run.protocol, run.seed, run.level, latency.count, numbers.throughput_ops, latency.mean_ms, latency.p50_ms,
             latency.p99_ms, *busiest, latency.stuck_share, int(Probe(1, numbers).saturated), run.settings.duration_s,
+            *_by_kind(numbers, "execute"),
         )  # fmt: skip
+
+
+def _by_kind(numbers: Numbers, metric: Metric) -> Iterator[float | None]:
+    for kind in OPERATION_KINDS:
+        latency = numbers.by_kind.get(prefixed(kind, metric))
+        yield from (getattr(latency, name, None) for name in _OF_SWEEPS)
 
 
 def _busiest(setup: Setup, usage: list[Usage]) -> tuple[str, str, float]:
@@ -243,7 +267,7 @@ def _conflict(done: list[tuple[Run, Numbers]]) -> Iterator[Row]:
             latency: Latencies = getattr(numbers, metric)
             yield (
                 run.protocol, run.seed, run.level, metric, latency.count, numbers.fast_share, latency.mean_ms,
-                latency.p50_ms, latency.p99_ms,
+                latency.p50_ms, latency.p99_ms, *_by_kind(numbers, metric),
             )  # fmt: skip
 
 

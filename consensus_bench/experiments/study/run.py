@@ -17,6 +17,7 @@ from consensus_bench.contract.user_code import pinned
 from consensus_bench.experiments.config.profile_tables import resolved
 from consensus_bench.experiments.config.scenario import read_toml, scenario_toml
 from consensus_bench.experiments.metrics.by_kind import check_kind
+from consensus_bench.experiments.metrics.staleness import check_staleness
 from consensus_bench.experiments.runs.checkpoints import (
     FOLDER,
     MANIFEST,
@@ -72,11 +73,10 @@ def plan_study(settings: StudyOptions, where: str, notify: Notify) -> Job:
         measured = [name for name in MEASUREMENTS.metrics if name in study.columns]
         for name in (limit.measure for limit in limits if limit.measure not in measured):
             raise ConfigError(f"--limit {name}: this study measures only {', '.join(measured)}")
-        workloads = [
-            each.work.run.settings.workload for each in study.runs.values() if isinstance(each.work, Simulation)
-        ]
-        for limit in limits if workloads else ():
-            check_kind("--limit", limit.measure, workloads)
+        runs = [each.work.run.settings for each in study.runs.values() if isinstance(each.work, Simulation)]
+        for limit in limits if runs else ():
+            check_kind("--limit", limit.measure, (settings.workload for settings in runs))
+            check_staleness(limit.measure, runs)
 
     labels = list(dict.fromkeys(each.work.protocol for each in study.runs.values()))
     return Job(labels, run, check_limits, is_shard=settings.shard[1] > 1)

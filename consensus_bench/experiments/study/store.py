@@ -39,6 +39,7 @@ _INTEGER_COLUMNS: Final = (
     "seed",
     "count",
     *variants(["count"]),
+    "staleness_count",
     "unanswered",
     "given_up",
     "failed",

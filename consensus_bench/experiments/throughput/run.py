@@ -9,6 +9,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import REPORT, images
 from consensus_bench.experiments.config.resolve import Setup, prepare
 from consensus_bench.experiments.config.run_list import Run, leader_capacity, plan
+from consensus_bench.experiments.metrics.by_kind import check_kind
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import Job, Notify, run_scenario, run_tasks
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, ComparisonResult, manifest_of
@@ -30,6 +31,8 @@ def searches(setup: Setup) -> list[Search]:
     """Plan the searches. Raises ``ConfigError`` if no resource can saturate."""
     scenario = setup.scenario
     assert isinstance(scenario, Throughput)
+    for name in scenario.slo:
+        check_kind("--slo", name, [setup.workload])
     has_no_costs = not leader_capacity(setup.profile, len(setup.sites), scenario.workload.size)
     if has_no_costs and not all("window" in entry.options for entry in setup.entries):
         raise ConfigError(f"profile '{setup.profile.name}' has no CPU or network cost, so there is no maximum to find")

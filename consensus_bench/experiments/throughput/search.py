@@ -13,6 +13,9 @@ from typing import Final, TypeAlias
 
 import msgspec
 
+from consensus_bench.experiments.metrics.by_kind import prefixed, split_kind
+from consensus_bench.experiments.metrics.definition import samples_needed
+from consensus_bench.experiments.metrics.latency import Latencies
 from consensus_bench.experiments.runs.probes import Probe
 
 ProbeAt: TypeAlias = Callable[[float], Probe]
@@ -104,11 +107,17 @@ def _next_rate(low: float, high: float, guess: float, step: float, misses: int) 
 
 
 def meets(probe: Probe, slo: Mapping[str, float]) -> bool:
-    """Whether the load is sustained within all latency targets, such as ``p99_ms`` or ``commit_p50_ms``."""
+    """Whether the load is sustained within all latency targets, such as ``p99_ms`` or ``read_commit_p50_ms``.
+
+    A target for reads or writes is not met without enough samples of that kind.
+    """
     for name, target_ms in slo.items():
-        latencies = probe.numbers.commit if name.startswith("commit_") else probe.numbers.execute
-        value = getattr(latencies, name.removeprefix("commit_").removeprefix("execute_"))
-        if value is None or value > target_ms:
+        kind, plain = split_kind(name)
+        metric = "commit" if plain.startswith("commit_") else "execute"
+        numbers = probe.numbers
+        latencies = numbers.by_kind.get(prefixed(kind, metric), Latencies(0)) if kind else getattr(numbers, metric)
+        value = getattr(latencies, plain.removeprefix(f"{metric}_"))
+        if value is None or value > target_ms or (kind and latencies.count < samples_needed(name)):
             return False
     return not probe.saturated
 

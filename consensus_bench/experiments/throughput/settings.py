@@ -14,12 +14,14 @@ from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.fields import Setting
 from consensus_bench.experiments.config.flag_values import pairs
 from consensus_bench.experiments.config.scenario import Levels, Scenario, make_scenario_of
+from consensus_bench.experiments.metrics.by_kind import variants
 from consensus_bench.experiments.metrics.latency import Latencies
 
 KIND: Final = "throughput"
-SLO_MEASURES: Final = tuple(
+_LATENCIES: Final = tuple(
     metric + name for metric in ("", "commit_", "execute_") for name in Latencies.__struct_fields__ if "_ms" in name
 )
+SLO_MEASURES: Final = (*_LATENCIES, *variants(_LATENCIES))
 _COMPARE_ONLY_KEYS: Final = (
     "duration", "warmup", "precision", "load_rates", "conflict_levels", "faults", "nemesis", "processes",
 )  # fmt: skip

@@ -21,6 +21,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup, best_replica
 from consensus_bench.experiments.config.roles import combined
 from consensus_bench.experiments.config.run_list import Run, leader_capacity, plan_run, run_settings, two_digits
+from consensus_bench.experiments.metrics.by_kind import operations_needed
 from consensus_bench.experiments.metrics.latency import NS_PER_S
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import Result, run_and_save
@@ -161,6 +162,8 @@ class Search(msgspec.Struct, frozen=True):
         if configured and scenario.faults:
             return slowed(replace(base, faults=scenario.faults), slowdown)
         measured = max(duration - warmup, min(operations * slowdown / rate, MAX_SECONDS))
+        if slowdown == 1:
+            measured = max(measured, operations_needed(self.slo, setup.workload) / rate)
         round_s = 2 * max(map(max, geography.one_way_ns)) / NS_PER_S + 4 * setup.profile.fsync_ms / 1000
         round_s += self.option("batch_ms", 0) * slowdown / 1000
         warmup = max(warmup, 2 * RAMP_ROUNDS * round_s)  # the load starts halfway through the warm-up

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from itertools import count
 from typing import Final
 from urllib.parse import quote
 
@@ -44,10 +45,14 @@ def _paragraphs(texts: Sequence[str]) -> list[str]:
 def table_markdown(table: Table) -> list[str]:
     """Render a table with its caption and footnote."""
 
-    def row(cells: Sequence[object]) -> str:
-        return "| " + " | ".join(escaped(str(cell)) for cell in cells) + " |"
+    def row(cells: Sequence[object], number: int = -1) -> str:
+        marked = (table.marked(number, column, str(cell)) for column, cell in enumerate(cells))
+        texts = (
+            "".join(f"**{escaped(text)}**" if is_best else escaped(text) for text, is_best in cell) for cell in marked
+        )
+        return f"| {' | '.join(texts)} |"
 
     rule = ["---"] * table.texts + ["---:"] * (len(table.columns) - table.texts)
     caption = [f"*{escaped(table.caption)}*", ""] if table.caption else []
-    footnote = [f"*{escaped(table.footnote)}*", ""] if table.footnote else []
-    return [*caption, row(table.columns), row(rule), *map(row, table.shown_rows), "", *footnote]
+    footnote = [f"*{escaped(table.marked_footnote)}*", ""] if table.marked_footnote else []
+    return [*caption, row(table.columns), row(rule), *map(row, table.shown_rows, count()), "", *footnote]

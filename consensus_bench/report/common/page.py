@@ -24,7 +24,8 @@ class Table(msgspec.Struct, frozen=True):
     """A table of formatted cells. The first ``texts`` columns are text, and the rest are right-aligned numbers.
 
     In HTML, a ``grouped`` table shows its first column as subheadings. If ``collapsed`` is set, the table is hidden
-    behind that label until clicked.
+    behind that label until clicked. ``best`` lists the values to set in bold, each as its row, its column and its
+    position within a cell such as "140 / 295".
     """
 
     caption: str
@@ -34,6 +35,17 @@ class Table(msgspec.Struct, frozen=True):
     grouped: bool = False
     collapsed: str = ""
     footnote: str = ""
+    best: frozenset[tuple[int, int, int]] = frozenset()
+
+    def marked(self, row: int, column: int, cell: str) -> list[tuple[str, bool]]:
+        """Split ``cell``, which is at that position, into pieces of text, each with whether it is a best value."""
+        pieces = re.split("( / )", cell) if self.best else [cell]
+        return [(text, (row, column, index / 2) in self.best) for index, text in enumerate(pieces)]
+
+    @property
+    def marked_footnote(self) -> str:
+        """The footnote for an output that shows bold text."""
+        return "; ".join(filter(None, ["bold: the best of a row, unless it is a tie" * bool(self.best), self.footnote]))
 
     @property
     def shown_rows(self) -> list[list[str]]:
@@ -78,13 +90,14 @@ def print_table(table: Table, console: Console) -> None:
     grid = Grid(box=None, pad_edge=False)
     for index, name in enumerate(table.columns):
         grid.add_column(Text(name), justify="left" if index < table.texts else "right", overflow="fold")
-    for row in table.shown_rows:
-        grid.add_row(*map(Text, row))
+    for number, row in enumerate(table.shown_rows):
+        cells = (table.marked(number, column, cell) for column, cell in enumerate(row))
+        grid.add_row(*(Text.assemble(*((text, "bold" * is_best) for text, is_best in cell)) for cell in cells))
     print_lines([table.caption], console)
     if not console.is_terminal:  # in a pipe or a file, each row is one line
         grid.width = console.measure(grid, options=console.options.update_width(10 * WIDTH)).maximum
     console.print(grid, soft_wrap=False, crop=False)
-    print_lines([table.footnote], console)
+    print_lines([table.marked_footnote if console.color_system else table.footnote], console)
     console.print()
 
 

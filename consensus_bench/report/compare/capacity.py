@@ -7,9 +7,10 @@ from typing import Final
 
 from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
 from consensus_bench.report.common.caveats import FULL_UTILISATION, NOT_SATURATED, saturated
-from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import MISSING, Section, Table, number
 from consensus_bench.report.compare.significance import percentile
+from consensus_bench.report.compare.summary import kinds_of, latency_name
 from consensus_bench.report.load import Frame, Run
 
 RESOURCES: Final = {"cpu": "CPU", "network_card": "network", "disk": "disk"}
@@ -84,7 +85,7 @@ def throughput_section(run: Run) -> Section:
             "and the results of 'consensus-bench throughput', are measured on machines at their normal speed."
         )
     if len(run.load):
-        section.tables.append(load_table(run))
+        section.tables += [load_table(run), *map(load_table, kinds_of(run, "load"))]
         section.notes.append(OPEN_LOOP)
     else:
         section.text.append("This run had no load sweep.")
@@ -100,7 +101,7 @@ def _estimates(run: Run) -> Table:
             r.protocol,
             r.variant if r.variant == "unbatched" else f"batches ≤ {number(sizes[r.protocol], 0)}{routes[r.variant]}",
             estimate(r.max_throughput_ops, r.bottleneck),
-            bottleneck(r.bottleneck),
+            Places(run.manifest).named(bottleneck(r.bottleneck)),
             number(r.cpu_us_per_op, 0),
             number(r.busiest_cpu_us_per_op, 0),
         ]
@@ -116,11 +117,12 @@ def load_table(run: Run) -> Table:
     rows = [
         [r["protocol"], *r[seed], f"{round(r['offered_ops'], 1):,.9g}", number(r["throughput_ops"], 0)]
         + ["unbounded" if r.get("saturated") == 1 else percentile(r, name) for name in ("p50_ms", "p99_ms")]
-        + [_busiest(r), f"{r['utilisation']:.0%}"]
+        + [Places(run.manifest).named(_busiest(r)), f"{r['utilisation']:.0%}"]
         for _, r in run.in_order(run.load).iterrows()
     ]
     columns = ["protocol", *seed, "offered ops/s", "achieved ops/s", "p50 ms", "p99 ms"]
     columns += ["busiest resource", "utilization"]
-    caption = "Execution latency by offered load. Batching is off unless batch_size is set."
+    caption = f"{latency_name(run)} by offered load. Batching is off unless batch_size is set."
     footnote = "Blank: too few operations for that percentile." if any("" in row for row in rows) else ""
-    return Table(caption, columns, rows, grouped=True, footnote=footnote)
+    label = f"{latency_name(run)} by offered load" if run.operation_kind else ""
+    return Table(caption, columns, rows, grouped=True, collapsed=label, footnote=footnote)

@@ -11,12 +11,15 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.report.common.faults import lanes, shade
+from consensus_bench.report.common.faults import lanes, shade, with_cities
 from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.common.style import NARROW_INCHES, PANEL, RC, legend_above, literal_text, svg
 from consensus_bench.report.compare import charts
 from consensus_bench.report.compare.latency import breakdown_at
 from consensus_bench.report.compare.metrics import metrics_figure
+from consensus_bench.report.compare.stale_reads import stale_protocols
+from consensus_bench.report.compare.summary import kinds_of
 from consensus_bench.report.load import Run
 
 if TYPE_CHECKING:
@@ -26,12 +29,16 @@ HEIGHT: Final = 3.2
 
 
 class Chart(NamedTuple):
-    """A chart and its layout. ``beside`` names a chart to draw next to it; ``bar_inches`` is the height of one bar."""
+    """A chart and its layout. ``beside`` names a chart to draw next to it; ``bar_inches`` is the height of one bar.
+
+    A chart of the latencies in ``table`` is drawn once for the reads and once for the writes, if the run has both.
+    """
 
     draw: Callable[[Any, Run], None]
     has_data: Callable[[Run], bool]
     beside: str = ""
     bar_inches: float = 0.0
+    table: str = ""
 
 
 def _has(table: str) -> Callable[[Run], bool]:
@@ -39,20 +46,22 @@ def _has(table: str) -> Callable[[Run], bool]:
 
 
 def _breakdown(name: str, beside: str = "") -> Chart:
-    return Chart(partial(charts.breakdown, name=name), lambda run: len(breakdown_at(run, name)) > 0, beside, 0.2)
+    return Chart(
+        partial(charts.breakdown, name=name), lambda run: len(breakdown_at(run, name)) > 0, beside, 0.2, "summary"
+    )
 
 
 CHARTS: Final = {
-    "latency_by_site": Chart(charts.latency_by_site, _has("summary"), bar_inches=0.14),
+    "latency_by_site": Chart(charts.latency_by_site, _has("summary"), bar_inches=0.14, table="summary"),
     "breakdown": _breakdown("p50", "breakdown_p99"),
     "breakdown_p99": _breakdown("p99"),
-    "distribution": Chart(charts.distribution, _has("operations"), "tail"),
-    "tail": Chart(partial(charts.distribution, tail=True), _has("operations")),
+    "distribution": Chart(charts.distribution, _has("operations"), "tail", table="operations"),
+    "tail": Chart(partial(charts.distribution, tail=True), _has("operations"), table="operations"),
     "throughput": Chart(charts.maximum, _has("throughput")),
-    "load": Chart(partial(charts.load, name="p50"), _has("load"), "load_p99"),
-    "load_p99": Chart(partial(charts.load, name="p99"), _has("load")),
+    "load": Chart(partial(charts.load, name="p50"), _has("load"), "load_p99", table="load"),
+    "load_p99": Chart(partial(charts.load, name="p99"), _has("load"), table="load"),
     "crash": Chart(charts.crash, _has("crash_timeline")),
-    "conflict": Chart(charts.conflict, _has("conflict"), "fast_path"),
+    "conflict": Chart(charts.conflict, _has("conflict"), "fast_path", table="conflict"),
     "fast_path": Chart(charts.fast_path, lambda run: len(run.conflict) > 0 and run.conflict["fast_share"].count() > 0),
 }
 
@@ -63,20 +72,31 @@ def _width() -> float:
     return float(plt.rcParams["figure.figsize"][0])
 
 
+def _drawings(chart: Chart, run: Run) -> list[tuple[Chart, Run]]:
+    parts = [part for part in kinds_of(run, chart.table) if chart.has_data(part)] if chart.table else []
+    return [(chart, part) for part in parts or [run] if chart.has_data(part)]
+
+
+def _title(part: Run) -> str:
+    are_stale = stale_protocols(part) == part.protocols
+    return f"{part.operation_kind.capitalize()}s{', possibly stale' * are_stale}"
+
+
 def _figure(name: str, run: Run, alone: bool = False) -> Figure:
     import matplotlib.pyplot as plt
 
     first = CHARTS[name]
-    shown = [first]
-    if first.beside and not alone and CHARTS[first.beside].has_data(run):
-        shown.append(CHARTS[first.beside])
+    shown = _drawings(first, run) + (_drawings(CHARTS[first.beside], run) if first.beside and not alone else [])
     height = max(HEIGHT, 1.1 + first.bar_inches * len(run.client_sites) * max(2, len(run.protocols)))
-    rows, columns = (len(shown), 1) if _width() < NARROW_INCHES else (1, len(shown))
+    columns = 1 if _width() < NARROW_INCHES else 2 if len(shown) > 3 else len(shown)
+    rows = len(shown) // columns
     if rows > 1 and not first.bar_inches:
         height *= 0.64
     figure, grid = plt.subplots(rows, columns, figsize=(_width(), rows * height), layout="constrained", squeeze=False)
-    for chart, axes in zip(shown, grid.flat, strict=True):
-        chart.draw(axes, run)
+    for (chart, part), axes in zip(shown, grid.flat, strict=True):
+        chart.draw(axes, part)
+        if part.operation_kind:
+            axes.set_title(_title(part), loc="left", fontsize="medium", fontweight="bold")
     legend_above(figure)
     return figure
 
@@ -92,7 +112,7 @@ def timeline(run: Run) -> Figure:
     charts.timeline(figure.axes[0], run)
     if len(run.faults):
         shade(figure.axes[0], run.faults)
-        lanes(figure.axes[1], run.faults)
+        lanes(figure.axes[1], with_cities(run.faults, Places(run.manifest)))
     figure.axes[-1].set_xlabel("time, s")
     legend_above(figure)
     return figure

@@ -11,10 +11,11 @@ from typing import Final
 
 from consensus_bench.experiments.metrics.availability import SITE_METRICS
 from consensus_bench.report.common.caveats import coordinated_omission, infinite_labels, offered_load
-from consensus_bench.report.common.formatting import Places, joined, percent
+from consensus_bench.report.common.formatting import Places, display_name, joined, percent
 from consensus_bench.report.common.page import Section, Table, number
-from consensus_bench.report.compare.significance import MIN_SAMPLES, differences, percentile, speedup_summary
-from consensus_bench.report.compare.summary import overall, sites_of
+from consensus_bench.report.compare.significance import MIN_SAMPLES, differences, percentile, speedup_summaries
+from consensus_bench.report.compare.stale_reads import labelled, stale_note, staleness_tables
+from consensus_bench.report.compare.summary import kinds_of, latency_name, overall, sites_of, with_kind
 from consensus_bench.report.load import Frame, Run
 
 CAUSES: Final = {
@@ -40,11 +41,20 @@ def latency_section(run: Run) -> Section:
     figures = [
         ("breakdown", "Median latency by cause."),
         ("breakdown_p99", "Tail latency by cause."),
-        ("distribution", "Latency distribution of all operations, and its tail."),
+        ("distribution", "Latency distribution over operations, and its tail."),
     ]
     notes = [*NOTES, *(metric.meaning for metric in SITE_METRICS.values() if metric.meaning)]
-    tables = [_all_sites(run), _by_site(run), *_breakdowns(run), *significance.tables]
-    text = [f"{ranking}."] if (ranking := speedup_summary(run)) else []
+    kinds = kinds_of(run)
+    breakdowns = [table for part in kinds or [run] for table in _breakdowns(part)]
+    tables = [
+        _all_sites(run),
+        *map(_of_kind, kinds),
+        *staleness_tables(run),
+        _by_site(run),
+        *breakdowns,
+        *significance.tables,
+    ]
+    text = [f"{ranking}." for ranking in speedup_summaries(run)] + stale_note(run)
     text += coordinated_omission(run.manifest["scenario"], injected=len(run.faults) > 0)
     return Section(
         "sites",
@@ -62,9 +72,8 @@ def _breakdown_caveats(run: Run) -> list[str]:
     if run.manifest["scenario"].get("processes"):
         text.append("The network minimum and the lower bound ignore any link latency that a user process changed.")
     if len(unknown := run.bounds.loc[run.bounds["bound_ms"].isna(), "protocol"].unique()):
-        text.append(
-            f"No closed form for {joined(unknown)}: propagation delay above the lower bound counts as queueing."
-        )
+        names = joined(map(display_name, unknown))
+        text.append(f"No closed form for {names}: propagation delay above the lower bound counts as queueing.")
     return text
 
 
@@ -82,9 +91,34 @@ def _breakdowns(run: Run) -> list[Table]:
             for _, r in breakdown_at(run, name).iterrows()
         ]
         columns = ["site", "protocol", name, *CAUSES.values(), "slow ops"]
-        caption = f"Breakdown of {name} execution latency, ms. Slow ops: the share of operations on the slow path."
-        tables += [Table(caption, columns, rows, 2, grouped=True, collapsed=f"Breakdown of {name}")] if rows else []
+        caption = (
+            f"Breakdown of {name} {latency_name(run).lower()}, ms. Slow ops: the share of operations on the slow path."
+        )
+        label = with_kind(run, f"Breakdown of {name}")
+        tables += [Table(caption, columns, rows, 2, grouped=True, collapsed=label)] if rows else []
     return tables
+
+
+def _of_kind(run: Run) -> Table:
+    """Tabulate the latency of the reads or the writes, by site and for all sites."""
+    s = run.summary.query("seed == 'ALL' and metric == 'execute'").set_index(["site", "protocol"])
+    places, labels = Places(run.manifest), infinite_labels(run)
+    names = {"mean_ms": "mean ms", "p50_ms": "p50 ms", "p99_ms": "p99 ms", "p999_ms": "p99.9 ms"}
+    rows = [
+        [
+            "All sites, unweighted" if site == "ALL" else places.both(site),
+            labelled(run, protocol),
+            number(r["count"], 0),
+        ]
+        + [percentile(r, name, labels[protocol]) for name in names]
+        for site, protocol in product(("ALL", *run.client_sites), run.protocols)
+        if (site, protocol) in s.index
+        for r in [s.loc[site, protocol]]
+    ]
+    columns = ["site", "protocol", f"{run.operation_kind}s", *names.values()]
+    caption = f"{latency_name(run)} by site. Each mean is taken over operations."
+    footnote = "Blank: too few operations for that percentile." if any("" in row for row in rows) else ""
+    return Table(caption, columns, rows, texts=2, grouped=True, footnote=footnote)
 
 
 def _by_site(run: Run) -> Table:

@@ -7,10 +7,11 @@ import textwrap
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.faults import shade
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import Section, Table
-from consensus_bench.report.common.style import PANEL, drawing, legend_above, line, look, save
+from consensus_bench.report.common.style import PANEL, drawing, legend_above, save
 from consensus_bench.report.load import Run
 
 if TYPE_CHECKING:
@@ -79,10 +80,11 @@ def _chart(axes: Any, run: Run, metric: str, site: str) -> None:
     samples = run.metrics[run.metrics["metric"] == metric]
     seed = samples.loc[samples["site"] == site, "seed"].iloc[0]
     samples = samples[samples["seed"] == seed]
-    for number, protocol in enumerate(run.protocols):
+    looks = Looks(run.protocols)
+    for protocol in run.protocols:
         rows = samples[(samples["site"] == site) & (samples["protocol"] == protocol)]
-        points = look(number) | {"ls": "none", "fillstyle": "none"}
-        style = points if len(rows) <= FEW_SAMPLES else line(number) | {"lw": 1.2}
+        points = looks.marks(protocol) | {"ls": "none", "fillstyle": "none"}
+        style = points if len(rows) <= FEW_SAMPLES else looks.line(protocol) | {"lw": 1.2}
         axes.plot(rows["time_s"], rows["value"], label=display_name(protocol), **style)
     # All sites of a metric share one scale.
     axes.update_datalim([(0, samples["value"].min()), (run.manifest["scenario"]["duration"], samples["value"].max())])

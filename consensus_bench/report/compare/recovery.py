@@ -9,7 +9,9 @@ from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.experiments.metrics.intervals import median_interval
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.impact import CRASHED_SITE, OTHER_SITES, downtime
+from consensus_bench.report.compare.best import lowest
 from consensus_bench.report.compare.capacity import has_estimates
+from consensus_bench.report.compare.stale_reads import is_comparable
 from consensus_bench.report.load import Frame, Run
 
 HEADING: Final = "Recovery after a leader crash, median (s)"
@@ -36,6 +38,18 @@ def recovery_rows(run: Run) -> dict[str, list[str]]:
         }
     rows = {name: [downtime(ms) if ms else "no outage" for ms in card[column]] for column, name in _ROWS.items()}
     return {HEADING: [""] * len(card), **rows}
+
+
+def recovery_winners(run: Run) -> dict[str, str | None]:
+    """Return the protocol that recovers first by the name of the row, or None for a tie."""
+    if not has_recoveries(run):
+        return {}
+    first = {column: lowest(run.by_protocol(run.scorecard)[column]) for column in _ROWS}
+    first |= {} if is_comparable(run) else {RECOVERIES[1]: None}  # the crashed site's clients also read
+    return {
+        name: None if any(first[column] in group for group in _ties(run, column)) else first[column]
+        for column, name in _ROWS.items()
+    }
 
 
 def recovery_notes(run: Run) -> list[str]:

@@ -1,14 +1,15 @@
-"""The scorecard that opens a comparison's output: one table and at most three sentences."""
+"""The scorecard that opens a comparison's output: one table and a few sentences."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.caveats import (
     FULL_AVAILABILITY,
+    NOT_SATURATED,
     OUTAGE_MS,
     TOO_SHORT,
     coordinated_omission,
@@ -20,6 +21,7 @@ from consensus_bench.report.common.checks import alerts, safety
 from consensus_bench.report.common.formatting import Places, display_name, joined, percent, plural
 from consensus_bench.report.common.impact import downtime
 from consensus_bench.report.common.page import MISSING, Section, Table, number
+from consensus_bench.report.compare.best import fastest, highest, lowest
 from consensus_bench.report.compare.capacity import (
     bottleneck,
     estimate,
@@ -28,15 +30,30 @@ from consensus_bench.report.compare.capacity import (
     sensitivity,
     sweep_bottleneck,
 )
-from consensus_bench.report.compare.recovery import HEADING, recovery_notes, recovery_rows
+from consensus_bench.report.compare.recovery import HEADING, recovery_notes, recovery_rows, recovery_winners
 from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, MIN_SAMPLES
-from consensus_bench.report.compare.summary import overall, rank_with_ties, sites_of
+from consensus_bench.report.compare.stale_reads import (
+    is_comparable,
+    labelled,
+    stale_note,
+    stale_protocols,
+    staleness_rows,
+)
+from consensus_bench.report.compare.summary import kinds_of, latency_name, overall, rank_with_ties, sites_of
 from consensus_bench.report.load import Frame, Run
 
 MAX_SENTENCES: Final = 3
 _MAX_LISTED: Final = 7
+_GAP_RESOLUTION_MS: Final = 100
 SIMILAR: Final = 0.1
 """Throughput estimates within this relative difference count as a tie."""
+
+
+class _Row(NamedTuple):
+    """A cell per protocol, and for each value in a cell the protocol with the best one."""
+
+    cells: list[str]
+    best: Sequence[str | None] = ()
 
 
 def summary(run: Run) -> Section:
@@ -54,17 +71,52 @@ def summary(run: Run) -> Section:
 def scorecard(run: Run) -> Table:
     """Build the table, with one column per protocol. Metrics that were not measured are omitted."""
     rows = {**_availability(run), **_latency(run)} if len(run.summary) else {}
-    rows |= {**_throughput(run), **recovery_rows(run), "Safety checks": [safety(run, name) for name in run.protocols]}
+    rows |= _throughput(run)
+    winners = recovery_winners(run)
+    rows |= {name: _Row(cells, [winners.get(name)]) for name, cells in recovery_rows(run).items()}
+    rows["Safety checks"] = _Row([safety(run, name) for name in run.protocols])
     footnotes = ["~ marks an estimate"] if has_estimates(run) else []
-    footnotes += [*_seed_note(run), *forwarded_note(run), *recovery_notes(run)]
-    if len(run.summary) and (overall(run)["count"] < MIN_SAMPLES["p99_ms"]).any():
-        footnotes.append(f"p99 is based on fewer than {MIN_SAMPLES['p99_ms']:,} operations")
+    footnotes += [*_seed_note(run), *_library_note(run), *forwarded_note(run), *recovery_notes(run), *_few_samples(run)]
+    if stale_protocols(run) and (len(run.faults) or len(run.crash)):
+        footnotes.append("local reads need no quorum, so they count as responses while writes are down")
+    if not is_comparable(run):
+        footnotes.append("stale and linearizable reads are not comparable, so rows that include reads have no best")
     if run.replayed and (has_estimates(run) or len(run.crash)):
         footnotes.append("throughput and failover use the trace's operations, not its timing")
     if coordinated_omission(run.manifest["scenario"], injected=len(run.faults) > 0):
         footnotes.append("closed-loop latency understates outages")
-    cells = [[name, *(cell or ("" if name == HEADING else MISSING) for cell in row)] for name, row in rows.items()]
-    return Table(_conditions(run), ["", *map(display_name, run.protocols)], cells, footnote="; ".join(footnotes))
+    cells = [
+        [name, *(cell or ("" if name == HEADING else MISSING) for cell in row.cells)] for name, row in rows.items()
+    ]
+    best = frozenset(
+        (number, 1 + run.protocols.index(protocol), position)
+        for number, row in enumerate(rows.values())
+        for position, protocol in enumerate(row.best)
+        if protocol
+    )
+    columns = ["", *map(display_name, run.protocols)]
+    return Table(_conditions(run), columns, cells, footnote="; ".join(footnotes), best=best)
+
+
+def _few_samples(run: Run) -> list[str]:
+    least = MIN_SAMPLES["p99_ms"]
+    parts = [part for part in (run, *kinds_of(run)) if len(part.summary) and (overall(part)["count"] < least).any()]
+    if run in parts:
+        return [f"p99 is based on fewer than {least:,} operations"]
+    return [f"{part.operation_kind} p99 is based on fewer than {least:,} operations" for part in parts]
+
+
+def _libraries(run: Run) -> list[str]:
+    return [name for name in run.protocols if name in run.manifest.get("code", {}).get("hosts", {})]
+
+
+def _library_note(run: Run) -> list[str]:
+    if not (has_estimates(run) and _libraries(run)):
+        return []
+    return [
+        f"a library ({', '.join(map(display_name, _libraries(run)))}) may send many entries per message once its limit "
+        "on messages in flight is reached, so its unbatched throughput is not strictly unbatched"
+    ]
 
 
 def _conditions(run: Run) -> str:
@@ -83,6 +135,7 @@ def _conditions(run: Run) -> str:
         f"leader in {joined(leaders)}" if leaders else "no fixed leader",
         "a replayed trace" if run.replayed else load,
         keys,
+        *([f"{100 * workload['reads']:.4g} % reads"] if workload.get("reads") else []),
         *([f"route {route}"] if route else []),
         f"hardware {manifest['profile']['name']}",
     ]
@@ -102,30 +155,45 @@ def degraded(run: Run) -> bool:
     return bool(len(run.faults) or run.manifest["scenario"].get("faults") or affected.any())
 
 
-def _availability(run: Run) -> dict[str, list[str]]:
+def _availability(run: Run) -> dict[str, _Row]:
     if not degraded(run):
         return {}
     table, worst = overall(run), sites_of(run).groupby("protocol")["silence_ms"].max().reindex(run.protocols)
+    shares = table["in_time_share"]
+
+    def gaps(ms: Frame) -> _Row:
+        return _Row([*map(downtime, ms)], _if_comparable(run, lowest(ms, SIMILAR, _GAP_RESOLUTION_MS)))
+
     rows = {
-        "Availability (responses within 1 s)": [*map(percent, table["in_time_share"])],
-        "Longest gap in responses (s)": [*map(downtime, table["silence_ms"])],
-        "  at any one client site (s)": [*map(downtime, worst)],
+        "Availability (responses within 1 s)": _Row(
+            [*map(percent, shares)], _if_comparable(run, lowest(-shares, resolution=MAX_AVAILABILITY_GAP))
+        ),
+        "Longest gap in responses (s)": gaps(table["silence_ms"]),
+        "  at any one client site (s)": gaps(worst),
     }
     counts = {"unanswered": "Operations without a response", "given_up": "Abandoned operations"}
-    return rows | {name: [number(n, 0) for n in table[key]] for key, name in counts.items() if table[key].any()}
+    return rows | {name: _Row([number(n, 0) for n in table[key]]) for key, name in counts.items() if table[key].any()}
 
 
-def _latency(run: Run) -> dict[str, list[str]]:
-    labels = infinite_labels(run)
+def _if_comparable(run: Run, *best: str | None) -> Sequence[str | None]:
+    return best if is_comparable(run) else ()
+
+
+def _latency(run: Run) -> dict[str, _Row]:
+    rows = {"Commit latency, p50 / p99 (ms)": _latency_row(run, "commit")}
+    rows |= {f"{latency_name(part)}, p50 / p99 (ms)": _latency_row(part, "execute") for part in (run, *kinds_of(run))}
+    return rows | {name: _Row(cells) for name, cells in staleness_rows(run).items()}
+
+
+def _latency_row(run: Run, metric: str) -> _Row:
+    labels, table, names = infinite_labels(run), _percentiles(run, metric), ("p50_ms", "p99_ms")
 
     def cell(protocol: str, row: Frame) -> str:
-        p50, p99 = (number(row[name], infinite=labels[protocol]) for name in ("p50_ms", "p99_ms"))
+        p50, p99 = (number(row[name], infinite=labels[protocol]) for name in names)
         return f"{p50} / {p99}" if math.isfinite(row["p50_ms"]) else p50
 
-    return {
-        f"{name} latency, p50 / p99 (ms)": [cell(*pair) for pair in _percentiles(run, metric).iterrows()]
-        for metric, name in (("commit", "Commit"), ("execute", "Execution"))
-    }
+    best = _if_comparable(run, *(fastest(run, table[name], metric, name) for name in names))
+    return _Row([cell(*pair) for pair in table.iterrows()], best)
 
 
 def _percentiles(run: Run, metric: str) -> Frame:
@@ -149,31 +217,41 @@ def _seed_note(run: Run) -> list[str]:
     return [f"execution p99 follows the seed ({', '.join(ranges)})"] if ranges else []
 
 
-def _throughput(run: Run) -> dict[str, list[str]]:
+def _throughput(run: Run) -> dict[str, _Row]:
+    places = Places(run.manifest)
     if has_estimates(run):
         card = run.by_protocol(run.scorecard)
-        to_leader = bool(forwarded_note(run))
+        unbatched = _estimates(run, card["max_throughput_ops"], card["bottleneck"])
+        batched = "  batched, with --route leader" if forwarded_note(run) else "Max throughput, batched (ops/s)"
         return {
-            "Max throughput, unbatched (ops/s)": [*map(estimate, card["max_throughput_ops"], card["bottleneck"])],
-            "  batched, with --route leader" if to_leader else "Max throughput, batched (ops/s)": [
-                *map(estimate, card["max_throughput_batched_ops"], card["bottleneck_batched"])
-            ],
-            "Bottleneck, unbatched": [bottleneck(text) for text in card["bottleneck"]],
+            "Max throughput, unbatched (ops/s)": _Row(unbatched.cells) if _libraries(run) else unbatched,
+            batched: _estimates(run, card["max_throughput_batched_ops"], card["bottleneck_batched"]),
+            "Bottleneck, unbatched": _Row([places.named(bottleneck(text)) for text in card["bottleneck"]]),
         }
     if not len(run.load):
         return {}
-    swept = {*run.load["protocol"]}
+    peaks = {name: peak(run, name) for name in run.load["protocol"].unique()}
+    unsaturated = [name for name, each in peaks.items() if not each.saturated]
+    best = highest(run.load.groupby("protocol")["throughput_ops"].max(), SIMILAR, unsaturated)
     return {
-        "Peak throughput in the sweep (ops/s)": [str(peak(run, p)) if p in swept else "" for p in run.protocols],
-        "Bottleneck": [sweep_bottleneck(run, p) if p in swept else "" for p in run.protocols],
+        "Peak throughput in the sweep (ops/s)": _Row(
+            [str(peaks.get(p, "")) for p in run.protocols], _if_comparable(run, best)
+        ),
+        "Bottleneck": _Row([places.named(sweep_bottleneck(run, p)) if p in peaks else "" for p in run.protocols]),
     }
 
 
+def _estimates(run: Run, ops: Frame, limits: Frame) -> _Row:
+    best = highest(ops, SIMILAR, limits.index[limits == NOT_SATURATED])
+    return _Row([*map(estimate, ops, limits)], _if_comparable(run, best))
+
+
 def sentences(run: Run) -> list[str]:
-    """Return the text beside the scorecard: warnings first, then rankings."""
+    """Return the text beside the scorecard: warnings first, then rankings. A note on stale reads is never left out."""
     if not len(run.summary):
         return [*alerts(run), "No results: no latency run finished and passed its checks."]
-    return [*alerts(run), *_no_mean(run), *_fastest(run), *_highest_throughput(run), *sensitivity(run)][:MAX_SENTENCES]
+    text = [*alerts(run), *_no_mean(run), *_fastest(run), *_highest_throughput(run), *sensitivity(run)]
+    return [*text[:MAX_SENTENCES], *stale_note(run)]
 
 
 def first_paragraph(run: Run) -> str:
@@ -204,14 +282,20 @@ def _fastest(run: Run) -> list[str]:
     """
     table = overall(run)
     behind = table["in_time_share"] < table["in_time_share"].max() - MAX_AVAILABILITY_GAP
-    means = {display_name(name): ms for name, ms in table.loc[~behind, "sites_mean_ms"].items() if math.isfinite(ms)}
     if behind.any():
-        return [f"Highest availability: {joined(map(display_name, table.index[~behind & table['count'].notna()]))}."]
+        names = (labelled(run, name) for name in table.index[~behind & table["count"].notna()])
+        return [f"Highest availability: {joined(names)}."]
+    return [sentence for part in kinds_of(run) or [run] for sentence in _ranking(part)]
+
+
+def _ranking(run: Run) -> list[str]:
+    means = {labelled(run, name): ms for name, ms in overall(run)["sites_mean_ms"].items() if math.isfinite(ms)}
     ranking = [
         f"{joined(names)} {rounded(means[names[0]])} ms{' (a tie)' * (len(names) > 1)}"
         for names in rank_with_ties(means)
     ]
-    return [f"Mean latency over client sites: {', '.join(ranking)}."] if ranking else []
+    what = f"{run.operation_kind} latency".strip()
+    return [f"Mean {what} over client sites: {', '.join(ranking)}."] if ranking else []
 
 
 def _highest_throughput(run: Run) -> list[str]:
@@ -220,6 +304,8 @@ def _highest_throughput(run: Run) -> list[str]:
     for mode, column in (("unbatched", "max_throughput_ops"), (batched, "max_throughput_batched_ops")):
         if has_estimates(run) and len(ops := run.by_protocol(run.scorecard)[column].dropna()) > 1:
             best = ops.index[ops * (1 + SIMILAR) >= ops.max()]
-            modes.setdefault(joined(map(display_name, best)) if len(best) < len(ops) else "a tie", []).append(mode)
+            modes.setdefault(
+                joined(labelled(run, name) for name in best) if len(best) < len(ops) else "a tie", []
+            ).append(mode)
     winners = [f"{names} ({joined(where)})" for names, where in modes.items()]
     return [f"Highest throughput: {', '.join(winners)}."] if winners else []

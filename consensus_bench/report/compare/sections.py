@@ -6,7 +6,7 @@ import math
 from typing import Any, Final
 
 from consensus_bench.report.common.checks import verification
-from consensus_bench.report.common.faults import effects, kind_descriptions, rows_of
+from consensus_bench.report.common.faults import effects, kind_descriptions, rows_of, with_cities
 from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.common.impact import DOWNTIME, crash_table
 from consensus_bench.report.common.page import Section, Table, number
@@ -18,7 +18,7 @@ from consensus_bench.report.compare.recovery import has_recoveries
 from consensus_bench.report.compare.scorecard import summary
 from consensus_bench.report.compare.significance import percentile
 from consensus_bench.report.compare.step_by_step import step_by_step
-from consensus_bench.report.compare.summary import conflict_sweeps
+from consensus_bench.report.compare.summary import conflict_sweeps, kinds_of, with_kind
 from consensus_bench.report.live import live_sections
 from consensus_bench.report.load import Run
 
@@ -57,7 +57,9 @@ def _failover(run: Run) -> Section:
         ]
     if len(run.faults):
         columns = ["fault", "target", "from s", "to s", "runs", "runs affected"]
-        section.tables.append(Table("Injected faults.", columns, rows_of(run.faults), texts=2))
+        section.tables.append(
+            Table("Injected faults.", columns, rows_of(with_cities(run.faults, Places(run.manifest))), texts=2)
+        )
         section.notes += kind_descriptions(run.faults, run.manifest)
     if not section.tables:
         section.text.append("This run had no leader crash.")
@@ -76,6 +78,16 @@ def _conflict(run: Run) -> Section:
     )
     if any(options.get("execution_order") == "pairwise" for options in run.manifest["options"].values()):
         section.text.append(_OWN_ORDER)
+    section.tables += map(_conflict_table, (run, *kinds_of(run, "conflict")))
+    means = "" if run.conflict["seed"].nunique() == 1 else " Means over seeds."
+    section.figures = [
+        ("conflict", f"Execution latency (solid) and commit latency (dotted).{means}"),
+        ("fast_path", "Share of commands on the fast path."),
+    ]
+    return section
+
+
+def _conflict_table(run: Run) -> Table:
     wide: dict[tuple[str, str, float], dict[str, Any]] = {}
     for _, r in conflict_sweeps(run).iterrows():
         cell = wide.setdefault((str(r["protocol"]), str(r["seed"]), float(r["conflict_percent"])), {})
@@ -90,14 +102,9 @@ def _conflict(run: Run) -> Section:
         )
     columns = ["protocol", *(["seed"] if len(seeds) > 1 else []), "conflict rate %", "fast path"]
     columns += ["commit mean ms", "commit p99 ms", "execute mean ms", "execute p99 ms"]
-    caption = "Latency by conflict rate. Each mean is taken over operations."
-    section.tables.append(Table(caption, columns, _merged(rows, columns.index("conflict rate %")), grouped=True))
-    means = "" if len(seeds) == 1 else " Means over seeds."
-    section.figures = [
-        ("conflict", f"Execution latency (solid) and commit latency (dotted).{means}"),
-        ("fast_path", "Share of commands on the fast path."),
-    ]
-    return section
+    title = with_kind(run, "Latency by conflict rate")
+    caption, rows = f"{title}. Each mean is taken over operations.", _merged(rows, columns.index("conflict rate %"))
+    return Table(caption, columns, rows, grouped=True, collapsed=title if run.operation_kind else "")
 
 
 def _merged(rows: list[list[str]], level: int) -> list[list[str]]:
@@ -128,7 +135,10 @@ def _resources(run: Run) -> Section:
         )
     if len(run.resources):
         used = run.in_order(run.resources).groupby(["protocol", "site"], sort=False).mean(numeric_only=True)
-        rows = [[*key, *(f"{r[name]:.1%}" for name in RESOURCES)] for key, r in used.iterrows()]
+        rows = [
+            [protocol, Places(run.manifest).city(site), *(f"{r[name]:.1%}" for name in RESOURCES)]
+            for (protocol, site), r in used.iterrows()
+        ]
         caption, columns = "Utilization while measuring latency.", ["protocol", "replica", *RESOURCES.values()]
         section.tables.append(Table(caption, columns, rows, 2, grouped=True, collapsed="Utilization by replica"))
     if not len(run.faults) and not len(run.crash_timeline):

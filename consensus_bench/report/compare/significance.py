@@ -10,7 +10,8 @@ from consensus_bench.report.common.caveats import has_outage, infinite_labels
 from consensus_bench.report.common.estimates import NOT_SIGNIFICANT, plus_minus
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.page import Section, Table, number
-from consensus_bench.report.compare.summary import mean_over_sites, overall
+from consensus_bench.report.compare.stale_reads import labelled
+from consensus_bench.report.compare.summary import kinds_of, latency_name, mean_over_sites, overall, with_kind
 from consensus_bench.report.compare.warmup import warm_up
 from consensus_bench.report.load import Frame, Run
 
@@ -61,11 +62,25 @@ def speedup_summary(run: Run) -> str:
             by_speedup.setdefault("" if speedup.holds(1) else plus_minus(speedup, 2), []).append(protocol)
     tied = by_speedup.pop("", [])
     parts = [
-        f"{joined(names)} {_are(names)} {speedup} times as fast as {slowest}" for speedup, names in by_speedup.items()
+        f"{_names(run, *names)} {_are(names)} {speedup} times as fast as {_names(run, slowest)}"
+        for speedup, names in by_speedup.items()
     ]
     tied = [protocol for protocol in run.protocols if protocol in (*tied, slowest)]
-    parts += [f"{joined(tied)} are {NOT_SIGNIFICANT}"] if len(tied) > 1 else []
+    parts += [f"{_names(run, *tied)} are {NOT_SIGNIFICANT}"] if len(tied) > 1 else []
     return f"{'; '.join(parts)} (mean over sites, 95 % confidence, {len(means)} seeds)" if parts else ""
+
+
+def speedup_summaries(run: Run) -> list[str]:
+    """Return ``speedup_summary`` for the reads and for the writes, or else for all operations, if it is not empty."""
+    return [
+        f"{part.operation_kind.capitalize()}s: {text}" if part.operation_kind else text
+        for part in kinds_of(run) or [run]
+        if (text := speedup_summary(part))
+    ]
+
+
+def _names(run: Run, *protocols: str) -> str:
+    return joined(labelled(run, protocol) for protocol in protocols)
 
 
 def _are(names: list[str]) -> str:
@@ -83,32 +98,38 @@ def differences(run: Run) -> Section:
         f"Differences are paired by seed ({len(means)} seeds): all protocols get the same operations. A difference is "
         "significant if its 95 % confidence interval excludes zero."
     )
-    centre, quotient = (median_interval, median_ratio) if _uses_medians(run) else (interval, ratio)
     if _uses_medians(run):
         section.text.append(
             "Because of an outage, estimates are medians. Confidence intervals need at least six seeds."
         )
-    rows, availability = [], overall(run)["in_time_share"]
-    for i, a in enumerate(run.protocols):
-        for b in run.protocols[i + 1 :]:
-            growing = [protocol for protocol in (a, b) if means[protocol].map(math.isinf).any()]
-            if growing:
-                rows.append([f"{a} − {b}", "", "", "", f"{infinite_labels(run)[growing[0]]} under {joined(growing)}"])
-                continue
-            mean, low, high = centre((means[a] - means[b]).tolist())
-            verdict = NOT_SIGNIFICANT if low <= 0 <= high else f"{b if low > 0 else a} is faster"
-            if abs(availability[a] - availability[b]) > MAX_AVAILABILITY_GAP:
-                verdict = f"{a if availability[a] > availability[b] else b} is more available"
-            ratio_text = plus_minus(quotient(means[a].tolist(), means[b].tolist()), 2)
-            span = f"{low:+.1f} … {high:+.1f}" if math.isfinite(high - low) else "too few seeds"
-            rows.append([f"{a} − {b}", f"{mean:+.1f}", span, ratio_text, verdict])
-    columns = ["difference", "ms", "95 % CI", "ratio", "verdict"]
-    caption = "Pairwise differences in mean execution latency over sites."
-    section.tables.append(Table(caption, columns, rows, collapsed="Significance"))
-    section.tables.append(_percentiles(run, means))
+    for part in (run, *kinds_of(run)):
+        if len(means := means_by_seed(part)) > 1:
+            section.tables += [_pairs(part, means), _percentiles(part, means)]
     if note := warm_up(run):
         section.text.append(f"{note[0].upper()}{note[1:]}.")
     return section
+
+
+def _pairs(run: Run, means: Frame) -> Table:
+    centre, quotient = (median_interval, median_ratio) if _uses_medians(run) else (interval, ratio)
+    rows, availability = [], overall(run)["in_time_share"]
+    for i, a in enumerate(run.protocols):
+        for b in run.protocols[i + 1 :]:
+            pair = f"{_names(run, a)} − {_names(run, b)}"
+            growing = [protocol for protocol in (a, b) if means[protocol].map(math.isinf).any()]
+            if growing:
+                rows.append([pair, "", "", "", f"{infinite_labels(run)[growing[0]]} under {_names(run, *growing)}"])
+                continue
+            mean, low, high = centre((means[a] - means[b]).tolist())
+            verdict = NOT_SIGNIFICANT if low <= 0 <= high else f"{_names(run, b if low > 0 else a)} is faster"
+            if abs(availability[a] - availability[b]) > MAX_AVAILABILITY_GAP:
+                verdict = f"{_names(run, a if availability[a] > availability[b] else b)} is more available"
+            ratio_text = plus_minus(quotient(means[a].tolist(), means[b].tolist()), 2)
+            span = f"{low:+.1f} … {high:+.1f}" if math.isfinite(high - low) else "too few seeds"
+            rows.append([pair, f"{mean:+.1f}", span, ratio_text, verdict])
+    columns = ["difference", "ms", "95 % CI", "ratio", "verdict"]
+    caption = f"Pairwise differences in mean {latency_name(run).lower()} over sites."
+    return Table(caption, columns, rows, collapsed=with_kind(run, "Significance"))
 
 
 def _percentiles(run: Run, means: Frame) -> Table:
@@ -122,10 +143,15 @@ def _percentiles(run: Run, means: Frame) -> Table:
         values = [means[protocol], *(runs[n] if runs["count"].min() >= MIN_SAMPLES.get(n, 0) else [] for n in names)]
         rows.append([protocol, *(_cell(run, protocol, [float(value) for value in per_seed]) for per_seed in values)])
     caption = (
-        "Execution latency, ms, ± 95 % confidence interval over seeds. Each value is computed per seed and then "
+        f"{latency_name(run)}, ms, ± 95 % confidence interval over seeds. Each value is computed per seed and then "
         "combined, so it can differ from the percentile of all operations."
     )
-    return Table(caption, ["protocol", "mean over sites", *names.values()], rows, collapsed="Confidence intervals")
+    return Table(
+        caption,
+        ["protocol", "mean over sites", *names.values()],
+        rows,
+        collapsed=with_kind(run, "Confidence intervals"),
+    )
 
 
 def _cell(run: Run, protocol: str, values: list[float]) -> str:

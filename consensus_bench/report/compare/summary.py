@@ -6,11 +6,27 @@ import math
 from typing import Final
 
 from consensus_bench.report.common.estimates import mean_by_share
-from consensus_bench.report.common.formatting import percent
+from consensus_bench.report.common.formatting import display_name, percent
 from consensus_bench.report.load import Frame, Run
 
 TIE_TOLERANCE: Final = 0.01
 """Latencies within this relative difference count as equal."""
+
+
+def kinds_of(run: Run, table: str = "summary") -> list[Run]:
+    """Return the run's reads and its writes, if it has both and ``table`` tells them apart. Otherwise return none."""
+    parts = [*run.by_kind.values()]
+    return parts if all(len(getattr(part, table)) for part in parts) else []
+
+
+def latency_name(run: Run) -> str:
+    """Return "Read latency" or "Write latency" for one of ``kinds_of``, and otherwise "Execution latency"."""
+    return f"{run.operation_kind or 'execution'} latency".capitalize()
+
+
+def with_kind(run: Run, label: str) -> str:
+    """Append ", reads" or ", writes" to ``label`` for one of ``kinds_of``."""
+    return f"{label}, {run.operation_kind}s" if run.operation_kind else label
 
 
 def sites_of(run: Run) -> Frame:
@@ -31,6 +47,13 @@ def overall(run: Run, metric: str = "execute") -> Frame:
     return all_sites.assign(sites_mean_ms=sites).reindex(run.protocols)
 
 
+def lower_bounds(run: Run) -> dict[str, float]:
+    """Return the least time in which each site can reach a quorum, in ms. Reads need not reach one."""
+    if run.operation_kind == "read" or not len(run.bounds):
+        return {}
+    return dict(run.bounds.groupby("site")["floor_ms"].min())
+
+
 def mean_over_sites(run: Run, rows: Frame, by: list[str]) -> Frame:
     """Return the mean latency over client sites, weighted by ``run.shares``, or NaN if a site has no value."""
     return mean_by_share(rows, "mean_ms", rows["site"].map(run.shares), by, sort=True)
@@ -44,7 +67,12 @@ def conflict_sweeps(run: Run) -> Frame:
     if not len(published):
         return sweep
     return pd.concat(
-        [sweep, run.in_order(published).assign(protocol=lambda rows: rows["protocol"] + ", published order")]
+        [
+            sweep,
+            run.in_order(published).assign(
+                protocol=lambda rows: rows["protocol"].map(display_name) + ", published order"
+            ),
+        ]
     )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY, coordinated_omission, infinite_labels
 from consensus_bench.report.common.checks import tally
@@ -13,8 +13,9 @@ from consensus_bench.report.common.formatting import Places, percent
 from consensus_bench.report.common.page import WIDTH, Table, number, print_lines, print_section, print_table
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.scorecard import summary
-from consensus_bench.report.compare.significance import speedup_summary
-from consensus_bench.report.compare.summary import overall
+from consensus_bench.report.compare.significance import speedup_summaries
+from consensus_bench.report.compare.stale_reads import labelled
+from consensus_bench.report.compare.summary import kinds_of, latency_name, lower_bounds, overall
 from consensus_bench.report.compare.warmup import warm_up
 from consensus_bench.report.live import live_sections
 from consensus_bench.report.load import Run, load
@@ -33,8 +34,9 @@ def print_summary(folder: str | Path, console: Console) -> None:
     print_section(summary(run), console)
     if not len(run.summary):
         return
-    console.print(bar_chart(run), markup=False, highlight=False)
-    console.print()
+    for part in kinds_of(run) or [run]:
+        console.print(bar_chart(part), markup=False, highlight=False)
+        console.print()
     if not has_estimates(run) or run.manifest["workload"]["rate"]:
         print_table(_at_offered_load(run), console)
     print_lines(
@@ -54,7 +56,7 @@ def _at_offered_load(run: Run) -> Table:
         for p, r in overall(run).iterrows()
     ]
     columns = ["protocol", "mean over sites ms", "ops/s (not the maximum)", "fast path"]
-    return Table("", columns, rows, footnote=speedup_summary(run))
+    return Table("", columns, rows, footnote=". ".join(speedup_summaries(run)))
 
 
 def fast_share(run: Run, protocol: str) -> str:
@@ -71,21 +73,21 @@ def bar_chart(run: Run) -> str:
     """Render median execution latency by site and protocol as text bars; ``|`` marks the lower bound."""
     s = run.summary
     s = s[(s["seed"] == "ALL") & (s["metric"] == "execute") & (s["site"] != "ALL")].set_index(["site", "protocol"])
-    floors: Any = run.bounds.groupby("site")["floor_ms"].min() if len(run.bounds) else {}
-    max_ms = s["p50_ms"][s["p50_ms"].map(math.isfinite)].max()
+    floors, names = lower_bounds(run), {protocol: labelled(run, protocol) for protocol in run.protocols}
+    max_ms = s["p50_ms"][s["p50_ms"].map(math.isfinite)].max() or 1
     places = {site: Places(run.manifest).both(site) for site in run.client_sites}
     site_width = max(map(len, places.values()))
-    protocol_width = max(map(len, run.protocols))
+    protocol_width = max(map(len, names.values()))
     note = ", within 1 s 99.9%" if (s["in_time_share"] < FULL_AVAILABILITY).any() else ""
     bar_width = max(MIN_BAR, min(BAR, WIDTH - site_width - protocol_width - len(f"    291.7{note}")))
-    lines = ["Execution latency by site, p50 (ms); | marks the lower bound"]
+    lines = [f"{latency_name(run)} by site, p50 (ms){'; | marks the lower bound' * bool(floors)}"]
     for site in run.client_sites:
         for i, protocol in enumerate(run.protocols):
             if (site, protocol) not in s.index:
                 continue
             row = s.loc[(site, protocol)]
             value = float(row["p50_ms"])
-            label = f"{places[site] if i == 0 else '':{site_width}} {protocol:{protocol_width}}"
+            label = f"{places[site] if i == 0 else '':{site_width}} {names[protocol]:{protocol_width}}"
             if math.isnan(value):
                 lines.append(f"{label} no measured operation")
                 continue

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from consensus_bench.report.common.formatting import joined
+from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.load import Run
 
 if TYPE_CHECKING:
@@ -41,7 +41,9 @@ def warm_up(run: Run) -> str:
         if steady > first and abs(means[first:].mean() / means[steady:].mean() - 1) > MAX_BIAS:
             late[protocol] = steady * bucket_s if steady < len(means) // 2 else None
     if late:
-        reason = joined(f"{name} {f'settles after {s:.2g} s' if s else 'does not settle'}" for name, s in late.items())
+        reason = joined(
+            f"{display_name(name)} {f'settles after {s:.2g} s' if s else 'does not settle'}" for name, s in late.items()
+        )
         return f"warm-up too short: measurement starts at {from_s:g} s, but {reason}; increase --warmup and --duration"
     return f"warm-up: steady state after {max(settled):.2g} s, measurement starts at {from_s:g} s" if settled else ""
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shutil
 from pathlib import Path
+from types import SimpleNamespace
 
 import numpy as np
 import pandas as pd
@@ -14,6 +15,7 @@ import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.by_kind import latencies_by_kind, variants
 from consensus_bench.experiments.metrics.latency import Latencies, Window
+from consensus_bench.experiments.throughput.search import meets
 from consensus_bench.report.diff import changes
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
 
@@ -138,3 +140,36 @@ def test_diff_finds_a_regression_of_one_kind(mixed: Path, tmp_path: Path) -> Non
 def test_diff_does_not_repeat_the_only_kind(tmp_path: Path) -> None:
     folder = consensus_bench.compare(**SMALL | {"duration": 1}, out=tmp_path).folder
     assert not [each for each in changes(folder, folder)[0] if each.measure.startswith(("read_", "write_"))]
+
+
+def test_an_slo_on_a_missing_kind_is_rejected(tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match="the workload has no reads"):
+        consensus_bench.throughput(slo={"read_p99_ms": 100}, out=tmp_path / "run")
+    assert not (tmp_path / "run").exists()
+
+
+@pytest.mark.parametrize(
+    ("slo", "is_met"),
+    [({"read_p99_ms": 2}, True), ({"write_commit_p50_ms": 19}, False), ({"write_p90_ms": 20}, True),
+     ({"write_p99_ms": 20}, False)],
+)  # fmt: skip
+def test_an_slo_needs_enough_samples_of_its_kind(slo: dict[str, float], is_met: bool) -> None:
+    found = latencies_by_kind(operations(("get", 100, 1), ("put", 10, 20)), Window(0, 10_000 * MS))
+    numbers = SimpleNamespace(by_kind=found)
+    assert meets(SimpleNamespace(numbers=numbers, saturated=False), slo) == is_met
+
+
+@pytest.mark.slow
+def test_a_search_runs_long_enough_for_a_rare_kind(tmp_path: Path) -> None:
+    settings = {key: MIXED[key] for key in ("protocols", "sites", "jobs", "options")}
+    result = consensus_bench.throughput(
+        **settings,
+        read_percent=95,
+        profile={"receive_us": 5000},
+        load_rates=[],
+        slo={"write_p99_ms": 500},
+        out=tmp_path,
+    )
+    (found,) = result.throughput.itertuples()
+    assert 8 * 0.05 * found.saturation_ops < 100, "a run of the usual length has too few writes"
+    assert found.max_throughput_ops > found.saturation_ops / 2

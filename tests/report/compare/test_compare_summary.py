@@ -122,7 +122,7 @@ def test_an_unavailable_protocol_is_not_ranked_fastest(tmp_path: Path) -> None:
     assert cells(folder)[:5] == [["11.0%", "100%"], ["8.0", "0.12"], ["8.0", "0.12"], ["10", "0"], ["3", "0"]]
     assert re.findall("Raft|EPaxos", " ".join(sentences(run))) == ["EPaxos"]
     verdict = differences(run).tables[0].rows[0][-1]
-    assert mentions(verdict, "epaxos", "more", "available") and "raft" not in verdict
+    assert mentions(verdict, "EPaxos", "more", "available") and "Raft" not in verdict
     for table in sections(run)[1].tables[:2]:
         assert dict(row[table.texts - 1 : table.texts + 1] for row in table.rows) == {"raft": "11.0%", "epaxos": "100%"}
     assert "19.0, within 1 s 11.0%" in terminal(folder)

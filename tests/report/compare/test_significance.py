@@ -104,7 +104,7 @@ def test_one_run_has_no_confidence_interval() -> None:
 def test_speedup_is_reported_only_if_significant(tmp_path: Path) -> None:
     shown = speedup_summary(load(run_folder.write(tmp_path / "five", ("paxos", "raft"), seeds=5)))
     assert shown.startswith("paxos is 1.2")
-    assert "raft" in shown and "5 seeds" in shown
+    assert "Raft" in shown and "5 seeds" in shown
     folder = run_folder.write(tmp_path / "alike", ("paxos", "raft"), seeds=5)
     text = (folder / "summary.csv").read_text().splitlines()
     paxos = [line for line in text if line.startswith("paxos")]
@@ -129,4 +129,4 @@ def test_a_short_warm_up_is_reported(tmp_path: Path) -> None:
     assert "steady state" in warm_up(run)
     slow = run.operations["due_ns"] < 3_000_000_000
     run.operations.loc[slow, "answered_ns"] += 200_000_000
-    assert "raft settles after 3" in warm_up(run)
+    assert "Raft settles after 3" in warm_up(run)

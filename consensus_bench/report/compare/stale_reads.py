@@ -1,0 +1,78 @@
+"""Labels the protocols that serve reads from local state, so that they do not pass for linearizable ones."""
+
+from __future__ import annotations
+
+import math
+from itertools import product
+from typing import Final
+
+from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.report.common.formatting import Places, display_name, joined
+from consensus_bench.report.common.page import Table, number
+from consensus_bench.report.compare.summary import overall
+from consensus_bench.report.load import Frame, Run
+
+_TIMES: Final = {"staleness_p50_ms": "p50 ms", "staleness_p99_ms": "p99 ms", "staleness_max_ms": "max ms"}
+_MEANING: Final = (
+    "Staleness: the age of the oldest write, to any key, that the replica lacked. "
+    "Outdated: the share of reads whose result had already been overwritten."
+)
+
+
+def stale_protocols(run: Run) -> list[str]:
+    """The protocols whose reads may be stale. There are none if the workload, or this part of it, has no reads."""
+    if run.operation_kind == "write" or not run.manifest.get("workload", {}).get("reads"):
+        return []
+    options = run.manifest.get("options", {})
+    return [name for name in run.protocols if options.get(name, {}).get("reads") == "local"]
+
+
+def is_comparable(run: Run) -> bool:
+    """Whether all protocols give the same guarantee."""
+    return len(stale_protocols(run)) in (0, len(run.protocols))
+
+
+def labelled(run: Run, protocol: str) -> str:
+    """Return the protocol's name for a ranking or a legend."""
+    is_odd = not is_comparable(run) and protocol in stale_protocols(run)
+    return display_name(protocol) + " (stale reads)" * is_odd
+
+
+def stale_note(run: Run) -> list[str]:
+    """Return a sentence on the protocols with local reads, if there are any."""
+    if not (stale := stale_protocols(run)):
+        return []
+    text = f"Reads under {joined(map(display_name, stale))} are local and possibly stale"
+    if others := [display_name(name) for name in run.protocols if name not in stale]:
+        return [f"{text}, so they are not comparable with the linearizable reads of {joined(others)}."]
+    return [f"{text}, not linearizable."]
+
+
+def staleness_rows(run: Run) -> dict[str, list[str]]:
+    """Return the scorecard's rows on local reads, if there are any."""
+    if not (stale := stale_protocols(run)):
+        return {}
+    return {
+        "Reads are": ["possibly stale" if name in stale else "linearizable" for name in run.protocols],
+        "  staleness, p50 / p99 / max (ms)": [" / ".join(filter(None, _times(r))) for _, r in overall(run).iterrows()],
+    }
+
+
+def staleness_tables(run: Run) -> list[Table]:
+    """Tabulate the staleness by site, if there are local reads."""
+    s = run.summary.query("seed == 'ALL' and metric == 'execute' and staleness_count > 0")
+    s, places = s.set_index(["site", "protocol"]), Places(run.manifest)
+    rows = [
+        [places.both(site), protocol, number(r["staleness_count"], 0), *_times(r), f"{r['outdated_share']:.2%}"]
+        for site, protocol in product(run.client_sites, run.protocols)
+        if (site, protocol) in s.index
+        for r in [s.loc[site, protocol]]
+    ]
+    columns = ["site", "protocol", "reads", *_TIMES.values(), "outdated"]
+    return (
+        [Table("Staleness of local reads by site.", columns, rows, 2, grouped=True, footnote=_MEANING)] if rows else []
+    )
+
+
+def _times(row: Frame) -> list[str]:
+    return ["" if math.isnan(row[name]) else rounded(row[name]) for name in _TIMES]

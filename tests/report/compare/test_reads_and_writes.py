@@ -1,0 +1,112 @@
+"""A report shows reads and writes apart, and labels local reads with their staleness."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+import pytest
+import run_folder
+
+import consensus_bench
+from consensus_bench.contract import ConfigError
+from consensus_bench.report import load
+from consensus_bench.report.compare.latency import latency_section
+from consensus_bench.report.compare.scorecard import scorecard, sentences
+from consensus_bench.report.compare.terminal import bar_chart
+
+SETTINGS = {
+    "protocols": ["local=raft", "epaxos"], "sites": ["Virginia", "Ohio", "Oregon"], "rate": 150, "duration": 1.5,
+    "warmup": 0.5, "seeds": [1, 2], "load_rates": [], "conflict_levels": [], "jobs": 1, "read_percent": 60,
+    "options": {"local": {"reads": "local"}},
+}  # fmt: skip
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return consensus_bench.compare(**SETTINGS, out=tmp_path_factory.mktemp("local")).folder
+
+
+def test_the_scorecard_has_a_row_for_each_kind(folder: Path) -> None:
+    run = load(folder)
+    rows = {name: cells for name, *cells in scorecard(run).rows}
+    for kind in ("read", "write"):
+        pairs = run.scorecard[[f"{kind}_execute_p50_ms", f"{kind}_execute_p99_ms"]].to_numpy()
+        assert rows[f"{kind.title()} latency, p50 / p99 (ms)"] == [f"{p50:.1f} / {p99:.1f}" for p50, p99 in pairs]
+    assert rows["Reads are"] == ["possibly stale", "linearizable"]
+    assert [cell.count(" / ") for cell in rows["  staleness, p50 / p99 / max (ms)"]] == [2, 0]
+
+
+def test_a_workload_of_one_kind_is_not_split(tmp_path: Path) -> None:
+    run = load(run_folder.write(tmp_path))
+    assert not run.by_kind and not [row for row in scorecard(run).rows if row[0].startswith(("Read", "Write"))]
+
+
+def test_stale_reads_are_not_ranked_as_equals(folder: Path) -> None:
+    card, (reads, writes, note) = scorecard(load(folder)), sentences(load(folder))
+    assert {card.rows[number][0] for number, _, _ in card.best} <= {"Write latency, p50 / p99 (ms)"}
+    assert ["stale" in text for text in (reads, writes, note)] == [True, False, True]
+
+
+def test_tables_and_bars_show_each_site_and_kind(folder: Path) -> None:
+    run = load(folder)
+    tables = {table.caption.split(" by site")[0]: table for table in latency_section(run).tables}
+    sites = run.summary.query("seed == 'ALL' and site != 'ALL' and metric == 'execute'")
+    for kind, part in run.by_kind.items():
+        expected = sorted(f"{ms:.1f}" for ms in sites[f"{kind}_p50_ms"])
+        assert sorted(row[4] for row in tables[f"{kind.title()} latency"].rows[2:]) == expected
+        assert sorted(line.split()[-1] for line in bar_chart(part).splitlines()[1:]) == expected
+    assert [row[1] for row in tables["Staleness of local reads"].rows] == ["local"] * 3
+
+
+def test_a_chart_has_a_panel_for_each_kind(folder: Path) -> None:
+    run = consensus_bench.load(folder)
+    rows = run.summary.query("seed == 'ALL' and site != 'ALL' and metric == 'execute' and protocol == 'local'")
+    for kind, axes in zip(("read", "write"), run.figure("latency_by_site").axes, strict=True):
+        assert [*axes.lines[0].get_xdata()] == [*rows[f"{kind}_p50_ms"]]
+
+
+def test_staleness_agrees_with_the_operations(folder: Path) -> None:
+    run = load(folder)
+    pooled = run.summary.query("seed == 'ALL' and metric == 'execute'").set_index(["protocol", "site"])
+    for site, reads in run.operations.query("measured").dropna(subset="staleness_ns").groupby("site", observed=True):
+        ms = np.quantile(reads["staleness_ns"].to_numpy(float), [0.5, 0.99, 1], method="inverted_cdf") / 1e6
+        found = pooled.loc["local", site]
+        assert [found[f"staleness_{name}"] for name in ("count", "p50_ms", "p99_ms", "max_ms")] == [len(reads), *ms]
+    assert pooled.loc["local", "ALL"]["staleness_max_ms"] > 0 and pooled.loc["epaxos", "staleness_count"].isna().all()
+
+
+@pytest.mark.parametrize(
+    ("limit", "verdict"),
+    [("staleness_max_ms=1", "exceeded"), ("staleness_p50_ms=999", "passed"), ("staleness_p99_ms=999", "inconclusive")],
+)
+def test_a_limit_on_staleness_applies_to_local_reads(folder: Path, limit: str, verdict: str) -> None:
+    result = consensus_bench.compare(**SETTINGS, out=folder, limits=[limit])
+    assert {each.protocol: each.verdict for each in result.limits} == {"local": verdict, "epaxos": "not measured"}
+
+
+def test_a_limit_on_staleness_needs_local_reads(folder: Path) -> None:
+    with pytest.raises(ConfigError, match="no local reads"):
+        consensus_bench.compare(**SETTINGS, out=folder, limits=["epaxos.staleness_p50_ms=1"])
+
+
+def test_an_earlier_folder_without_operations_is_not_split(folder: Path, tmp_path: Path) -> None:
+    earlier = shutil.copytree(folder, tmp_path / "earlier")
+    for name in ("operations.parquet", "scorecard_samples.csv"):
+        (earlier / name).unlink()
+    pd.read_csv(earlier / "summary.csv").loc[:, :"given_up"].to_csv(earlier / "summary.csv", index=False)
+    assert "Read latency, p50 / p99 (ms)" not in [row[0] for row in scorecard(load(earlier)).rows]
+    assert len(consensus_bench.load(earlier).figure("latency_by_site").axes) == 1
+
+
+@pytest.mark.slow
+def test_the_sweeps_are_split_too(tmp_path: Path) -> None:
+    sweeps = {"protocols": ["local=raft"], "seeds": [1], "load_rates": [200], "conflict_levels": [50], "think_ms": 20}
+    result = consensus_bench.compare(**SETTINGS | sweeps, out=tmp_path)
+    for name in ("load", "conflict"):
+        whole, reads, writes = (getattr(run, name) for run in (result, *result.by_kind.values()))
+        assert (reads["count"] + writes["count"]).equals(whole["count"])
+        assert reads["p99_ms"].max() < 5 < writes["p50_ms"].min()
+    assert [axes.get_title("left")[:4] for axes in result.figure("load").axes] == ["Read", "Writ"] * 2
