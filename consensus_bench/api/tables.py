@@ -7,11 +7,11 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from consensus_bench.report.load import Run
+
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
     from pandas import DataFrame
-
-    from consensus_bench.report.load import Run
 
 
 def _from_reader(annotation: str, description: str) -> cached_property[Any]:

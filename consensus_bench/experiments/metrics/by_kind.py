@@ -55,7 +55,7 @@ def latency_metrics(names: Collection[str]) -> dict[str, Metric]:
     return {name: TIME._replace(samples=prefixed(split_kind(name)[0], "count")) for name in (*names, *variants(names))}
 
 
-def share_of(kind: str, workload: Workload) -> float:
+def _share_of(kind: str, workload: Workload) -> float:
     """The fraction of the workload's operations that are of ``kind``."""
     return {"read": workload.reads, "write": 1 - workload.reads, "": 1.0}[kind]
 
@@ -63,13 +63,13 @@ def share_of(kind: str, workload: Workload) -> float:
 def check_kind(flag: str, name: str, workloads: Iterable[Workload]) -> None:
     """Raise ``ConfigError`` if the metric ``name`` describes a kind of operation that none of ``workloads`` has."""
     kind, _ = split_kind(name)
-    if not any(share_of(kind, workload) for workload in workloads):
+    if not any(_share_of(kind, workload) for workload in workloads):
         raise ConfigError(f"{flag} {name}: the workload has no {kind}s; see --read-percent and --workload")
 
 
 def operations_needed(names: Iterable[str], workload: Workload) -> float:
     """Return how many operations almost surely include enough samples for each variant among the metrics ``names``."""
-    needs = [(samples_needed(name), share_of(kind, workload)) for name in names if (kind := split_kind(name)[0])]
+    needs = [(samples_needed(name), _share_of(kind, workload)) for name in names if (kind := split_kind(name)[0])]
     return max(((count + 5 * math.sqrt(count) + 10) / share for count, share in needs), default=0.0)
 
 

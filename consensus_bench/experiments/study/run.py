@@ -297,6 +297,7 @@ def _manifest(study: Study, started: float, result: ComparisonResult) -> dict[st
         "versions": versions(),
         "scenario": study.identity(),
         **({"workload_reading": study.reading} if study.reading else {}),
+        **({"roles": study.roles} if study.roles else {}),
     }
 
 

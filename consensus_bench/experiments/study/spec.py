@@ -8,9 +8,10 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.registry import display_name, user_snapshots
+from consensus_bench.contract.registry import display_name, find_protocol, user_snapshots
 from consensus_bench.contract.user_code import Snapshot, pinned
 from consensus_bench.experiments.config.resolve import split_entry
+from consensus_bench.experiments.config.roles import study_roles
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.metrics.intervals import more_seeds, runs_for
@@ -82,6 +83,8 @@ class Study(msgspec.Struct, frozen=True):
     sources: dict[str, Snapshot] = {}
     reading: tuple[str, ...] = ()
     """How the workload files were read."""
+    roles: dict[str, Any] = {}
+    """The replica roles in use, as in the manifest."""
 
     @property
     def name(self) -> str:
@@ -161,7 +164,8 @@ def prepare_study(given: Mapping[str, Any], where: str = "", announce: Callable[
                     runs[key] = StudyRun(key, work, format_point(point), FIXED_OPERATIONS + work.weight)
         labelled = {label or display_name(spec): spec for label, spec in map(split_entry, entries)}
         code = code_state_of(sources_hash(specs)) | hosts_state(labelled)
-        return Study(data, design, measured, runs, points, code, sources | processes, (*reading,))
+        roles = study_roles(data | design, {label: find_protocol(spec) for label, spec in labelled.items()})
+        return Study(data, design, measured, runs, points, code, sources | processes, (*reading,), roles)
 
 
 def _check_size(points: int, runs_each: int, announce: Callable[[str], None] | None) -> None:

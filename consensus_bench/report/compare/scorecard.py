@@ -21,6 +21,7 @@ from consensus_bench.report.common.checks import alerts, safety
 from consensus_bench.report.common.formatting import Places, display_name, joined, percent, plural
 from consensus_bench.report.common.impact import downtime
 from consensus_bench.report.common.page import MISSING, Section, Table, number
+from consensus_bench.report.common.roles import leadership_lines, role_lines
 from consensus_bench.report.compare.best import fastest, highest, lowest
 from consensus_bench.report.compare.capacity import (
     bottleneck,
@@ -65,7 +66,8 @@ def summary(run: Run) -> Section:
     ]
     if len(run.faults):
         figures.insert(0, ("timeline", "Throughput over time. Shaded: injected faults."))
-    return Section("answer", "Scorecard", sentences(run), figures=figures, headline=[scorecard(run)])
+    text = [*sentences(run), *role_lines(run.manifest), *leadership_lines(run.manifest)]
+    return Section("answer", "Scorecard", text, figures=figures, headline=[scorecard(run)])
 
 
 def scorecard(run: Run) -> Table:

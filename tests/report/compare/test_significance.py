@@ -109,7 +109,7 @@ def test_speedup_is_reported_only_if_significant(tmp_path: Path) -> None:
     text = (folder / "summary.csv").read_text().splitlines()
     paxos = [line for line in text if line.startswith("paxos")]
     (folder / "summary.csv").write_text("\n".join([text[0], *paxos, *(f"raft{line[5:]}" for line in paxos)]))
-    assert mentions(speedup_summary(load(folder)), "paxos", "raft", NOT_SIGNIFICANT)
+    assert mentions(speedup_summary(load(folder)), "paxos", "Raft", NOT_SIGNIFICANT)
     pairs, percentiles = differences(load(folder)).tables
     assert pairs.rows[0][-1] == NOT_SIGNIFICANT
     assert all("±" in cell for cell in percentiles.rows[0][1:4])
