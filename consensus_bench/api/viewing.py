@@ -1,4 +1,4 @@
-"""``view``: step through a trace, a correct run of a protocol, or a part of a comparison."""
+"""``view``: step through a trace, a correct run of a protocol, or a part of a simulation."""
 
 from __future__ import annotations
 
@@ -71,6 +71,7 @@ def view(
     *,
     protocols: str | Sequence[str] = (),
     seed: int | None = None,
+    fault: str | None = None,
     site: str | None = None,
     percentile: float | None = None,
     operation: str | tuple[int, int] | None = None,
@@ -78,32 +79,49 @@ def view(
     format: Literal["html", "perfetto"] = "html",
     out: str | Path | None = None,
 ) -> ViewResult:
-    """Open a trace, a correct run of a protocol or the folder of a comparison in the step-through player.
+    """Open a trace, a scenario saved by ``soak``, a correct run of a protocol or a run folder in the player.
 
-    The other keywords select a part of a comparison, which is rerun: an operation by ``site`` and ``percentile`` or as
-    (client, sequence), or all ``between`` two simulated seconds. A file is written only if ``out`` is given. Raises
-    ``ConfigError`` if the rerun does not reproduce the stored run.
+    The other keywords select a part of a comparison or of the failover trials of ``fault``, which is rerun: an
+    operation by ``site`` and ``percentile`` or as (client, sequence), or all ``between`` two simulated seconds. A file
+    is written only if ``out`` is given. Raises ``ConfigError`` if the rerun does not reproduce the stored run.
 
     >>> consensus_bench.view("raft", out="raft.html").file.name
     'raft.html'
     """
     check_choice("--format", format, ("html", "perfetto"))
-    selection = _selection(protocols, seed, site, percentile, operation, between)
+    selection = msgspec.structs.replace(_selection(protocols, seed, site, percentile, operation, between), fault=fault)
     file = None if out is None else Path(out)
     if file is not None:
         check_output(file.parent, glob.escape(file.name))
     elif format == "perfetto":
         raise ConfigError("--format perfetto: requires --out FILE")
-    if isinstance(source, str | Path) and Path(source).is_dir():
+    path = Path(source) if isinstance(source, str | Path) else None
+    if path is not None and (path.is_dir() or (path.suffix.lower() == ".toml" and path.is_file())):
         if format == "perfetto" and file is not None:
-            _write(file, msgspec.json.encode(call_uncompiled(partial(perfetto_trace, Path(source), selection))))
+            _write(file, msgspec.json.encode(call_uncompiled(partial(_export, path, selection))))
             return ViewResult([], file)
-        scenes = call_uncompiled(partial(scenes_of, Path(source), selection))
+        scenes = call_uncompiled(partial(_rerun, path, selection))
     else:
         scenes = [_single_scene(source, selection != Selection() or format != "html")]
     if file is not None:
         _write(file, player_page(scenes).encode())
     return ViewResult(scenes, file)
+
+
+def _rerun(path: Path, selection: Selection) -> list[Scene]:
+    if path.is_dir():
+        return scenes_of(path, selection)
+    from consensus_bench.checking.report.scenario_view import scenario_scene
+
+    return [scenario_scene(path, selection)]
+
+
+def _export(path: Path, selection: Selection) -> dict[str, Any]:
+    if path.is_dir():
+        return perfetto_trace(path, selection)
+    from consensus_bench.checking.report.scenario_view import scenario_export
+
+    return scenario_export(path, selection)
 
 
 def _write(file: Path, content: bytes) -> None:

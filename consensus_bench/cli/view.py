@@ -1,4 +1,4 @@
-"""``consensus-bench view``: write a step-through page for a trace, a protocol or a comparison."""
+"""``consensus-bench view``: write a step-through page for a trace, a protocol or a run folder."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ from consensus_bench.cli.options import number
 @click.option("--operation", metavar="CLIENT:SEQUENCE", help="Show this operation of operations.parquet.")
 @click.option("--between", metavar="START:END", help="Show all events between these times, in simulated seconds.")
 @click.option("--protocols", metavar="NAME,...", default="", show_default=False, help="Show only these protocols.")
+@click.option("--fault", metavar="NAME", help="Use the failover trials of this fault.  [default: the first]")
 @number("SEED", "--seed", help="Use the run with this seed.  [default: any for a percentile, otherwise the first]")
 @click.option(
     "--format",
@@ -34,10 +35,11 @@ from consensus_bench.cli.options import number
     help="Write to FILE.  [default: results/runs/views/NAME.html or NAME.perfetto.json]",
 )
 def command(source: str, out: Path | None, **flags: Any) -> None:
-    """Write an offline page that steps through a trace, a correct run of a protocol, or a part of a comparison.
+    """Write an offline page that steps through a trace, a correct run of a protocol, or a part of a simulation.
 
-    A comparison is rerun up to the chosen operation or window. By default, the page shows a median and a tail operation
-    under each protocol with their critical paths, and the leader crash.
+    The folder of compare or failover is rerun up to the chosen operation or window. By default, the page shows a median
+    and a tail operation under each protocol with their critical paths, and the leader crash or the fault. For a
+    scenario that soak saved, it shows the last events before the violation.
 
     \b
     consensus-bench view results/break/traces/raft-figure-8.json

@@ -1,8 +1,9 @@
-"""Shows a leader-crash trial of a comparison, from the crash to the recovery."""
+"""Shows a leader crash of a comparison or a trial of ``failover``, from the fault to the recovery."""
 
 from __future__ import annotations
 
 import math
+from bisect import insort_left
 from typing import NamedTuple
 
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
@@ -10,31 +11,38 @@ from consensus_bench.experiments.metrics.availability import response_gaps
 from consensus_bench.experiments.runs.measure import window_of
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.player.scene import Scene
+from consensus_bench.report.failover.fault_names import describe_fault
+from consensus_bench.report.player.scene import Panel, Scene, Step
 from consensus_bench.reruns.critical_path import Part, Path, ancestors, descendants, flight, parts_to, path_of
 from consensus_bench.reruns.panels import PanelBuilder
-from consensus_bench.reruns.stored_run import StoredRun, Subject
+from consensus_bench.reruns.stored_run import StoredComparison, StoredTrials, Subject
 from consensus_bench.simulation.calls import CLIENT, Call, RecordedWorld, Sent
 
+_FOOTNOTE = "Most client traffic is not drawn. 6:12 is request 12 of client 6."
 _TRIALS = 3
 """The number of trials that are searched for a recovery. A leaderless protocol needs none if no command is blocked."""
 
 
 class Trial(NamedTuple):
-    """A recorded trial. No client got a response from ``silent_ns`` until ``response`` arrived."""
+    """A recorded trial with a fault at ``fault_ns``. No client got a response from ``silent_ns`` until ``response``."""
 
     subject: Subject
     world: RecordedWorld
-    crash: Call
+    fault_ns: int
     silent_ns: int
     response: Sent
 
+    @property
+    def calls(self) -> list[Call]:
+        """The calls from the fault on."""
+        return [call for call in self.world.calls if call.at_ns >= self.fault_ns]
+
     def noting(self, fact: str) -> list[Call]:
-        """Return the calls after the crash that note ``fact``."""
-        return [call for call in self.world.calls if call.number > self.crash.number and fact in call.notes]
+        """Return the calls from the fault on that note ``fact``."""
+        return [call for call in self.calls if fact in call.notes]
 
 
-def typical_trial(stored: StoredRun, protocol: str) -> Trial | None:
+def typical_trial(stored: StoredComparison, protocol: str) -> Trial | None:
     """Rerun the trial whose downtime is nearest to the median, or return None if no outage ended."""
     table = stored.results.crash
     if not len(table):
@@ -46,46 +54,83 @@ def typical_trial(stored: StoredRun, protocol: str) -> Trial | None:
     runs.sort(key=lambda run: abs(downtimes[run.seed] - median))
     trials = []
     for run in runs[:_TRIALS]:
-        trials.append(_rerun(stored.subject(run), downtimes[run.seed]))
+        subject, window = stored.subject(run), window_of(run.settings)
+        world = subject.record(window.start_ns, window.end_ns)
+        crash = next((call for call in world.calls if call.kind == "crash"), None)
+        if crash is None:
+            raise subject.differs("no replica crashes")
+        trials.append(_trial(subject, world, crash.at_ns, downtimes[run.seed]))
         if trials[-1].noting("suspected") or trials[-1].noting("elected"):
             return trials[-1]
     return trials[0] if trials else None
 
 
-def _rerun(subject: Subject, downtime_ms: float) -> Trial:
-    window = window_of(subject.run.settings)
-    world = subject.record(window.start_ns, window.end_ns)
-    crash = next((call for call in world.calls if call.kind == "crash"), None)
-    if crash is None:
-        raise subject.differs("no replica crashes")
+def failover_scene(stored: StoredTrials, protocol: str, seed: int | None) -> Scene | None:
+    """Show the trial with ``seed``, or else the one with the median downtime. Returns None if no outage ended."""
+    results, fault = stored.results, stored.fault
+    rows = results.trials_of(fault)
+    rows = rows[(rows["protocol"] == protocol) & (rows["site"] == ALL) & ~rows["ongoing"].eq(True)]
+    rows = rows if seed is None else rows[rows["seed"] == str(seed)]
+    if not len(rows):
+        return None
+    row = rows.sort_values("unavailable_ms", kind="stable").iloc[(len(rows) - 1) // 2]
+    subject = stored.latency_run(protocol, int(row["seed"]))
+    window, fault_ns = (
+        window_of(subject.run.settings),
+        round(1e6 * results.fault_starts_ms(fault)[protocol, row["seed"]]),
+    )
+    trial = _trial(subject, stored.record(subject, window.start_ns, window.end_ns), fault_ns, row["unavailable_ms"])
+    title = stored.places.with_cities(describe_fault(fault, stored.setup.sites))
+    panel = _panel(trial)
+    if not any(step.mark == "crash" and step.t == 0 for step in panel.steps):
+        targets = [entry.target for entry in trial.world.fault_log if entry.start_ns == fault_ns]
+        lanes = (lane for target in targets for lane, site in enumerate(stored.setup.sites) if site in target)
+        insort_left(panel.steps, Step(0, next(lanes, 0), f"{title}.", tag="fault"), key=lambda step: step.t)
+    which = "The trial" if seed is not None else "A trial of median downtime,"
+    subtitle = f"{which} with seed {row['seed']}. Times count from the fault at {fault_ns / 1e9:.3f} s."
+    return Scene(title, "ms", [panel], subtitle, f"fault-{protocol}", display_name(protocol), footnote=_FOOTNOTE)
+
+
+def _trial(subject: Subject, world: RecordedWorld, fault_ns: int, downtime_ms: float) -> Trial:
     world.population.record_unanswered()
-    begins, ends = response_gaps(world.operations.table(), window)
-    gaps = [(begin, end) for begin, end in zip(begins.tolist(), ends.tolist(), strict=True) if end > crash.at_ns]
+    begins, ends = response_gaps(world.operations.table(), window_of(subject.run.settings))
+    gaps = [(begin, end) for begin, end in zip(begins.tolist(), ends.tolist(), strict=True) if end > fault_ns]
     begin, end = max(gaps, key=lambda gap: gap[1] - gap[0], default=(0, 0))
     responses = [sent for sent in world.messages if sent.is_response and sent.arrive_ns >= end]
     if not (responses and math.isclose((end - begin) / 1e6, downtime_ms, abs_tol=1e-5)):
         raise subject.differs(f"the downtime is {(end - begin) / 1e6:,.1f} ms instead of {downtime_ms:,.1f} ms")
-    return Trial(subject, world, crash, begin, min(responses, key=lambda sent: sent.arrive_ns))
+    return Trial(subject, world, fault_ns, begin, min(responses, key=lambda sent: sent.arrive_ns))
 
 
 def crash_scene(trial: Trial) -> Scene:
+    """Show the leader crash of a comparison."""
+    run, crashed = trial.subject.run, next(call.replica for call in trial.calls if call.kind == "crash")
+    return Scene(
+        f"{trial.subject.replicas[crashed]} crashes", "ms", [_panel(trial)],
+        f"A leader-crash trial of typical downtime (seed {run.seed}). Times count from the crash.",
+        key=f"crash-{run.protocol}", tab=f"Crash: {display_name(run.protocol)}", footnote=_FOOTNOTE,
+    )  # fmt: skip
+
+
+def _panel(trial: Trial) -> Panel:
     """Show the election and the first response after it or, without an election, the first recovered commit."""
-    subject, world, crash, silent_ns, response = trial
-    calls = [call for call in world.calls if call.number > crash.number]
+    (subject, world, fault_ns, silent_ns, response), calls = trial, trial.calls
     elected = [call for call in trial.noting("elected") if call.at_ns <= response.arrive_ns]
     recovering = descendants(calls, trial.noting("suspected"))
     recovered = next((call for call in calls if call.committed and call in recovering), None)
     if recovered is not None and not elected:
-        chain = ancestors(recovered, crash.at_ns)
-        path = _path(crash, chain, _parts(chain))
+        chain = ancestors(recovered, fault_ns)
+        path = _path(fault_ns, chain, _parts(chain))
         shown = {call for call in recovering if call.at_ns <= recovered.at_ns} | _receivers([recovered])
         responses = []
     else:
-        path, responses = _path_to(response, elected, crash), [response]
+        path, responses = _path_to(response, elected, fault_ns), [response]
         shown = {call for call in recovering if elected and call.at_ns <= elected[-1].at_ns} | _receivers(elected)
     messages = [sent for call in (*shown, *path.calls) for sent in call.sent if sent.to != CLIENT]
-    builder = PanelBuilder(subject, world, crash.at_ns, path)
-    panel = builder.build({crash, *shown}, sorted(messages, key=lambda sent: (sent.leave_ns, sent.to)), responses)
+    last_ns = max(call.at_ns for call in (*shown, *path.calls))
+    shown |= {call for call in calls if call.kind in ("crash", "restart") and call.at_ns <= last_ns}
+    builder = PanelBuilder(subject, world, fault_ns, path)
+    panel = builder.build(shown, sorted(messages, key=lambda sent: (sent.leave_ns, sent.to)), responses)
     panel.result = f"Downtime {(response.arrive_ns - silent_ns) / 1e6:,.0f} ms"
     if elected:
         panel.summary = f"No response from {builder.ms(silent_ns):,.1f} to {builder.ms(response.arrive_ns):,.1f} ms."
@@ -99,38 +144,32 @@ def crash_scene(trial: Trial) -> Scene:
     if panel.path:
         longest = max(panel.path, key=lambda leg: leg.t1 - leg.t0)
         panel.summary += f" Longest part: {longest.text}, {longest.t1 - longest.t0:,.0f} ms."
-    protocol = subject.run.protocol
-    return Scene(
-        f"{subject.replicas[crash.replica]} crashes", "ms", [panel],
-        f"A leader-crash trial of typical downtime (seed {subject.run.seed}). Times count from the crash.",
-        key=f"crash-{protocol}", tab=f"Crash: {display_name(protocol)}",
-        footnote="Most client traffic is not drawn. 6:12 is request 12 of client 6.",
-    )  # fmt: skip
+    return panel
 
 
 def _receivers(calls: list[Call]) -> set[Call]:
     return {sent.handled for call in calls for sent in call.sent if sent.handled}
 
 
-def _path_to(response: Sent, elected: list[Call], crash: Call) -> Path:
+def _path_to(response: Sent, elected: list[Call], fault_ns: int) -> Path:
     """Return the causes of ``response``. If the last election is not among them, the path leads through it anyway."""
     assert response.by is not None
-    chain = ancestors(response.by, crash.at_ns)
+    chain = ancestors(response.by, fault_ns)
     if elected and (winner := elected[-1]) not in chain:
         for number, call in enumerate(chain):
             if call.replica == winner.replica and call.number > winner.number:
-                before, after = ancestors(winner, crash.at_ns), chain[number:]
+                before, after = ancestors(winner, fault_ns), chain[number:]
                 parts = [*_parts(before), Part(call.at_ns, "waiting: a request", call.replica), *_parts(after)]
-                return _path(crash, before + after, parts + flight(response))
-    return _path(crash, chain, _parts(chain) + flight(response))
+                return _path(fault_ns, before + after, parts + flight(response))
+    return _path(fault_ns, chain, _parts(chain) + flight(response))
 
 
 def _parts(chain: list[Call]) -> list[Part]:
     return [part for call in chain[1:] for part in parts_to(call)]
 
 
-def _path(crash: Call, chain: list[Call], parts: list[Part]) -> Path:
-    """Start at the crash if a timer was running then, and otherwise at the first call."""
-    if len(chain) > 1 and chain[1].kind == "timer" and chain[0].at_ns < crash.at_ns:
-        return path_of(crash.at_ns, chain[1:], parts)
+def _path(fault_ns: int, chain: list[Call], parts: list[Part]) -> Path:
+    """Start at the fault if a timer was running then, and otherwise at the first call."""
+    if len(chain) > 1 and chain[1].kind == "timer" and chain[0].at_ns < fault_ns:
+        return path_of(fault_ns, chain[1:], parts)
     return path_of(chain[0].at_ns, chain, parts)

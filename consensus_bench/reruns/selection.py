@@ -12,12 +12,15 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.flag_values import check_choice
 from consensus_bench.experiments.config.run_list import expected_operations
+from consensus_bench.experiments.failover.scenario import KIND as FAILOVER
+from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.load import Frame
 from consensus_bench.report.player.scene import Scene
 from consensus_bench.report.player.stored import StoredScenes, save_scenes
-from consensus_bench.reruns.crashes import crash_scene, typical_trial
+from consensus_bench.reruns.crashes import crash_scene, failover_scene, typical_trial
 from consensus_bench.reruns.operations import Operation, at_percentile, by_number, operation_scene, telling_site
-from consensus_bench.reruns.stored_run import StoredRun
+from consensus_bench.reruns.stored_run import StoredComparison, StoredRun, StoredTrials
 from consensus_bench.reruns.windows import Window, chrome_trace, window_scene
 
 _PERCENTILES: Final = {"median": 50.0, "tail": 99.0}
@@ -26,7 +29,7 @@ MAX_REPORT_OPERATIONS: Final = 10_000
 
 
 class Selection(msgspec.Struct, frozen=True):
-    """What to show of a comparison. The default is a median and a tail operation, and the leader crash."""
+    """What to show of a run. The default is a median and a tail operation, and the leader crash or the ``fault``."""
 
     protocols: tuple[str, ...] = ()
     seed: int | None = None
@@ -34,6 +37,7 @@ class Selection(msgspec.Struct, frozen=True):
     percentile: float | None = None
     operation: tuple[int, int] | None = None
     window_ns: tuple[int, int] | None = None
+    fault: str | None = None
 
 
 class _Selected:
@@ -41,8 +45,8 @@ class _Selected:
 
     def __init__(self, stored: StoredRun, selection: Selection) -> None:
         self.stored, self.selection = stored, selection
-        table = self.stored.results.operations
-        known = [name for name in self.stored.results.protocols if (table["protocol"] == name).any()]
+        table = stored.operations
+        known = [name for name in stored.protocols if (table["protocol"] == name).any()]
         for protocol in selection.protocols:
             check_choice("--protocols", protocol, known)
         self.protocols = [*dict.fromkeys(selection.protocols or known)]
@@ -51,7 +55,8 @@ class _Selected:
         self.seed = seeds[0] if selection.seed is None else selection.seed
         check_choice("--seed", str(self.seed), map(str, seeds))
         self.table: Frame = table if selection.seed is None else table[table["seed"] == self.seed]
-        self.has_crash = selection == Selection(selection.protocols)
+        is_default = selection == Selection(selection.protocols, selection.seed, fault=selection.fault)
+        self.shows_trials = is_default and isinstance(stored, StoredTrials)
 
     def operations(self) -> Iterator[tuple[str, float | None, list[Operation]]]:
         """Yield the key, the percentile and the operations of each side-by-side scene."""
@@ -82,9 +87,14 @@ class _Selected:
         scene = operation_scene(self.stored, chosen, percentile)
         return msgspec.structs.replace(scene, key=key, tab=key.capitalize())
 
-    def crash_scenes(self) -> Iterator[Scene]:
-        trials = map(partial(typical_trial, self.stored), self.protocols if self.has_crash else ())
-        return map(crash_scene, filter(None, trials))
+    def fault_scenes(self) -> Iterator[Scene]:
+        """Yield each protocol's leader crash or failover trial, unless an operation or a window is selected."""
+        stored, selection = self.stored, self.selection
+        if isinstance(stored, StoredComparison) and selection == Selection(selection.protocols):
+            trials = map(partial(typical_trial, stored), self.protocols)
+            yield from map(crash_scene, filter(None, trials))
+        elif isinstance(stored, StoredTrials) and self.shows_trials:
+            yield from filter(None, (failover_scene(stored, name, selection.seed) for name in self.protocols))
 
     def _site(self, name: str) -> str:
         sites = self.stored.setup.client_sites
@@ -96,16 +106,36 @@ class _Selected:
         return matching[0]
 
 
+def _select(folder: Path, selection: Selection) -> _Selected:
+    kind = (read_manifest(folder) or {}).get("kind")
+    if kind == FAILOVER:
+        return _Selected(StoredTrials(folder, selection.fault), selection)
+    if kind is not None:
+        raise ConfigError(f"{folder}: holds a run of `consensus-bench {kind}`; view needs one of compare or failover")
+    if selection.fault is not None:
+        raise ConfigError("--fault: applies only to the folder of a failover experiment")
+    return _Selected(StoredComparison(folder), selection)
+
+
 def scenes_of(folder: Path, selection: Selection) -> list[Scene]:
     """Rerun the selected parts. Raises ``ConfigError`` if they do not exist, or do not reproduce the stored run."""
-    selected = _Selected(StoredRun(folder), selection)
+    selected = _select(folder, selection)
     operations = [selected.operation_scene(*each) for each in selected.operations()]
-    return [*operations, *map(window_scene, selected.windows()), *selected.crash_scenes()]
+    chosen, faults = [*operations, *map(window_scene, selected.windows())], [*selected.fault_scenes()]
+    if not selected.shows_trials:
+        return [*chosen, *faults]
+    scenes = [*faults, *chosen]
+    if missing := [name for name in map(display_name, selected.protocols) if name not in {s.tab for s in faults}]:
+        scenes[0].notice = (
+            f"No trial of {joined(missing)} is shown, because the fault had no effect or the outage did not end. "
+            "--between shows any part of a trial."
+        )
+    return scenes
 
 
 def perfetto_trace(folder: Path, selection: Selection) -> dict[str, Any]:
     """Export all events in the selected window, or during the selected operation, by default the median one."""
-    selected = _Selected(StoredRun(folder), selection)
+    selected = _select(folder, selection)
     for _, _, chosen in selected.operations():
         return chrome_trace(selected.window(o.protocol, o.seed, o.due_ns, o.answered_ns) for o in chosen)
     return chrome_trace(selected.windows())
@@ -115,7 +145,7 @@ def store_report_scenes(folder: Path) -> None:
     """Save the default scenes for the report. A scene that is costly or cannot be made is replaced by a note."""
     found = StoredScenes()
     try:
-        selected = _Selected(StoredRun(folder, is_own=True), Selection())
+        selected = _Selected(StoredComparison(folder, is_own=True), Selection())
         setup = selected.stored.setup
         for key, percentile, chosen in selected.operations():
             seconds = max(each.answered_ns for each in chosen) / 1e9
@@ -123,7 +153,7 @@ def store_report_scenes(folder: Path) -> None:
                 found.scenes.append(selected.operation_scene(key, percentile, chosen))
             else:
                 found.notes.append(f"The {key} operation needs a long rerun; 'consensus-bench view' shows it.")
-        found.scenes.extend(selected.crash_scenes())
+        found.scenes.extend(selected.fault_scenes())
     except ConfigError as error:
         found.notes.append(f"Not shown: {str(error).removeprefix(f'{folder}: ')}.")
     save_scenes(folder, found)

@@ -3,26 +3,33 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Callable, Collection
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import closing
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.flag_values import check_choice
+from consensus_bench.experiments.config.resolve import Setup, prepare
 from consensus_bench.experiments.config.run_list import Run, plan
 from consensus_bench.experiments.config.scenario import make_scenario, read_toml
+from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.formatting import Places
+from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.load import Frame, load
 from consensus_bench.report.player.stored import LIVE
+from consensus_bench.report.player.wording import with_roles
 from consensus_bench.simulation.calls import RecordedWorld
 
 _NEVER_NS: Final = 1 << 62
+_NO_OPERATIONS: Final = "has no operations to show; operations.parquet is missing or empty"
 _COMPARED: Final = ["client", "sequence", "due_ns", "answered_ns"]
 
 
@@ -31,12 +38,13 @@ class _NotReproduced(ConfigError):
 
 
 class Subject(msgspec.Struct, frozen=True):
-    """One simulation of a folder. ``replicas`` and ``clients`` hold the display names of the sites."""
+    """One simulation. ``replicas`` and ``clients`` hold the display names of the sites."""
 
     run: Run
     replicas: list[str]
     clients: list[str]
     tone: int
+    world: Callable[..., RecordedWorld] = RecordedWorld
 
     def record(self, since_ns: int, until_ns: int) -> RecordedWorld:
         """Rerun up to the end of a window, and record it with a margin for the messages in flight."""
@@ -57,7 +65,7 @@ class Subject(msgspec.Struct, frozen=True):
         was_collecting = gc.isenabled()
         gc.disable()  # as in an ordinary run
         try:
-            with closing(RecordedWorld(self.run.settings, since_ns, calls, watch)) as world:
+            with closing(self.world(self.run.settings, since_ns, calls, watch)) as world:
                 world.run_until(until_ns)
         except (ConfigError, MemoryError):
             raise
@@ -72,42 +80,47 @@ class Subject(msgspec.Struct, frozen=True):
         """Return the error for a rerun that departs from the stored run."""
         return _NotReproduced(
             f"the rerun of {self.run.protocol} with seed {self.run.seed} does not reproduce the stored run ({how}); "
-            "the code or an input file has changed, so repeat the comparison"
+            "the code or an input file has changed, so repeat the run"
         )
 
 
-class StoredRun:
-    """The folder of a comparison, with the settings from which its simulations can be repeated.
+def subject_of(run: Run, setup: Setup, city: Callable[[str], str], looks: Looks) -> Subject:
+    """Prepare ``run`` for a rerun."""
+    [options] = (entry.all_options(len(setup.sites)) for entry in setup.entries if entry.label == run.protocol)
+    replicas = with_roles([*map(city, setup.sites)], msgspec.structs.asdict(options))
+    return Subject(run, replicas, [*map(city, setup.client_sites)], looks.number(run.protocol) + 1)
 
-    ``is_own`` means that this process made the run, so that its protocols are imported without a notice.
-    """
 
-    def __init__(self, folder: Path, is_own: bool = False) -> None:
-        self.results = load(folder)
-        if "live" in self.results.manifest:
+class StoredRun(ABC):
+    """A run folder, with its ``operations`` and the ``setup`` from which its simulations can be repeated."""
+
+    setup: Setup
+    operations: Frame
+
+    def __init__(self, folder: Path, manifest: Mapping[str, Any]) -> None:
+        if "live" in manifest:
             raise _NotReproduced(f"{folder}: {LIVE}")
-        if not len(self.results.operations):
-            raise ConfigError(f"{folder}: has no operations to show; operations.parquet is missing or empty")
-        file = folder / SCENARIO_FILE
-        data = self.results.manifest["scenario"] if is_own else read_toml(file, lambda _note: None)
-        self.setup = prepare(make_scenario(data, f"scenario {file}"))
-        self.city = Places(self.results.manifest).city
+        self.folder, self.protocols, self.places = folder, list(manifest["protocols"]), Places(manifest)
+        self.city = self.places.city
 
     def subject(self, run: Run) -> Subject:
         """Prepare ``run`` for a rerun."""
-        replicas, clients = ([*map(self.city, sites)] for sites in (self.setup.sites, self.setup.client_sites))
-        return Subject(run, replicas, clients, Looks(self.results.protocols).number(run.protocol) + 1)
+        return subject_of(run, self.setup, self.city, Looks(self.protocols))
+
+    @abstractmethod
+    def _runs(self, seed: int) -> Iterable[Run]:
+        """Plan the simulations with ``seed`` whose operations are stored."""
 
     def latency_run(self, protocol: str, seed: int) -> Subject:
         """Return the simulation whose operations are stored under ``protocol`` and ``seed``."""
-        for run in plan(self.setup, [seed]):
-            if (run.purpose, run.protocol) == ("main", protocol):
+        for run in self._runs(seed):
+            if run.protocol == protocol:
                 return self.subject(run)
-        raise _NotReproduced(f"{self.results.folder}: {SCENARIO_FILE} does not list {protocol}")
+        raise _NotReproduced(f"{self.folder}: {SCENARIO_FILE} does not list {protocol}")
 
     def record(self, subject: Subject, since_ns: int, until_ns: int) -> RecordedWorld:
         """Record a window. Raises ``_NotReproduced`` unless all responses up to its end come at the stored times."""
-        world, table = subject.record(since_ns, until_ns), self.results.operations
+        world, table = subject.record(since_ns, until_ns), self.operations
         stored: Frame = table[(table["protocol"] == subject.run.protocol) & (table["seed"] == subject.run.seed)]
         until_ns = min(until_ns, int(stored["answered_ns"].fillna(0).max()))
         expected = stored.loc[stored["answered_ns"] <= until_ns, _COMPARED].to_numpy("int64").tolist()
@@ -115,3 +128,45 @@ class StoredRun:
         if different := {*map(tuple, expected)} ^ {row for row in rows if row[-1] <= until_ns}:
             raise subject.differs(f"the responses differ from {min(row[-1] for row in different) / 1e9:.3f} s on")
         return world
+
+
+class StoredComparison(StoredRun):
+    """The folder of a comparison. ``is_own``: this process made it, so its protocols are imported without a notice."""
+
+    def __init__(self, folder: Path, is_own: bool = False) -> None:
+        self.results = load(folder)
+        super().__init__(folder, self.results.manifest)
+        self.operations = self.results.operations
+        if not len(self.operations):
+            raise ConfigError(f"{folder}: {_NO_OPERATIONS}")
+        file = folder / SCENARIO_FILE
+        data = self.results.manifest["scenario"] if is_own else read_toml(file, lambda _note: None)
+        self.setup = prepare(make_scenario(data, f"scenario {file}"))
+
+    def _runs(self, seed: int) -> Iterable[Run]:
+        return (run for run in plan(self.setup, [seed]) if run.purpose == "main")
+
+
+class StoredTrials(StoredRun):
+    """The trials of one ``fault`` in the folder of a failover experiment, by default those of the first."""
+
+    def __init__(self, folder: Path, fault: str | None) -> None:
+        import pandas as pd
+
+        self.results = FailoverResults(folder)
+        super().__init__(folder, self.results.manifest)
+        if not ((folder / "operations.parquet").is_file() and self.results.faults):
+            raise ConfigError(f"{folder}: {_NO_OPERATIONS}")
+        self.fault = self.results.faults[0] if fault is None else fault
+        check_choice("--fault", self.fault, self.results.faults)
+        self.operations = pd.read_parquet(folder / "operations.parquet", filters=[("fault", "==", self.fault)])
+        file = folder / SCENARIO_FILE
+        self.setup = prepare_failover(read_toml(file, lambda _note: None), f"scenario {file}")
+
+    def _runs(self, seed: int) -> Iterable[Run]:
+        setup = msgspec.structs.replace(
+            self.setup, scenario=msgspec.structs.replace(self.setup.scenario, seeds=(seed,))
+        )
+        for trial in trials(setup):
+            if trial.fault == self.fault:
+                yield Run(trial.key, "main", trial.protocol, seed, None, trial.settings, trial.weight)

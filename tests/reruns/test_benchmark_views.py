@@ -26,6 +26,8 @@ VARIANTS = {
     "batching": ({"options": ["batch_ms=20", "batch_size=50"], "clients": 4}, "batch timer"),
     "dependencies": ({"protocols": ["epaxos"], "conflict": 100, "clients": 2}, "dependency"),
     "reads": ({"protocols": ["raft"], "read_percent": 100, "options": ["reads=index"]}, "Confirm"),
+    "local reads": ({"read_percent": 90, "options": ["reads=local"], "client_sites": ["Sydney", "Tokyo"]}, "response"),
+    "roles": ({"protocols": ["raft", "multi-paxos"], "witnesses": ["Oregon"], "learners": ["Tokyo"]}, "Forward"),
     "relayed responses": ({"protocols": ["raft"], "route": "nearest"}, "Relayed"),
     "clients at the leader": ({"protocols": ["raft"], "route": "leader"}, "request"),
     "a host": ({"protocols": [f"exec:{ROOT}/docs/examples/raft_host.py"], "duration": 2.5, "warmup": 1.5}, "Appended"),
@@ -88,6 +90,14 @@ def test_paths_add_up_and_name_their_waits(name, tmp_path):
             parts |= {leg.text.partition(":")[0] for leg in panel.path}
     assert expected in parts
     assert "earlier events" not in parts
+
+
+def test_a_local_read_at_a_learner_needs_no_other_replica(tmp_path):
+    settings = {"protocols": ["raft"], "learners": ["Tokyo"], "read_percent": 100, "think_ms": 100}
+    table = operations(consensus_bench.compare(**SMALL | settings, options=["reads=local"], out=tmp_path).folder)
+    [panel] = view(tmp_path, site="Tokyo", percentile=100).scenes[0].panels
+    assert_covers(panel, table.query("site == 'ap-northeast-1' and measured")["ms"].max())
+    assert ({panel.lanes[step.lane] for step in panel.steps}, panel.arrows) == ({"Tokyo (learner)"}, [])
 
 
 def test_a_window_has_every_stored_response(folder):
@@ -181,6 +191,7 @@ def test_a_report_skips_long_reruns_and_ignores_the_scenes_of_other_results(copy
         ("--between 1:99", "ends at"),
         ("--between 1:2 --site Tokyo", "cannot be combined"),
         ("--protocols paxos", "raft"),
+        ("--fault crash-leader", "failover"),
         ("--seed 7", "--seed"),
     ],
 )

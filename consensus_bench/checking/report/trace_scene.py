@@ -17,7 +17,7 @@ from consensus_bench.checking.report.labels import compact, label_of, readable, 
 from consensus_bench.contract import Command
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.player.scene import DOWN, Arrow, Cell, Mark, Panel, Passage, Scene, State, Step, tone_of
-from consensus_bench.report.player.wording import NO_VOTE, listed, role_of, sends, transitions
+from consensus_bench.report.player.wording import NO_VOTE, listed, role_of, sends, transitions, with_roles
 
 _MAX_DETAIL: Final = 240
 _MAX_UNSYNCED: Final = 4
@@ -56,7 +56,7 @@ class _Narrator:
 
     def __init__(self, trace: Trace) -> None:
         self._trace = trace
-        self._lanes = [f"R{me}" for me in range(trace.replicas)]
+        self._lanes = with_roles([f"R{me}" for me in range(trace.replicas)], trace.options)
         self._groups: list[list[TraceStep]] = [[]]
         for step in trace.steps:
             if step.kind not in ("start", "restart") and not step.own:

@@ -94,9 +94,9 @@ def draw_timeline(run: FailoverResults, fault: str) -> Figure:
 
 def _steps(axes: Any, edges: Any, values: Frame, band: tuple[Frame, Frame], name: str, style: dict[str, Any]) -> None:
     """Draw steps, because an interpolated line would start to fall before the fault."""
-    low, high, values = ([*each, each.iloc[-1]] for each in (*band, values))
-    axes.fill_between(edges, low, high, step="post", color=style["color"], alpha=0.15, lw=0)
-    axes.step(edges, values, where="post", label=name, **style | {"lw": 1.3})
+    low, high = band
+    axes.stairs(high, edges, baseline=low, fill=True, color=style["color"], alpha=0.15, lw=0)
+    axes.stairs(values, edges, baseline=None, label=name, **style | {"lw": 1.3})
 
 
 def _label_log_axis(axes: Any) -> None:

@@ -119,7 +119,9 @@ class FailoverResults:
     @cached_property
     def _nearest(self) -> dict[str, str]:
         """The site of each client site's nearest replica."""
-        rtt, replicas = self.manifest["topology"]["rtt_ms"], self.manifest["sites"]
+        witnesses = self.manifest.get("roles", {}).get("witnesses", {}).get("sites", ())  # clients never contact them
+        rtt = self.manifest["topology"]["rtt_ms"]
+        replicas = [site for site in self.manifest["sites"] if site not in witnesses]
         ms = {
             site: dict(zip(rtt["sites"], row, strict=True))
             for site, row in zip(rtt["sites"], rtt["matrix"], strict=True)

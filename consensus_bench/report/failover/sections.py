@@ -15,6 +15,7 @@ from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import display_name, plural
 from consensus_bench.report.common.impact import DOWNTIME, overview
 from consensus_bench.report.common.page import Section, Table, print_lines, print_section, print_table
+from consensus_bench.report.common.roles import leader_notes, new_leader_tables, role_lines
 from consensus_bench.report.common.scenario_rows import scenario_rows
 from consensus_bench.report.common.settings import preamble
 from consensus_bench.report.common.style import PANEL, drawing, save
@@ -87,6 +88,7 @@ def summary_text(run: FailoverResults) -> list[str]:
         if violated
         else f"No safety violation found in {plural(run.manifest['runs'], 'trial')}."
     ]
+    text += role_lines(run.manifest)
     all_sites = run.trials[run.trials["site"] == ALL]
     failed = all_sites.groupby("protocol", sort=False)["failed"].sum()
     if failed.any():
@@ -153,6 +155,7 @@ def _fault(run: FailoverResults, fault: str) -> Section:
     outages = run.outages[run.outages["fault"] == fault]
     tables = [
         *impact_tables(run, fault),
+        *new_leader_tables(run.manifest, run.trials_of(fault)),
         phases_table(run, fault),
         sites_table(run, fault),
         delayed_table(run, outages[outages["site"] == ALL]),
@@ -179,9 +182,7 @@ def _settings(run: FailoverResults) -> Section:
         timers = {k: options[k] for k in ("heartbeat_ms", "election_timeout_ms", "retry_ms") if k in options}
         rows += scenario_rows(timers, f"{display_name(protocol)}: ")
     tables = [variants(run.manifest), Table("", ["setting", "value"], rows, 2, collapsed="All settings")]
-    leader = run.manifest.get("leader_choice")
-    notes = [f"Leader: {leader}"] if leader else []
-    return Section("settings", "Configuration", preamble(run.manifest), tables, notes=notes)
+    return Section("settings", "Configuration", preamble(run.manifest), tables, notes=leader_notes(run.manifest))
 
 
 def print_failover(folder: Path, console: Console) -> None:
@@ -189,7 +190,8 @@ def print_failover(folder: Path, console: Console) -> None:
     run = FailoverResults(folder)
     print_section(summary(run), console)
     for fault in run.faults:
-        for table in (*impact_tables(run, fault), phases_table(run, fault)):
+        leaders = new_leader_tables(run.manifest, run.trials_of(fault))
+        for table in (*impact_tables(run, fault), *leaders, phases_table(run, fault)):
             print_table(table, console)
     print_lines([counts(run), *coordinated_omission(run.manifest["scenario"])], console)
     for section in live_sections(folder, run.manifest):

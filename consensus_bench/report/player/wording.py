@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from typing import Final
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final
 
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.player.scene import LEADER, State
@@ -12,6 +12,17 @@ NO_VOTE: Final = "no vote"
 _NO_LEADER: Final = "no leader"
 _MAX_LISTED: Final = 3
 _VOTES: Final = {"preaccepted": "pre-accepts", "accepted": "accepts"}
+
+
+def with_roles(lanes: Sequence[str], options: Mapping[str, Any]) -> list[str]:
+    """Mark the replicas that the protocol's ``options`` make witnesses or learners."""
+    roles = {
+        replica: f" ({role})"
+        for role, option in (("witness", options.get("witnesses")), ("learner", options.get("learners")))
+        for replica in range(len(lanes))
+        if isinstance(option, list | tuple) and replica in option
+    }
+    return [name + roles.get(replica, "") for replica, name in enumerate(lanes)]
 
 
 def role_of(me: int, leader: int | None, lanes: Sequence[str], has_leaders: bool) -> str:

@@ -18,6 +18,7 @@ from consensus_bench.report.common.caveats import (
 )
 from consensus_bench.report.common.formatting import display_name, percent, plural
 from consensus_bench.report.common.page import MISSING, Section, Table, number, print_lines, print_section
+from consensus_bench.report.common.roles import role_lines
 from consensus_bench.report.common.settings import preamble
 from consensus_bench.report.common.style import drawing, save
 from consensus_bench.report.common.write import write_run_report
@@ -131,6 +132,7 @@ class StudyReport(StudyValues):
     def summary_section(self, max_rows: int = MAX_HEADLINE) -> Section:
         """Build the summary: the table of the first metric, the answer, and the result of the safety checks."""
         text = [self._verdict(), *self.answer()] if self.manifest["violations"] else [*self.answer(), self._verdict()]
+        text += role_lines(self.manifest)
         if STALENESS in self.measures:
             text.append("Some reads are local and may be stale; their latency is not that of linearizable reads.")
         if missing := unfinished_runs(self.folder):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import textwrap
 from collections.abc import Iterable, Sequence
+from statistics import fmean
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.report.common.colours import Looks
@@ -78,14 +79,15 @@ def _labels(values: Sequence[tuple[Any, ...]], most: int) -> dict[int, str]:
     }
 
 
-def _colour(tier: Sequence[str], looks: Looks, protocols: int) -> tuple[float, ...]:
+def _colour(tier: Sequence[str], looks: Looks, protocols: int) -> tuple[float, float, float]:
     """Return a protocol's colour or, for a tie, a pale mixture."""
     from matplotlib.colors import to_rgb
 
     if len(tier) == protocols:
         return to_rgb(_ALL_TIED)
     parts = [*(to_rgb(looks.colour(name)) for name in tier), *[(1.0, 1.0, 1.0)] * (len(tier) > 1)]
-    return tuple(sum(channel) / len(parts) for channel in zip(*parts, strict=True))
+    red, green, blue = map(fmean, zip(*parts, strict=True))
+    return red, green, blue
 
 
 def _label_cells(axes: Any, cells: Sequence[tuple[int, int, Ranking]], image: Any) -> None:

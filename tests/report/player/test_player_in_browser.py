@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import json
-import re
-from html import unescape
 from pathlib import Path
 
 import msgspec
 import pytest
 from blank_figures import skip_rendering
-from browser import BROWSER, browse
+from browser import BROWSER, inspected
 
 import consensus_bench
 from consensus_bench.checking.harness.manual import ManualNetwork
@@ -20,25 +17,13 @@ from consensus_bench.contract import Command
 HERE = Path(__file__).parent
 TRACES = sorted((HERE.parents[2] / "results/break/traces").glob("*.json"))
 MARKUP = "</script><u>'&amp;\"<img>"
-CATCH_ERRORS = "<head><script>var errors = []; addEventListener('error', (e) => errors.push(e.message));</script>"
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(BROWSER is None, reason="Chromium is not installed")]
 
 
 def stepped(folder: Path, pages: list[Path]) -> dict[str, list[dict]]:
     """Return what each scene of each page shows at its last step, after checking all steps at both widths."""
-    names = [f"{number}.html" for number in range(len(pages))]
-    for name, page in zip(names, pages, strict=True):
-        (folder / name).write_text(page.read_text(encoding="utf-8").replace("<head>", CATCH_ERRORS), encoding="utf-8")
-    script = f"{(HERE / 'step_through.js').read_text()}\ninspect({json.dumps(names)}, [1280, 390]);"
-    (frame := folder / "frames.html").write_text(f"<!doctype html><body><output></output><script>{script}</script>")
-    flags = ("--allow-file-access-from-files", "--force-prefers-reduced-motion", "--virtual-time-budget=600000")
-    dom = browse(frame.as_uri(), *flags, "--disable-ipc-flooding-protection")
-    results = json.loads(unescape(re.search(r"<output>(.*?)</output>", dom, re.DOTALL)[1]))
-    assert len(results) == 2 * len(pages)
-    stems = {name: page.stem for name, page in zip(names, pages, strict=True)}
-    assert {(stems[each["page"]], each["width"]): each["problems"] for each in results if each["problems"]} == {}
-    return {stems[each["page"]]: each["scenes"] for each in results}
+    return {stem: found["scenes"] for stem, found in inspected(folder, HERE / "step_through.js", pages).items()}
 
 
 def test_every_attack_trace_plays_to_its_end(tmp_path):

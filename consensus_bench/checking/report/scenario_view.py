@@ -1,0 +1,105 @@
+"""Reruns a scenario that ``soak`` saved, for the player or for Perfetto."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from consensus_bench.checking.report.labels import readable
+from consensus_bench.checking.soak.healthy_sites import patience_ns
+from consensus_bench.checking.soak.run import DRAIN_S, Recording, record
+from consensus_bench.checking.soak.world import SoakWorld
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.experiments.config.scenario import Scenario, load_scenario
+from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.player.scene import Scene, Step
+from consensus_bench.reruns.selection import Selection
+from consensus_bench.reruns.stored_run import subject_of
+from consensus_bench.reruns.windows import Window, chrome_trace, window_scene
+from consensus_bench.simulation.calls import RecordedWorld
+from consensus_bench.simulation.faults.parsing import fault_line
+from consensus_bench.simulation.world import Settings
+
+_LAST_MESSAGES: Final = 60
+
+
+class _RecordedSoak(RecordedWorld, SoakWorld):
+    """Records a soak run to its end, which may be a violation in the middle of a handler."""
+
+    def __init__(self, scenario: Scenario, settings: Settings, *recording: Any) -> None:
+        super().__init__(replace(settings, drain_s=DRAIN_S), *recording)
+        self.patience_ns = patience_ns(scenario, self.options)
+
+    def run_until(self, at_ns: int) -> None:
+        with suppress(Exception):  # the verdict names it, and ``_rerun`` checks that both runs end at the same time
+            self.run()
+
+    def _handle(self, me: int, kind: str, handler: Callable[..., None], context: Any, *arguments: Any) -> None:
+        try:
+            super()._handle(me, kind, handler, context, *arguments)
+        except Exception:
+            if self._count in self._watched:
+                self._watch(self, self._count)
+            raise
+
+
+def _rerun(path: Path, selection: Selection) -> tuple[Window, Recording]:
+    """Record the selected window, by default that of the last messages."""
+    if selection != Selection(seed=selection.seed, window_ns=selection.window_ns):
+        raise ConfigError(f"{path}: only --between, --seed, --format and --out apply to a scenario file")
+    scenario = load_scenario(path)
+    if len(scenario.protocols) != 1:
+        raise ConfigError(f"{path}: lists {len(scenario.protocols)} protocols; run it with compare and view its folder")
+    seed = scenario.seeds[0] if selection.seed is None else selection.seed
+    scenario = replace(scenario, seeds=(seed,), load_rates=(), conflict_levels=())
+    setup = prepare(scenario, f"scenario {path}")
+    [run], found = plan(setup), record(scenario)
+    last_ns = sorted(message.leave_ns for message in found.messages if message.leave_ns <= found.end_ns)
+    start_ns, end_ns = selection.window_ns or (min(last_ns[-_LAST_MESSAGES:], default=0), found.end_ns)
+    if start_ns > found.end_ns:
+        raise ConfigError(f"--between: the run ends at {found.end_ns / 1e9:.3f} s")
+    subject = subject_of(run, setup, setup.topology.city, Looks([run.protocol]))
+    subject = replace(subject, world=partial(_RecordedSoak, scenario))
+    world = subject.record(start_ns, end_ns)
+    if world.env.now != found.end_ns:
+        raise ConfigError(f"{path}: two runs of this scenario differ, so {run.protocol} is not deterministic")
+    return Window(subject, world, start_ns, min(end_ns, found.end_ns)), found
+
+
+def scenario_scene(path: Path, selection: Selection) -> Scene:
+    """Show the last events of the run and its violation, or the selected window."""
+    window, found = _rerun(path, selection)
+    scene, run, verdict = window_scene(window), window.subject.run, found.verdict
+    [panel] = scene.panels
+    violation = f"Violation of {verdict.property}: {readable(verdict.detail)}"
+    faults = "; ".join(map(fault_line, run.settings.faults)) or "none"
+    protocol = panel.title = display_name(run.settings.protocol.rpartition(":")[2])
+    scene.title, scene.key = path.stem, ""
+    scene.subtitle = (
+        f"{protocol} from {window.start_ns / 1e9:.3f} to {window.end_ns / 1e9:.3f} s of "
+        f"{found.end_ns / 1e9:.3f} s. Faults: {faults}."
+    )
+    numbers = ", ".join(f"{number} {name}" for number, name in enumerate(window.subject.replicas))
+    scene.footnote += f" Replicas: {numbers}. --between START:END shows another part of the run."
+    if not verdict.property:
+        scene.notice = "With the current code, this scenario has no violation."
+    elif window.end_ns < found.end_ns:
+        scene.subtitle += f" {violation}"
+    else:
+        panel.violation = violation
+        if not panel.steps or panel.steps[-1].t < window.end_ns / 1e6:
+            panel.steps.append(Step(window.end_ns / 1e6, window.calls()[-1].replica, "The run ends."))
+    return scene
+
+
+def scenario_export(path: Path, selection: Selection) -> dict[str, Any]:
+    """Export the same window for Perfetto."""
+    return chrome_trace([_rerun(path, selection)[0]])

@@ -1,0 +1,102 @@
+"""The views of failover trials and of the scenarios that ``soak`` saves show what those runs did."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from itertools import pairwise
+from pathlib import Path
+
+import pandas as pd
+import pytest
+
+from consensus_bench import ConfigError, view
+from consensus_bench.checking.soak.run import run_scenario
+from consensus_bench.experiments.config.scenario import load_scenario, scenario_toml
+from consensus_bench.experiments.failover.run import run_failover
+from consensus_bench.experiments.failover.scenario import prepare_failover
+
+TESTS = Path(__file__).parents[1]
+SITES = ["us-east-1", "us-east-2", "us-west-2"]
+SMALL = {"sites": SITES, "workload": {"clients": 1}, "warmup": 0.5, "jobs": 1}
+
+
+def failover(folder: Path, faults: list[str], **more: object) -> Path:
+    data = SMALL | {"protocols": ["raft"], "faults": faults, "seeds": 3, "at": 1.0, "duration": 5.0, "out": str(folder)}
+    return run_failover(prepare_failover(data | more)).folder
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory) -> Path:
+    return failover(tmp_path_factory.mktemp("run"), ["crash-leader", "pause:leader@1+3"])
+
+
+@pytest.mark.parametrize(("fault", "tag"), [("crash-leader", "crash"), ("pause-leader", "fault")])
+def test_the_trial_with_the_median_downtime_leads_from_the_fault_through_the_election(folder, fault, tag) -> None:
+    gaps = pd.read_csv(folder / "failover.csv").query("site == 'ALL' and fault == @fault")["unavailable_ms"]
+    [panel] = view(folder, fault=fault).scenes[0].panels
+    assert panel.result == f"Downtime {gaps.median():,.0f} ms"
+    assert [step.tag for step in panel.steps if step.t == 0] == [tag]
+    assert "RequestVote" in [leg.text for leg in panel.path]
+    assert all(a.t1 == b.t0 for a, b in pairwise(panel.path))
+
+
+def test_an_operation_of_a_trial_takes_the_stored_time(folder) -> None:
+    rows = pd.read_parquet(folder / "operations.parquet").query("seed == 2 and fault == 'pause-leader'")
+    row = rows.loc[(rows["answered_ns"] - rows["due_ns"]).idxmax()]
+    path = view(folder, fault="pause-leader", seed=2, operation=(row.client, row.sequence)).critical_paths
+    assert (path["end_ms"] - path["start_ms"]).sum() == pytest.approx((row.answered_ns - row.due_ns) / 1e6)
+
+
+def test_an_unknown_fault_and_a_changed_scenario_are_refused(folder, tmp_path) -> None:
+    with pytest.raises(ConfigError, match=r"--fault.*crash-leader"):
+        view(folder, fault="crash-leeder")
+    file = shutil.copytree(folder, tmp_path / "copy") / "scenario.toml"
+    file.write_text(file.read_text().replace("lognormal:0.02", "lognormal:0.03"))
+    with pytest.raises(ConfigError, match="does not reproduce"):
+        view(file.parent, between=(1, 1.1))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "shown"),
+    [
+        ("crash:follower", ["raft", "epaxos"]),
+        ("hand-over:leader", ["raft"]),
+        ("partition:leader|*@1+2", ["raft", "epaxos"]),
+        ("crash:all@1+1", ["raft", "epaxos"]),
+        ("slow-link:all,factor=3", ["raft", "epaxos"]),
+        ("crash:majority", []),
+    ],
+)
+def test_each_kind_of_fault_has_a_scene_or_a_notice(fault, shown, tmp_path) -> None:
+    scenes = view(failover(tmp_path, [fault], protocols=["raft", "epaxos"], seeds=1, duration=6.0)).scenes
+    assert [scene.key for scene in scenes] == [*(f"fault-{name}" for name in shown), "median", "tail"]
+    assert bool(scenes[0].notice) == (len(shown) < 2)
+
+
+def scenario(folder: Path, protocol: str) -> Path:
+    data = SMALL | {"protocols": [protocol], "seeds": [1], "duration": 2.0, "client_timeout_ms": 30.0}
+    data |= {"load_rates": [], "conflict_levels": []}
+    (file := folder / "seed-1.toml").write_text(scenario_toml(data))
+    return file
+
+
+def test_a_saved_scenario_ends_in_its_violation(tmp_path) -> None:
+    file = scenario(tmp_path, f"{TESTS}/mutants/raft_mutants.py:ExecutesRetries")
+    verdict = run_scenario(load_scenario(file))
+    [panel] = view(file).scenes[0].panels
+    assert verdict.property and verdict.property in panel.violation
+    assert panel.steps[-1].t == pytest.approx(1000 * verdict.simulated_s) and len(panel.arrows) > 5
+    [early] = view(file, between=(0, verdict.simulated_s / 2)).scenes[0].panels
+    assert not early.violation and early.steps[-1].t <= 500 * verdict.simulated_s
+    assert json.loads(view(file, format="perfetto", out=tmp_path / "out.json").file.read_text())["traceEvents"]
+
+
+def test_a_scenario_without_a_violation_says_so(tmp_path) -> None:
+    file = scenario(tmp_path, "raft")
+    [scene] = view(file).scenes
+    assert scene.notice and not scene.panels[0].violation
+    for keywords, cause in [({"site": "Ohio"}, "--between"), ({"between": (900, 901)}, "ends at")]:
+        with pytest.raises(ConfigError, match=cause):
+            view(file, **keywords)
