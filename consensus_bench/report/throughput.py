@@ -14,8 +14,11 @@ from consensus_bench.report.common.page import MISSING, Section, Table, number, 
 from consensus_bench.report.common.roles import role_lines
 from consensus_bench.report.common.settings import settings
 from consensus_bench.report.common.write import write_run_report
+from consensus_bench.report.compare.best import highest
 from consensus_bench.report.compare.capacity import OPEN_LOOP, bottleneck, load_table
 from consensus_bench.report.compare.figures import RunWithFigures
+from consensus_bench.report.compare.stale_reads import is_comparable, stale_note
+from consensus_bench.report.compare.summary import kinds_of
 from consensus_bench.report.compare.write import draw_panels
 from consensus_bench.report.load import Frame
 
@@ -23,6 +26,7 @@ if TYPE_CHECKING:
     from rich.console import Console
 
 KIND: Final = "throughput"
+_TIE: Final = 0.05
 ESTIMATED: Final = (
     "The maximum is estimated from the runs just below and above saturation. Arrivals are random, so a run at a "
     "slightly lower load can already saturate."
@@ -63,8 +67,12 @@ class Throughput(RunWithFigures):
             ("load_p99", "Tail latency against throughput, at the loads with enough operations."),
         ]
         footnote = ESTIMATED if found["bottleneck"].ne(NOT_SATURATED).any() else ""
-        table = Table("", ["", *map(display_name, self.protocols)], cells, footnote=footnote)
-        text += [*([] if slo else _ranking(found)), *role_lines(self.manifest), *hosted_libraries(self.manifest)]
+        unsaturated = found.index[found["bottleneck"] == NOT_SATURATED]
+        winner = highest(found["max_throughput_ops"], _TIE, unsaturated) if is_comparable(self) else None
+        best = frozenset([(0, 1 + self.protocols.index(winner), 0)] if winner else [])
+        table = Table("", ["", *map(display_name, self.protocols)], cells, footnote=footnote, best=best)
+        text += [*stale_note(self), *(_ranking(found) if is_comparable(self) and not slo else [])]
+        text += [*role_lines(self.manifest), *hosted_libraries(self.manifest)]
         return Section("answer", "Scorecard", text, figures=figures, headline=[table])
 
 
@@ -80,16 +88,20 @@ def _ranking(found: Frame) -> list[str]:
     if len(ranked) < 2 or ranked["bottleneck"].eq(NOT_SATURATED).any():
         return []
     (first, second), (best_ops, second_ops) = map(display_name, ranked.index[:2]), ranked["max_throughput_ops"].iloc[:2]
-    if best_ops < 1.05 * second_ops:
-        return [f"{first} and {second} are within 5 % of each other."]
+    if best_ops <= (1 + _TIE) * second_ops:
+        return [f"{first} and {second} are within {100 * _TIE:g} % of each other."]
     text = [f"{first} sustains {best_ops / second_ops:.1f}× the throughput of {second}."]
     if (cpu_us := ranked["busiest_cpu_us_per_op"].iloc[0]) > 0:
         text.append(f"The ranking flips if {first} needs about {1e6 / cpu_us / second_ops:.1f}× its modelled CPU time.")
     return text
 
 
+def _load_tables(run: Throughput) -> list[Table]:
+    return [*map(load_table, [run, *kinds_of(run, "load")])] if len(run.load) else []
+
+
 def _load_section(run: Throughput) -> Section:
-    section = Section("load", "Throughput", tables=[load_table(run)] if len(run.load) else [], notes=[OPEN_LOOP])
+    section = Section("load", "Throughput", tables=_load_tables(run), notes=[OPEN_LOOP])
     if len(run.probes):
         rows = [
             [r.protocol, number(r.offered_ops, 0), number(r.throughput_ops, 0), f"{r.utilisation:.0%}"]
@@ -114,5 +126,5 @@ def print_throughput(folder: Path, console: Console) -> None:
     """Print the maximum throughputs and the latency at each offered load."""
     run = Throughput(folder)
     print_section(run.summary_section(), console)
-    if len(run.load):
-        print_table(load_table(run), console)
+    for table in _load_tables(run):
+        print_table(table, console)

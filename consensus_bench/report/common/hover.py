@@ -57,7 +57,7 @@ class Annotations:
     def __init__(self, figure: Figure) -> None:
         self._figure, self._ids = figure, count()
         self._names: list[str] = []
-        self._by_colour: dict[str, str] = {}
+        self._by_colour: dict[tuple[Any, str], str] = {}
         charts = [*filter(_is_chart, figure.axes)]
         legends = [*figure.legends, *filter(None, (axes.get_legend() for axes in charts))]
         self._labels = {artist: label for axes in charts for artist, label in _labelled(axes)}
@@ -90,7 +90,12 @@ class Annotations:
         if label and not label.startswith("_"):
             if self._number(label) is None:
                 self._names.append(one_line(label))
-            self._by_colour.setdefault(_colour(artist), label)
+            for axes in (getattr(artist, "axes", None), None):
+                self._by_colour.setdefault((axes, _colour(artist)), label)
+
+    def _named(self, colour: str, axes: Any) -> str:
+        """Return the label of the first series with this colour, preferably in the same axes."""
+        return self._by_colour.get((axes, colour)) or self._by_colour.get((None, colour), "") if colour else ""
 
     def _number(self, label: str) -> int | None:
         """Return the index of the series ``label``, which a legend may have wrapped anywhere."""
@@ -100,7 +105,7 @@ class Annotations:
     def _identify(self, artist: Any) -> tuple[str, list[int]]:
         """Return the artist's name in a tooltip, and the series whose legend entries hide it."""
         label = self._labels.get(artist, "")
-        parts = [self._by_colour.get(_colour(artist), "") if label[:1] in ("", "_") else label]
+        parts = [self._named(_colour(artist), artist.axes) if label[:1] in ("", "_") else label]
         parts += [label.removeprefix(_DETAIL)] if label.startswith(_DETAIL) else []
         numbers = [number for part in parts if (number := self._number(part)) is not None]
         return one_line(", ".join(filter(None, parts))), numbers
@@ -121,7 +126,7 @@ class Annotations:
             if name and kind == "range" and not self._labels[artist] and toggles:
                 name += ", range"
             # In a map of categories, the legend says what a cell's colour means.
-            category = one_line(self._by_colour.get(cell_colour, "")) if cell_colour else ""
+            category = one_line(self._named(cell_colour, axes))
             if not (category or readings[0].value):
                 continue
             kinds.add(kind)

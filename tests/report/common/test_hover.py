@@ -56,6 +56,14 @@ def test_lines_steps_and_points():
     }
 
 
+def test_an_unlabelled_line_joins_the_series_of_its_own_panel():
+    figure = Figure()
+    for axes, name in zip(figure.subplots(2, subplot_kw={"xlabel": "x"}), "ab", strict=True):
+        axes.plot([1], [1], color="red", label=name)
+        axes.plot([2], [2], color="red")
+    assert values(axes) == {name: [("1", "1"), ("2", "2")] for name in "ab"}
+
+
 def test_error_bars_and_categories():
     axes = new_axes()
     axes.errorbar(["low", "high"], [10, 20], yerr=[[1, 0], [2, 0]], capsize=2, label="a")
