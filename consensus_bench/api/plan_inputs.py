@@ -2,14 +2,26 @@
 
 from __future__ import annotations
 
+import math
+import re
+import sys
 from collections.abc import Mapping, Sequence
+from typing import Final
 
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.config.flag_values import listed, names
 from consensus_bench.experiments.config.scenario import MIN_REPLICAS
+from consensus_bench.experiments.metrics.by_kind import check_kind
+from consensus_bench.experiments.placement.steady_state import LIMITED
+from consensus_bench.experiments.runs.limits import Limit, parse_limits
+from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology import Topology
+from consensus_bench.topology.closed_forms import majority
 from consensus_bench.topology.deployment import join_names, resolve_sites, split_share
 from consensus_bench.topology.placement import LEADER_BASED, LEADERLESS, Demand, region_of
+from consensus_bench.topology.placement_roles import NO_ROLES, RoleSites
+
+_BEST: Final = re.compile(r"best(?::([1-9]))?")
 
 
 def regions(topology: Topology, flag: str, given: Sequence[str]) -> list[str]:
@@ -64,6 +76,55 @@ def protocols(given: Sequence[str], demand: Demand) -> list[str]:
     return found
 
 
+def limits(given: Sequence[str], protocols: Sequence[str], demand: Demand) -> list[Limit]:
+    """Parse the latency limits."""
+    found = parse_limits(given, LIMITED, protocols)
+    for each in found:
+        check_kind("--limit", each.measure, [Workload(reads=demand.reads)])
+        if each.value < 0:
+            raise ConfigError(f"--limit {each.measure}={each.value:g}: a latency cannot be negative")
+    return found
+
+
+def roles(
+    topology: Topology, witnesses: Sequence[str], learners: Sequence[str], avoid: Sequence[str] | None
+) -> RoleSites:
+    """Resolve the regions of the witnesses and learners. ``choices`` are the regions that ``best`` may stand for."""
+    found = RoleSites(_role(topology, "--witnesses", witnesses), _role(topology, "--learners", learners))
+    avoided = regions(topology, "--avoid", avoid) if avoid else []
+    for site in found.named:
+        if site in found.witnesses and site in found.learners:
+            raise ConfigError(f"{site} cannot have both a witness and a learner: name it in one flag")
+        if site in avoided:
+            raise ConfigError(f"--avoid {site}: this region is named in --witnesses or --learners")
+    if None not in (*found.witnesses, *found.learners):
+        return found
+    return found._replace(choices=tuple(site for site in topology.sites if site not in avoided))
+
+
+def _role(topology: Topology, flag: str, given: Sequence[str]) -> tuple[str | None, ...]:
+    best = {name: match for name in given if name not in topology.sites and (match := _BEST.fullmatch(name))}
+    named = [name for name in given if name not in best]
+    chosen = sum(int(best[name][1] or 1) for name in given if name in best)
+    return (*(regions(topology, flag, named) if named else ()), *[None] * chosen)
+
+
+def with_measured_choices(topology: Topology, roles: RoleSites, others: Sequence[str]) -> RoleSites:
+    """Check that the named regions have an RTT to each of ``others``, and drop the choices that lack one."""
+    for site in roles.named:
+        topology.select([site], [*others, *roles.named])
+    others = [*others, *roles.named]
+    known = [
+        site
+        for site in roles.choices
+        if not any(
+            math.isnan(topology.rtt(site, other) + topology.rtt(other, site)) for other in others if other != site
+        )
+    ]
+    several = [*roles.witnesses, *roles.learners].count(None) > 1  # then they need an RTT to each other
+    return roles._replace(choices=tuple(topology.replica_candidates(known, others) if several else known))
+
+
 def leader(topology: Topology, given: str, protocols: Sequence[str]) -> str:
     """Resolve the leader's region."""
     if not set(protocols) & set(LEADER_BASED):
@@ -75,16 +136,23 @@ def leader(topology: Topology, given: str, protocols: Sequence[str]) -> str:
 
 
 def candidates(
-    topology: Topology, only: Sequence[str] | None, avoid: Sequence[str] | None, leader: str | None, users: list[str]
+    topology: Topology,
+    only: Sequence[str] | None,
+    avoid: Sequence[str] | None,
+    leader: str | None,
+    users: list[str],
+    roles: RoleSites = NO_ROLES,
 ) -> tuple[list[str], list[str]]:
     """Return the candidate regions, and the regions that were skipped because round-trip times are missing."""
     chosen = topology.sites if only is None else regions(topology, "--candidates", only)
     avoided = [] if avoid is None or avoid in ([], ()) else regions(topology, "--avoid", avoid)
-    allowed = [site for site in dict.fromkeys(chosen) if site not in avoided]
+    allowed = [site for site in dict.fromkeys(chosen) if site not in (*avoided, *roles.named)]
+    if leader in roles.named:
+        raise ConfigError(f"--leader {leader}: a witness or learner cannot lead")
     if leader is not None and leader not in allowed:
         raise ConfigError(f"--leader {leader}: this region is excluded by --candidates or --avoid")
-    measured = topology.replica_candidates(allowed, users) if only is None else allowed
-    if len(measured) < MIN_REPLICAS or leader not in (None, *measured):
+    measured = topology.replica_candidates(allowed, [*users, *roles.named]) if only is None else allowed
+    if len(measured) < MIN_REPLICAS - len(roles.witnesses) or leader not in (None, *measured):
         return allowed, []  # the search will report the missing round trip
     return measured, [site for site in allowed if site not in measured]
 
@@ -103,3 +171,25 @@ def cluster_sizes(given: int | Sequence[int] | str | None, capacity: int) -> lis
     if sizes[-1] > capacity:
         raise ConfigError(f"--replicas {sizes[-1]}: the candidates can hold at most {capacity} replicas")
     return sizes
+
+
+def voter_counts(
+    given: int | Sequence[int] | str | None, candidates: int, per_region: int, roles: RoleSites
+) -> list[int]:
+    """Like ``cluster_sizes``. The witnesses must be a minority, and a majority must then survive any region's loss."""
+    witnesses = len(roles.witnesses)
+    if not witnesses:
+        return cluster_sizes(given, candidates * per_region)
+    sizes = cluster_sizes(sorted({3, 5, 2 * witnesses + 1}) if given is None else given, sys.maxsize)
+    problems = {}
+    for size in sizes:
+        if witnesses > size - majority(size):
+            problems[size] = f"the witnesses must be a minority, which needs at least {2 * witnesses + 1} voters"
+        elif size - witnesses > candidates * roles.per_region(size, per_region):
+            problems[size] = (
+                f"the candidates cannot hold {size - witnesses} full voters with at most "
+                f"{roles.per_region(size, per_region)} per region; see --candidates and --per-region"
+            )
+    for size in problems if given or len(problems) == len(sizes) else ():
+        raise ConfigError(f"--replicas {size}: {problems[size]}")
+    return [size for size in sizes if size not in problems]

@@ -18,11 +18,19 @@ from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import check_output, images, writing
 from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.config.scenario import MIN_REPLICAS, merged, scenario_toml
-from consensus_bench.experiments.placement.results import Plan
+from consensus_bench.experiments.placement.results import Plan, Validation
+from consensus_bench.experiments.placement.role_effects import role_effects
 from consensus_bench.experiments.placement.settings import Planning
 from consensus_bench.experiments.placement.simulate import scenario_of, tune_timeouts, validate
+from consensus_bench.experiments.placement.steady_state import (
+    closed_form_verdicts,
+    latency_limit,
+    simulated_verdicts,
+    steady_state,
+)
 from consensus_bench.experiments.placement.timeouts import max_rtt_for, timeouts_for
 from consensus_bench.experiments.placement.traffic import traffic_of
+from consensus_bench.experiments.runs.limits import Limit, LimitVerdict
 from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.report.common.page import section_html
 from consensus_bench.report.common.style import displayable
@@ -30,7 +38,7 @@ from consensus_bench.report.placement import text
 from consensus_bench.report.placement.interactive_map import draw_plan, plan_figure, write_planner
 from consensus_bench.topology import load_topology
 from consensus_bench.topology.matrix import ZONE_RTT_MS
-from consensus_bench.topology.placement import Demand, Deployment, Placement
+from consensus_bench.topology.placement import LEADERLESS, Demand, Deployment, Placement
 from consensus_bench.topology.prices import load_prices
 
 if TYPE_CHECKING:
@@ -39,6 +47,7 @@ if TYPE_CHECKING:
 
 RAFT_PLAN: Final = "plan-raft.toml"
 """The scenario file of the best Raft deployment. It is written even if Raft is not among the compared protocols."""
+_NO_ROLES_REASON: Final = "all its replicas vote and order commands, so it has no witnesses or learners"
 
 
 class PlanResult(msgspec.Struct, frozen=True):
@@ -72,6 +81,17 @@ class PlanResult(msgspec.Struct, frozen=True):
     def ok(self) -> bool:
         """Whether no simulation violated a property."""
         return not self.violations
+
+    @property
+    def limits(self) -> tuple[LimitVerdict, ...]:
+        """The verdict on each limit for each protocol of the recommended deployment. Limits do not affect ``ok``."""
+        return tuple(self.plan.limits)
+
+    @property
+    def exit_status(self) -> int:
+        """The command's exit status: 1 after a violation or an exceeded limit, 3 if a limit is inconclusive, else 0."""
+        verdicts = {each.verdict for each in self.limits}
+        return 1 if self.violations or "exceeded" in verdicts else 3 if "inconclusive" in verdicts else 0
 
     @property
     def deployments(self) -> DataFrame:
@@ -109,7 +129,7 @@ def plan(
 
     ``users`` lists the client sites, or maps each to its share of the load. Deployments are ranked by closed-form
     latency, and the best ones are then simulated unless ``no_proof`` is set. ``zone_rtt`` is in ms and ``outage`` in
-    seconds.
+    seconds. ``witnesses`` and ``learners`` list sites, or "best" for one that the search chooses.
 
     >>> result = consensus_bench.plan({"Frankfurt": 5, "Tokyo": 1}, protocols=["raft"], no_proof=True,
     ...                               candidates=["Frankfurt", "Dublin", "London", "Tokyo"])
@@ -125,31 +145,42 @@ def plan(
         read_by=given.read_by,
         route=given.route,
         conflict=inputs.fraction("--conflict", given.conflict),
+        follower_reads=given.follower_reads,
     )
+    if given.follower_reads and given.read_by not in ("index", "lease"):
+        raise ConfigError("--follower-reads: needs --read-by index or lease")
     protocols = inputs.protocols(given.protocols, demand)
+    roles = inputs.roles(matrix, given.witnesses, given.learners, given.avoid)
+    excluded = [name for name in protocols if name in LEADERLESS and (roles.witnesses or roles.learners)]
+    if excluded == protocols:
+        raise ConfigError(f"--protocols {excluded[0]}: {_NO_ROLES_REASON}")
+    protocols = [name for name in protocols if name not in excluded]
+    limits = inputs.limits(given.limits, protocols, demand)
     leader = None if given.leader is None else inputs.leader(matrix, given.leader, protocols)
-    candidates, unmeasured = inputs.candidates(matrix, given.candidates, given.avoid, leader, list(demand.users))
+    candidates, unmeasured = inputs.candidates(matrix, given.candidates, given.avoid, leader, list(demand.users), roles)
+    roles = inputs.with_measured_choices(matrix, roles, [*demand.users, *candidates])
     objective, per_region = given.objective, given.per_region
-    sizes = inputs.cluster_sizes(given.replicas, len(candidates) * per_region)
+    sizes = inputs.voter_counts(given.replicas, len(candidates), per_region, roles)
     today = None if given.today is None else inputs.regions(matrix, "--today", given.today)
     price_list = load_prices(matrix, None if given.prices is None else Path(given.prices))
     max_rtt_ms = math.inf if given.outage is None else max_rtt_for(1000 * given.outage)
     folder = Path(given.out or "results/runs/plan")
     check_output(folder, "plan.toml", RAFT_PLAN, "plan.json", "plan.html", *images("map"))
 
-    matrix = matrix.narrowed([*demand.users, *candidates, *(today or ())])
+    matrix = matrix.narrowed([*demand.users, *candidates, *roles.named, *roles.choices, *(today or ())])
     loss = None if given.survive == "none" else given.survive
-    placement = Placement(matrix, demand, objective, loss)
+    placement = Placement(matrix, demand, objective, loss, [latency_limit(each) for each in limits])
     with phase("ranking the deployments"):
-        found = placement.search(candidates, sizes, protocols, leader, per_region, max_rtt_ms)
+        found = placement.search(candidates, sizes, protocols, leader, per_region, max_rtt_ms, roles=roles)
     raft = leader_based = next((each for each in found.best if each.leader is not None), None)
     raft_demand = msgspec.structs.replace(demand, read_by="log") if given.read_by == "quorum" else demand
     if raft is None or not any(name.startswith("raft") for name in raft.protocols):
-        for_raft = Placement(matrix, raft_demand, objective, loss)
+        for_raft = Placement(matrix, raft_demand, objective, loss, placement.limits)
         # --outage limits the RTT between replicas, to bound election time. If only EPaxos was requested, ignore that
         # limit, so that this extra search for Raft cannot make the command fail.
         limit_ms = math.inf if leader_based is None else max_rtt_ms
-        raft = for_raft.search(candidates, sizes, ["raft"], leader, per_region, limit_ms).best[0]
+        raft = for_raft.search(candidates, sizes, ["raft"], leader, per_region, limit_ms, roles=roles).best[0]
+    best, kinds = found.best[0], ["read", "write"] if demand.reads < 1 else ["read"]
     ranked = Plan(
         topology=matrix,
         objective=objective,
@@ -158,15 +189,22 @@ def plan(
         today=None if today is None else placement.with_best_leader(protocols, today),
         led=leader_based,
         prices=price_list,
-        timeouts=None if leader_based is None else timeouts_for(matrix, leader_based.replicas),
+        timeouts=None if leader_based is None else timeouts_for(matrix, leader_based.voters),
         value_bytes=given.size,
         outage_s=given.outage or 1.0,
         client_timeout_ms=given.client_timeout_ms,
+        read_by=demand.read_by if demand.reads else None,
+        per_kind_ms={kind: placement.by_site_ms(best, kind) for kind in kinds if demand.reads},
+        calculated_limits=closed_form_verdicts(placement, best, limits),
+        not_applicable=dict.fromkeys(excluded, _NO_ROLES_REASON),
     )
+    if roles.witnesses or roles.learners:
+        effects = list(role_effects(placement, best, None if given.no_proof else given.size))
+        ranked = msgspec.structs.replace(ranked, role_effects=effects)
     if not given.no_proof:
         with progress_or_default(progress) as on_progress:
-            ranked = _simulated(ranked, demand, on_progress, given.jobs)
-    scenarios = {"plan.toml": _scenario(ranked, demand, found.best[0]), RAFT_PLAN: _scenario(ranked, raft_demand, raft)}
+            ranked = _with_steady_state(_simulated(ranked, demand, on_progress, given.jobs), placement, limits)
+    scenarios = {"plan.toml": _scenario(ranked, demand, best), RAFT_PLAN: _scenario(ranked, raft_demand, raft)}
     _write(ranked, demand, scenarios, folder)
     return PlanResult(folder, ranked, demand, unmeasured)
 
@@ -189,6 +227,27 @@ def _simulated(plan: Plan, demand: Demand, progress: Progress, jobs: int) -> Pla
         timeouts=elections and elections.timeouts,
         traffic=[each for row in best for each in traffic_of(topology, demand, row, plan.value_bytes)],
     )
+
+
+def _with_steady_state(plan: Plan, placement: Placement, limits: Sequence[Limit]) -> Plan:
+    """Add the simulated latency of reads and of writes, and the simulated verdicts on ``limits``."""
+    validations = [
+        _by_kind(placement, each, validation) if placement.demand.reads else validation
+        for each, validation in plan.shown
+        if validation is not None
+    ]
+    verdicts, violated = simulated_verdicts(placement, plan.rows[0], limits)
+    validations[0] = msgspec.structs.replace(validations[0], violated=(*validations[0].violated, *violated))
+    return msgspec.structs.replace(plan, validations=validations, simulated_limits=verdicts)
+
+
+def _by_kind(placement: Placement, deployment: Deployment, validation: Validation) -> Validation:
+    """Measure reads and writes apart. Their mean uses the planned mix, which a short run only approximates."""
+    state, demand = steady_state(placement, deployment), placement.demand
+    read_ms, write_ms = (state.mean_ms(kind, demand.users) for kind in ("read", "write"))
+    mean_ms = demand.reads * (read_ms or 0.0) + (1 - demand.reads) * (write_ms or 0.0)
+    violated = (*validation.violated, *state.violated)
+    return msgspec.structs.replace(validation, mean_ms=mean_ms, read_ms=read_ms, write_ms=write_ms, violated=violated)
 
 
 def _scenario(plan: Plan, demand: Demand, deployment: Deployment) -> str:

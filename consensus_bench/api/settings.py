@@ -164,18 +164,22 @@ class PlanSettings(TypedDict, total=False):
     per_region: int
     zone_rtt: float | None
     leader: str | None
+    witnesses: Sequence[str]
+    learners: Sequence[str]
     route: Literal["nearest", "leader", "direct"]
     protocols: Sequence[str]
     objective: Literal["mean", "p99", "worst"]
     survive: Literal["region", "leader", "none"]
     outage: float | None
     read_percent: float
-    read_by: Literal["log", "lease", "quorum"]
+    read_by: Literal["log", "index", "lease", "quorum", "local"]
+    follower_reads: bool
     conflict: float
     client_timeout: float
     today: Sequence[str] | None
     size: int | str
     prices: str | Path | None
+    limits: Sequence[str] | Mapping[str, float]
     no_proof: bool
     jobs: int
     out: str | Path

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from consensus_bench.cli.options import Command, flags_of
-from consensus_bench.cli.running import plain_console, show_progress
+from consensus_bench.cli.running import plain_console, print_error, show_progress
 from consensus_bench.contract.errors import PropertyViolated
 from consensus_bench.experiments.placement.settings import Planning
 
@@ -25,8 +25,8 @@ def command(as_json: bool, **flags: Any) -> None:
     """Find the replica and leader placement with the lowest latency for your users.
 
     Deployments are ranked by their latency, calculated in closed form from measured round-trip times. Without load,
-    jitter and hardware overhead, the simulator matches these values to 0.01 ms. The recommended timeouts are printed as
-    settings for etcd, Consul and CockroachDB.
+    jitter and hardware overhead, the simulator matches these values to 0.01 ms. The recommended timeouts, preferred
+    leaders, roles and read mode are printed as settings for etcd, Consul and CockroachDB.
 
     The command writes plan.toml (the best deployment, as a scenario for `compare` and `failover`), plan-raft.toml (the
     best Raft deployment, with its timeouts), plan.html (an interactive map) and map.png.
@@ -34,6 +34,8 @@ def command(as_json: bool, **flags: Any) -> None:
     \b
     consensus-bench plan --users Virginia=5,Frankfurt=3,Tokyo
     consensus-bench plan --users Frankfurt,Tokyo --replicas 3 --survive region --today eu-central-1,us-east-1,sa-east-1
+    consensus-bench plan --users Virginia,Ohio --candidates Virginia,Ohio --witnesses best
+    consensus-bench plan --users Virginia,Sydney --learners Sydney --read-percent 95 --read-by local
     """
     from consensus_bench.api.planning import plan
 
@@ -45,8 +47,12 @@ def command(as_json: bool, **flags: Any) -> None:
         click.echo(json.dumps(result.to_dict(), indent=1))
     else:
         _print(result)
+    for each in result.limits:
+        if each.verdict in ("exceeded", "inconclusive"):
+            print_error(f"limit {each.verdict}: {each}")
     if not result.ok:
         raise PropertyViolated(", ".join(result.violations), f"see `consensus-bench failover {result.scenario}`")
+    click.get_current_context().exit(result.exit_status)
 
 
 def _print(result: PlanResult) -> None:

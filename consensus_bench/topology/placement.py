@@ -5,7 +5,7 @@ A *deployment* specifies the replicas' regions and, for Multi-Paxos and Raft, th
 33 regions allow more than a million deployments of five replicas.
 
 Protocols with the same closed-form latency form a *family*: leader-based or leaderless. A client's *entry replica* is
-the nearest one.
+the nearest one that is not a witness.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from __future__ import annotations
 import heapq
 import math
 from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import chain, combinations, combinations_with_replacement
 from string import ascii_lowercase
 from typing import Final, Literal, NamedTuple, TypeAlias
@@ -25,12 +26,14 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.replica import NS_PER_MS
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route, epaxos_fast_quorum, majority
 from consensus_bench.topology.matrix import Topology, split_zone, zone_name
+from consensus_bench.topology.placement_roles import NO_ROLES, RoleSites
 
 Numbers: TypeAlias = NDArray[np.float64]
 Places: TypeAlias = NDArray[np.intp]
 Flags: TypeAlias = NDArray[np.bool_]
 Objective: TypeAlias = Literal["mean", "p99", "worst"]
 Loss: TypeAlias = Literal["region", "leader"]
+ReadMode: TypeAlias = Literal["log", "index", "lease", "quorum", "local"]
 
 LEADER_BASED: Final = ("multi-paxos", "raft", "raft-etcd")
 """The leader-based protocols."""
@@ -50,16 +53,34 @@ class Demand(msgspec.Struct, frozen=True, kw_only=True):
     users: dict[str, float]
     reads: float = 0.0
     """The fraction of operations that are reads."""
-    read_by: Literal["log", "lease", "quorum"] = "log"
+    read_by: ReadMode = "log"
     """The read path.
 
-    - "log": reads have the latency of writes. This also models Raft's ReadIndex.
-    - "lease": the leader serves reads locally. For a leaderless protocol, this is the same as "log".
+    - "log": reads have the latency of writes.
+    - "index": the leader confirms its leadership with a majority (ReadIndex).
+    - "lease": the leader serves reads locally.
     - "quorum": the replica that the client contacts queries a majority.
+    - "local": the entry replica answers from its own state, which may be stale, under every route.
+
+    For a leaderless protocol, "index" and "lease" are the same as "log".
     """
     conflict: float = 0.0
     """The fraction of operations that conflict with one in flight and take the EPaxos slow path."""
     route: Route = DEFAULT_ROUTE
+    follower_reads: bool = False
+    """Whether the contacted replica serves "index" and "lease" reads, after asking the leader for a read index."""
+
+
+class LatencyLimit(NamedTuple):
+    """The highest latency allowed at any client site, for the operations whose ``kind`` is "read" or "write".
+
+    ``percentile`` is a fraction, or None for the mean. An empty ``kind`` or ``protocol`` stands for all.
+    """
+
+    protocol: str
+    kind: str
+    percentile: float | None
+    ms: float
 
 
 class Deployment(msgspec.Struct, frozen=True, kw_only=True):
@@ -71,6 +92,11 @@ class Deployment(msgspec.Struct, frozen=True, kw_only=True):
     one replica fails (the leader, if there is one), and ``lost`` is its region. ``after_ms`` is the objective after
     that failure, or infinity if no majority remains. A surviving leader stays leader, and a failed one is replaced by
     the best remaining replica.
+
+    ``witnesses`` and ``learners`` are among the ``replicas``. ``preferred_leaders`` starts with the leader, and each
+    further entry is the best leader once the earlier ones have failed, for as long as a majority remains. ``read_ms``
+    and ``write_ms`` are means, or None without such operations. ``over_limit_ms`` is the most by which a
+    ``LatencyLimit`` is exceeded.
     """
 
     protocols: tuple[str, ...]
@@ -83,6 +109,17 @@ class Deployment(msgspec.Struct, frozen=True, kw_only=True):
     per_site_ms: dict[str, float]
     after_ms: float
     lost: str
+    witnesses: tuple[str, ...] = ()
+    learners: tuple[str, ...] = ()
+    preferred_leaders: tuple[str, ...] = ()
+    read_ms: float | None = None
+    write_ms: float | None = None
+    over_limit_ms: float = 0.0
+
+    @property
+    def voters(self) -> tuple[str, ...]:
+        """The replicas other than the learners."""
+        return tuple(site for site in self.replicas if site not in self.learners)
 
 
 class Search(msgspec.Struct, frozen=True):
@@ -116,7 +153,8 @@ class _Distances(NamedTuple):
     """The delays of a batch of replica sets, in ms.
 
     ``one_way`` and ``rtts`` have the axes (source replica, destination replica, set). The other arrays have the axes
-    (client site, replica, set). A client uses the replica with the lowest ``entry_cost``.
+    (client site, replica, set). A client uses the replica with the lowest ``entry_cost``. The first ``full`` replicas
+    can lead, and the first ``voters`` vote.
     """
 
     one_way: Numbers
@@ -124,6 +162,16 @@ class _Distances(NamedTuple):
     from_client: Numbers
     to_client: Numbers
     entry_cost: Numbers
+    full: int
+    voters: int
+
+
+class _Path(NamedTuple):
+    """The operations that take one path: their kind, share of all, and latencies by (client site, leader, set)."""
+
+    kind: str
+    share: float
+    ms: Numbers
 
 
 class Placement:
@@ -131,31 +179,49 @@ class Placement:
 
     They are ranked by ``objective``: the mean latency, the 99th percentile or the worst site's mean. With ``survive``,
     the objective is evaluated after the worst failure of a single region ("region") or after a leader crash ("leader").
+    Only deployments that meet the ``limits`` without a failure are ranked, or else those that come closest.
     """
 
     def __init__(
-        self, topology: Topology, demand: Demand, objective: Objective = "mean", survive: Loss | None = None
+        self,
+        topology: Topology,
+        demand: Demand,
+        objective: Objective = "mean",
+        survive: Loss | None = None,
+        limits: Sequence[LatencyLimit] = (),
     ) -> None:
         """Raises ``ConfigError`` if a client site is not in the topology."""
         self.topology, self.demand, self.objective, self.survive = topology, demand, objective, survive
+        self.limits = limits
         self.zone_ms = topology.zone_rtt_ms / 2
         self.delay_ms: Numbers = np.array(topology.delays_ns(), dtype=np.float64) / NS_PER_MS
         self.users: Places = np.array([topology.index(site) for site in demand.users])
         weights = np.array([*demand.users.values()], dtype=np.float64)
         self.weights: Numbers = weights / weights.sum()
 
-    def evaluate(self, protocols: Sequence[str], replicas: Sequence[str], leader: int | None) -> Deployment:
+    def evaluate(
+        self,
+        protocols: Sequence[str],
+        replicas: Sequence[str],
+        leader: int | None,
+        witnesses: int = 0,
+        learners: int = 0,
+    ) -> Deployment:
         """Evaluate one deployment of a protocol family.
 
-        ``replicas`` lists each replica's region. ``leader`` is an index into it, or None for a leaderless protocol.
+        ``replicas`` lists each replica's region: first the full voters, then as many ``witnesses``, then as many
+        ``learners``. ``leader`` is an index into it, or None for a leaderless protocol.
         """
         sets = np.array([[self.topology.index(site)] for site in replicas])
         has_leader, column = leader is not None, leader or 0
-        distances = self._distances(sets)
+        distances = self._distances(sets, witnesses, learners)
         by_operation = self._latencies(has_leader, distances, np.ones_like(sets, dtype=bool))
         by_site = _mean_over_operations(by_operation)[:, column, 0]
         after, lost = self._after_loss(has_leader, sets, distances)
         sites, names = list(self.demand.users), zones(replicas)
+        by_kind = {
+            path.kind: float(self._mean(_statistic(by_operation, path.kind, None))[column, 0]) for path in by_operation
+        }
         return Deployment(
             protocols=tuple(protocols),
             replicas=names,
@@ -167,7 +233,33 @@ class Placement:
             per_site_ms=dict(zip(sites, by_site.tolist(), strict=True)),
             after_ms=float(after[column, 0]),
             lost=replicas[lost[column, 0]],
+            witnesses=names[distances.full : distances.voters],
+            learners=names[distances.voters :],
+            preferred_leaders=() if leader is None else tuple(names[n] for n in self._succession(distances, leader)),
+            read_ms=by_kind.get("read"),
+            write_ms=by_kind.get("write"),
+            over_limit_ms=float(self._over_limit(protocols, by_operation)[column, 0]),
         )
+
+    def by_site_ms(self, deployment: Deployment, kind: str, percentile: float | None = None) -> dict[str, float]:
+        """Return each client site's latency. ``kind`` and ``percentile`` are as in ``LatencyLimit``."""
+        sets = np.array([[self.topology.index(region_of(self.topology, site))] for site in deployment.replicas])
+        distances = self._distances(sets, len(deployment.witnesses), len(deployment.learners))
+        by_operation = self._latencies(deployment.leader is not None, distances, np.ones_like(sets, dtype=bool))
+        column = 0 if deployment.leader is None else deployment.replicas.index(deployment.leader)
+        return dict(
+            zip(self.demand.users, _statistic(by_operation, kind, percentile)[:, column, 0].tolist(), strict=True)
+        )
+
+    def _succession(self, distances: _Distances, leader: int) -> list[int]:
+        """Return the preferred leaders of a single set."""
+        order, alive = [leader], np.ones((len(distances.rtts), 1), dtype=bool)
+        while len(order) < min(distances.full, distances.voters - majority(distances.voters) + 1):
+            alive[order] = False
+            by_operation = self._latencies(True, distances, alive)
+            scores = self._mean(_mean_over_operations(by_operation)), self._objective(by_operation)
+            order.append(next(n for n in np.lexsort(np.round(scores, 6)[..., 0]).tolist() if n not in order))
+        return order
 
     def with_best_leader(self, protocols: Sequence[str], replicas: Sequence[str]) -> Deployment:
         """Evaluate ``replicas`` with the best leader, or without one if all ``protocols`` are leaderless."""
@@ -197,11 +289,18 @@ class Placement:
         return min(tied, key=lambda each: (len(each.replicas), round(each.after_ms, 6), self._rank(each)))
 
     def _merged(self, families: Sequence[list[Deployment]]) -> list[Deployment]:
-        """Merge the rankings of the protocol families, preserving the order within each."""
+        """Merge the rankings of the protocol families, preserving the order within each.
+
+        A family that exceeds the limits by more than another comes last.
+        """
+        least_ms = min((each[0].over_limit_ms for each in families), default=0.0)
+        last = [row for each in families if each[0].over_limit_ms > least_ms for row in each]
+        families = [each for each in families if each[0].over_limit_ms == least_ms]
         merged = list(heapq.merge(*families, key=self._rank))
         if not merged:
             return []
-        return _starting_with(self._preferred([each[0] for each in families], min(merged, key=self._rank)), merged)
+        first = self._preferred([each[0] for each in families], min(merged, key=self._rank))
+        return _starting_with(first, merged) + last
 
     def search(
         self,
@@ -212,39 +311,48 @@ class Placement:
         per_region: int = 1,
         farthest_ms: float = math.inf,
         most: int = 10,
+        roles: RoleSites = NO_ROLES,
     ) -> Search:
         """Return the best deployments of each protocol family, up to ``most`` per family.
 
         The search covers all clusters of the given ``sizes`` in ``candidates``, with at most ``per_region`` replicas
-        per region. ``leader`` fixes the leader's region and excludes leaderless protocols. ``farthest_ms`` limits the
-        RTT between replicas, for leader-based protocols only. Raises ``ConfigError`` if there are no deployments or too
-        many.
+        per region. ``leader`` fixes the leader's region. It excludes leaderless protocols, and so do ``roles``.
+        ``farthest_ms`` limits the RTT between voters, for leader-based protocols only. Raises ``ConfigError`` if there
+        are no deployments or too many.
         """
         best: list[list[Deployment]] = []
         front: list[list[Deployment]] = []
         considered = 0
-        all_sets = [self._sets(candidates, size, per_region) for size in sizes]
+        counts = len(roles.witnesses), len(roles.learners)
+        all_sets = [self._sets(candidates, size, per_region, roles) for size in sizes]
+        if any(counts) and not any(sets.size for sets in all_sets):
+            raise ConfigError("no region is left for a witness or learner: it cannot share one with another role")
         for family in (LEADER_BASED, LEADERLESS):
             members = [name for name in protocols if name in family]
-            if not members or (leader is not None and family is LEADERLESS):
+            if not members or ((leader is not None or any(counts)) and family is LEADERLESS):
                 continue
             found: list[tuple[tuple[float, ...], list[str], int | None]] = []
+            least_over_ms = math.inf
             for chunk in chain.from_iterable(map(_chunks, all_sets)):
-                scores = self._scores(family is LEADER_BASED, chunk)
-                allowed = np.ones(scores.shape[1:], dtype=bool)
+                distances = self._distances(chunk, *counts)
+                by_operation = self._latencies(family is LEADER_BASED, distances, np.ones_like(chunk, dtype=bool))
+                over_ms = self._over_limit(members, by_operation)
+                allowed = np.ones(over_ms.shape, dtype=bool)
                 if leader is not None:
-                    allowed = chunk == self.topology.index(leader)
-                diameter_ms = self._distances(chunk).rtts.max(axis=(0, 1))
+                    allowed = chunk[: distances.full] == self.topology.index(leader)
+                diameter_ms = distances.rtts[: distances.voters, : distances.voters].max(axis=(0, 1))
                 if family is LEADER_BASED:
                     allowed = allowed & (diameter_ms <= farthest_ms)
-                leaders, columns = np.nonzero(allowed)
+                considered += int(allowed.sum())
+                if (lowest_ms := over_ms[allowed].min(initial=math.inf)) < least_over_ms:
+                    found, least_over_ms = [], lowest_ms
+                leaders, columns = np.nonzero(allowed & (over_ms == least_over_ms))
                 if not len(columns):
                     continue
-                points = scores[:, leaders, columns]
-                considered += len(columns)
+                points = self._scores(family is LEADER_BASED, chunk, distances, by_operation)[:, leaders, columns]
                 for number in np.union1d(_lowest_scores(points, most), _undominated(points)):
                     names = [self.topology.sites[place] for place in chunk[:, columns[number]]]
-                    # Break ties by the largest RTT between replicas: a compact cluster allows shorter timeouts.
+                    # Break ties by the largest RTT between voters: a compact cluster allows shorter timeouts.
                     key = (*points[:, number], diameter_ms[columns[number]])
                     found.append((key, names, int(leaders[number]) if family is LEADER_BASED else None))
             if not found:
@@ -257,43 +365,53 @@ class Placement:
             tied = [each for each in found if each[0][0] <= (1 + NEAR_TIE) * found[0][0][0]]
             tied.sort(key=lambda each: each[0][1 if self.survive is None else 0])
             per_size = {len(each[1]): each for each in reversed(tied)}
-            top, *choices = (self.evaluate(members, *each[1:]) for each in (found[0], *per_size.values()))
+            evaluate = partial(self.evaluate, members, witnesses=counts[0], learners=counts[1])
+            top, *choices = (evaluate(*each[1:]) for each in (found[0], *per_size.values()))
             first = self._preferred([*choices, top], top)
-            best.append(_starting_with(first, [self.evaluate(members, *each[1:]) for each in found[:most]])[:most])
-            front.append(_starting_with(first, [self.evaluate(members, *found[n][1:]) for n in undominated]))
+            best.append(_starting_with(first, [evaluate(*each[1:]) for each in found[:most]])[:most])
+            front.append(_starting_with(first, [evaluate(*found[n][1:]) for n in undominated]))
         return Search(self._merged(best), self._merged(front), considered)
 
-    def _sets(self, candidates: Sequence[str], size: int, per_region: int) -> Places:
-        """Enumerate the placements of ``size`` replicas, with axes (replica, set)."""
+    def _sets(self, candidates: Sequence[str], voters: int, per_region: int, roles: RoleSites) -> Places:
+        """Enumerate the placements of ``voters`` replicas and the learners, with axes (replica, set)."""
         places = np.array([self.topology.index(site) for site in candidates])
+        size, per_region = voters - len(roles.witnesses), roles.per_region(voters, per_region)
         count = math.comb(len(places) + (size - 1 if per_region > 1 else 0), size)
+        tried, count = roles.tried(self.topology, list(self.demand.users), count)
         if count > MAX_SETS:
             raise ConfigError(
-                f"{count:,} placements of {size} replicas in {len(places)} regions exceed the limit of {MAX_SETS:,}: "
+                f"{count:,} placements of {voters} replicas in {len(places)} regions exceed the limit of {MAX_SETS:,}: "
                 "name fewer candidates"
             )
         choose = combinations if per_region == 1 else combinations_with_replacement
         sets = places[np.fromiter(chain.from_iterable(choose(range(len(places)), size)), np.intp).reshape(-1, size)]
         if 1 < per_region < size:
             sets = sets[(sets[:, per_region:] != sets[:, :-per_region]).all(axis=1)]
-        return np.ascontiguousarray(sets.T)
+        return np.ascontiguousarray(roles.added_to(sets.T, self.topology, tried))
 
     # Vectorized evaluation. A "set" is a choice of regions. Sets are on the last axis, where NumPy is fastest.
 
-    def _scores(self, has_leader: bool, sets: Places) -> Numbers:
+    def _scores(self, has_leader: bool, sets: Places, distances: _Distances, by_operation: Sequence[_Path]) -> Numbers:
         """Return the ranking score and three tie-breakers, with axes (score, leader, set).
 
         Values are rounded to a nanosecond so that equal latencies compare equal.
         """
-        distances = self._distances(sets)
-        by_operation = self._latencies(has_leader, distances, np.ones_like(sets, dtype=bool))
         by_site = _mean_over_operations(by_operation)
         healthy, (after, _) = self._objective(by_operation), self._after_loss(has_leader, sets, distances)
         ranked = (healthy, after) if self.survive is None else (after, healthy)
         scores: Numbers = np.stack((*ranked, self._mean(by_site), by_site.max(axis=0))).round(6)
         return scores
 
-    def _objective(self, by_operation: Sequence[tuple[float, Numbers]]) -> Numbers:
+    def _over_limit(self, protocols: Sequence[str], by_operation: Sequence[_Path]) -> Numbers:
+        """Return the most by which a limit is exceeded at any site, or 0, with axes (leader, set)."""
+        over_ms = np.zeros(by_operation[0].ms.shape[1:])
+        for limit in self.limits:
+            if limit.protocol in ("", *protocols):
+                worst_ms = _statistic(by_operation, limit.kind, limit.percentile).max(axis=0)
+                over_ms = np.maximum(over_ms, worst_ms - limit.ms)
+        return over_ms.round(6)
+
+    def _objective(self, by_operation: Sequence[_Path]) -> Numbers:
         """Return the objective, with axes (leader, set)."""
         if self.objective == "p99":
             return self._p99(by_operation)
@@ -317,79 +435,102 @@ class Placement:
             score = self._objective(self._latencies(has_leader, distances, alive))
             if has_leader:
                 other = -np.inf if self.survive == "leader" else score  # ignore follower failures
-                score = np.where(alive, other, score.min(axis=0))
+                score = np.where(alive[: distances.full], other, score.min(axis=0))
             per_failure.append(score)
         losses = np.stack(per_failure)
         return losses.max(axis=0), losses.argmax(axis=0)
 
-    def _distances(self, sets: Places) -> _Distances:
+    def _distances(self, sets: Places, witnesses: int, learners: int) -> _Distances:
+        voters = len(sets) - learners
+        full = voters - witnesses
         users, diagonal = self.users[:, None, None], range(len(sets))
         one_way = np.where(sets[:, None] == sets, self.zone_ms, self.delay_ms[sets[:, None], sets])
         one_way[diagonal, diagonal] = 0.0
         from_client, to_client = self.delay_ms[users, sets], self.delay_ms[sets, users]
         # A client uses its local replica, or else the nearest.
         entry_cost = np.where(sets == users, -1.0, from_client + to_client)
-        return _Distances(one_way, one_way + one_way.swapaxes(0, 1), from_client, to_client, entry_cost)
+        entry_cost[:, full:voters] = np.inf
+        return _Distances(one_way, one_way + one_way.swapaxes(0, 1), from_client, to_client, entry_cost, full, voters)
 
-    def _latencies(self, has_leader: bool, distances: _Distances, alive: Flags) -> list[tuple[float, Numbers]]:
-        """Return the share and latencies of each operation type, given the ``alive`` replicas.
+    def _latencies(self, has_leader: bool, distances: _Distances, alive: Flags) -> list[_Path]:
+        """Return the paths of the operations, given the ``alive`` replicas.
 
-        Latencies have the axes (client site, leader, set). For leaderless protocols, the leader axis has length 1.
+        The leader axis covers the full voters. For leaderless protocols, it has length 1.
         """
-        one_way, rtts, from_client, to_client, entry_cost = distances
-        size = len(one_way)
-        rtts = _sorted(np.where(alive, rtts, np.inf))
-        entry = np.where(alive, entry_cost, np.inf).argmin(axis=1)[:, None]
+        demand, full, size = self.demand, distances.full, distances.voters
+        rtts = _sorted(np.where(alive[:size], distances.rtts[:, :size], np.inf))
+        entry = np.where(alive, distances.entry_cost, np.inf).argmin(axis=1)[:, None]
         majority_rtt = rtts[:, majority(size) - 1]
-        reads, read_by = self.demand.reads, self.demand.read_by
+        client_rtt = distances.from_client + distances.to_client
 
-        def via_entry(quorum: int) -> Numbers:
-            """Return the client's RTT to its entry replica plus that replica's RTT to a quorum."""
-            latency: Numbers = np.take_along_axis(from_client + to_client + rtts[:, quorum - 1], entry, 1)
+        def via_entry(wait: Numbers | float) -> Numbers:
+            """Return the client's RTT to its entry replica plus the time that this replica waits."""
+            latency: Numbers = np.take_along_axis(client_rtt + wait, entry, 1)
             return latency
 
         if has_leader:
-            leader_rtt = np.where(alive, self._leader_rtt(distances, entry), np.inf)
-            write = leader_rtt + majority_rtt
-            at_leader = self.demand.route == "leader"
-            quorum_read = write if at_leader else np.broadcast_to(via_entry(majority(size)), write.shape)
-            by_operation = [
-                (1 - reads, write),
-                (reads, {"log": write, "lease": leader_rtt, "quorum": quorum_read}[read_by]),
-            ]
+            writes = [(1.0, _leader_rtt(distances, entry, demand.route) + majority_rtt[:full])]
         else:
-            ordered = 1 - reads if read_by == "quorum" else 1.0
-            fast = via_entry(epaxos_fast_quorum(size))
+            fast = via_entry(rtts[:, epaxos_fast_quorum(size) - 1])
             accept = np.take_along_axis(majority_rtt[None], entry, 1)
             # Without a fast quorum, every command takes the slow path: two round trips to a majority.
-            slow = np.where(np.isinf(fast), via_entry(majority(size)), fast) + accept
-            fast = np.minimum(fast, slow)
-            conflict = self.demand.conflict
-            by_operation = [
-                (ordered * (1 - conflict), fast),
-                (ordered * conflict, slow),
-                (1 - ordered, via_entry(majority(size))),
-            ]
-        return [(share, each) for share, each in by_operation if share > 0]
+            slow = np.where(np.isinf(fast), via_entry(majority_rtt), fast) + accept
+            writes = [(1 - demand.conflict, np.minimum(fast, slow)), (demand.conflict, slow)]
+        reads = writes
+        if demand.reads and demand.read_by == "local":
+            reads = [(1.0, via_entry(0.0))]
+        elif demand.reads and demand.read_by == "quorum":
+            at_leader = has_leader and demand.route == "leader"
+            reads = [(1.0, (client_rtt + majority_rtt)[:, :full] if at_leader else via_entry(majority_rtt))]
+        elif demand.reads and has_leader and demand.read_by != "log":
+            trip = _leader_rtt(distances, entry, demand.route)
+            if demand.route == "direct":  # the entry replica responds if it serves the read, as a learner always does
+                trip = np.where(demand.follower_reads | (entry >= size), _leader_rtt(distances, entry, "nearest"), trip)
+            reads = [(1.0, trip + majority_rtt[:full] if demand.read_by == "index" else trip)]
+        # Without a majority the cluster counts as lost, even if it still answers some reads.
+        serving = alive[:full] & np.isfinite(majority_rtt[:full]) if has_leader else np.isfinite(majority_rtt[:1])
+        return [
+            _Path(kind, of_kind * share, np.where(serving, ms, np.inf))
+            for kind, of_kind, paths in (("write", 1 - demand.reads, writes), ("read", demand.reads, reads))
+            for share, ms in paths
+            if of_kind * share > 0
+        ]
 
-    def _leader_rtt(self, distances: _Distances, entry: Places) -> Numbers:
-        """Return the delay of the route to the leader and back, with axes (client site, leader, set)."""
-        one_way, rtts, from_client, to_client, _ = distances
-        if self.demand.route == "leader":
-            return from_client + to_client
-        to_leader = entry, np.arange(len(one_way))[:, None], np.arange(one_way.shape[2])
-        if self.demand.route == "nearest":
-            return np.take_along_axis(from_client + to_client, entry, 1) + rtts[to_leader]
-        return np.take_along_axis(from_client, entry, 1) + one_way[to_leader] + to_client
-
-    def _p99(self, by_operation: Sequence[tuple[float, Numbers]]) -> Numbers:
+    def _p99(self, by_operation: Sequence[_Path]) -> Numbers:
         """Return the 99th percentile over all operations, with axes (leader, set)."""
-        latencies = np.concatenate([each for _, each in by_operation])
-        weights = np.concatenate([share * self.weights for share, _ in by_operation])
-        order = latencies.argsort(axis=0)
-        enough = weights[order].cumsum(axis=0) >= 0.99 - 1e-9
-        found: Numbers = np.take_along_axis(latencies, np.take_along_axis(order, enough.argmax(axis=0)[None], 0), 0)[0]
-        return found
+        weights = np.concatenate([path.share * self.weights for path in by_operation])
+        return _percentile(np.concatenate([path.ms for path in by_operation]), weights, 0.99)
+
+
+def _leader_rtt(distances: _Distances, entry: Places, route: Route) -> Numbers:
+    """Return the delay of the route to the leader and back, with axes (client site, leader, set)."""
+    one_way, rtts, from_client, to_client, _, full, _ = distances
+    if route == "leader":
+        return (from_client + to_client)[:, :full]
+    to_leader = entry, np.arange(full)[:, None], np.arange(one_way.shape[2])
+    if route == "nearest":
+        return np.take_along_axis(from_client + to_client, entry, 1) + rtts[to_leader]
+    return np.take_along_axis(from_client, entry, 1) + one_way[to_leader] + to_client[:, :full]
+
+
+def _percentile(latencies: Numbers, weights: Numbers, percentile: float) -> Numbers:
+    """Return a percentile along the first axis, whose entries have the given ``weights``."""
+    order = latencies.argsort(axis=0)
+    enough = weights[order].cumsum(axis=0) >= percentile - 1e-9
+    found: Numbers = np.take_along_axis(latencies, np.take_along_axis(order, enough.argmax(axis=0)[None], 0), 0)[0]
+    return found
+
+
+def _statistic(by_operation: Sequence[_Path], kind: str, percentile: float | None) -> Numbers:
+    """Return the mean or a percentile of the operations of ``kind``, with axes (client site, leader, set)."""
+    paths = [path for path in by_operation if kind in ("", path.kind)]
+    if len(paths) == 1:
+        return paths[0].ms
+    shares = np.array([path.share for path in paths])
+    if percentile is None:
+        mean: Numbers = _mean_over_operations(paths) / shares.sum()
+        return mean
+    return _percentile(np.stack([path.ms for path in paths]), shares / shares.sum(), percentile)
 
 
 def _starting_with(first: Deployment, others: Sequence[Deployment]) -> list[Deployment]:
@@ -413,9 +554,10 @@ def zones(regions: Sequence[str]) -> tuple[str, ...]:
     return tuple(zone_name(each, next(letters[each])) if regions.count(each) > 1 else each for each in regions)
 
 
-def _mean_over_operations(by_operation: Sequence[tuple[float, Numbers]]) -> Numbers:
+def _mean_over_operations(by_operation: Sequence[_Path]) -> Numbers:
     """Return the weighted mean over operation types, with axes (client site, leader, set)."""
-    total: Numbers = sum((share * each for share, each in by_operation[1:]), by_operation[0][0] * by_operation[0][1])
+    first, *others = by_operation
+    total: Numbers = sum((path.share * path.ms for path in others), first.share * first.ms)
     return total
 
 

@@ -72,7 +72,8 @@ def test_saved_plan_is_a_runnable_scenario(tmp_path: Path) -> None:
     setup = prepare(load_scenario(file))
     [timeouts] = [paragraph for paragraph in output.split("\n\n") if "recommended" in paragraph]
     caption, _, rows = timeouts.partition("default\n")
-    assert mentions(caption, "multi-paxos", "raft") and len(regions(caption)) == 3
+    raft_sites = load_scenario(tmp_path / "plan-raft.toml").sites
+    assert mentions(caption, "Multi-Paxos", "Raft", *map(load_topology("aws-2025").city, raft_sites))
     assert len(rows.splitlines()) == 3, "without a simulation there is no row of election times"
     assert set(setup.sites) <= {"us-east-1", "us-east-2", "ca-central-1", "eu-west-1"}
     assert len(setup.client_sites) == 5
@@ -237,6 +238,16 @@ def test_survive_region_changes_the_ranking(tmp_path: Path) -> None:
         (["--users", "Frankfurt", "--leader", "Dublin", "--protocols", "epaxos"], "EPaxos has no leader"),
         (["--users", "Frankfurt", "--outage", "0.1"], "failover takes 0.23 s even within a region"),
         (["--users", "Frankfurt", "--zone-rtt", "-1"], "--zone-rtt -1: must be 0 or more"),
+        (["--users", "Frankfurt", "--witnesses", "Oregn"], "--witnesses: .*did you mean"),
+        (["--users", "Frankfurt", "--witnesses", "Oregon", "--learners", "Oregon"], "both a witness and a learner"),
+        (["--users", "Frankfurt", "--witnesses", "Oregon", "--leader", "Oregon"], "cannot lead"),
+        (["--users", "Frankfurt", "--learners", "Oregon", "--avoid", "Oregon"], "named in"),
+        (["--users", "Frankfurt", "--witnesses", "best:2", "--replicas", "3"], "at least 5 voters"),
+        (["--users", "Frankfurt", "--witnesses", "best", "--candidates", "Ohio"], "cannot hold 2 full voters"),
+        (["--users", "Frankfurt", "--learners", "best", "--protocols", "epaxos"], "no witnesses or learners"),
+        (["--users", "Frankfurt", "--limit", "read_p99_ms=5"], "no reads"),
+        (["--users", "Frankfurt", "--limit", "write_p98_ms=5"], "unknown metric"),
+        (["--users", "Frankfurt", "--follower-reads"], "index or lease"),
     ],
 )
 def test_invalid_input_is_rejected_before_any_work(tmp_path: Path, args: list[str], message: str) -> None:
@@ -255,3 +266,33 @@ def test_a_runnable_raft_plan_is_always_written(tmp_path, flags):
     assert "raft" in scenario.protocols and scenario.leader == "elm"
     assert scenario.options["raft"]["election_timeout_ms"] == [400, 800]
     assert prepare(scenario).sites == prepare(load_scenario(tmp_path / "plan.toml")).sites
+
+
+@pytest.mark.slow
+def test_two_data_centres_a_chosen_tie_breaker_and_a_read_replica(tmp_path):
+    args = "--users Virginia=3,Sydney --candidates Virginia,Ohio --per-region 2 --replicas 5 --avoid Montreal".split()
+    args += "--witnesses best --learners best --read-percent 95 --read-by local --limit read_p99_ms=5 --json".split()
+    found = json.loads(plan(tmp_path, *args))
+    best = found["plans"][0]
+    assert best["learners"] == ["ap-southeast-2"] and best["witnesses"] != ["ca-central-1"]
+    assert best["preferred_leaders"] == ["us-east-1a", "us-east-1b", "us-east-2a"]
+    assert list(found["not_applicable"]) == ["epaxos"]
+    assert [each["verdict"] for each in found["limits"]] == ["passed"] * 2
+    effects = {(each["change"], each["role"]): each for each in found["role_effects"]}
+    assert effects["removed", "witness"]["after_ms"] is None and effects["none", ""]["after_ms"] == best["after_ms"]
+    assert effects["removed", "learner"]["read_ms"] > 30 > best["read_ms"] == 0
+    assert found["timeouts"]["largest_rtt_ms"] < 100, "the learner does not count"
+    for setup in (
+        prepare(load_scenario(tmp_path / "plan.toml")),
+        prepare_failover(read_toml(tmp_path / "plan-raft.toml")),
+    ):
+        assert (setup.witnesses, setup.learners, setup.preferred_leaders) == ((4,), (5,), (0, 1, 2))
+        assert {entry.options["reads"] for entry in setup.entries} == {"local"}
+
+
+def test_an_unreachable_limit_gives_the_closest_deployment_and_status_1(tmp_path):
+    table = write_table(tmp_path, dict.fromkeys(combinations(["oak", "elm", "fir"], 2), 40))
+    args = ["--topology", table, "--users", "oak,elm", "--protocols", "raft", "--limit", "write_p50_ms=50", "--json"]
+    result = CliRunner().invoke(command, [*args, "--no-proof", "--out", str(tmp_path)])
+    found = json.loads(result.stdout)
+    assert (result.exit_code, found["plans"][0]["over_limit_ms"], found["limits"][0]["value"]) == (1, 30, 80)

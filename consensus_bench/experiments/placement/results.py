@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import math
 from itertools import zip_longest
-from typing import Final
+from typing import Final, Literal
 
 import msgspec
 
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.experiments.config.shared_settings import FAILOVER_TIMEOUT_MS
+from consensus_bench.experiments.placement.system_roles import Layout
 from consensus_bench.experiments.placement.system_settings import SystemSettings, system_settings
 from consensus_bench.experiments.placement.timeouts import Timeouts, farthest_pair
+from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.topology import Topology
-from consensus_bench.topology.placement import Deployment, Objective, Search
+from consensus_bench.topology.placement import Deployment, Objective, ReadMode, Search, region_of
 from consensus_bench.topology.prices import Prices
 
 TRIALS: Final = 3
@@ -68,6 +70,7 @@ class Validation(msgspec.Struct, frozen=True):
     - ``other_sites_ms``, ``crashed_site_ms``: for each region, and for a leader crash under the key "leader", the
       downtime of the sites whose nearest replica survived, and of the rest. A key is missing if there is no such site.
     - ``violated``: the names of the violated properties.
+    - ``read_ms``, ``write_ms``: the mean latency of each kind of operation, if the load has reads.
     """
 
     mean_ms: float
@@ -78,6 +81,21 @@ class Validation(msgspec.Struct, frozen=True):
     downtime_ms: dict[str, float] = {}
     other_sites_ms: dict[str, float] = {}
     crashed_site_ms: dict[str, float] = {}
+    read_ms: float | None = None
+    write_ms: float | None = None
+
+
+class RoleEffect(msgspec.Struct, frozen=True):
+    """The recommended deployment after a ``change`` to the replicas of one ``role`` in ``region``.
+
+    ``traffic`` is per million operations of the planned mix.
+    """
+
+    change: Literal["none", "removed", "full voter"]
+    role: str
+    region: str
+    deployment: Deployment
+    traffic: Traffic | None
 
 
 class Elections(msgspec.Struct, frozen=True):
@@ -95,6 +113,10 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
     simulation results in that order. ``led`` is the best leader-based deployment, ``timeouts`` are recommended for it,
     and ``elections`` are simulated with those timeouts. ``traffic`` covers the best deployment of each protocol family
     and the current one, for writes of ``value_bytes`` bytes. ``outage_s`` is the user's target for the election time.
+
+    ``role_effects``, the verdicts on limits and ``per_kind_ms``, the mean latency by kind of operation and client site,
+    describe the best deployment. ``read_by`` is None without reads. ``not_applicable`` gives the reason for each
+    requested protocol that could not be ranked.
     """
 
     topology: Topology
@@ -111,6 +133,20 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
     prices: Prices
     outage_s: float = 1.0
     client_timeout_ms: float = FAILOVER_TIMEOUT_MS
+    read_by: ReadMode | None = None
+    per_kind_ms: dict[str, dict[str, float]] = {}
+    role_effects: list[RoleEffect] = []
+    calculated_limits: list[LimitVerdict] = []
+    simulated_limits: list[LimitVerdict] = []
+    not_applicable: dict[str, str] = {}
+
+    @property
+    def limits(self) -> list[LimitVerdict]:
+        """The verdict on each limit for each protocol: that of the simulation, unless the closed form exceeds it."""
+        return [
+            calculated if simulated is None or calculated.verdict == "exceeded" else simulated
+            for calculated, simulated in zip_longest(self.calculated_limits, self.simulated_limits)
+        ]
 
     @property
     def shown(self) -> list[tuple[Deployment, Validation | None]]:
@@ -119,10 +155,13 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
 
     @property
     def settings(self) -> list[SystemSettings]:
-        """The recommended timeouts as settings for etcd, Consul and CockroachDB."""
+        """The recommended timeouts, roles and read mode as settings for etcd, Consul and CockroachDB."""
         if self.led is None or self.timeouts is None:
             return []
-        return system_settings(self.timeouts, farthest_pair(self.topology, self.led.replicas)[0])
+        roles = self.led.voters, self.led.witnesses, self.led.learners, self.led.preferred_leaders
+        voters, witnesses, learners, leaders = ([region_of(self.topology, site) for site in sites] for sites in roles)
+        layout = Layout(voters, witnesses, learners, leaders, self.read_by)
+        return system_settings(self.timeouts, farthest_pair(self.topology, self.led.replicas)[0], layout)
 
     def validation_of(self, deployment: Deployment) -> Validation | None:
         """The simulation of ``deployment``, if there was one."""

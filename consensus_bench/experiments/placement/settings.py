@@ -24,11 +24,12 @@ class Planning(Config, frozen=True, kw_only=True):
         "Set the client sites and their relative request rates. This is required.", "SITE=SHARE,...", "Cluster",
         common=True, aliases=("client_sites",), accepts="Mapping[str, float] | Sequence[str]")] = ()
     replicas: Annotated[int | tuple[int, ...] | str | None, Setting(
-        "Try these cluster sizes.", "COUNT,...", "Cluster", common=True, default_text="3,5")] = None
+        "Try these numbers of voters, including witnesses.", "COUNT,...", "Cluster", common=True,
+        default_text="3,5")] = None
     topology: Annotated[str, shared.TOPOLOGY] = shared.DEFAULT_TOPOLOGY
     table: Annotated[dict[str, str], shared.TABLE] = msgspec.field(default_factory=dict)
     candidates: Annotated[tuple[str, ...] | None, Setting(
-        "Place replicas only at these sites.", "SITE,...", "Cluster", common=True, parse=names,
+        "Place full voters only at these sites.", "SITE,...", "Cluster", common=True, parse=names,
         default_text="all sites")] = None
     avoid: Annotated[tuple[str, ...] | None, Setting(
         "Place no replica at these sites.", "SITE,...", "Cluster", common=True, parse=names)] = None
@@ -36,6 +37,12 @@ class Planning(Config, frozen=True, kw_only=True):
     zone_rtt_ms: Annotated[float | None, shared.ZONE_RTT] = None
     leader: Annotated[str | None, Setting(
         "Consider only deployments with the leader at SITE.", "SITE", "Cluster")] = None
+    witnesses: Annotated[tuple[str, ...], replace(shared.WITNESSES, help=(
+        "Add a tie-breaker at each of these sites. It votes, but neither leads nor serves clients. For `best`, any "
+        "site outside --avoid may be chosen."))] = ()
+    learners: Annotated[tuple[str, ...], replace(shared.LEARNERS, help=(
+        "Add a read replica, which does not vote, at each of these sites. For `best`, any site outside --avoid may be "
+        "chosen."))] = ()
     route: Annotated[Route, shared.ROUTE] = DEFAULT_ROUTE
     protocols: Annotated[tuple[str, ...], Setting(
         "Plan for these protocols.", "NAME,...", "Protocols", common=True, aliases=("protocol",), parse=names,
@@ -48,8 +55,11 @@ class Planning(Config, frozen=True, kw_only=True):
     outage: Annotated[float | None, Setting(
         "Keep replicas close enough to elect a new leader within this time.", "SECONDS", "Cluster")] = None
     read_percent: Annotated[float, replace(shared.READ_PERCENT, aliases=("reads",))] = 0.0
-    read_by: Annotated[Literal["log", "lease", "quorum"], Setting(
-        "Serve reads through the log, under a leader lease, or from a quorum.", "", "Load")] = "log"
+    read_by: Annotated[Literal["log", "index", "lease", "quorum", "local"], Setting(
+        "Serve reads through the log, by ReadIndex, under a leader lease, from a quorum, or from the nearest replica's "
+        "possibly stale state.", "", "Load")] = "log"
+    follower_reads: Annotated[bool, Setting(
+        "With --read-by index or lease, serve a read at the replica that the client contacts.", "", "Load")] = False
     conflict: Annotated[float, replace(shared.CONFLICT, common=False)] = 2.0
     client_timeout_ms: Annotated[float, Setting(
         "Retry a request at another replica after this time.", "MS", "Load", name="client_timeout", least=1,
@@ -60,6 +70,9 @@ class Planning(Config, frozen=True, kw_only=True):
     prices: Annotated[str | None, Setting(
         "Read traffic prices from a table with the columns source,destination,usd_per_gb.", "FILE",
         accepts="str | Path", default_text="AWS in 2022")] = None
+    limits: Annotated[tuple[str, ...], replace(shared.LIMITS, help=(
+        "Consider only deployments that meet this latency limit at every client site, such as read_p99_ms=20 or "
+        "write_p50_ms=150 (repeatable). Exit with status 1 if none does, or if the simulation exceeds it."))] = ()
     no_proof: Annotated[bool, Setting("Do not validate the best deployments by simulation.", common=True)] = False
     jobs: Annotated[int, shared.JOBS] = 0
     out: Annotated[str, replace(shared.OUT, default_text="results/runs/plan")] = ""

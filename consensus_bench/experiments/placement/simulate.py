@@ -81,7 +81,7 @@ def tune_timeouts(topology: Topology, demand: Demand, deployment: Deployment) ->
 
     Tries at most ``MAX_DOUBLINGS`` settings, and returns the measurements for the last one tried.
     """
-    timeouts = timeouts_for(topology, deployment.replicas)
+    timeouts = timeouts_for(topology, deployment.voters)
     for _ in range(MAX_DOUBLINGS):
         found = measure_elections(topology, demand, deployment, timeouts)
         for seed in _MORE_SEEDS if 0 < _bad_rate(found) < 4 * TOLERATED_RATE else ():
@@ -103,13 +103,16 @@ def _bad_rate(seen: Elections) -> float:
 def measure_elections(
     topology: Topology, demand: Demand, deployment: Deployment, timeouts: Timeouts, seed: int = 1
 ) -> Elections:
-    """Crash the leader repeatedly under light load. Uses the topology's measured jitter if it has any."""
+    """Crash the leader repeatedly under light load. Uses the topology's measured jitter if it has any.
+
+    There are no preferred leaders, because a transfer to one would count as an election.
+    """
     longest_s = timeouts.election_timeout_ms[1] / 1000
     period_s = CRASH_PERIOD * longest_s
     members = deployment.replicas
     matrix = topology.select(members)
     has_jitter_data = all(matrix.empirical_spread(a, b) for a in members for b in members if a != b)
-    first = msgspec.structs.replace(deployment, protocols=deployment.protocols[:1])
+    first = msgspec.structs.replace(deployment, protocols=deployment.protocols[:1], preferred_leaders=())
     scenario = merged(
         scenario_of(topology, demand, first, timeouts),
         {
@@ -125,8 +128,9 @@ def measure_elections(
     world.run()
     world.close()
     leaderless_ms, spurious = [], 0
+    elections = [at for at, replica in world.elections if members[replica] not in deployment.witnesses]
     for start_ns in [0, *(fault.start_ns for fault in world.fault_log)]:
-        elected = [at - start_ns for at, _ in world.elections if start_ns < at < start_ns + period_s * NS_PER_S]
+        elected = [at - start_ns for at in elections if start_ns < at < start_ns + period_s * NS_PER_S]
         leaderless_ms.append((elected[0] if elected else period_s * NS_PER_S) / NS_PER_MS)
         spurious += _spurious(elected, [at - start_ns for at, _ in world.suspicions], timeouts)
     return Elections(timeouts, spurious, leaderless_ms[1:])
@@ -151,14 +155,17 @@ def scenario_of(
 ) -> dict[str, Any]:
     """Return the deployment and its load as scenario data, by default with the recommended timeouts.
 
-    EPaxos has no leases. If ``demand`` asks for lease reads, EPaxos replicates reads like writes instead.
+    If ``demand`` asks for lease or ReadIndex reads, which need a leader, EPaxos replicates reads like writes instead.
     """
     has_leader = deployment.leader is not None
     options: dict[str, Any] = {}
     if has_leader:
-        options = (timeouts or timeouts_for(topology, deployment.replicas)).options()
-    if (demand.reads and demand.read_by == "quorum") or (has_leader and demand.read_by == "lease"):
+        options = (timeouts or timeouts_for(topology, deployment.voters)).options()
+    if demand.reads and demand.read_by in ("quorum", "local"):
         options["reads"] = demand.read_by
+    elif has_leader and demand.read_by in ("index", "lease"):
+        options |= {"reads": demand.read_by, **({"follower_reads": True} if demand.follower_reads else {})}
+    roles = {role: list(getattr(deployment, role)) for role in ("witnesses", "learners", "preferred_leaders")}
     return {
         "topology": topology.path,
         **({"table": topology.table.given()} if topology.table.given() else {}),
@@ -166,6 +173,7 @@ def scenario_of(
         "sites": list(deployment.replicas),
         "client_sites": [site if share == 1 else f"{site}={share:g}" for site, share in demand.users.items()],
         "leader": deployment.leader or "best",
+        **{role: sites for role, sites in roles.items() if sites},
         "route": demand.route,
         "protocols": list(deployment.protocols),
         "workload": {"conflict": 100 * demand.conflict, "reads": demand.reads},
@@ -192,10 +200,17 @@ def _trials(
     """Build trials for the loss of each region, unless that loss leaves no majority.
 
     Also build trials for a leader crash, unless the loss of the leader's region already crashes only the leader.
+    Local reads are left out, because they would hide that the cluster cannot commit.
     """
-    size, regions = len(deployment.replicas), _regions(topology, deployment)
-    survived = {region: lost for region, lost in regions.items() if size - len(lost) >= majority(size)}
-    timeouts = timeouts_for(topology, deployment.replicas).scaled(timeout_factor) if deployment.leader else DEFAULTS
+    if demand.read_by == "local":
+        demand = msgspec.structs.replace(demand, reads=0.0)
+    voters = {deployment.replicas.index(site) for site in deployment.voters}
+    survived = {
+        region: lost
+        for region, lost in _regions(topology, deployment).items()
+        if len(voters.difference(lost)) >= majority(len(voters))
+    }
+    timeouts = timeouts_for(topology, deployment.voters).scaled(timeout_factor) if deployment.leader else DEFAULTS
     retries_ms = max(map(len, survived.values()), default=1) * client_timeout_ms
     shortest_ms, longest_ms = timeouts.election_timeout_ms  # the fault is delayed by up to the shortest
     changes = {

@@ -11,6 +11,13 @@ from typing import Final
 
 import msgspec
 
+from consensus_bench.experiments.placement.system_roles import (
+    Feature,
+    Layout,
+    cockroach_features,
+    consul_features,
+    etcd_features,
+)
 from consensus_bench.experiments.placement.timeouts import Timeouts
 
 ETCD_MAX_ELECTION_MS: Final = 50_000
@@ -35,7 +42,7 @@ class SystemSettings(msgspec.Struct, frozen=True):
     """The configuration ``lines`` for one system, and ``where`` to put them.
 
     ``heartbeat_ms`` and ``election_timeout_ms`` are the heartbeat interval and minimum election timeout that they set.
-    ``notes`` say to which versions they apply.
+    ``notes`` say to which versions they apply. ``features`` cover the roles, preferred leaders and reads.
     """
 
     system: str
@@ -45,15 +52,19 @@ class SystemSettings(msgspec.Struct, frozen=True):
     election_timeout_ms: int
     warnings: list[str]
     notes: list[str] = []
+    features: list[Feature] = []
 
 
-def system_settings(timeouts: Timeouts, rtt_ms: float) -> list[SystemSettings]:
+def system_settings(timeouts: Timeouts, rtt_ms: float, layout: Layout | None = None) -> list[SystemSettings]:
     """Return each system's nearest valid settings. ``rtt_ms`` is the largest round-trip time between replicas."""
     heartbeat_ms, election_ms = timeouts.heartbeat_ms, timeouts.election_timeout_ms[0]
+    systems = (
+        (_etcd(heartbeat_ms, election_ms), etcd_features),
+        (_consul(election_ms, rtt_ms), consul_features),
+        (_cockroach(heartbeat_ms, election_ms, rtt_ms), cockroach_features),
+    )
     return [
-        _etcd(heartbeat_ms, election_ms),
-        _consul(election_ms, rtt_ms),
-        _cockroach(heartbeat_ms, election_ms, rtt_ms),
+        msgspec.structs.replace(each, features=list(features(layout)) if layout else []) for each, features in systems
     ]
 
 

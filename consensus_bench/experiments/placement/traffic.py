@@ -1,4 +1,4 @@
-"""Cross-region and cross-zone traffic per write, and its cost.
+"""Cross-region and cross-zone traffic per operation, and its cost.
 
 The simulation counts the bytes of client requests, client responses and replica-to-replica messages. Each client site
 is simulated separately and weighted by its share of the load. Heartbeats are excluded because their traffic does not
@@ -8,7 +8,7 @@ grow with the number of writes.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any, Final
 
 import msgspec
@@ -25,6 +25,7 @@ from consensus_bench.simulation.events import Response
 from consensus_bench.simulation.hot_path import RESPONSE_BYTES
 from consensus_bench.simulation.network import Link
 from consensus_bench.simulation.routes import Relayed
+from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import World
 from consensus_bench.topology import Topology
 from consensus_bench.topology.placement import Demand, Deployment, region_of
@@ -32,43 +33,65 @@ from consensus_bench.topology.placement import Demand, Deployment, region_of
 MILLION: Final = 1_000_000
 GB: Final = 1e9
 NO_HEARTBEATS: Final = {"heartbeat_ms": 1e6, "election_timeout_ms": [1e7, 2e7]}
+_READ_PAUSE_MS: Final = 50
+"""A read may take no time, so its client must pause."""
+
+
+def traffic_of(topology: Topology, demand: Demand, deployment: Deployment, size: int) -> list[Traffic]:
+    """Measure the traffic of each of the deployment's protocols with values of ``size`` bytes."""
+    writes = msgspec.structs.replace(demand, reads=0.0)
+    return [
+        traffic_per_operation(topology, writes, msgspec.structs.replace(deployment, protocols=(protocol,)), size)
+        for protocol in deployment.protocols
+    ]
 
 
 @phase("measuring traffic")
-def traffic_of(topology: Topology, demand: Demand, deployment: Deployment, size: int) -> list[Traffic]:
-    """Measure the traffic of each of the deployment's protocols with values of ``size`` bytes."""
+def traffic_per_operation(
+    topology: Topology, demand: Demand, deployment: Deployment, size: int, ignored: Collection[str] = ()
+) -> Traffic:
+    """Measure a million operations of the demand's mix under the deployment's first protocol.
+
+    Messages from and to the replicas at the sites ``ignored`` are not counted.
+    """
+    total: Flows = defaultdict(float)
     total_share = sum(demand.users.values())
-    found = []
-    for protocol in deployment.protocols:
-        total: Flows = defaultdict(float)
-        one = msgspec.structs.replace(deployment, protocols=(protocol,))
-        for place, share in demand.users.items():
-            flows = _bytes_per_write(
-                topology, msgspec.structs.replace(demand, users={place: 1.0}, reads=0.0, read_by="log"), one, size
-            )
-            for regions, count in flows.items():
-                total[regions] += count * share / total_share * MILLION / GB
-        found.append(Traffic(protocol, deployment.replicas, dict(total)))
-    return found
+    first = msgspec.structs.replace(deployment, protocols=deployment.protocols[:1], preferred_leaders=())
+    writes = msgspec.structs.replace(demand, reads=0.0, read_by="log")
+    for kind, of_kind in ((writes, 1 - demand.reads), (msgspec.structs.replace(demand, reads=1.0), demand.reads)):
+        for place, share in demand.users.items() if of_kind else ():
+            one_site = msgspec.structs.replace(kind, users={place: 1.0})
+            for regions, count in _bytes_per_operation(topology, one_site, first, size, ignored).items():
+                total[regions] += of_kind * count * share / total_share * MILLION / GB
+    return Traffic(first.protocols[0], deployment.replicas, dict(total))
 
 
-def _bytes_per_write(topology: Topology, demand: Demand, deployment: Deployment, size: int) -> Flows:
-    changes: dict[str, Any] = {
-        "options": dict.fromkeys(deployment.protocols, NO_HEARTBEATS),
-        "workload": {"clients": 10, "size": size, "swaps": 0.0},
+def _bytes_per_operation(
+    topology: Topology, demand: Demand, deployment: Deployment, size: int, ignored: Collection[str]
+) -> Flows:
+    (protocol,) = deployment.protocols
+    options: dict[str, Any] = dict(NO_HEARTBEATS)
+    workload: dict[str, Any] = {"clients": 10, "size": size, "swaps": 0.0}
+    if demand.reads:
+        workload |= {"preloaded": True, "think_ms": _READ_PAUSE_MS}
+    if protocol == "multi-paxos" and demand.read_by == "lease":
+        options["lease_ms"] = options["election_timeout_ms"][0]  # no heartbeat renews the lease
+    changes = {
+        "options": {protocol: options},
+        "workload": workload,
         "jitter": "none",
         "seeds": 1,
         "warmup": 0.0,
         "duration": 5.0,
     }
     world = World(plan(prepare(make_scenario(merged(scenario_of(topology, demand, deployment), changes))))[0].settings)
-    counted = _count(world, topology)
+    counted = _count(world, topology, ignored)
     world.run()
     world.close()
     return {regions: count / len(world.operations) for regions, count in counted.items()}
 
 
-def _count(world: World, topology: Topology) -> Flows:
+def _count(world: World, topology: Topology, ignored: Collection[str]) -> Flows:
     """Instrument all links between regions or zones. The returned byte counts are updated while ``world`` runs."""
     geography, clients = world.settings.geography, world.population.clients
     counted: Flows = defaultdict(float)
@@ -77,11 +100,12 @@ def _count(world: World, topology: Topology) -> Flows:
         sites = (geography.places[origin], geography.places[target])
         source, destination = (region_of(topology, site) for site in sites)
         if origin != target:
-            link.callback = _counting(counted, (source, destination), link.callback, world.workload.size)
+            link.callback = _counting(counted, (source, destination), link.callback, world.workload)
 
     for machine, place in zip(world.machines, geography.replicas, strict=True):
         for other, link in zip(geography.replicas, machine.links, strict=True):
-            watch(place, other, link)
+            if geography.places[place] not in ignored and geography.places[other] not in ignored:
+                watch(place, other, link)
         for site, client_place in zip(world.sites, geography.clients, strict=True):
             watch(client_place, place, site.links[machine.me])
             # All clients at a site receive their responses over the same link.
@@ -91,11 +115,12 @@ def _count(world: World, topology: Topology) -> Flows:
 
 
 def _counting(
-    counted: Flows, regions: tuple[str, str], deliver: Callable[[Any], None], value_bytes: int
+    counted: Flows, regions: tuple[str, str], deliver: Callable[[Any], None], workload: Workload
 ) -> Callable[[Any], None]:
     def arrived(event: Any) -> None:
         if isinstance(event, Response):
-            counted[regions] += RESPONSE_BYTES + (0 if event.result is None else value_bytes)
+            has_value = event.result is not None or workload.preloaded  # only a load of reads is preloaded
+            counted[regions] += RESPONSE_BYTES + (workload.size if has_value else 0)
         elif isinstance(event.message, Relayed):
             counted[regions] += event.message.size
         else:

@@ -36,6 +36,17 @@ SEA: Final = "#ffffff"
 REPLICA: Final = "#0072b2"
 LEADER: Final = "#d55e00"
 CLIENT: Final = "#000000"
+_MARKERS: Final = {
+    "replica": (REPLICA, "o", 34),
+    "witness": ("#cc79a7", "^", 56),
+    "learner": ("#009e73", "s", 34),
+    "clients only": (CLIENT, "D", 22),
+    "leader": (LEADER, "*", 150),
+}
+"""The colour, shape and area of the marker for each role."""
+_MARKER_STEP_POINTS: Final = 7.5
+"""The distance between the markers of replicas in one region."""
+_MIN_ZOOMED_DEGREES: Final = 70.0
 FRAME_DEGREES: Final = (-180.0, -58.0, 180.0, 80.0)
 """The default map bounds (west, south, east, north). They grow to include every site."""
 
@@ -89,13 +100,17 @@ def world_map(
     client_sites: Sequence[str] = (),
     leader: str | None = None,
     latency_ms: Mapping[str, float] | None = None,
+    *,
+    witnesses: Sequence[str] = (),
+    learners: Sequence[str] = (),
+    zoomed: bool = False,
 ) -> None:
     """Draw the replicas at ``sites`` (default: all), any other ``client_sites``, and the ``leader`` as a star.
 
     If there are at most ten replicas, each pair is joined by a great circle, coloured by the RTT averaged over both
     directions. If ``latency_ms`` gives each client site's latency, lines instead join the clients to the leader or,
-    without one, to the nearest replica. Zones at the same location share a marker. Sites without a location are listed
-    below the map.
+    without one, to the nearest replica. Replicas in one region are stacked and share a label. Sites without a
+    location are listed below the map. A ``zoomed`` map shows only the surroundings of the sites.
 
     The figure and axes must have their final size, because the label layout depends on it.
     """
@@ -111,11 +126,20 @@ def world_map(
         sites[0]: f"{region} ({len(sites)})" if len(sites) > 1 else sites[0] for (region, _), sites in zones.items()
     }
     places = {site: place for site in shown if site in labels and (place := topology.place(site)) is not None}
+    labelled = {site: sites[0] for sites in zones.values() for site in sites}
+    latency_ms = {labelled.get(site, site): ms for site, ms in (latency_ms or {}).items()}
     destination = {
-        site: leader or min(replicas, key=lambda replica: topology.rtt(site, replica)) for site in latency_ms or ()
+        site: leader or min(replicas, key=lambda replica: topology.rtt(site, replica)) for site in latency_ms
+    }
+    roles = (
+        dict.fromkeys(replicas, "replica") | dict.fromkeys(witnesses, "witness") | dict.fromkeys(learners, "learner")
+    )
+    roles |= {leader: "leader"} if leader else {}
+    markers = {
+        sites[0]: [roles[site] for site in sites if site in roles] or ["clients only"] for sites in zones.values()
     }
     replicas = tuple(site for site in replicas if site in places)
-    west, south, east, north = FRAME_DEGREES
+    west, south, east, north = _surroundings([*places.values()]) if zoomed and places else FRAME_DEGREES
     latitudes = [place.latitude for place in places.values()]
     axes.set(xlim=(west, east), ylim=(min([south, *latitudes]), max([north, *latitudes])), aspect="equal")
     axes.set(xticks=[], yticks=[], facecolor=SEA)
@@ -124,27 +148,42 @@ def world_map(
     links: list[Any] = []
     if latency_ms:
         routes = {
-            (site, destination[site]): ms
+            (site, labelled[destination[site]]): ms
             for site, ms in latency_ms.items()
-            if site in places and destination[site] in places
+            if site in places and destination[site] in labelled
         }
         links = _draw_links(axes, topology, routes, "client latency, ms")
     elif len(replicas) <= MAX_SITES_WITH_LINKS:
         mean = {(a, b): (topology.rtt(a, b) + topology.rtt(b, a)) / 2 for a, b in combinations(replicas, 2)}
         links = _draw_links(axes, topology, mean, f"round trip, ms{_statistic(topology)}")
-    _draw_markers(axes, places, replicas, leader)
+    _draw_markers(axes, places, markers)
     lines = np.concatenate([line for link in links for line in link] or [np.empty((0, 2))])
     with_place = len(places) <= MAX_SITES_WITH_PLACES
     texts = [f"{labels[site]}\n{place.name}" if with_place else labels[site] for site, place in places.items()]
     if latency_ms:
-        cities = [place.name.partition(" (")[0] for place in places.values()]
+        counts = {site: f" ×{len(each)}" if len(each) > 1 else "" for site, each in markers.items()}
+        cities = [place.name.partition(" (")[0] + counts[site] for site, place in places.items()]
         texts = [
             f"{city}\n{rounded(latency_ms[site])} ms" if site in latency_ms else city
             for city, site in zip(cities, places, strict=True)
         ]
-    _draw_labels(axes, texts, list(places.values()), lines)
+    _draw_labels(axes, texts, list(places.values()), lines, max(map(len, markers.values()), default=1))
     if unknown:
         axes.set_xlabel(f"location unknown: {', '.join(unknown)}", fontsize=8)
+
+
+def _surroundings(places: Sequence[Location]) -> tuple[float, float, float, float]:
+    """Return bounds in the proportions of ``FRAME_DEGREES`` with room around ``places`` for labels and the key."""
+    west, south, east, north = FRAME_DEGREES
+    spans = [place.longitude for place in places], [place.latitude for place in places]
+    sizes = east - west, north - south
+    needed = (1.8 * (max(span) - min(span)) / size for span, size in zip(spans, sizes, strict=True))
+    scale = min(1.0, max(_MIN_ZOOMED_DEGREES / sizes[0], *needed))
+    left, bottom = (
+        min(max((min(span) + max(span) - scale * size) / 2, low), low + (1 - scale) * size)
+        for span, size, low in zip(spans, sizes, (west, south), strict=True)
+    )
+    return left, bottom, left + scale * sizes[0], bottom + scale * sizes[1]
 
 
 def _statistic(topology: Topology) -> str:
@@ -219,24 +258,35 @@ def _draw_links(axes: Axes, topology: Topology, times_ms: Mapping[tuple[str, str
     return drawn
 
 
-def _draw_markers(axes: Axes, places: dict[str, Location], replicas: Sequence[str], leader: str | None) -> None:
-    groups = (
-        ("replica", REPLICA, "o", 34, [s for s in places if s in replicas and s != leader]),
-        ("clients only", CLIENT, "D", 22, [s for s in places if s not in replicas]),
-        ("leader", LEADER, "*", 150, [s for s in places if s == leader]),
-    )
-    for label, colour, marker, area, sites in groups:
-        if sites:
-            x, y = [places[s].longitude for s in sites], [places[s].latitude for s in sites]
+def _draw_markers(axes: Axes, places: dict[str, Location], roles: Mapping[str, Sequence[str]]) -> None:
+    """Draw a stack of markers at each of ``places``, one for each of its ``roles``."""
+    from matplotlib.transforms import ScaledTranslation
+
+    for role, (colour, marker, area) in _MARKERS.items():
+        by_shift: dict[float, list[Location]] = {}
+        for site, place in places.items():
+            for number in (number for number, each in enumerate(roles[site]) if each == role):
+                by_shift.setdefault(number - (len(roles[site]) - 1) / 2, []).append(place)
+        for count, (shift, group) in enumerate(by_shift.items()):
+            aside = ScaledTranslation(0, -shift * _MARKER_STEP_POINTS / 72, axes.figure.dpi_scale_trans)
             axes.scatter(
-                x, y, s=area, c=colour, marker=marker, edgecolors="white", linewidths=0.8, zorder=3, label=label
+                [place.longitude for place in group],
+                [place.latitude for place in group],
+                s=area,
+                c=colour,
+                marker=marker,
+                edgecolors="white",
+                linewidths=0.8,
+                zorder=3,
+                label="_guide" if count else role,
+                transform=axes.transData + aside,
             )
-    if leader is not None or len(replicas) < len(places):
+    if any(role != "replica" for site in places for role in roles[site]):
         axes.legend(loc="lower left", bbox_to_anchor=(0.01, 0.17), fontsize=8, framealpha=0.8, edgecolor="none")
 
 
-def _draw_labels(axes: Axes, texts: Sequence[str], places: Sequence[Location], lines: Any) -> None:
-    """Label the markers, with a line from each marker to its label."""
+def _draw_labels(axes: Axes, texts: Sequence[str], places: Sequence[Location], lines: Any, stacked: int) -> None:
+    """Label the markers, with a line from each to its label. Up to ``stacked`` markers share a place."""
     import numpy as np
 
     if not places:
@@ -256,7 +306,7 @@ def _draw_labels(axes: Axes, texts: Sequence[str], places: Sequence[Location], l
     around = Surroundings(
         frame=(frame.x0 + 2, frame.y0 + 2, frame.x1 - 2, frame.y1 - 2),
         markers=anchors,
-        radius=4 * per_point,
+        radius=(4 + (stacked - 1) * _MARKER_STEP_POINTS / 2) * per_point,
         lines=axes.transData.transform(lines),
     )
     centres = place_labels(anchors, np.array(sizes), around)

@@ -17,6 +17,7 @@ from consensus_bench.experiments.placement.system_settings import SystemSettings
 from consensus_bench.report.common.maps import world_map
 from consensus_bench.report.common.page import Section
 from consensus_bench.report.common.style import literal_text, save
+from consensus_bench.report.placement.names import city
 from consensus_bench.topology import Topology, shipped_folder
 from consensus_bench.topology.loading import NOT_STATED
 from consensus_bench.topology.matrix import NEVER_NS
@@ -96,7 +97,9 @@ def plan_figure(topology: Topology, demand: Demand, deployment: Deployment) -> F
         return None
     figure = Figure(figsize=(10, 4.15), dpi=100)
     axes = figure.add_axes((0.005, 0.01, 0.99, 0.98))
-    world_map(axes, chosen, deployment.replicas, list(demand.users), deployment.leader, deployment.per_site_ms)
+    sites = deployment.replicas, list(demand.users), deployment.leader
+    roles = deployment.witnesses, deployment.learners
+    world_map(axes, chosen, *sites, deployment.per_site_ms, witnesses=roles[0], learners=roles[1], zoomed=True)
     return figure
 
 
@@ -107,7 +110,7 @@ def _data(topology: Topology, demand: Demand) -> dict[str, Any]:
         "sites": [
             {
                 "code": site,
-                "place": place and place.name,
+                "place": city(topology, site),
                 "longitude": place and place.longitude,
                 "latitude": place and place.latitude,
             }
@@ -123,6 +126,7 @@ def _data(topology: Topology, demand: Demand) -> dict[str, Any]:
             "reads": demand.reads,
             "read_by": demand.read_by,
             "route": demand.route,
+            "follower_reads": demand.follower_reads,
         },
         "users": {topology.index(site): weight for site, weight in demand.users.items()},
     }
@@ -153,9 +157,13 @@ def _plane(topology: Topology) -> dict[str, list[Any]]:
 
 def _choice(topology: Topology, deployment: Deployment) -> dict[str, Any]:
     """Encode a deployment for ``plan.js``. A region is listed once for each of its replicas."""
-    replicas = [topology.index(region_of(topology, site)) for site in deployment.replicas]
+    replicas, witnesses, learners = (
+        [topology.index(region_of(topology, site)) for site in sites]
+        for sites in (deployment.replicas, deployment.witnesses, deployment.learners)
+    )
     return {
         "replicas": replicas,
+        "roles": dict.fromkeys(witnesses, "witness") | dict.fromkeys(learners, "learner"),
         "leader": replicas[0 if deployment.leader is None else deployment.replicas.index(deployment.leader)],
         "protocol": "epaxos" if deployment.leader is None else "led",
     }

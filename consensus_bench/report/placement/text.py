@@ -11,13 +11,22 @@ import msgspec
 
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.placement.results import TOLERATED_RATE, TRIALS, Elections, Plan, Validation
+from consensus_bench.experiments.placement.results import (
+    TOLERATED_RATE,
+    TRIALS,
+    Elections,
+    Plan,
+    RoleEffect,
+    Validation,
+)
 from consensus_bench.experiments.placement.timeouts import DEFAULTS, Timeouts, farthest_pair, timeouts_for
-from consensus_bench.report.common.formatting import filled, joined, seconds
+from consensus_bench.report.common.formatting import display_name, filled, joined, seconds
 from consensus_bench.report.common.page import MISSING, Section, Table, print_lines, print_table
+from consensus_bench.report.placement.names import cities, city, family, leader_first, role_of
+from consensus_bench.report.placement.roles import cost, kinds_section, limits_section, roles_section
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.topology import Topology
-from consensus_bench.topology.placement import Deployment
+from consensus_bench.topology.placement import Deployment, region_of
 from consensus_bench.topology.prices import Prices
 
 if TYPE_CHECKING:
@@ -45,28 +54,41 @@ def print_plan(plan: Plan, console: Console) -> None:
         for line in each.lines:
             console.print(f"    {line}", soft_wrap=True)  # a wrapped line could not be pasted
         print_lines([*each.notes, *(f"Warning: {warning}" for warning in each.warnings)], console)
+        for feature in each.features:
+            print_lines([f"{feature.topic.capitalize()}: {feature.text}"], console)
+            for line in feature.lines:
+                console.print(f"    {line}", soft_wrap=True, markup=False)
 
 
 def details(plan: Plan) -> list[Section]:
-    """Build the sections on downtime, timeouts and traffic, for both the terminal and the HTML page."""
-    found = [_downtime(plan)] if plan.validations else []
+    """Build the sections that follow the ranking, for both the terminal and the HTML page."""
+    optional = (
+        (plan.limits, limits_section),
+        (plan.per_kind_ms, kinds_section),
+        (plan.role_effects, roles_section),
+        (plan.validations, _downtime),
+    )
+    found = [section(plan) for content, section in optional if content]
     if plan.led is not None and plan.timeouts is not None:
         found.append(timeouts_section(plan.topology, plan.led, plan.timeouts, plan.elections, plan.outage_s))
     return [*found, _traffic(plan)] if plan.traffic else found
 
 
 def _name(plan: Plan, each: Deployment) -> str:
-    return f"{'today' if each is plan.today else ' or '.join(each.protocols)}: {', '.join(_leader_first(each))}"
+    places = cities(plan.topology, leader_first(each), each)
+    return f"{'today' if each is plan.today else family(each)}: {', '.join(places)}"
 
 
 def latency_section(plan: Plan) -> Section:
     """The ranked deployments with their latencies."""
     topology, rows = plan.topology, []
+    kinds = list(plan.per_kind_ms) if len(plan.per_kind_ms) > 1 else []
     for each, validation in plan.shown:
         after = f"{each.after_ms:.1f}" if math.isfinite(each.after_ms) else "no majority"
-        slowest = f"{topology.city(each.worst_site)} {each.worst_ms:.1f}"
+        slowest = f"{city(topology, each.worst_site)} {each.worst_ms:.1f}"
         simulated = [f"{validation.mean_ms:.1f}" if validation else ""] if plan.validations else []
-        rows.append([_name(plan, each), f"{each.mean_ms:.1f}", slowest, after, *simulated])
+        by_kind = [f"{getattr(each, f'{kind}_ms'):.1f}" for kind in kinds]
+        rows.append([_name(plan, each), f"{each.mean_ms:.1f}", slowest, after, *simulated, *by_kind])
     columns = [DEPLOYMENT, "mean", "slowest site", "after failure"]
     failure = "the worst failure of one region (with --survive leader, of one replica)"
     text = [f"After failure: {OBJECTIVES[plan.objective]} after {failure}."]
@@ -74,10 +96,12 @@ def latency_section(plan: Plan) -> Section:
         columns.append("simulated")
         fsync_ms = find_profile(Scenario().profile).fsync_ms
         text.append(f"Simulated: mean latency with CPU, network and disk overhead, such as {fsync_ms:g} ms per fsync.")
-    sites = sorted({site for each, _ in plan.shown for site in each.replicas})
-    if cities := [topology.label(site) for site in sites if topology.label(site) != site]:
-        text.append(f"Regions: {', '.join(cities)}.")
-    return Section("latency", "Latency, ms", text, [Table("", columns, rows)])
+    if failing := dict.fromkeys(family(each) for each in plan.rows if each.over_limit_ms):
+        text.append(f"No deployment of {joined(failing, 'or')} meets the limits. The closest are listed.")
+    sites = sorted({region_of(topology, site) for each, _ in plan.shown for site in each.replicas})
+    if labels := [topology.label(site) for site in sites if topology.label(site) != site]:
+        text.append(f"Regions: {', '.join(labels)}.")
+    return Section("latency", "Latency, ms", text, [Table("", [*columns, *kinds], rows)])
 
 
 def _downtime(plan: Plan) -> Section:
@@ -86,7 +110,7 @@ def _downtime(plan: Plan) -> Section:
             _name(plan, each),
             _by_clients(validation, "leader", validation.leader_dies_ms),
             _by_clients(validation, validation.worst_region, validation.region_dies_ms),
-            validation.worst_region,
+            city(plan.topology, validation.worst_region),
         ]
         for each, validation in plan.shown
         if validation is not None
@@ -98,6 +122,8 @@ def _downtime(plan: Plan) -> Section:
     )
     if any(each.leader is None for each, _ in plan.shown):
         text += " Under EPaxos, a leader crash is the crash of one replica."
+    if plan.read_by == "local":
+        text += " These trials have only writes, because local reads continue at every replica that is up."
     columns = [DEPLOYMENT, "leader crash", "worst region loss", "region"]
     caption = "Clients at the other sites / clients at the crashed site"
     return Section("downtime", "Downtime", [text], [Table(caption, columns, rows)])
@@ -117,10 +143,9 @@ def _outage(ms: float) -> str:
 def _traffic(plan: Plan) -> Section:
     prices, rows = plan.prices, []
     for each in plan.traffic:
-        usd = each.known_cost_usd(prices)
-        cost = rounded(usd) if not each.unpriced(prices) else f"≥ {rounded(usd)}" if usd else "no price"
-        name = f"{each.protocol}: {', '.join(each.replicas)}"
-        rows.append([name, rounded(each.total_gb), rounded(each.cross_zone_gb), cost])
+        deployment = next((row for row, _ in plan.shown if row.replicas == each.replicas), None)
+        name = f"{display_name(each.protocol)}: {', '.join(cities(plan.topology, each.replicas, deployment))}"
+        rows.append([name, rounded(each.total_gb), rounded(each.cross_zone_gb), cost(each, prices)])
     text = [f"Prices: {prices.source}."] if any(each.known_cost_usd(prices) for each in plan.traffic) else []
     if missing := {_flow(prices, *flow) for each in plan.traffic for flow in each.unpriced(prices)}:
         text.append(f"No price for traffic {joined(sorted(missing))}: give --prices.")
@@ -152,7 +177,12 @@ def _advice(plan: Plan, best: Deployment) -> str:
     topology, today = plan.topology, plan.today
     latency, current = rounded(best.mean_ms), today and rounded(today.mean_ms)
     gain = "" if current is None else ", as today" if current == latency else f" instead of {current} ms today"
-    advice = f"{' or '.join(best.protocols)}: {_where(topology, best)}. Mean latency: {latency} ms{gain}."
+    advice = f"{family(best)}: {_where(topology, best)}. Mean latency: {latency} ms{gain}."
+    if best.preferred_leaders:
+        zones = {site: f" ({site})" if site != region_of(topology, site) else "" for site in best.preferred_leaders}
+        advice += f" Preferred leaders: {', '.join(city(topology, site) + zone for site, zone in zones.items())}."
+    if best.over_limit_ms:
+        advice += f" It misses a limit by {rounded(best.over_limit_ms)} ms."
     advice += _worst_outage(plan, best)
     safer = _more_resilient(plan.rows, best) if plan.objective == "mean" else None
     if safer is not None:
@@ -175,12 +205,12 @@ def _worst_outage(plan: Plan, each: Deployment) -> str:
 
 
 def _where(topology: Topology, deployment: Deployment) -> str:
-    places = [_site_and_city(topology, site) for site in _leader_first(deployment)]
-    return f"replicas in {joined(places)}" + ("" if deployment.leader is None else f", leader in {places[0]}")
-
-
-def _leader_first(each: Deployment) -> list[str]:
-    return sorted(each.replicas, key=lambda site: site != each.leader)
+    places: dict[str, list[str]] = {}
+    for site in leader_first(deployment):
+        places.setdefault(role_of(deployment, site), []).append(_site_and_city(topology, site))
+    full = places.pop("")
+    roles = "".join(f", {role} in {joined(sites)}" for role, sites in places.items())
+    return f"replicas in {joined(full)}{roles}" + ("" if deployment.leader is None else f", leader in {full[0]}")
 
 
 def _site_and_city(topology: Topology, site: str) -> str:
@@ -195,7 +225,7 @@ def timeouts_section(
     If ``seen`` holds simulated elections, the section also gives their duration, and the largest RTT between replicas
     at which a leader would be elected within ``outage_s`` seconds.
     """
-    rtt_ms, a, b = farthest_pair(topology, deployment.replicas)
+    rtt_ms, a, b = farthest_pair(topology, deployment.voters)
     both = (timeouts, DEFAULTS)
     rows = [
         ["heartbeat interval", *(rounded(each.heartbeat_ms) for each in both)],
@@ -204,9 +234,10 @@ def timeouts_section(
     ]
     text = [
         "etcd recommends a heartbeat interval of one RTT and an election timeout of at least ten RTTs. "
-        f"The largest RTT here is {rounded(rtt_ms)} ms, between {a} and {b}."
+        f"The largest RTT {'among the voters' if deployment.learners else 'here'} is {rounded(rtt_ms)} ms, "
+        f"between {city(topology, a)} and {city(topology, b)}."
     ]
-    if (factor := timeouts.heartbeat_ms / timeouts_for(topology, deployment.replicas).heartbeat_ms) > 1:
+    if (factor := timeouts.heartbeat_ms / timeouts_for(topology, deployment.voters).heartbeat_ms) > 1:
         text.append(
             f"With that rule, spurious or failed elections followed more than {100 * TOLERATED_RATE:g} % of the "
             f"simulated crashes, so these timeouts are {factor:g}× as long. The downtime table applies the same factor "
@@ -215,14 +246,14 @@ def timeouts_section(
     if seen is not None:
         times_ms = seen.leaderless_ms
         # Election time is proportional to the RTT from which the timeouts are derived.
-        farthest_ms = timeouts_for(topology, deployment.replicas).farthest_ms * 1000 * outage_s / median(times_ms)
+        farthest_ms = timeouts_for(topology, deployment.voters).farthest_ms * 1000 * outage_s / median(times_ms)
         rows.append(["time to elect, median / worst", f"{rounded(median(times_ms))} / {rounded(max(times_ms))}", ""])
         text += [
             f"In the simulation: {len(times_ms)} leader crashes, {seen.needless} spurious elections.",
             f"For a median election time of {outage_s:g} s, keep the RTT between replicas below "
             f"{rounded(farthest_ms)} ms and scale the timeouts with it.",
         ]
-    caption = f"for {' or '.join(deployment.protocols)} in {joined(deployment.replicas)}"
+    caption = f"for {family(deployment)} in {joined(cities(topology, deployment.voters))}"
     return Section("timeouts", "Timeouts", text, [Table(caption, ["ms", "recommended", "default"], rows)])
 
 
@@ -248,6 +279,10 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
         if plan.led is None or plan.timeouts is None
         else _timeouts_as_data(plan, plan.led, plan.timeouts),
         "settings": msgspec.to_builtins(plan.settings),
+        "per_kind_ms": plan.per_kind_ms,
+        "limits": msgspec.to_builtins(plan.limits),
+        "role_effects": [_effect_as_data(each, plan.prices) for each in plan.role_effects],
+        "not_applicable": plan.not_applicable,
         "traffic": [
             {
                 "protocol": each.protocol,
@@ -264,8 +299,19 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
     }
 
 
+def _effect_as_data(effect: RoleEffect, prices: Prices) -> dict[str, Any]:
+    each, traffic = effect.deployment, effect.traffic
+    return {
+        **{name: getattr(effect, name) for name in ("change", "role", "region")},
+        **{name: getattr(each, name) for name in ("replicas", "mean_ms", "read_ms", "write_ms")},
+        "after_ms": each.after_ms if math.isfinite(each.after_ms) else None,
+        "gb_per_million_operations": traffic and traffic.total_gb,
+        "usd_per_million_operations": traffic and traffic.cost_usd(prices),
+    }
+
+
 def _timeouts_as_data(plan: Plan, led: Deployment, timeouts: Timeouts) -> dict[str, Any]:
-    rtt_ms, *between = farthest_pair(plan.topology, led.replicas)
+    rtt_ms, *between = farthest_pair(plan.topology, led.voters)
     seen = plan.elections
     return {
         **timeouts.options(),

@@ -4,17 +4,21 @@
 //   sites     [{code, place, longitude, latitude}]
 //   delay_ms  one-way delays, indexed by [from][to]; null if not measured
 //   zone_ms   the round-trip time between two zones of a region
-//   demand    {conflict, reads, read_by, route}: the conflict rate, the share of reads, the read mode and the route
+//   demand    {conflict, reads, read_by, route, follower_reads}, as in `Demand`
 //   users     {site: weight} of the client sites
-//   choices   [{replicas, leader, protocol, is_today}]: deployments, best first; `is_today` marks the current one
+//   choices   [{replicas, roles, leader, protocol, is_today}]: deployments, best first; `is_today` marks the current one
 //   coasts    coastlines, as rings of [longitude, latitude]
 //   frame     the corners of the map
 //   plane     {size, positions} of a diagram that replaces the map if no site has coordinates; otherwise null
 const indexes = data.sites.map((_, i) => i);
 const byCode = new Map(data.sites.map((site, i) => [encodeURIComponent(site.code), i]));
-// The selection: {replicas: [site], leader: site, users: {site: weight}, down: [site], protocol}.
-// A site appears in `replicas` once per replica. `protocol` is "led" (leader-based) or "epaxos".
-let state = fromHash() || { users: data.users, down: [], ...data.choices[0] };
+// The selection: {replicas: [site], roles: {site: role}, leader: site, users: {site: weight}, down: [site], protocol}.
+// A site appears in `replicas` once per replica. A role is "witness" or "learner". `protocol` is "led" (leader-based) or "epaxos".
+let state = fromHash() || { users: data.users, down: [], ...structuredClone(data.choices[0]) };
+/** The role of the replicas at `site`. EPaxos has only full voters. */
+const roleOf = (site, choice = state) => (choice.protocol === "led" && choice.roles[site]) || "full";
+const withRole = (sites, roles, choice = state) => sites.filter((site) => roles.includes(roleOf(site, choice)));
+const [VOTING, SERVING] = [["full", "witness"], ["full", "learner"]];
 
 // --- latency formulas, as in consensus_bench/topology/placement.py -------------------------------------------------
 
@@ -23,7 +27,7 @@ const fastQuorum = (size) => { const f = Math.floor((size - 1) / 2); return size
 const oneWay = (a, b) => (a === b ? 0 : data.delay_ms[a][b] ?? Infinity);
 const roundTrip = (a, b) => oneWay(a, b) + oneWay(b, a);
 
-/** Time in ms until `at` has responses from the `quorum` nearest live replicas, including itself. */
+/** Time in ms until `at` has responses from the `quorum` nearest of the voters `up`, which may include itself. */
 function quorumRound(up, at, quorum) {
   const itself = up.indexOf(at); // any other replica in the same region is in a different zone
   const rounds = up.map((r, k) => (r === at && k !== itself ? data.zone_ms : roundTrip(at, r))).sort((a, b) => a - b);
@@ -36,73 +40,144 @@ function contact(up, site, leader) {
   return up.reduce((best, r) => (roundTrip(site, r) < roundTrip(site, best) ? r : best));
 }
 
-/** Latency in ms of a client at `site`. `size` is the cluster size, including failed replicas. */
-function latency(up, size, leader, site, protocol) {
-  if (!up.length) return Infinity;
-  const led = protocol !== "epaxos";
-  const entry = contact(up, site, led ? leader : null);
-  const { conflict, reads, read_by, route } = data.demand;
-  const byMajority = quorumRound(up, entry, majority(size));
-  if (byMajority === Infinity) return Infinity;
-  let trip = roundTrip(site, entry);
-  if (led) trip = route === "direct" ? oneWay(site, entry) + oneWay(entry, leader) + oneWay(leader, site) : trip + roundTrip(entry, leader);
+/** Returns {read, write, mean} in ms for a client at `site`. `size` counts the voters, including failed ones. */
+function latency({ voters, serving, size }, leader, site) {
+  if (voters.length < majority(size) || leader === undefined) return { read: Infinity, write: Infinity, mean: Infinity };
+  const led = leader !== null;
+  const entry = contact(serving, site, leader);
+  const { conflict, reads, read_by, route, follower_reads } = data.demand;
+  const byMajority = quorumRound(voters, entry, majority(size));
+  const toEntry = roundTrip(site, entry), relayed = toEntry + (led ? roundTrip(entry, leader) : 0);
+  const trip = led && route === "direct" ? oneWay(site, entry) + oneWay(entry, leader) + oneWay(leader, site) : relayed;
   // Without a fast quorum, every EPaxos command takes the slow path: two round trips to a majority.
-  const leaderless = up.length < fastQuorum(size) ? 2 * byMajority : quorumRound(up, entry, fastQuorum(size)) + conflict * byMajority;
-  const write = trip + (led ? quorumRound(up, leader, majority(size)) : leaderless);
-  const read = { log: write, lease: led ? trip : write, quorum: roundTrip(site, entry) + byMajority }[read_by];
-  return write === Infinity ? write : write + reads * (read - write);
+  const leaderless = voters.length < fastQuorum(size) ? 2 * byMajority : quorumRound(voters, entry, fastQuorum(size)) + conflict * byMajority;
+  const commit = led ? quorumRound(voters, leader, majority(size)) : leaderless;
+  const write = trip + commit;
+  const lease = follower_reads || !voters.includes(entry) ? relayed : trip; // a learner serves its reads itself
+  const read = { quorum: toEntry + byMajority, local: roundTrip(site, contact(serving, site, null)), ...(led && { lease, index: lease + commit }) }[read_by] ?? write;
+  return { read, write, mean: write === Infinity ? write : write + reads * (read - write) };
 }
 
-/** Returns {latencies: {site: ms}, mean, worst: [site, ms], leader} for a deployment whose regions `down` have failed. */
+/** Returns {latencies: {site: latency}, mean, worst: [site, ms], leader} for a deployment whose regions `down` have failed. */
 function evaluate(down, choice = state) {
-  const size = choice.replicas.length;
   const up = choice.replicas.filter((r) => !down.includes(r));
+  const cluster = { voters: withRole(up, VOTING, choice), serving: withRole(up, SERVING, choice), size: withRole(choice.replicas, VOTING, choice).length };
   const withLeader = (leader) => {
-    const latencies = new Map(Object.keys(state.users).map((u) => [Number(u), latency(up, size, leader, Number(u), choice.protocol)]));
+    const latencies = new Map(Object.keys(state.users).map((u) => [Number(u), latency(cluster, leader, Number(u))]));
     let total = 0, shares = 0, worst = [null, -1];
-    for (const [site, ms] of latencies) {
-      total += state.users[site] * ms; shares += state.users[site];
-      if (ms > worst[1]) worst = [site, ms];
+    for (const [site, { mean }] of latencies) {
+      total += state.users[site] * mean; shares += state.users[site];
+      if (mean > worst[1]) worst = [site, mean];
     }
     return { latencies, mean: total / shares, worst, leader };
   };
-  const leaders = choice.protocol === "epaxos" || !up.length ? [null] : up.includes(choice.leader) ? [choice.leader] : up;
+  const full = withRole(up, ["full"], choice);
+  const leaders = choice.protocol === "epaxos" ? [null] : full.includes(choice.leader) ? [choice.leader] : full.length ? full : [undefined];
   return leaders.map(withLeader).reduce((best, each) => (each.mean < best.mean ? each : best));
 }
 
 // --- the page ------------------------------------------------------------------------------------------------------
 
-const name = (i) => (data.sites[i].place || data.sites[i].code).replace(/ \(.*/, "");
+const name = (i) => data.sites[i].place.replace(/ \(.*/, "");
 const ms = (value) => (Number.isFinite(value) ? value.toFixed(1) : "no majority");
+const kinds = data.demand.reads > 0 && data.demand.reads < 1 ? ["read", "write"] : [];
 const isPlaced = (i) => data.sites[i].longitude !== null;
 // Sites without coordinates are drawn in rows below the map.
 const unplaced = data.plane ? [] : indexes.filter((i) => !isPlaced(i));
-const perRow = 6;
-const [width, worldHeight] = data.plane ? [data.plane.size[0], 0] : [1000, 470];
-const height = data.plane ? data.plane.size[1] : worldHeight + 60 * Math.ceil(unplaced.length / perRow);
-const projection = d3.geoEquirectangular().fitExtent([[0, 0], [width, worldHeight || 1]], data.frame);
-const position = (i) => {
-  if (data.plane) return data.plane.positions[i];
-  if (isPlaced(i)) return projection([data.sites[i].longitude, data.sites[i].latitude]);
-  const number = unplaced.indexOf(i);
-  return [((number % perRow) + 0.5) * (width / perRow), worldHeight + 60 * Math.floor(number / perRow) + 36];
-};
-const map = d3.select("#map").attr("viewBox", `0 0 ${width} ${height}`).classed("world", worldHeight > 0);
+const map = d3.select("#map").classed("world", !data.plane);
+const projection = d3.geoEquirectangular();
+const point = (i) => [data.sites[i].longitude, data.sites[i].latitude];
+const STEP = 13; // the distance between the markers of one region
+let width, height, positions;
+const position = (i) => positions[i];
 // D3 fills the area to the right of a ring. A ring that covers over half the globe is wound the wrong way, so reverse it.
-const land = (worldHeight ? data.coasts : []).map((ring) => ({ type: "Polygon", coordinates: [ring] }))
+const land = (data.plane ? [] : data.coasts).map((ring) => ({ type: "Polygon", coordinates: [ring] }))
   .map((polygon) => (d3.geoArea(polygon) > 2 * Math.PI ? (polygon.coordinates[0].reverse(), polygon) : polygon));
-map.append("svg").attr("width", width).attr("height", worldHeight).selectAll("path").data(land).join("path").attr("class", "land").attr("d", d3.geoPath(projection));
+const coasts = map.append("g").selectAll("path").data(land).join("path").attr("class", "land");
 const routes = map.append("g");
 const dots = map.append("g").selectAll("g").data(indexes).join("g")
   .attr("role", "button").attr("tabindex", 0).attr("data-site", (i) => data.sites[i].code)
-  .attr("transform", (i) => `translate(${position(i)})`)
+  .attr("transform", "translate(0,0)")
   .on("click", (_, i) => click(i))
   .on("keydown", (event, i) => { if (event.key === "Enter" || event.key === " ") { event.preventDefault(); click(i); } });
 dots.append("circle").attr("class", "touch").attr("r", 13);
-dots.append("circle").attr("class", "dot");
-dots.append("circle").attr("class", "users").attr("r", 11);
+dots.append("g").attr("class", "markers");
+dots.append("rect").attr("class", "users").attr("y", -11).attr("height", 22).attr("rx", 11);
 dots.append("text");
 dots.append("title").text((i) => `${name(i)} (${data.sites[i].code})`);
+
+const count = (i) => state.replicas.filter((r) => r === i).length;
+/** Half the width of a site's row of markers. */
+const reach = (i) => 8 + (STEP * Math.max(count(i) - 1, 0)) / 2;
+
+/** Fits the map to the screen and to the chosen view. One unit is one pixel, so markers and labels keep their size. */
+function fit() {
+  if (data.plane) return void ([width, height] = data.plane.size);
+  const view = document.querySelector("#view input:checked").value;
+  const shown = [...state.replicas, ...(view === "users" ? Object.keys(state.users) : [])].filter(isPlaced).map(point);
+  const whole = view === "world" || !shown.length;
+  const corners = whole ? data.frame.coordinates : shown;
+  const [south, north] = d3.extent(corners, ([, latitude]) => latitude);
+  // The view leaves out the widest range of longitudes without a site, so it may be centred on the Pacific.
+  const longitudes = d3.sort(corners.map(([longitude]) => longitude));
+  const ranges = longitudes.map((start, k) => [start, k ? longitudes[k - 1] + 360 : longitudes.at(-1)]);
+  const [west, east] = whole ? ranges[0] : d3.least(ranges, ([start, end]) => end - start);
+  const margin = whole ? 4 : 42, mostPerDegree = 22;
+  width = map.node().parentNode.clientWidth;
+  const mapHeight = Math.round(Math.min(470, Math.max(width * 0.45, 260)));
+  const perDegree = Math.min((width - 2 * margin) / (east - west), (mapHeight - 2 * margin) / (north - south), mostPerDegree);
+  projection.scale((perDegree * 180) / Math.PI).rotate([-(west + east) / 2, 0]).center([0, (south + north) / 2])
+    .translate([width / 2, mapHeight / 2]).clipExtent([[0, 0], [width, mapHeight]]);
+  coasts.attr("d", d3.geoPath(projection));
+  height = mapHeight + 60 * Math.ceil(unplaced.length / perRow());
+}
+const perRow = () => Math.max(Math.floor(width / 110), 1);
+
+/** Positions the sites. Those in `named` are pushed apart until their markers do not overlap. */
+function place(named) {
+  if (data.plane) return void ({ positions } = data.plane);
+  const mapHeight = projection.clipExtent()[1][1];
+  positions = indexes.map((i) => {
+    const number = unplaced.indexOf(i);
+    if (number >= 0) return [(((number % perRow()) + 0.5) * width) / perRow(), mapHeight + 60 * Math.floor(number / perRow()) + 36];
+    const [x, y] = projection(point(i));
+    return [x + i / 1000, y > mapHeight ? y + height : y]; // sites in one city must differ, and none may show below the map
+  });
+  for (let round = 0; round < 30; round++) {
+    for (const [a, b] of d3.cross(named, named).filter(([a, b]) => a < b)) {
+      const offset = [0, 1].map((axis) => positions[a][axis] - positions[b][axis]);
+      const length = Math.hypot(...offset), push = Math.max(reach(a) + reach(b) + 8 - length, 0) / length / 2;
+      for (const axis of [0, 1]) { positions[a][axis] += push * offset[axis]; positions[b][axis] -= push * offset[axis]; }
+    }
+  }
+}
+
+const circle = (r) => `M${-r},0a${r},${r} 0 1,0 ${2 * r},0a${r},${r} 0 1,0 ${-2 * r},0`;
+const SHAPES = { none: circle(3.5), full: circle(7), leader: circle(7), witness: "M0,-8L7.5,6H-7.5Z", learner: "M-6,-6H6V6H-6Z" };
+
+function drawMap(leader, serving) {
+  const named = indexes.filter((i) => !isPlaced(i) || count(i) || i in state.users);
+  place(named);
+  map.attr("viewBox", `0 0 ${width} ${height}`);
+  const inView = (i) => position(i).every((at, axis) => at >= 0 && at <= [width, height][axis]);
+  dots.attr("transform", (i) => `translate(${position(i)})`).attr("display", (i) => (inView(i) ? null : "none"))
+    .attr("class", (i) => ["site", i in state.users && "has-users", state.down.includes(i) && "down"].filter(Boolean).join(" "));
+  dots.select(".touch").attr("r", (i) => reach(i) + 5);
+  dots.select(".users").attr("x", (i) => -reach(i) - 3).attr("width", (i) => 2 * reach(i) + 6);
+  dots.select(".markers").selectAll("path")
+    .data((i) => (count(i) ? d3.range(count(i)).map((k) => (i === leader && !k ? "leader" : roleOf(i))) : ["none"])).join("path")
+    .attr("class", (role) => `dot ${role}`).attr("d", (role) => SHAPES[role])
+    .attr("transform", (_, k, row) => `translate(${STEP * (k - (row.length - 1) / 2)},0)`);
+  const focused = document.activeElement;
+  dots.filter((i) => named.includes(i)).raise(); // above the unused regions, so that they get the clicks
+  focused.focus({ preventScroll: true });
+  label(named.filter(inView));
+  const contacts = Object.keys(state.users).map(Number).filter(() => serving.length).map((u) => [u, contact(serving, u, leader ?? null)]);
+  routes.selectAll("path").data(contacts.filter(([u, r]) => u !== r)).join("path").attr("class", "route").attr("d", ([u, r]) => {
+    const [[x1, y1], [x2, y2]] = [position(u), position(r)];
+    return `M${x1},${y1}Q${(x1 + x2) / 2},${(y1 + y2) / 2 - Math.min(30, Math.abs(x2 - x1) / 4)} ${x2},${y2}`;
+  });
+}
 
 function click(i) {
   const toggled = (list) => (list.includes(i) ? list.filter((each) => each !== i) : [...list, i]);
@@ -116,38 +191,29 @@ function click(i) {
     return;
   }
   if (act === "replica" && !(state.replicas.length === 1 && state.replicas[0] === i)) state.replicas = toggled(state.replicas);
-  if (act === "leader" && state.replicas.includes(i)) state.leader = i;
+  if (act === "role" && count(i)) state.roles[i] = { full: "witness", witness: "learner" }[state.roles[i] || "full"];
+  if (act === "leader" && count(i)) state.leader = i;
+  if (act === "leader" || !count(i)) delete state.roles[i];
   if (act === "down") state.down = toggled(state.down);
   if (act === "users" && i in state.users && Object.keys(state.users).length > 1) delete state.users[i];
   else if (act === "users") state.users[i] = state.users[i] || 1;
-  if (!state.replicas.includes(state.leader)) state.leader = bestLeader();
+  if (!withRole(state.replicas, ["full"]).includes(state.leader)) state.leader = bestLeader();
   show();
 }
 
-function bestLeader() {
-  const means = state.replicas.map((leader) => { state.leader = leader; return evaluate([]).mean; });
-  return state.replicas[means.indexOf(Math.min(...means))];
-}
+const bestLeader = () => evaluate([], { ...state, leader: null }).leader ?? state.replicas[0];
 
 function show() {
   const now = evaluate(state.down);
   const up = state.replicas.filter((r) => !state.down.includes(r));
-  const led = state.protocol === "led";
+  const [votersUp, voters] = [up, state.replicas].map((sites) => withRole(sites, VOTING).length);
   const [worst, longest] = now.worst;
   document.querySelector("#summary").textContent = Number.isFinite(now.mean)
-    ? `Mean latency: ${ms(now.mean)} ms. Slowest site: ${name(worst)}, ${ms(longest)} ms.` +
-      (led ? ` ${state.replicas.length} replicas, leader in ${name(now.leader)}.` : ` ${state.replicas.length} replicas, no leader.`)
-    : `${up.length} of ${state.replicas.length} replicas are up: the cluster has no majority and is unavailable.`;
-  dots.attr("class", (i) => ["site", state.replicas.includes(i) && "replica", led && i === now.leader && "leader",
-    i in state.users && "has-users", state.down.includes(i) && "down"].filter(Boolean).join(" "));
-  dots.select(".dot").attr("r", (i) => (state.replicas.includes(i) ? 7.5 : 4));
-  label(indexes.filter((i) => !isPlaced(i) || state.replicas.includes(i) || i in state.users));
-  const nearest = Object.keys(state.users).map(Number).filter(() => up.length)
-    .map((u) => [u, contact(up, u, now.leader)]);
-  const point = (i) => [data.sites[i].longitude, data.sites[i].latitude];
-  routes.selectAll("path").data(nearest.filter(([u, r]) => u !== r)).join("path").attr("class", "route").attr("d", ([u, r]) =>
-    isPlaced(u) && isPlaced(r) ? d3.geoPath(projection)({ type: "LineString", coordinates: [point(u), point(r)] })
-      : `M${position(u)}Q${(position(u)[0] + position(r)[0]) / 2},${Math.min(position(u)[1], position(r)[1]) - 30} ${position(r)}`);
+    ? `Mean latency: ${ms(now.mean)} ms. Slowest site: ${name(worst)}, ${ms(longest)} ms. ${state.replicas.length} replicas, ` +
+      (now.leader === null ? "no leader." : `leader in ${name(now.leader)}.`)
+    : votersUp >= majority(voters) ? "No replica that is up can lead: the cluster is unavailable."
+      : `${votersUp} of ${voters} voters are up: the cluster has no majority and is unavailable.`;
+  drawMap(now.leader, withRole(up, SERVING));
 
   const rows = d3.select("#users tbody").selectAll("tr").data([...now.latencies], ([site]) => site).join((enter) => {
     const row = enter.append("tr").attr("data-site", ([site]) => data.sites[site].code);
@@ -155,13 +221,14 @@ function show() {
     row.append("td").attr("class", "n").append("input").attr("type", "number").attr("min", 0).attr("step", "any")
       .attr("aria-label", ([site]) => `share of ${name(site)}`)
       .on("input", (event, [site]) => { if (event.target.value > 0) { state.users[site] = Number(event.target.value); show(); } });
-    row.append("td").attr("class", "n latency");
+    for (const kind of ["latency", ...kinds]) row.append("td").attr("class", `n ${kind}`);
     row.append("td").attr("class", "bar").append("div");
     return row;
   });
   rows.select("input").property("value", ([site]) => state.users[site]);
-  rows.select(".latency").text(([, each]) => ms(each));
-  rows.select(".bar div").style("width", ([, each]) => `${Number.isFinite(each) && longest > 0 ? (100 * each) / longest : 0}%`);
+  rows.select(".latency").text(([, each]) => ms(each.mean));
+  for (const kind of kinds) rows.select(`.${kind}`).text(([, each]) => ms(each[kind]));
+  rows.select(".bar div").style("width", ([, { mean }]) => `${Number.isFinite(mean) && longest > 0 ? (100 * mean) / longest : 0}%`);
 
   const losses = [...new Set(state.replicas)].map((r) => [r, evaluate([...state.down, r])]);
   const lost = d3.select("#losses tbody").selectAll("tr").data(losses).join("tr");
@@ -170,11 +237,12 @@ function show() {
     .attr("class", (_, column) => (column ? "n" : null)).text((text) => text);
   const choiceRows = d3.select("#choices tbody").selectAll("tr").data(data.choices).join((enter) => {
     const row = enter.append("tr");
-    row.append("td").append("button").on("click", (_, choice) => { state = { ...state, ...choice, down: [] }; show(); });
+    row.append("td").append("button").on("click", (_, choice) => { state = { ...state, ...structuredClone(choice), down: [] }; fit(); show(); });
     for (const kind of ["n", "n", "n"]) row.append("td").attr("class", kind);
     return row;
   });
-  const same = (a, b) => a.protocol === b.protocol && `${[...a.replicas].sort()}` === `${[...b.replicas].sort()}` && (a.protocol === "epaxos" || a.leader === b.leader);
+  const members = (choice) => `${choice.replicas.map((r) => r + roleOf(r, choice)).sort()}`;
+  const same = (a, b) => a.protocol === b.protocol && members(a) === members(b) && (a.protocol === "epaxos" || a.leader === b.leader);
   choiceRows.attr("aria-current", (choice) => (same(choice, state) ? "true" : null));
   choiceRows.select("button").text(describe);
   choiceRows.selectAll("td.n").data((choice) => { const each = evaluate([], choice); return [each.mean, each.worst[1], afterLoss(choice)]; }).text(ms);
@@ -183,31 +251,33 @@ function show() {
   history.replaceState(null, "", toHash());
 }
 
-/** Describes a deployment, as in "Frankfurt (leader), Zurich, London 2", where London has two replicas. */
-function describe({ replicas, leader, protocol, is_today }) {
+/** Describes a deployment, as in "Frankfurt (leader), London ×2, Zurich (witness)". */
+function describe({ replicas, roles, leader, protocol, is_today }) {
   const regions = [...new Set(replicas)].sort((a, b) => (b === leader) - (a === leader));
   return regions.map((r, k) => {
-    const count = replicas.filter((each) => each === r).length;
-    return name(r) + (count > 1 ? ` ${count}` : "") + (protocol === "led" && k === 0 ? " (leader)" : "");
+    const there = replicas.filter((each) => each === r).length, role = protocol === "led" && (k ? roles[r] : "leader");
+    return name(r) + (there > 1 ? ` ×${there}` : "") + (role ? ` (${role})` : "");
   }).join(", ") + (protocol === "led" ? "" : " (EPaxos)") + (is_today ? ": today" : "");
 }
 
 /** Mean latency after the worst single region failure. */
 const afterLoss = (choice) => Math.max(...new Set(choice.replicas.map((r) => evaluate([r], choice).mean)));
 
-/** Labels each site in `named`, at the first of eight positions that overlaps no other label or marker. */
+/** Labels each site in `named`, at the first of eight positions that is in view and overlaps no other label or marker. */
 function label(named) {
   const size = parseFloat(getComputedStyle(map.select("text").node()).fontSize);
-  const taken = named.map(position).map(([x, y]) => [x - 8, y - 8, x + 8, y + 8]);
+  const taken = named.map((i) => { const [x, y] = position(i); return [x - reach(i), y - 8, x + reach(i), y + 8]; });
+  const outside = (a) => a[0] < 0 || a[1] < 0 || a[2] > width || a[3] > height;
   const overlaps = (a) => taken.some((b) => a[0] < b[2] && b[0] < a[2] && a[1] < b[3] && b[1] < a[3]);
   dots.select("text").text("");
   dots.filter((i) => named.includes(i)).select("text").each(function (i) {
-    const half = 0.3 * size * name(i).length, aside = 14 + half;
+    const half = 0.3 * size * name(i).length, aside = reach(i) + 6 + half;
     const [x, y] = position(i);
     const choices = [[0, -14], [0, 14 + 0.7 * size], [aside, 0.35 * size], [-aside, 0.35 * size]];
-    for (const across of [8 + half, -8 - half]) choices.push([across, -10], [across, 8 + 0.8 * size]);
+    for (const across of [reach(i) + half, -reach(i) - half]) choices.push([across, -10], [across, 8 + 0.8 * size]);
     const box = ([dx, dy]) => [x + dx - half, y + dy - 0.8 * size, x + dx + half, y + dy + 0.2 * size];
-    const [dx, dy] = choices.find((choice) => !overlaps(box(choice))) || choices[0];
+    const visible = choices.filter((choice) => !outside(box(choice)));
+    const [dx, dy] = visible.find((choice) => !overlaps(box(choice))) || visible[0] || choices[0];
     taken.push(box([dx, dy]));
     this.textContent = name(i);
     this.setAttribute("x", dx);
@@ -220,7 +290,9 @@ function label(named) {
 function toHash() {
   const code = (i) => encodeURIComponent(data.sites[i].code);
   const users = Object.entries(state.users).map(([i, share]) => `${code(i)}:${share}`);
-  return `#replicas=${state.replicas.map(code)}&leader=${code(state.leader)}&users=${users}&down=${state.down.map(code)}&protocol=${state.protocol}`;
+  const roles = ["witness", "learner"].map((role) => [role, indexes.filter((i) => state.roles[i] === role)])
+    .map(([role, sites]) => (sites.length ? `&${role}=${sites.map(code)}` : "")).join("");
+  return `#replicas=${state.replicas.map(code)}${roles}&leader=${code(state.leader)}&users=${users}&down=${state.down.map(code)}&protocol=${state.protocol}`;
 }
 
 function fromHash() {
@@ -231,19 +303,14 @@ function fromHash() {
     .filter(([code, share]) => byCode.has(code) && share > 0).map(([code, share]) => [byCode.get(code), Number(share)]);
   if (!replicas.length || !pairs.length) return null;
   const [leader] = sites("leader");
-  return { replicas, leader: replicas.includes(leader) ? leader : replicas[0], users: Object.fromEntries(pairs),
+  const roles = Object.fromEntries(["witness", "learner"].flatMap((role) => sites(role).map((i) => [i, role])));
+  return { replicas, roles, leader: replicas.includes(leader) ? leader : replicas[0], users: Object.fromEntries(pairs),
     down: sites("down"), protocol: given.get("protocol") === "epaxos" ? "epaxos" : "led" };
 }
 
 for (const input of document.querySelectorAll("#protocol input")) input.onchange = () => { state.protocol = input.value; state.leader = bestLeader(); show(); };
-// On a phone the map is wider than the screen: scale and scroll it so that all replicas are in view.
-const frame = map.node().parentNode;
-if (frame.scrollWidth > frame.clientWidth) {
-  const [west, east] = d3.extent(state.replicas, (i) => position(i)[0]);
-  const labelRoom = 110;
-  const scale = Math.min(frame.scrollWidth / width, (frame.clientWidth - labelRoom) / (east - west));
-  map.style("width", `${scale * width}px`).style("--label", `${10 / scale}px`);
-  frame.scrollLeft = (scale * (west + east) - frame.clientWidth) / 2;
-}
-window.onhashchange = () => { state = fromHash() || state; show(); };
-show();
+const refit = () => { fit(); show(); };
+for (const input of document.querySelectorAll("#view input")) input.onchange = refit;
+window.onresize = refit;
+window.onhashchange = () => { state = fromHash() || state; refit(); };
+refit();

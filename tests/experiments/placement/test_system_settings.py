@@ -2,9 +2,11 @@
 
 import re
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from consensus_bench.experiments.placement.system_roles import Layout
 from consensus_bench.experiments.placement.system_settings import system_settings
 from consensus_bench.experiments.placement.timeouts import Timeouts
 
@@ -53,3 +55,45 @@ def test_cockroachdb_advice_covers_leader_leases():
     (near,), (far,) = (settings_for(rtt_ms)[2].notes for rtt_ms in (150, 310))
     assert "v25.2" in near and "SUPPORT_DURATION" not in near
     assert "COCKROACH_STORE_LIVENESS_SUPPORT_DURATION=3500ms" in far
+
+
+def features(read_by, witnesses=(), learners=(), voters=("a", "a", "b", "b", "c")):
+    layout = Layout(voters, witnesses, learners, voters[:3], read_by)
+    found = system_settings(Timeouts(20, (200, 400)), 20, layout)
+    return [{feature.topic: feature for feature in system.features} for system in found]
+
+
+@pytest.mark.parametrize(
+    ("read_by", "supported"),
+    [
+        ("log", [False, False, False]),
+        ("quorum", [False, False, False]),
+        ("index", [True, True, False]),
+        ("lease", [False, True, True]),
+        ("local", [True, True, True]),
+    ],
+)
+def test_each_system_says_whether_it_has_the_read_mode(read_by, supported):
+    assert [system["reads"].supported for system in features(read_by)] == supported
+
+
+def test_roles_use_each_systems_features():
+    assert [list(system) for system in features(None)] == [["preferred leaders"]] * 3
+    etcd, consul, cockroach = found = features(None, ["c"], ["d", "e"])
+    assert [[each.supported for each in system.values()] for system in found] == [
+        [False, False, True],
+        [False, False, True],
+        [True, False, True],
+    ]
+    assert "--max-learners=2" in etcd["learners"].text and "Enterprise" in consul["learners"].text
+    assert [line.strip() for line in cockroach["preferred leaders"].lines[1:]] == [
+        "num_replicas = 7, num_voters = 5,",
+        """constraints = '{"+region=a": 2, "+region=b": 2, "+region=c": 1, "+region=d": 1, "+region=e": 1}',""",
+        """voter_constraints = '{"+region=a": 2, "+region=b": 2, "+region=c": 1}',""",
+        "lease_preferences = '[[+region=a], [+region=b]]';",
+    ]
+
+
+def test_a_site_name_cannot_break_the_sql():
+    statement = features(None, voters=("St. John's, NL", "b", "c"))[2]["preferred leaders"].lines
+    assert statement[-1].strip() == "lease_preferences = '[[+region=St.-John-s-NL], [+region=b], [+region=c]]';"

@@ -101,12 +101,29 @@ def test_replicas_clients_and_the_leader_have_distinct_markers() -> None:
     assert [len(group.get_offsets()) for group in axes.collections] == [4, 1, 1]
 
 
-def test_zones_at_one_location_have_one_marker_and_one_label() -> None:
+def test_zones_at_one_location_have_a_marker_each_and_one_label() -> None:
     zones = ["us-east-1a", "us-east-1b", "eu-west-1"]
     axes = drawn(load_topology("aws-2025").select(zones), sites=zones, leader="us-east-1b")
     labels = [text.get_text().replace("\n", ", ") for text in axes.texts if text.get_text()]
     assert sorted(labels) == ["eu-west-1, Dublin", "us-east-1 (2), Northern Virginia (Ashburn)"]
-    assert [len(group.get_offsets()) for group in axes.collections] == [1, 1]  # a replica, the leader
+    ys = sorted(y for each in axes.collections for _, y in each.get_offset_transform().transform(each.get_offsets()))
+    assert len(ys) == 3 and 5 < ys[1] - ys[0] < 20
+
+
+def test_clients_in_a_region_with_zones_keep_their_latency() -> None:
+    zones, clients = ["us-east-1a", "us-east-1b", "eu-west-1"], ["us-east-1"]
+    topology = load_topology("aws-2025").select(zones, clients)
+    axes = drawn(topology, sites=zones, client_sites=clients, leader="eu-west-1", latency_ms={"us-east-1": 70})
+    assert {text.get_text() for text in axes.texts} - {""} == {"Northern Virginia ×2\n70 ms", "Dublin"}
+
+
+def test_a_zoomed_map_shows_roles_near_the_sites() -> None:
+    sites = ["us-east-1", "us-east-2", "us-west-2", "ca-central-1"]
+    roles = {"witnesses": ["us-west-2"], "learners": ["ca-central-1"]}
+    axes = drawn(load_topology("aws-2025").select(sites), sites=sites, leader="us-east-1", zoomed=True, **roles)
+    assert [each.get_label() for each in axes.collections] == ["replica", "witness", "learner", "leader"]
+    west, east = axes.get_xlim()
+    assert -150 < west < -125 and -70 < east < -40
 
 
 def test_a_site_without_a_known_location_is_named_below_the_map(tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from itertools import combinations
 from pathlib import Path
 
 import pytest
@@ -141,3 +142,34 @@ def test_the_page_uses_the_slow_path_without_a_fast_quorum(tmp_path):
     write_planner(topology, demand, [found], tmp_path / "plan.html")
     fail_virginia = "document.querySelector('input[value=down]').click();" + CLICK.format("us-east-1")
     assert shown(tmp_path / "plan.html", fail_virginia) == {"us-east-2": f"{found.after_ms:.1f}"}
+
+
+@pytest.mark.slow
+def test_the_page_treats_roles_as_the_search_does(tmp_path):
+    topology, demand = load_topology("aws-2025"), Demand(users=USERS, reads=0.9, read_by="index", route="direct")
+    placement, page = Placement(topology, demand), tmp_path / "plan.html"
+    replicas = ["us-east-1", "us-east-2", "eu-west-1", "eu-central-1", "ap-south-1"]
+    write_planner(topology, demand, [placement.evaluate(("raft",), replicas, 0, 0, 1)], page)
+    to_witness = "document.querySelector('input[value=role]').click();" + CLICK.format("eu-central-1")
+    changed = placement.evaluate(("raft",), replicas, 0, 1, 1)
+    assert shown(page, to_witness) == {site: f"{ms:.1f}" for site, ms in changed.per_site_ms.items()}
+
+
+@pytest.mark.slow
+def test_a_phone_shows_a_separate_marker_for_every_replica(tmp_path):
+    placement = Placement(load_topology("aws-2025"), Demand(users=USERS))
+    replicas = ["us-east-1", "us-east-1", "us-east-2", "us-east-2", "us-west-2", "ap-southeast-2"]
+    choice = placement.evaluate(("raft",), replicas, 0, 1, 1)
+    write_planner(placement.topology, placement.demand, [choice], tmp_path / "plan.html")
+    (frame := tmp_path / "frame.html").write_text(
+        """<iframe src="plan.html" width="390" height="844" style="border: 0" onload="
+        for (const dot of this.contentDocument.querySelectorAll('.dot:not(.none)')) {
+          const { x, y, width } = dot.getBoundingClientRect();
+          document.body.append(`[${dot.classList[1]} ${Math.round(x + width / 2)} ${Math.round(y)}]`);
+        }"></iframe>"""
+    )
+    markers = re.findall(r"\[(\w+) (-?\d+) (-?\d+)\]", browse(frame.as_uri(), "--allow-file-access-from-files"))
+    assert sorted(role for role, _, _ in markers) == ["full", "full", "full", "leader", "learner", "witness"]
+    points = [complex(int(x), int(y)) for _, x, y in markers]
+    assert all(20 < point.real < 370 for point in points)
+    assert all(abs(a - b) >= 12 for a, b in combinations(points, 2))

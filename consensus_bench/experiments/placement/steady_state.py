@@ -1,0 +1,123 @@
+"""Simulates a deployment without faults, to measure its reads and writes apart and to check latency limits."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from statistics import fmean
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from consensus_bench.contract.phases import phase
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import main_settings
+from consensus_bench.experiments.config.scenario import make_scenario, merged
+from consensus_bench.experiments.metrics.by_kind import kinds_in, latency_metrics, prefixed, samples_by_kind, split_kind
+from consensus_bench.experiments.metrics.definition import samples_needed
+from consensus_bench.experiments.metrics.latency import Latencies, column, summarise
+from consensus_bench.experiments.placement.simulate import scenario_of
+from consensus_bench.experiments.runs.limits import Limit, LimitVerdict, Measurements, verdicts
+from consensus_bench.experiments.runs.measure import run_and_check, window_of
+from consensus_bench.simulation.world import World
+from consensus_bench.topology.placement import Deployment, LatencyLimit, Placement
+
+_PERCENTILES: Final = {
+    "mean_ms": None, "p50_ms": 0.5, "p90_ms": 0.9, "p95_ms": 0.95, "p99_ms": 0.99, "p999_ms": 0.999, "max_ms": 1.0
+}  # fmt: skip
+LIMITED: Final = latency_metrics(_PERCENTILES)
+"""The metrics that ``plan`` can limit."""
+_RATE: Final = 200
+"""Operations per second and client site."""
+_WARMUP_S: Final = 2.0
+_MIN_SAMPLES: Final = 30
+_MAX_OPERATIONS: Final = 50_000
+"""Per client site. A limit that needs more is inconclusive."""
+
+
+class SteadyState(NamedTuple):
+    """The latencies by client site and kind of operation ("" for all), and the names of the violated properties."""
+
+    sites: dict[str, dict[str, Latencies]]
+    violated: tuple[str, ...]
+
+    def mean_ms(self, kind: str, weights: Mapping[str, float]) -> float | None:
+        """Return the weighted mean over the client sites, or None if no operation of ``kind`` completed."""
+        means = {site: kinds[kind].mean_ms for site, kinds in self.sites.items() if kind in kinds}
+        known = {site: ms for site, ms in means.items() if ms is not None}
+        return fmean(known.values(), [weights[site] for site in known]) if known else None
+
+
+def latency_limit(limit: Limit) -> LatencyLimit:
+    """Translate a limit on one of ``LIMITED`` for the search."""
+    kind, name = split_kind(limit.measure)
+    return LatencyLimit(limit.protocol, kind, _PERCENTILES[name], limit.value)
+
+
+@phase("measuring reads and writes")
+def steady_state(
+    placement: Placement, deployment: Deployment, limits: Sequence[Limit] = (), **changes: Any
+) -> SteadyState:
+    """Simulate the first of the deployment's protocols under a light open loop, for long enough to judge ``limits``.
+
+    ``changes`` are keys of the scenario.
+    """
+    demand = placement.demand
+    shares = {"": 1.0, "read": demand.reads, "write": 1 - demand.reads}
+    needed = [_MIN_SAMPLES / share for share in shares.values() if share]
+    needed += [samples_needed(each.measure) / shares[split_kind(each.measure)[0]] for each in limits]
+    load = {
+        "workload": {"rate": _RATE * len(demand.users)},
+        "warmup": _WARMUP_S,
+        "duration": _WARMUP_S + min(1.4 * max(*needed, _RATE), _MAX_OPERATIONS) / _RATE,  # arrivals are random
+    }
+    first = msgspec.structs.replace(deployment, protocols=deployment.protocols[:1])
+    setup = prepare(make_scenario(merged(scenario_of(placement.topology, demand, first), load | changes)))
+    settings = main_settings(setup, setup.entries[0], 1)
+    result, table = run_and_check("plan", World(settings), lambda: False)
+    sites = {}
+    for number, site in enumerate(demand.users):
+        rows = table[column(table, "site") == number]
+        samples = samples_by_kind(rows, window_of(settings), "execute", kinds_in(rows))
+        sites[site] = {kind: summarise(each) for kind, each in samples.items()}
+    return SteadyState(sites, tuple(check.property for check in result.checks if check.verdict == "violated"))
+
+
+def closed_form_verdicts(placement: Placement, deployment: Deployment, limits: Sequence[Limit]) -> list[LimitVerdict]:
+    """Judge the closed-form latency of ``deployment``, for each limit and protocol."""
+    by_site = {each.measure: placement.by_site_ms(deployment, *latency_limit(each)[1:3]) for each in limits}
+    rows = [
+        {"protocol": protocol, "where": site, **{name: round(ms[site], 6) for name, ms in by_site.items()}}
+        for protocol in deployment.protocols
+        for site in placement.demand.users
+    ]
+    return _verdicts(deployment, limits, rows)
+
+
+def simulated_verdicts(
+    placement: Placement, deployment: Deployment, limits: Sequence[Limit]
+) -> tuple[list[LimitVerdict], list[str]]:
+    """Like ``closed_form_verdicts``, from a simulation of each protocol. Also return the violated properties."""
+    rows: list[dict[str, Any]] = []
+    violated: list[str] = []
+    for protocol in deployment.protocols:
+        if own := [each for each in limits if each.protocol in ("", protocol)]:
+            state = steady_state(placement, msgspec.structs.replace(deployment, protocols=(protocol,)), own)
+            rows += _rows(protocol, state)
+            violated += state.violated
+    return _verdicts(deployment, limits, rows), violated
+
+
+def _rows(protocol: str, state: SteadyState) -> Iterator[dict[str, Any]]:
+    for site, kinds in state.sites.items():
+        cells = {
+            prefixed(kind, name): getattr(each, name)
+            for kind, each in kinds.items()
+            for name in ("count", *_PERCENTILES)
+        }
+        yield {"protocol": protocol, "where": site, **cells}
+
+
+def _verdicts(deployment: Deployment, limits: Sequence[Limit], rows: list[dict[str, Any]]) -> list[LimitVerdict]:
+    own = [each for each in limits if each.protocol in ("", *deployment.protocols)]
+    return list(verdicts(Path(), own, [Measurements(LIMITED, lambda _: rows)]))

@@ -1,0 +1,135 @@
+"""Translates a plan's roles, preferred leaders and read mode into features of etcd, Consul and CockroachDB.
+
+docs/planning.md gives the source of each statement.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+
+from consensus_bench.topology.placement import ReadMode
+
+
+class Layout(NamedTuple):
+    """The region of each replica by role. ``voters`` include the ``witnesses``. Without reads, ``read_by`` is None."""
+
+    voters: Sequence[str]
+    witnesses: Sequence[str]
+    learners: Sequence[str]
+    preferred_leaders: Sequence[str]
+    read_by: ReadMode | None
+
+
+class Feature(msgspec.Struct, frozen=True):
+    """How to get one ``topic`` of the plan from a system. Unless it is ``supported``, this is a substitute."""
+
+    topic: str
+    supported: bool
+    text: str
+    lines: list[str] = []
+
+
+_MODES: Final = {"log": "reads through the log", "index": "ReadIndex", "lease": "lease reads", "quorum": "quorum reads"}
+
+
+def etcd_features(layout: Layout) -> Iterator[Feature]:
+    """Yield what etcd offers for ``layout``."""
+    yield _manual_transfer(layout, "etcdctl move-leader MEMBER_ID")
+    if layout.witnesses:
+        yield _no_witness(layout, "member, and leave it out of the clients' endpoints")
+    if count := len(layout.learners):
+        text = (
+            f"Add the members in {_listed(layout.learners)} with this command. Unlike the plan's, an etcd learner "
+            "serves only serializable reads: send writes and linearizable reads to a voter."
+        )
+        if count > 1:
+            text += f" Start every member with --max-learners={count} (v3.6; the default is 1)."
+        yield Feature("learners", True, text, ["etcdctl member add NAME --peer-urls=URL --learner"])
+    if layout.read_by == "local":
+        text = "Ask for serializable reads, which may be stale."
+        yield Feature("reads", True, text, ["etcdctl get KEY --consistency=s"])
+    elif layout.read_by == "index":
+        yield Feature("reads", True, "ReadIndex at the contacted member is the default.")
+    elif layout.read_by:
+        text = f"No {_MODES[layout.read_by]}. Linearizable reads use ReadIndex: plan with --read-by index."
+        yield Feature("reads", False, text)
+
+
+def consul_features(layout: Layout) -> Iterator[Feature]:
+    """Yield what Consul offers for ``layout``."""
+    yield _manual_transfer(layout, "consul operator raft transfer-leader -id=SERVER_ID")
+    if layout.witnesses:
+        yield _no_witness(layout, "server")
+    if layout.learners:
+        text = (
+            f"Only in Consul Enterprise. Set this on the servers in {_listed(layout.learners)}. They answer stale "
+            "reads themselves, and forward the other requests to the leader."
+        )
+        yield Feature("learners", True, text, ["read_replica = true"])
+    if layout.read_by == "local":
+        yield Feature("reads", True, "Any server answers a read in the mode stale.", ["GET /v1/kv/KEY?stale"])
+    elif layout.read_by == "lease":
+        text = "In the default mode the leader answers alone. Around a change of leader, a read can be stale."
+        yield Feature("reads", True, text)
+    elif layout.read_by:
+        is_index = layout.read_by == "index"
+        text = "" if is_index else f"No {_MODES[layout.read_by]}. "
+        text += "In the mode consistent, the leader confirms its leadership with a quorum before it answers."
+        yield Feature("reads", is_index, text, ["GET /v1/kv/KEY?consistent"])
+
+
+def cockroach_features(layout: Layout) -> Iterator[Feature]:
+    """Yield what CockroachDB offers for ``layout``."""
+    replicas = [*layout.voters, *layout.learners]
+    preferences = ", ".join(f"[{_constraint(region)}]" for region in dict.fromkeys(layout.preferred_leaders))
+    statement = [
+        "ALTER RANGE default CONFIGURE ZONE USING",
+        f"  num_replicas = {len(replicas)}, num_voters = {len(layout.voters)},",
+        f"  constraints = '{_counted(replicas)}',",
+        f"  voter_constraints = '{_counted(layout.voters)}',",
+        f"  lease_preferences = '[{preferences}]';",
+    ]
+    text = "Start each node with --locality=region=REGION. This SQL places the replicas and the leaseholder."
+    yield Feature("preferred leaders", True, text, statement)
+    if layout.witnesses:
+        text = f"None. The statement puts a full voter in {_listed(layout.witnesses)}, without a lease preference."
+        yield Feature("witnesses", False, text)
+    if layout.learners:
+        text = f"The statement puts non-voting replicas in {_listed(layout.learners)}. They serve follower reads."
+        yield Feature("learners", True, text)
+    if layout.read_by == "local":
+        text = "Use follower reads. They return data that is at least 4.2 s old."
+        yield Feature("reads", True, text, ["SELECT * FROM t AS OF SYSTEM TIME follower_read_timestamp();"])
+    elif layout.read_by == "lease":
+        yield Feature("reads", True, "The leaseholder serves reads by default.")
+    elif layout.read_by:
+        text = f"No {_MODES[layout.read_by]}. The leaseholder serves reads: plan with --read-by lease."
+        yield Feature("reads", False, text)
+
+
+def _manual_transfer(layout: Layout, command: str) -> Feature:
+    order = ", or else ".join(dict.fromkeys(layout.preferred_leaders))
+    return Feature("preferred leaders", False, f"None. After each election, move the leadership to {order}.", [command])
+
+
+def _no_witness(layout: Layout, substitute: str) -> Feature:
+    text = f"None. In {_listed(layout.witnesses)}, run a full {substitute}. It can be elected and stay the leader."
+    return Feature("witnesses", False, text)
+
+
+def _listed(regions: Sequence[str]) -> str:
+    return " and ".join(dict.fromkeys(regions))
+
+
+def _constraint(region: str) -> str:
+    """Return the constraint for a region. Characters that have a meaning in SQL, YAML or ``--locality`` become "-"."""
+    return "+region=" + re.sub(r"[^\w.-]+", "-", region).strip("-")
+
+
+def _counted(regions: Sequence[str]) -> str:
+    return "{" + ", ".join(f'"{_constraint(region)}": {count}' for region, count in Counter(regions).items()) + "}"

@@ -1,0 +1,39 @@
+"""The names of sites and deployments in the output of ``plan``."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.topology import Topology
+from consensus_bench.topology.placement import Deployment, region_of
+
+
+def city(topology: Topology, site: str) -> str:
+    """Return the city of a site or zone, or the region's own name if the topology has another region in that city."""
+    region, name = region_of(topology, site), topology.city(site)
+    return region if any(topology.city(other) == name for other in topology.sites if other != region) else name
+
+
+def family(deployment: Deployment) -> str:
+    """Name the protocols, as in "Multi-Paxos or Raft"."""
+    return " or ".join(map(display_name, deployment.protocols))
+
+
+def leader_first(deployment: Deployment) -> list[str]:
+    """Return the replicas, starting with the leader."""
+    return sorted(deployment.replicas, key=lambda site: site != deployment.leader)
+
+
+def role_of(deployment: Deployment, site: str) -> str:
+    """Return "witness", "learner", or "" for a full voter."""
+    return "witness" if site in deployment.witnesses else "learner" if site in deployment.learners else ""
+
+
+def cities(topology: Topology, sites: Iterable[str], deployment: Deployment | None = None) -> list[str]:
+    """List the regions of ``sites`` with their roles in ``deployment``, as in "Ohio ×2" and "Oregon (witness)"."""
+    counts = Counter((city(topology, site), role_of(deployment, site) if deployment else "") for site in sites)
+    return [
+        name + (f" ×{count}" if count > 1 else "") + (role and f" ({role})") for (name, role), count in counts.items()
+    ]

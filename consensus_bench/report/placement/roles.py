@@ -1,0 +1,114 @@
+"""The sections of ``plan`` on limits, reads and writes, and the effect of witnesses and learners."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from itertools import zip_longest
+
+from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.experiments.placement.results import Plan, RoleEffect, Traffic
+from consensus_bench.experiments.runs.limits import LimitVerdict
+from consensus_bench.report.common.formatting import display_name, joined
+from consensus_bench.report.common.page import MISSING, Section, Table
+from consensus_bench.report.placement.names import city, family
+from consensus_bench.topology import Topology
+from consensus_bench.topology.closed_forms import majority
+from consensus_bench.topology.placement import Deployment, region_of
+from consensus_bench.topology.prices import Prices
+
+
+def limits_section(plan: Plan) -> Section:
+    """The verdict on each limit for the recommended deployment."""
+    rows, reasons = [], []
+    for final, calculated, simulated in zip_longest(plan.limits, plan.calculated_limits, plan.simulated_limits):
+        values = [_value(plan.topology, each) for each in (calculated, simulated) if each]
+        verdict = "EXCEEDED" if final.verdict == "exceeded" else final.verdict
+        rows.append([verdict, f"{final.measure} ≤ {final.limit:,g}", final.protocol, *values])
+        reasons += [f"{final.measure} is inconclusive: {final.reason}."] if final.reason else []
+    text = list(dict.fromkeys(reasons))
+    if plan.found.best[0].over_limit_ms:
+        text.append("No deployment meets all limits. The one shown comes closest.")
+    elif any(each.verdict == "exceeded" for each in plan.simulated_limits):
+        text.append("Overhead and jitter exceed the margin. To leave room for them, plan with a lower limit.")
+    columns = ["verdict", "limit", "protocol", "closed form", *(["simulated"] if plan.simulated_limits else [])]
+    return Section(
+        "limits", "Limits", text, [Table("At the slowest client site, without failures, ms", columns, rows, 3)]
+    )
+
+
+def _value(topology: Topology, verdict: LimitVerdict) -> str:
+    if verdict.value is None:
+        return MISSING
+    return f"{city(topology, verdict.where)} {verdict.value if isinstance(verdict.value, str) else _ms(verdict.value)}"
+
+
+def _ms(value: float | None) -> str:
+    return MISSING if value is None else f"{value:.1f}" if math.isfinite(value) else "no majority"
+
+
+def kinds_section(plan: Plan) -> Section:
+    """The mean latency of reads and of writes at each client site, in the recommended deployment."""
+    best, by_kind = plan.found.best[0], plan.per_kind_ms
+    rows = [[city(plan.topology, site), *(_ms(ms[site]) for ms in by_kind.values())] for site in best.per_site_ms]
+    for label, each in (("all sites", best), ("all sites, simulated", plan.validation_of(best))):
+        if each is not None:
+            rows.append([label, *(_ms(getattr(each, f"{kind}_ms")) for kind in by_kind)])
+    text = []
+    if plan.read_by == "local":
+        text.append("Local reads may be stale. `consensus-bench compare` measures their staleness for plan.toml.")
+    if plan.read_by in ("index", "lease") and any(each.leader is None for each, _ in plan.shown):
+        text.append(
+            f"--read-by {plan.read_by} is n/a for EPaxos, which has no leader. It replicates reads like writes."
+        )
+    table = Table(f"Mean latency of the recommended deployment ({family(best)}), ms", ["clients", *by_kind], rows)
+    return Section("kinds", "Reads and writes", text, [table])
+
+
+def roles_section(plan: Plan) -> Section:
+    """What each witness and learner gains and costs."""
+    topology, kinds = plan.topology, list(plan.per_kind_ms) or ["write"]
+    rows = [
+        [
+            _change(topology, each),
+            _survives(topology, each.deployment),
+            *(_ms(getattr(each.deployment, f"{kind}_ms")) for kind in kinds),
+            _ms(each.deployment.after_ms),
+            *([rounded(each.traffic.total_gb), cost(each.traffic, plan.prices)] if each.traffic else []),
+        ]
+        for each in plan.role_effects
+    ]
+    columns = ["deployment", "survives the loss of", *(f"{kind}, ms" for kind in kinds), "after failure, ms"]
+    text = ["Each row has the same leader and the same other replicas. Read and write latencies are means."]
+    if traffic := plan.role_effects[0].traffic:
+        columns += ["GB", "US dollars"]
+        text.append(
+            f"GB: between regions, per million operations. The traffic is that of {display_name(traffic.protocol)}."
+        )
+    if plan.found.best[0].witnesses:
+        text.append("A witness stores the whole log, so it receives as much from the leader as a full voter.")
+    if plan.found.best[0].learners and plan.read_by != "local":
+        text.append("A linearizable read at a learner still crosses to the voters. --read-by local avoids that.")
+    text += [f"{display_name(protocol)}: n/a, because {reason}." for protocol, reason in plan.not_applicable.items()]
+    return Section("roles", "Witnesses and learners", text, [Table("", columns, rows, 2)])
+
+
+def _change(topology: Topology, effect: RoleEffect) -> str:
+    if effect.change == "none":
+        return "recommended"
+    place = city(topology, effect.region)
+    return f"no {effect.role} in {place}" if effect.change == "removed" else f"full voter in {place}"
+
+
+def _survives(topology: Topology, deployment: Deployment) -> str:
+    voters = Counter(region_of(topology, site) for site in deployment.voters)
+    fatal = [region for region, count in voters.items() if voters.total() - count < majority(voters.total())]
+    if len(fatal) == len(voters):
+        return "no voter's region" if deployment.learners else "no region"
+    return f"all but {joined(city(topology, region) for region in fatal)}" if fatal else "any region"
+
+
+def cost(traffic: Traffic, prices: Prices) -> str:
+    """Format the cost in US dollars, as a lower bound if a price is missing."""
+    usd = traffic.known_cost_usd(prices)
+    return rounded(usd) if not traffic.unpriced(prices) else f"≥ {rounded(usd)}" if usd else "no price"
