@@ -84,10 +84,10 @@ def local_read_column(table: Table, name: str) -> Table:
 
 
 def staleness_samples(table: Table) -> Table:
-    """Return ``LOCAL_READ_COLUMNS`` for the local reads among the operations."""
+    """Return ``_LOCAL_READ_COLUMNS`` for the local reads among the operations."""
     import numpy as np
 
-    samples = np.column_stack([local_read_column(table, name) for name in LOCAL_READ_COLUMNS])
+    samples = np.column_stack([local_read_column(table, name) for name in _LOCAL_READ_COLUMNS])
     local: Table = samples[samples[:, 0] != NEVER]
     return local
 
