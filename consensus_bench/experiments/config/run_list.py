@@ -25,6 +25,8 @@ downtime after a leader crash.
 MIN_AUTO_CONFLICT_S: Final = 6.0
 """With ``conflict_levels = "auto"``, the measurement window of each conflict sweep run is cut to a third of its
 configured length, but not below this many seconds."""
+_LOCAL_CONFLICT_S: Final = 2.0
+"""That window if most operations are local reads. They take almost no time, so a closed loop issues many more."""
 TYPICAL_LATENCY_S: Final = 0.15
 MAX_OPERATIONS: Final = 1_000_000_000
 """The most operations that one run may have. A run keeps all of them in memory for verification."""
@@ -140,6 +142,11 @@ def run_settings(
             f"a run of about {two_digits(count):,.0f} operations is too large (limit: {MAX_OPERATIONS:,}); "
             f"reduce the duration or the {'rate' if workload.rate else 'clients'}"
         )
+    if _takes_no_time(setup, entry, workload):
+        raise ConfigError(
+            f"{entry.label}: these reads take no simulated time, so closed-loop clients would issue infinitely many; "
+            "add --local-rtt or --set workload.think_ms=1"
+        )
     return Settings(
         protocol=entry.spec,
         geography=setup.geography,
@@ -154,6 +161,20 @@ def run_settings(
         client_timeout_ms=setup.scenario.client_timeout_ms,
         route=setup.scenario.route,
         trace=setup.replay.mix if setup.replay else None,
+    )
+
+
+def _takes_no_time(setup: Setup, entry: ProtocolEntry, workload: Workload) -> bool:
+    """Whether a closed-loop client only reads, from a replica that answers at once and at no cost."""
+    geography, profile = setup.geography, setup.profile
+    has_cost = profile.receive_us or profile.send_us or profile.command_us() or profile.bandwidth_mbps
+    if workload.rate or workload.think_ms or workload.reads < 1 or has_cost:
+        return False
+    reads = entry.options.get("reads")
+    return any(
+        reads == "local" or (reads == "lease" and nearest == setup.settled_leader)
+        for site, place in enumerate(geography.clients)
+        if not geography.one_way_ns[place][geography.replicas[nearest := geography.contacts(site)[0]]]
     )
 
 
@@ -178,6 +199,8 @@ def plan_run(setup: Setup, purpose: Purpose, entry: ProtocolEntry, seed: int, le
         duration, warmup = s.conflict_duration, s.sweep_warmup
         if s.conflict_levels == "auto":
             duration = min(duration, warmup + max(MIN_AUTO_CONFLICT_S, (duration - warmup) / 3))
+            if workload.reads > 0.5 and any(each.options.get("reads") == "local" for each in setup.entries):
+                duration = min(duration, warmup + _LOCAL_CONFLICT_S)
     if purpose == "main":
         settings = main_settings(setup, entry, seed)
         settings = msgspec.structs.replace(settings, faults=s.faults, nemesis=s.nemesis, processes=s.processes)

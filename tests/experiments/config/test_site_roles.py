@@ -5,8 +5,9 @@ import shlex
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.command_line import command_line, replay_command
 from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, scenario_toml
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.runs.bounds import bounds
@@ -130,3 +131,26 @@ def test_a_study_varies_a_role():
         {"sites": FIVE.split(","), "protocols": ["raft"], "seeds": 1, "vary": {"learners": "none;Oregon,Tokyo"}}
     )
     assert [run.work.run.settings.learners for run in study.runs.values()] == [(), (2, 4)]
+
+
+def test_sweeps_start_at_the_preferred_leader_and_so_does_their_replay():
+    setup = setup_of(
+        sites=FIVE, protocols="raft", seeds=1, leader="Ohio", preferred_leaders="Tokyo", conflict_levels="5"
+    )
+    main, sweep = plan(setup)
+    assert (main.settings.first_leader, sweep.settings.first_leader) == (1, 4)
+    assert "--leader " not in replay_command(setup.scenario, "raft", sweep)
+
+
+@pytest.mark.parametrize("reads", ["local", "lease"])
+def test_a_closed_loop_of_reads_that_take_no_time_is_rejected(reads):
+    data = {"protocols": "raft", "profile": "zero", "read_percent": 100, "read_by": reads, "no_sweeps": True}
+    with pytest.raises(ConfigError, match="take no simulated time"):
+        plan(setup_of(**data))
+    for change in ({"local_rtt": 0.1}, {"rate": 10}, {"read_percent": 99}, {"client_sites": "Sydney"}):
+        assert plan(setup_of(**data | change))
+
+
+def test_the_conflict_sweep_is_shorter_for_all_protocols_if_most_reads_of_one_are_local():
+    runs = plan(setup_of(read_percent=95, set=["raft.reads=local"]))
+    assert {run.settings.duration_s for run in runs if run.purpose == "conflict"} == {2.5}
