@@ -42,6 +42,7 @@ process = {"processes": (sys.argv[1],)}
 nemesis = {"nemesis": Nemesis(start="0 s", gap="100 ms", duration=("50 ms", "500 ms"), swarm=False)}
 for protocol in ("multi-paxos", "raft", "raft-etcd", "epaxos", "docs/examples/fixed_primary.py:FixedPrimary"):
     shipped = [{"faults": faults}, process, process | open_loop, nemesis, nemesis | open_loop]
+    shipped.append({"faults": faults, "options": {"reads": "local"}})
     for changes in {}, *([{"faults": faults[1:]}] if "." in protocol else shipped):
         run = world(protocol, duration_s=2.0, client_timeout_ms=800.0, **changes)
         recorder = Recorder(run)

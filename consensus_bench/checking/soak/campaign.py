@@ -206,8 +206,8 @@ def run_soak(soak: Soak, out: Path | None = None, jobs: int = 0, progress: Progr
 
 
 def replay(path: Path) -> tuple[Scenario, list[Verdict]]:
-    """Run a single-protocol scenario file with the soak's checks, once per seed."""
-    scenario = load_scenario(path)
+    """Run a single-protocol scenario file with the soak's checks, once per seed and without its sweeps."""
+    scenario = msgspec.structs.replace(load_scenario(path), load_rates=(), conflict_levels=())
     if len(scenario.protocols) != 1:
         raise ConfigError(f"scenario {path}: protocols: a soak needs exactly one, found {len(scenario.protocols)}")
     prepare(scenario, f"scenario {path}")

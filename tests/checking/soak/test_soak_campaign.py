@@ -185,3 +185,11 @@ def test_bad_input_is_one_line_and_status_2(
     assert stop.value.code == 2
     [line] = capsys.readouterr().err.splitlines()
     assert cause in line
+
+
+def test_a_handwritten_scenario_is_replayed_without_its_sweeps(tmp_path: Path) -> None:
+    path = tmp_path / "mine.toml"
+    lines = ['protocols = ["raft"]', 'sites = ["us-east-1", "us-west-2", "eu-west-1"]', "seeds = [1]", "duration = 2"]
+    path.write_text("\n".join([*lines, "[workload]", "clients = 1"]), encoding="utf-8")
+    _, [verdict] = soak_module.replay(path)
+    assert verdict.operations > 0 and not verdict.property
