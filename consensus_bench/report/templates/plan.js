@@ -273,7 +273,8 @@ function label(named) {
   dots.filter((i) => named.includes(i)).select("text").each(function (i) {
     const half = 0.3 * size * name(i).length, aside = reach(i) + 6 + half;
     const [x, y] = position(i);
-    const choices = [[0, -14], [0, 14 + 0.7 * size], [aside, 0.35 * size], [-aside, 0.35 * size]];
+    const inward = Math.max(half + 1 - x, 0) + Math.min(width - half - 1 - x, 0); // near an edge of the map
+    const choices = [[inward, -14], [inward, 14 + 0.7 * size], [aside, 0.35 * size], [-aside, 0.35 * size]];
     for (const across of [reach(i) + half, -reach(i) - half]) choices.push([across, -10], [across, 8 + 0.8 * size]);
     const box = ([dx, dy]) => [x + dx - half, y + dy - 0.8 * size, x + dx + half, y + dy + 0.2 * size];
     const visible = choices.filter((choice) => !outside(box(choice)));
