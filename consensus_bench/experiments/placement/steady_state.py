@@ -35,7 +35,7 @@ _MAX_OPERATIONS: Final = 50_000
 """Per client site. A limit that needs more is inconclusive."""
 
 
-class SteadyState(NamedTuple):
+class _SteadyState(NamedTuple):
     """The latencies by client site and kind of operation ("" for all), and the names of the violated properties."""
 
     sites: dict[str, dict[str, Latencies]]
@@ -57,7 +57,7 @@ def latency_limit(limit: Limit) -> LatencyLimit:
 @phase("measuring reads and writes")
 def steady_state(
     placement: Placement, deployment: Deployment, limits: Sequence[Limit] = (), **changes: Any
-) -> SteadyState:
+) -> _SteadyState:
     """Simulate the first of the deployment's protocols under a light open loop, for long enough to judge ``limits``.
 
     ``changes`` are keys of the scenario.
@@ -80,7 +80,7 @@ def steady_state(
         rows = table[column(table, "site") == number]
         samples = samples_by_kind(rows, window_of(settings), "execute", kinds_in(rows))
         sites[site] = {kind: summarise(each) for kind, each in samples.items()}
-    return SteadyState(sites, tuple(check.property for check in result.checks if check.verdict == "violated"))
+    return _SteadyState(sites, tuple(check.property for check in result.checks if check.verdict == "violated"))
 
 
 def closed_form_verdicts(placement: Placement, deployment: Deployment, limits: Sequence[Limit]) -> list[LimitVerdict]:
@@ -108,7 +108,7 @@ def simulated_verdicts(
     return _verdicts(deployment, limits, rows), violated
 
 
-def _rows(protocol: str, state: SteadyState) -> Iterator[dict[str, Any]]:
+def _rows(protocol: str, state: _SteadyState) -> Iterator[dict[str, Any]]:
     for site, kinds in state.sites.items():
         cells = {
             prefixed(kind, name): getattr(each, name)

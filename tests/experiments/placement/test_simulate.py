@@ -7,7 +7,10 @@ import math
 import pytest
 from msgspec.structs import replace
 
-from consensus_bench.experiments.placement.simulate import validate
+from consensus_bench.experiments.config.scenario import merged
+from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.failover.trial import run_trial, trials
+from consensus_bench.experiments.placement.simulate import scenario_of, validate
 from consensus_bench.topology import load_topology
 from consensus_bench.topology.placement import Demand, Placement
 
@@ -61,3 +64,14 @@ def test_worst_downtime_covers_every_region() -> None:
     assert one.worst_region == other.worst_region == "eu-west-1"
     assert other.leader_dies_ms == other.downtime_ms["us-east-1"] < other.region_dies_ms == math.inf
     assert other.mean_ms == pytest.approx(zoned.mean_ms, rel=0.03)
+
+
+@pytest.mark.slow
+def test_the_saved_scenario_fails_over_to_the_next_preferred_leader() -> None:
+    topology, demand = load_topology("aws-2025"), Demand(users={"eu-west-1": 1.0})
+    replicas = ["eu-west-1", "eu-central-1", "eu-west-2", "eu-west-3", "eu-north-1"]
+    deployment = Placement(topology, demand).evaluate(("multi-paxos", "raft"), replicas, 0, 1)
+    short = {"seeds": 2, "at": 2, "duration": 7, "workload": {"clients": 1}, "client_timeout_ms": 500}
+    for trial in trials(prepare_failover(merged(scenario_of(topology, demand, deployment), short))):
+        result, _ = run_trial(trial, lambda: False)
+        assert replicas[result.cost.new_leader] == deployment.preferred_leaders[1] == "eu-west-2"
