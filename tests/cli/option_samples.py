@@ -218,7 +218,11 @@ MODES = {
             "--today": [None, "Virginia:2,Oregon"],
             "--prices": [None, "{prices}"],
         },
-        conflicts=("--protocols=raft --read-by=quorum",),
+        conflicts=(
+            "--protocols=raft --read-by=quorum",
+            "--topology --learners",
+            *(f"--follower-reads --read-by={mode}" for mode in ("None", "quorum", "local")),
+        ),
     ),
     "compare": Mode(
         "compare",
