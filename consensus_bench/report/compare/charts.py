@@ -159,6 +159,11 @@ def load(axes: Any, run: Run, name: str) -> None:
                     ops[unbounded], [top] * unbounded.sum(), ls="", mfc="none", clip_on=False, label="_guide", **style
                 )
     axes.set(ylim=(0, top), ylabel=f"{name} {_latency(run)}, ms")
+    if not levels["ms"].map(math.isfinite).any():
+        axes.set_yticks([])
+        if levels["ms"].isna().all():
+            axes.text(0.5, 0.5, "too few operations", ha="center", transform=axes.transAxes)
+            axes.set_xlim(right=levels["throughput_ops"].max() or 1)
     _throughput_axis(axes)
 
 
