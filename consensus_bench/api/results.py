@@ -19,6 +19,8 @@ from consensus_bench.experiments.elections import run as election_runs
 from consensus_bench.experiments.elections.tables import summary
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.experiments.runs.manifest import ComparisonResult
+from consensus_bench.experiments.runs.pool import submitted
+from consensus_bench.experiments.runs.runner import pool_size
 from consensus_bench.experiments.runs.tables import ALL, read_csv
 from consensus_bench.experiments.study.store import RESULTS
 from consensus_bench.report import write_report
@@ -67,6 +69,10 @@ class BenchmarkResult(ComparisonResult, frozen=True, dict=True):
     def write_report(self) -> Path:
         """Write ``report.html``, ``report.md`` and the figures, and return the path of the HTML file."""
         raise NotImplementedError
+
+    def _write_report_with(self, jobs: int) -> Path:
+        """Like ``write_report``, in up to ``jobs`` processes."""
+        return self.write_report()
 
     def to_dict(self) -> dict[str, Any]:
         """Return the data that ``--json`` prints."""
@@ -131,11 +137,19 @@ class Comparison(BenchmarkResult, ComparisonTables, frozen=True):
         return self.run.figure(name, width, font_size)
 
     def write_report(self) -> Path:
-        if "live" not in self.manifest and read_scenes(self.folder) is None:
-            from consensus_bench.reruns.selection import store_report_scenes
+        return self._write_report_with(jobs=1)
 
-            with phase("rerunning operations for the player"):
-                call_uncompiled(partial(store_report_scenes, self.folder))
+    def _write_report_with(self, jobs: int) -> Path:
+        if "live" in self.manifest or read_scenes(self.folder) is not None:
+            return write_report(self.folder)
+        from consensus_bench.reruns.selection import store_report_scenes
+
+        rerun = partial(store_report_scenes, self.folder)
+        if pool_size(jobs, 2) > 1:  # the reruns take about as long as the figures
+            with submitted(call_uncompiled, [(rerun,)], 1) as ((scenes,), _):
+                return write_report(self.folder, await_scenes=scenes.result)
+        with phase("rerunning operations for the player"):
+            call_uncompiled(rerun)
         return write_report(self.folder)
 
 

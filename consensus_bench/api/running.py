@@ -47,7 +47,9 @@ def run_experiment(
     source.print_notes()
     is_partial = job.is_shard and unfinished_runs(outcome.folder) > 0
     result = with_limits(outcome, limits, save=not is_partial)
-    return msgspec.structs.replace(result, report=result.write_report()) if report and not is_partial else result
+    if report and not is_partial:
+        return msgspec.structs.replace(result, report=result._write_report_with(settings.jobs))
+    return result
 
 
 def with_limits(outcome: ComparisonResult, limits: Collection[Limit], *, save: bool = True) -> BenchmarkResult:

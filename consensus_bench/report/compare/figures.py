@@ -138,7 +138,10 @@ def world(run: Run) -> Figure:
     figure, axes = plt.subplots(figsize=(_width(), 0.41 * _width()))
     figure.subplots_adjust(left=0.01, right=0.99, top=0.99, bottom=0.01)
     leader = next((site for site in run.manifest["leaders"].values() if site), None)
-    world_map(axes, topology, run.manifest["sites"], run.manifest["client_sites"], leader)
+    witnesses, learners = (
+        run.manifest.get("roles", {}).get(role, {}).get("sites", ()) for role in ("witnesses", "learners")
+    )
+    world_map(axes, topology, run.manifest["sites"], run.client_sites, leader, witnesses=witnesses, learners=learners)
     return figure
 
 

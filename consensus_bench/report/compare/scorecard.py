@@ -225,10 +225,12 @@ def _throughput(run: Run) -> dict[str, _Row]:
         card = run.by_protocol(run.scorecard)
         unbatched = _estimates(run, card["max_throughput_ops"], card["bottleneck"])
         batched = "  batched, with --route leader" if forwarded_note(run) else "Max throughput, batched (ops/s)"
+        limits = [places.named(bottleneck(text)).partition(" at ") for text in card["bottleneck"]]
         return {
             "Max throughput, unbatched (ops/s)": _Row(unbatched.cells) if _libraries(run) else unbatched,
             batched: _estimates(run, card["max_throughput_batched_ops"], card["bottleneck_batched"]),
-            "Bottleneck, unbatched": _Row([places.named(bottleneck(text)) for text in card["bottleneck"]]),
+            "Bottleneck, unbatched": _Row([resource for resource, _, _ in limits]),
+            "  at the replica in": _Row([site for _, _, site in limits]),
         }
     if not len(run.load):
         return {}

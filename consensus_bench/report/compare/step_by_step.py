@@ -11,12 +11,27 @@ from consensus_bench.report.player.figure import operations_figure
 from consensus_bench.report.player.page import player, player_script
 from consensus_bench.report.player.stored import LIVE, read_scenes
 
+_KEY = "why"
 _FIGURE = "critical_path"
 
 
 def step_by_step(run: Run) -> Section:
     """Embed the stored scenes, or say why there are none."""
-    section = Section("why", "Step by step")
+    section = Section(_KEY, "Step by step")
+    _fill(section, run)
+    return section
+
+
+def add_late_scenes(parts: list[Section], run: Run) -> None:
+    """Update the section among ``parts``, which were built before the scenes were stored."""
+    for section in parts:
+        if section.key == _KEY:
+            section.text.clear()
+            section.notes.clear()
+            _fill(section, run)
+
+
+def _fill(section: Section, run: Run) -> None:
     if "live" in run.manifest:
         section.text.append(f"Not shown: {LIVE}.")
     elif (stored := read_scenes(run.folder)) is None:
@@ -30,7 +45,6 @@ def step_by_step(run: Run) -> Section:
                 "The critical path is the chain of messages and waits that ends in the response. Its parts add up to "
                 "the latency. The command 'consensus-bench view' shows other sites, percentiles and time windows."
             )
-    return section
 
 
 def draw_critical_path(run: Run, folder: Path) -> dict[str, str]:

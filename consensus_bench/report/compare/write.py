@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from consensus_bench.contract.output import REPORT, check_output, writing
@@ -17,15 +17,17 @@ from consensus_bench.report.compare.figures import FIGURES, panel
 from consensus_bench.report.compare.metrics import draw_metrics
 from consensus_bench.report.compare.scorecard import first_paragraph, scorecard
 from consensus_bench.report.compare.sections import sections
-from consensus_bench.report.compare.step_by_step import draw_critical_path
+from consensus_bench.report.compare.stale_reads import labelled
+from consensus_bench.report.compare.step_by_step import add_late_scenes, draw_critical_path
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.load import Run, load
 
 
-def write_report(folder: str | Path) -> Path:
+def write_report(folder: str | Path, *, await_scenes: Callable[[], object] | None = None) -> Path:
     """Write ``report.html``, ``report.md`` and ``figures/`` for the run in ``folder``, and return the HTML's path.
 
-    The output is deterministic. Raises ``ConfigError`` if the folder contains no run.
+    The output is deterministic. Raises ``ConfigError`` if the folder contains no run. If another process is storing
+    the player's scenes, ``await_scenes`` waits for it; it is called after the other figures are drawn.
     """
     run = load(folder)
     parts = sections(run)
@@ -33,7 +35,11 @@ def write_report(folder: str | Path) -> Path:
 
     def draw(stage: Path) -> dict[str, str]:
         figures = stage / "figures"
-        return draw_panels(run, stage, names) | draw_metrics(run, figures) | draw_critical_path(run, figures)
+        drawn = draw_panels(run, stage, names) | draw_metrics(run, figures)
+        if await_scenes:
+            await_scenes()
+            add_late_scenes(parts, run)
+        return drawn | draw_critical_path(run, figures)
 
     return write_run_report(run, f"Consensus protocols compared{_title_suffix(run)}", parts, draw)
 
@@ -82,7 +88,7 @@ def _side_by_side(runs: list[Run], labels: list[str]) -> Section:
         for protocol, r in overall(run).iterrows():
             change = r["sites_mean_ms"] / base[protocol] - 1 if protocol in base.index and run is not runs[0] else None
             rows.append(
-                [label, str(protocol), percent(r["in_time_share"])]
+                [label, labelled(run, protocol), percent(r["in_time_share"])]
                 + [number(r[name]) for name in ("sites_mean_ms", "mean_ms", "p50_ms", "p99_ms")]
                 + [
                     number(r["throughput_ops"], 0),

@@ -351,3 +351,13 @@ def test_a_sweep_on_machines_without_overhead_has_no_busiest_resource(tmp_path: 
     pd.read_csv(path).assign(busiest_site="", busiest_resource="", utilisation=0.0).to_csv(path, index=False)
     (table,) = next(each for each in sections(load(tmp_path)) if each.key == "load").tables
     assert {row[-2] for row in table.rows} == {"none"}
+
+
+@pytest.mark.slow
+def test_reruns_in_another_process_give_the_same_report(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
+    settings = {"protocols": ["raft"], "clients": 1, "duration": 1, "warmup": 0.2, "runs": 1, "no_sweeps": True}
+    result = consensus_bench.compare(**settings, jobs=1, out=tmp_path)
+    in_parallel = result._write_report_with(jobs=2).read_text()
+    (tmp_path / "scenes.json").unlink()
+    assert result.write_report().read_text() == in_parallel and "critical path" in in_parallel
