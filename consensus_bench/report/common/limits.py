@@ -10,6 +10,7 @@ import msgspec
 
 from consensus_bench.contract import ConfigError, readable_error
 from consensus_bench.experiments.runs.limits import LimitVerdict
+from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import MISSING, Section, Table
 
 
@@ -21,12 +22,14 @@ def limit_sections(manifest: Mapping[str, Any]) -> list[Section]:
         raise ConfigError(f"manifest.json: limits: {readable_error(error)}; repeat the run") from error
     if not found:
         return []
+    cities = {site: Places(manifest).city(site) for site in manifest.get("client_sites", ())}
     rows = [
         [
             "EXCEEDED" if each.verdict == "exceeded" else each.verdict,
             f"{each.measure} {'≤' if each.bound == 'maximum' else '≥'} {each.limit:,.6g}",
             f"{each.value:,.6g} {each.unit}".strip() if isinstance(each.value, float) else each.value or MISSING,
-            ", ".join(filter(None, (each.protocol, each.where))) + (each.reason and f" ({each.reason})"),
+            ", ".join(filter(None, (display_name(each.protocol), cities.get(each.where, each.where))))
+            + (each.reason and f" ({each.reason})"),
         ]
         for each in found
     ]

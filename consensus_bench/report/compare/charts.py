@@ -24,6 +24,11 @@ def _latency(run: Run) -> str:
     return latency_name(run).lower()
 
 
+def _name(run: Run, protocol: str) -> str:
+    """The panels of reads and writes share a legend, so there the title names the protocols with stale reads."""
+    return display_name(protocol) if run.operation_kind else labelled(run, protocol)
+
+
 def _row_y(run: Run, site: str, protocol: str) -> float:
     """Return the y coordinate of a protocol within its site's row."""
     return run.client_sites.index(site) + 0.84 * ((run.protocols.index(protocol) + 0.5) / len(run.protocols) - 0.5)
@@ -61,7 +66,7 @@ def latency_by_site(axes: Any, run: Run) -> None:
             rows["p50_ms"],
             y,
             ls="",
-            label=labelled(run, protocol),
+            label=_name(run, protocol),
             clip_on=False,
             **looks.marks(protocol) | {"ms": 5.5},
         )
@@ -111,7 +116,7 @@ def distribution(axes: Any, run: Run, tail: bool = False) -> None:
         tail_indexes = len(values) - np.geomspace(1, len(values), 200)
         keep = np.unique(np.concatenate([body_indexes, tail_indexes]).astype(int))
         row = table.loc[protocol]
-        label = labelled(run, protocol) + (
+        label = _name(run, protocol) + (
             f", {availability_label(row)}" if row["in_time_share"] < FULL_AVAILABILITY else ""
         )
         shares = np.append(1.0, slower) if tail else 1 - slower
@@ -152,7 +157,7 @@ def load(axes: Any, run: Run, name: str) -> None:
         style = looks.marks(protocol)
         for i, (_, rows) in enumerate(levels[levels["protocol"] == protocol].groupby("seed", sort=False)):
             ops, unbounded = rows["throughput_ops"], rows["ms"].eq(math.inf)
-            axes.plot(ops, rows["ms"], label="_" if i else labelled(run, protocol), **style)
+            axes.plot(ops, rows["ms"], label="_" if i else _name(run, protocol), **style)
             if unbounded.any():
                 axes.plot(ops, rows["ms"].clip(upper=top), ls=":", lw=1, color=style["color"], label="_guide")
                 axes.plot(
@@ -188,7 +193,7 @@ def conflict(axes: Any, run: Run) -> None:
     """Draw mean execution latency (solid) and commit latency (dotted) by conflict rate."""
     looks = Looks(run.protocols)
     for protocol in run.protocols:
-        name, style = labelled(run, protocol), looks.marks(protocol)
+        name, style = _name(run, protocol), looks.marks(protocol)
         curves = [(run.conflict, "execute", name, style), (run.conflict, "commit", "_: commit", style | {"ls": ":"})]
         if len(published := run.conflict_published) and protocol in {*published["protocol"]}:
             other = {"ls": (0, (3, 1.5)), "color": _darker(style["color"]), "marker": "x", "ms": 6}

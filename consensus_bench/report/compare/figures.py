@@ -6,6 +6,7 @@ places related charts side by side, or stacks them if the figure is narrow.
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -13,12 +14,12 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from consensus_bench.contract import ConfigError
 from consensus_bench.report.common.faults import lanes, shade, with_cities
 from consensus_bench.report.common.folder import Folder
-from consensus_bench.report.common.formatting import Places
+from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.common.style import NARROW_INCHES, PANEL, RC, legend_above, literal_text, svg
 from consensus_bench.report.compare import charts
 from consensus_bench.report.compare.latency import breakdown_at
 from consensus_bench.report.compare.metrics import metrics_figure
-from consensus_bench.report.compare.stale_reads import stale_protocols
+from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of
 from consensus_bench.report.load import Run
 
@@ -78,8 +79,10 @@ def _drawings(chart: Chart, run: Run) -> list[tuple[Chart, Run]]:
 
 
 def _title(part: Run) -> str:
-    are_stale = stale_protocols(part) == part.protocols
-    return f"{part.operation_kind.capitalize()}s{', possibly stale' * are_stale}"
+    title = f"{part.operation_kind.capitalize()}s"
+    if stale := stale_protocols(part):
+        title += ", possibly stale" + ("" if is_comparable(part) else f" under {joined(map(display_name, stale))}")
+    return textwrap.fill(title, 30)
 
 
 def _figure(name: str, run: Run, alone: bool = False) -> Figure:

@@ -10,7 +10,7 @@ from consensus_bench.report.common.caveats import has_outage, infinite_labels
 from consensus_bench.report.common.estimates import NOT_SIGNIFICANT, plus_minus
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.page import Section, Table, number
-from consensus_bench.report.compare.stale_reads import labelled
+from consensus_bench.report.compare.stale_reads import is_comparable, labelled, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of, latency_name, mean_over_sites, overall, with_kind
 from consensus_bench.report.compare.warmup import warm_up
 from consensus_bench.report.load import Frame, Run
@@ -47,11 +47,13 @@ def _uses_medians(run: Run) -> bool:
 def speedup_summary(run: Run) -> str:
     """Describe each protocol's speedup over the slowest one.
 
-    Protocols with unbounded latency, or whose availability differs from the slowest one's, are omitted. The result is
-    "" if nothing is left to compare, there are fewer than two seeds, or the run had faults and an outage.
+    Omitted are protocols with unbounded latency, with stale reads unlike the others, or whose availability differs from
+    the slowest one's. The result is "" if nothing is left to compare, there are fewer than two seeds, or the run had
+    faults and an outage.
     """
     availability, means = overall(run)["in_time_share"], means_by_seed(run)
-    means = means[[p for p in run.protocols if means[p].map(math.isfinite).all()]]
+    weaker = () if is_comparable(run) else stale_protocols(run)
+    means = means[[p for p in run.protocols if p not in weaker and means[p].map(math.isfinite).all()]]
     if len(means) < 2 or not len(means.columns) or _uses_medians(run):
         return ""
     slowest = str(means.mean().idxmax())
@@ -124,6 +126,8 @@ def _pairs(run: Run, means: Frame) -> Table:
             verdict = NOT_SIGNIFICANT if low <= 0 <= high else f"{_names(run, b if low > 0 else a)} is faster"
             if abs(availability[a] - availability[b]) > MAX_AVAILABILITY_GAP:
                 verdict = f"{_names(run, a if availability[a] > availability[b] else b)} is more available"
+            if len({a, b} & {*stale_protocols(run)}) == 1:
+                verdict = "not comparable"
             ratio_text = plus_minus(quotient(means[a].tolist(), means[b].tolist()), 2)
             span = f"{low:+.1f} … {high:+.1f}" if math.isfinite(high - low) else "too few seeds"
             rows.append([pair, f"{mean:+.1f}", span, ratio_text, verdict])

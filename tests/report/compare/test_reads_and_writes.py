@@ -15,6 +15,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.report import load
 from consensus_bench.report.compare.latency import latency_section
 from consensus_bench.report.compare.scorecard import scorecard, sentences
+from consensus_bench.report.compare.significance import differences, speedup_summaries
 from consensus_bench.report.compare.terminal import bar_chart
 
 SETTINGS = {
@@ -48,6 +49,9 @@ def test_stale_reads_are_not_ranked_as_equals(folder: Path) -> None:
     card, (reads, writes, note) = scorecard(load(folder)), sentences(load(folder))
     assert {card.rows[number][0] for number, _, _ in card.best} <= {"Write latency, p50 / p99 (ms)"}
     assert ["stale" in text for text in (reads, writes, note)] == [True, False, True]
+    assert [text.partition(":")[0] for text in speedup_summaries(load(folder))] == ["Writes"]
+    verdicts = [table.rows[0][-1] for table in differences(load(folder)).tables[::2]]
+    assert [verdict == "not comparable" for verdict in verdicts] == [True, True, False]
 
 
 def test_tables_and_bars_show_each_site_and_kind(folder: Path) -> None:
