@@ -77,8 +77,12 @@
       return all.filter((point) => point.x === x && point.y === y);
     }
     const { heading } = closest(all, plot.pick === "row" ? dy : dx);
-    const order = (point) => point.series.toggles[0] ?? 0;
-    return all.filter((point) => point.heading === heading).sort((a, b) => order(a) - order(b));
+    return all.filter((point) => point.heading === heading);
+  }
+
+  // The order of the legend, with each series before its details.
+  function inOrder({ series: a }, { series: b }) {
+    return (a.toggles[0] ?? 0) - (b.toggles[0] ?? 0) || a.name.startsWith(b.name) - b.name.startsWith(a.name);
   }
 
   function describe(chart, plot, points) {
@@ -115,7 +119,7 @@
       const [left, top, right, bottom] = plot.box;
       const inside = left - 1 <= at.x && at.x <= right + 1 && top - 1 <= at.y && at.y <= bottom + 1;
       const points = inside ? pick(chart, plot, at) : [];
-      if (points.length) describe(chart, plot, points);
+      if (points.length) describe(chart, plot, points.sort(inOrder));
     }
     tip.hidden = !tip.hasChildNodes();
     place(chart, event);
