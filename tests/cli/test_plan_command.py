@@ -276,6 +276,8 @@ def test_two_data_centres_a_chosen_tie_breaker_and_a_read_replica(tmp_path):
     best = found["plans"][0]
     assert best["learners"] == ["ap-southeast-2"] and best["witnesses"] != ["ca-central-1"]
     assert best["preferred_leaders"] == ["us-east-1a", "us-east-1b", "us-east-2a"]
+    leaders = re.search(r'id="leaders">(.*?)</p>', (tmp_path / "plan.html").read_text(encoding="utf-8"))[1]
+    assert re.findall(r"us-east-\w+", leaders) == best["preferred_leaders"]
     assert list(found["not_applicable"]) == ["epaxos"]
     assert [each["verdict"] for each in found["limits"]] == ["passed"] * 2
     effects = {(each["change"], each["role"]): each for each in found["role_effects"]}

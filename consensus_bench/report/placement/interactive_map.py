@@ -17,7 +17,7 @@ from consensus_bench.experiments.placement.system_settings import SystemSettings
 from consensus_bench.report.common.maps import world_map
 from consensus_bench.report.common.page import Section
 from consensus_bench.report.common.style import literal_text, save
-from consensus_bench.report.placement.names import city
+from consensus_bench.report.placement.names import city, preferred_leaders
 from consensus_bench.topology import Topology, shipped_folder
 from consensus_bench.topology.loading import NOT_STATED
 from consensus_bench.topology.matrix import NEVER_NS
@@ -62,6 +62,7 @@ def write_planner(
         source=", ".join(text for text in (topology.name, topology.date) if text != NOT_STATED),
         sections=sections,
         settings=settings,
+        leaders=next((preferred_leaders(topology, each) for each in choices if each.leader), ""),
         demand=demand,
         is_map=any(topology.locations),
         libraries=Markup(libraries),

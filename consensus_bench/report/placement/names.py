@@ -37,3 +37,11 @@ def cities(topology: Topology, sites: Iterable[str], deployment: Deployment | No
     return [
         name + (f" ×{count}" if count > 1 else "") + (role and f" ({role})") for (name, role), count in counts.items()
     ]
+
+
+def preferred_leaders(topology: Topology, deployment: Deployment) -> str:
+    """List the preferred leaders by city, with the zone if a region has several replicas."""
+    return ", ".join(
+        city(topology, site) + ("" if site == region_of(topology, site) else f" ({site})")
+        for site in deployment.preferred_leaders
+    )

@@ -87,7 +87,9 @@ def roles_section(plan: Plan) -> Section:
         )
     if plan.found.best[0].witnesses:
         text.append("A witness stores the whole log, so it receives as much from the leader as a full voter.")
-    if plan.found.best[0].learners and plan.read_by != "local":
+    if plan.found.best[0].learners and plan.read_by is None:
+        text.append("A learner speeds up only local reads: see --read-percent and --read-by.")
+    elif plan.found.best[0].learners and plan.read_by != "local":
         text.append("A linearizable read at a learner still crosses to the voters. --read-by local avoids that.")
     text += [f"{display_name(protocol)}: n/a, because {reason}." for protocol, reason in plan.not_applicable.items()]
     return Section("roles", "Witnesses and learners", text, [Table("", columns, rows, 2)])

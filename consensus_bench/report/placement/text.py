@@ -22,7 +22,7 @@ from consensus_bench.experiments.placement.results import (
 from consensus_bench.experiments.placement.timeouts import DEFAULTS, Timeouts, farthest_pair, timeouts_for
 from consensus_bench.report.common.formatting import display_name, filled, joined, seconds
 from consensus_bench.report.common.page import MISSING, Section, Table, print_lines, print_table
-from consensus_bench.report.placement.names import cities, city, family, leader_first, role_of
+from consensus_bench.report.placement.names import cities, city, family, leader_first, preferred_leaders, role_of
 from consensus_bench.report.placement.roles import cost, kinds_section, limits_section, roles_section
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.topology import Topology
@@ -179,8 +179,7 @@ def _advice(plan: Plan, best: Deployment) -> str:
     gain = "" if current is None else ", as today" if current == latency else f" instead of {current} ms today"
     advice = f"{family(best)}: {_where(topology, best)}. Mean latency: {latency} ms{gain}."
     if best.preferred_leaders:
-        zones = {site: f" ({site})" if site != region_of(topology, site) else "" for site in best.preferred_leaders}
-        advice += f" Preferred leaders: {', '.join(city(topology, site) + zone for site, zone in zones.items())}."
+        advice += f" Preferred leaders: {preferred_leaders(topology, best)}."
     if best.over_limit_ms:
         advice += f" It misses a limit by {rounded(best.over_limit_ms)} ms."
     advice += _worst_outage(plan, best)
