@@ -16,6 +16,7 @@ from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.output import check_output, writing
 from consensus_bench.contract.registry import is_hosted, protocol_names
 from consensus_bench.experiments.config.flag_values import check_choice, names
+from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.report.common.style import displayable
 from consensus_bench.report.player.figure import operations_figure
@@ -74,6 +75,7 @@ def view(
     fault: str | None = None,
     site: str | None = None,
     percentile: float | None = None,
+    kind: Literal["read", "write"] | None = None,
     operation: str | tuple[int, int] | None = None,
     between: str | tuple[float, float] | None = None,
     format: Literal["html", "perfetto"] = "html",
@@ -82,14 +84,15 @@ def view(
     """Open a trace, a scenario saved by ``soak``, a correct run of a protocol or a run folder in the player.
 
     The other keywords select a part of a comparison or of the failover trials of ``fault``, which is rerun: an
-    operation by ``site`` and ``percentile`` or as (client, sequence), or all ``between`` two simulated seconds. A file
-    is written only if ``out`` is given. Raises ``ConfigError`` if the rerun does not reproduce the stored run.
+    operation by ``site``, ``percentile`` and ``kind`` or as (client, sequence), or all ``between`` two simulated
+    seconds. A file is written only if ``out`` is given. Raises ``ConfigError`` if the rerun does not reproduce the run.
 
     >>> consensus_bench.view("raft", out="raft.html").file.name
     'raft.html'
     """
     check_choice("--format", format, ("html", "perfetto"))
-    selection = msgspec.structs.replace(_selection(protocols, seed, site, percentile, operation, between), fault=fault)
+    selection = _selection(protocols, seed, site, percentile, kind, operation, between)
+    selection = msgspec.structs.replace(selection, fault=fault)
     file = None if out is None else Path(out)
     if file is not None:
         check_output(file.parent, glob.escape(file.name))
@@ -148,16 +151,24 @@ def _single_scene(source: str | Path | Trace | type[Replica], has_options: bool)
 
 
 def _selection(
-    protocols: str | Sequence[str], seed: int | None, site: str | None, percentile: Any, operation: Any, window: Any
+    protocols: str | Sequence[str],
+    seed: int | None,
+    site: str | None,
+    percentile: Any,
+    kind: str | None,
+    operation: Any,
+    window: Any,
 ) -> Selection:
-    given = {"--operation": operation, "--between": window, "--site": site, "--percentile": percentile}
+    given = {"--operation": operation, "--between": window, "--site": site, "--percentile": percentile, "--kind": kind}
     flags = [flag for flag, value in given.items() if value is not None]
-    if len(flags) > 1 and flags[0] != "--site":
+    if len(flags) > 1 and flags[0] in ("--operation", "--between"):
         raise ConfigError(f"{flags[0]} and {flags[1]} cannot be combined")
     if percentile is not None and not (isinstance(percentile, int | float) and 0 <= percentile <= 100):
         raise ConfigError(f"--percentile {percentile}: must be a number from 0 to 100")
+    if kind is not None:
+        check_choice("--kind", kind, OPERATION_KINDS)
     labels = tuple(names("--protocols", protocols)) if protocols else ()
-    return Selection(labels, seed, site, percentile, _operation(operation), _window_ns(window))
+    return Selection(labels, seed, site, percentile, _operation(operation), _window_ns(window), kind=kind)
 
 
 def _joined(value: object) -> str:

@@ -38,6 +38,7 @@ class Selection(msgspec.Struct, frozen=True):
     operation: tuple[int, int] | None = None
     window_ns: tuple[int, int] | None = None
     fault: str | None = None
+    kind: str | None = None
 
 
 class _Selected:
@@ -64,6 +65,10 @@ class _Selected:
         if selection.operation is not None:
             yield "", None, by_number(table[table["seed"] == self.seed], self.protocols, *selection.operation)
         elif selection.window_ns is None:
+            if selection.kind is not None:
+                table = table[(table["kind"] == "get") == (selection.kind == "read")]
+                if not len(table):
+                    raise ConfigError(f"--kind {selection.kind}: this run has no {selection.kind}s")
             site = telling_site(table) if selection.site is None else self._site(selection.site)
             percentiles = _PERCENTILES if selection.percentile is None else {"": selection.percentile}
             for key, percentile in percentiles.items():

@@ -155,7 +155,7 @@ class StoredTrials(StoredRun):
 
         self.results = FailoverResults(folder)
         super().__init__(folder, self.results.manifest)
-        if not ((folder / "operations.parquet").is_file() and self.results.faults):
+        if not (self.results.has_operations and self.results.faults):
             raise ConfigError(f"{folder}: {_NO_OPERATIONS}")
         self.fault = self.results.faults[0] if fault is None else fault
         check_choice("--fault", self.fault, self.results.faults)

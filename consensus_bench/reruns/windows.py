@@ -15,6 +15,7 @@ from consensus_bench.simulation.calls import Call, RecordedWorld, Sent
 
 _MAX_CALLS: Final = 2000
 """The number of handler calls up to which a window stays legible, and its page small."""
+_THREADS_PER_PROCESS: Final = 1000
 
 
 class Window(NamedTuple):
@@ -55,21 +56,23 @@ def chrome_trace(windows: Iterable[Window]) -> dict[str, Any]:
 def _events(pid: int, window: Window) -> Iterator[dict[str, Any]]:
     run, replicas = window.subject.run, window.subject.replicas
     yield {"ph": "M", "name": "process_name", "pid": pid, "args": {"name": f"{display_name(run.protocol)}, {run.key}"}}
-    tracks = [{"pid": pid, "tid": pid * len(replicas) + me} for me in range(len(replicas))]
+    # As in Linux, thread and process numbers share one namespace.
+    tracks = [{"pid": pid, "tid": pid * _THREADS_PER_PROCESS + me} for me in range(len(replicas))]
     for track, name in zip(tracks, replicas, strict=True):
         yield {"ph": "M", "name": "thread_name", "args": {"name": name}, **track}
     free_ns = [0] * len(replicas)
     places: dict[Call | None, dict[str, Any]] = {}
     for call in window.calls():
         start_ns = max(call.at_ns, free_ns[call.replica])  # a handler runs on arrival, but its work waits for the CPU
-        end_ns = free_ns[call.replica] = max(call.done_ns, start_ns + 1)
-        here = places[call] = {**tracks[call.replica], "ts": start_ns / 1000}
+        end_ns = free_ns[call.replica] = max(call.done_ns, start_ns + 3)
+        here = places[call] = {**tracks[call.replica], "cat": "replica", "ts": start_ns / 1000}
         name = {"deliver": type(call.given).__name__, "timer": f"{timer_name(call.given)} timer"}.get(
             call.kind, call.kind
         )
         details = {"input": str(call.given)[:200], "queued_us": (start_ns - call.at_ns) / 1000}
-        yield {"ph": "X", "name": name, "dur": (end_ns - start_ns) / 1000, "args": details, **here}
+        # An importer may round a time down by 1 ns. Slices must not overlap then, nor become too short for a flow.
+        yield {"ph": "X", "name": name, "dur": (end_ns - start_ns - 1) / 1000, "args": details, **here}
         if isinstance(call.cause, Sent) and call.parent in places:
-            flow = {"name": name, "cat": "message", "id": pid << 32 | call.number}
+            flow = {"name": name, "id": pid << 32 | call.number}
             yield {"ph": "s", **flow, **places[call.parent]}
             yield {"ph": "f", "bp": "e", **flow, **here}

@@ -310,6 +310,8 @@ MODES = {
             "source": ["{slower}"],
             "--site": [None, "Dublin"],
             "--percentile": [None, "99.9"],
+            "--kind": [None, "write"],
+            "--fault": [None, "crash-leader"],
             "--operation": [None, "0:3"],
             "--between": [None, "0.5:0.7"],
             "--protocols": [None, "epaxos"],
@@ -317,8 +319,23 @@ MODES = {
         },
         conflicts=(
             "--operation --between",
-            *(f"{one} {other}" for one in ("--operation", "--between") for other in ("--site", "--percentile")),
+            *(
+                f"{one} {other}"
+                for one in ("--operation", "--between")
+                for other in ("--site", "--percentile", "--kind")
+            ),
         ),
+        rejects="--fault",
+    ),
+    "view-failover": Mode(
+        "view",
+        {
+            "source": ["{failed_over}"],
+            "--fault": [None, "crash-leader"],
+            "--between": [None, "0.2:0.5"],
+            "--seed": [None, "2"],
+            **{name: [None] for name in ("--site", "--percentile", "--kind", "--operation", "--protocols")},
+        },
     ),
     "plot": Mode(
         "plot",

@@ -93,10 +93,10 @@ def test_paths_add_up_and_name_their_waits(name, tmp_path):
 
 
 def test_a_local_read_at_a_learner_needs_no_other_replica(tmp_path):
-    settings = {"protocols": ["raft"], "learners": ["Tokyo"], "read_percent": 100, "think_ms": 100}
+    settings = {"protocols": ["raft"], "learners": ["Tokyo"], "read_percent": 70, "think_ms": 50}
     table = operations(consensus_bench.compare(**SMALL | settings, options=["reads=local"], out=tmp_path).folder)
-    [panel] = view(tmp_path, site="Tokyo", percentile=100).scenes[0].panels
-    assert_covers(panel, table.query("site == 'ap-northeast-1' and measured")["ms"].max())
+    [panel] = view(tmp_path, site="Tokyo", percentile=100, kind="read").scenes[0].panels
+    assert_covers(panel, table.query("site == 'ap-northeast-1' and measured and kind == 'get'")["ms"].max())
     assert ({panel.lanes[step.lane] for step in panel.steps}, panel.arrows) == ({"Tokyo (learner)"}, [])
 
 
@@ -113,7 +113,11 @@ def test_the_export_has_a_slice_per_call_and_flows_that_go_forward(folder, tmp_p
     slices = events.query("ph == 'X'")
     assert slices.groupby("pid")["tid"].nunique().tolist() == [5, 5]
     for _, track in slices.groupby("tid"):
-        assert ((track["ts"] + track["dur"]).to_numpy()[:-1] <= track["ts"].to_numpy()[1:] + 1e-6).all()
+        start_ns, length_ns = ((1000 * track[name]).to_numpy().astype("int64") for name in ("ts", "dur"))
+        assert ((start_ns + length_ns)[:-1] <= start_ns[1:]).all() and (length_ns > 0).all()
+    assert {*slices["tid"]}.isdisjoint(events["pid"]) and slices["tid"].min() > 100
+    ends = events.query("ph in ('s', 'f')")
+    assert len(ends.merge(slices, on=["pid", "tid", "cat", "ts"])) == len(ends), "each end of a flow is on a slice"
     flows = events.query("ph in ('s', 'f')").pivot(index="id", columns="ph", values="ts")
     assert len(flows) > 20 and (flows["s"] < flows["f"]).all()
 
@@ -192,6 +196,8 @@ def test_a_report_skips_long_reruns_and_ignores_the_scenes_of_other_results(copy
         ("--between 1:2 --site Tokyo", "cannot be combined"),
         ("--protocols paxos", "raft"),
         ("--fault crash-leader", "failover"),
+        ("--kind read", "no reads"),
+        ("--operation 1:1 --kind write", "cannot be combined"),
         ("--seed 7", "--seed"),
     ],
 )

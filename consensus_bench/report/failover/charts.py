@@ -103,7 +103,7 @@ def _label_log_axis(axes: Any) -> None:
     from matplotlib.ticker import LogLocator
 
     low, high = axes.get_ylim()
-    axes.set_ylim(min(low, high / 5), high * 1.1)
+    axes.set_ylim(min(low / 1.2, high / 5), high * 1.1)
     axes.yaxis.set_major_locator(LogLocator(subs=(1, 2, 5) if high < 100 * low else (1,)))
     axes.yaxis.set_major_formatter("{x:,.9g}")
     axes.minorticks_off()

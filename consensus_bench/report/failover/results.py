@@ -69,6 +69,16 @@ class FailoverResults:
         """The faults that had an effect, in command-line order."""
         return list(dict.fromkeys(self.failover["fault"]))
 
+    @cached_property
+    def has_operations(self) -> bool:
+        """Whether ``operations.parquet`` can be read. It is the largest file, so a copy of a folder may omit it."""
+        import pyarrow.parquet as pq
+
+        try:
+            return "fault" in pq.read_schema(self.folder / "operations.parquet").names
+        except (OSError, ValueError):
+            return False
+
     def definition(self, fault: str) -> Fault:
         """Return the scenario's fault that the tables call ``fault``."""
         faults = parse_faults(self.manifest["scenario"]["faults"])

@@ -54,7 +54,7 @@ def timeline_of(run: FailoverResults, fault: str) -> Timeline:
     faults = run.injected[run.injected["fault"] == fault].join(starts_ms.rename("origin"), on=["protocol", "seed"])
     faults = faults.assign(**{end: faults[end] - faults["origin"] for end in ("start_ms", "end_ms")})
     faults, origin_s = faults.dropna(subset="origin"), starts_ms.median() / 1000
-    if not (run.folder / "operations.parquet").is_file():
+    if not run.has_operations:
         seconds = run.timeline[run.timeline["fault"] == fault].rename(columns={"second": "bin", "completed_ops": "ops"})
         bins = seconds.groupby(["protocol", "seed", "bin"], as_index=False)["ops"].sum()
         edges = np.arange(math.ceil(scenario["duration"]) + 1) - origin_s

@@ -234,12 +234,16 @@ class Diagram {
   }
 
   // A name that is too long keeps its last word if that tells the lanes apart, and otherwise both of its ends.
+  // Its role is abbreviated or dropped.
   drawName(name, lane) {
     const room = Math.floor((this.gutter - 4) / 7.6);
-    const lastWord = (each) => each.split(" ").at(-1);
+    const parts = (each) => each.match(/^(.*?)(?: \((witness|learner)\))?$/s).slice(1);
+    const lastWord = (each) => parts(each)[0].split(" ").at(-1);
+    const [site, role] = parts(name);
     const isUnique = this.panel.lanes.filter((each) => lastWord(each) === lastWord(name)).length === 1;
-    const word = name.length > room && isUnique && lastWord(name).length > 3 ? lastWord(name) : name;
-    const short = word.length > room ? `${word.slice(0, room - 4)}…${word.slice(-3)}` : word;
+    const word = name.length > room && isUnique && lastWord(name).length > 3 ? lastWord(name) : site;
+    const forms = role ? [`${word} (${role})`, `${word} (${role[0].toUpperCase()})`, word] : [word];
+    const short = forms.find((each) => each.length <= room) ?? `${word.slice(0, room - 4)}…${word.slice(-3)}`;
     return html`<g><title>${name}</title>${text(short, 0, this.y(lane), "name left")}</g>`;
   }
 

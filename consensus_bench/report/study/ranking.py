@@ -132,7 +132,7 @@ class Rankings(NamedTuple):
             wins[ranking.tiers[0]] = wins.get(ranking.tiers[0], 0) + 1
         opening, total = f"{self.best[0].upper()}{self.best[1:]}", plural(len(self.at), "combination")
         if len(wins) == 1:
-            return [f"{opening}: {winners_text(*wins)}, in {'all ' * (len(self.at) > 1)}{total}."]
+            return [f"{opening}: {winners_text(*wins)}, in {total} out of {len(self.at):,}."]
         counts = (f"{winners_text(tier)} in {count:,}" for tier, count in sorted(wins.items(), key=lambda w: -w[1]))
         lines = lines_along(self.at, self.axis)
         changes: dict[str, list[Combination]] = {}

@@ -43,6 +43,8 @@ MAX_PRINTED: Final = 24
 """The maximum number of rows printed to the terminal."""
 MAX_ROWS: Final = 1000
 """The maximum number of rows in any other table. A larger study has tables only for its first metric."""
+_SEEDS_FOR_MEDIANS: Final = 6
+"""The smallest sample whose median has a confidence interval."""
 _MAX_TABLES: Final = 5
 _ALL_VALUES: Final = "combinations.csv"
 """The file with every metric of a study that has more than ``MAX_ROWS`` combinations."""
@@ -97,6 +99,10 @@ class StudyReport(StudyValues):
             left = len(self.runs[measure]) - len(found.at)
             rest = [f"Not ranked (no rival, or runs too short): {plural(left, 'combination')}."] * bool(left)
             paragraphs.append(" ".join([*found.findings(), *rest]) if found.at else self._range(measure))
+        if any(found.at for found in self.rankings.values()):
+            seeds, needed = self.results["seed"].nunique(), _SEEDS_FOR_MEDIANS if self.outages else 2
+            if seeds < needed:
+                paragraphs.append(f"With {plural(seeds, 'seed')}, a lead may be noise; use --runs {needed} or more.")
         return paragraphs
 
     def _range(self, measure: Measure) -> str:

@@ -68,8 +68,11 @@ def test_both_charts_mark_the_start_and_end_of_a_fault(paused) -> None:
         assert {0, 0.3} <= marks
 
 
-def test_a_folder_without_operations_has_the_throughput_of_each_second(tmp_path) -> None:
+@pytest.mark.parametrize("content", [None, b"", b"PAR1 cut off"])
+def test_a_folder_without_operations_has_the_throughput_of_each_second(tmp_path, content) -> None:
     folder = shutil.copytree(OLDER, tmp_path / "run", ignore=shutil.ignore_patterns("*.parquet"))
+    if content is not None:
+        (folder / "operations.parquet").write_bytes(content)
     run = FailoverReport(folder)
     assert timeline_of(run, "crash-leader").bins["ops"].sum() == run.timeline["completed_ops"].sum()
     assert len(draw_timeline(run, "crash-leader").axes) == 2

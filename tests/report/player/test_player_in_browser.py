@@ -48,6 +48,19 @@ def test_benchmark_views_play_and_site_names_stay_text(tmp_path, monkeypatch):
     assert all(name in scene["text"] and scene["steps"] > 3 for scenes in shown.values() for scene in scenes)
 
 
+def test_a_failover_trial_with_roles_and_a_saved_scenario_play(tmp_path, monkeypatch):
+    skip_rendering(monkeypatch)
+    run = consensus_bench.failover(
+        protocols=["raft"], witnesses=["Virginia"], learners=["Tokyo"], faults=["pause:leader@1+3"], runs=1, clients=1,
+        warmup=0.5, at=1, duration=5, jobs=1, out=tmp_path / "run",
+    )  # fmt: skip
+    mutant = HERE.parents[1] / "mutants/raft_mutants.py:ExecutesRetries"
+    (file := tmp_path / "seed-1.toml").write_text(f"protocols = ['{mutant}']\nclient_timeout_ms = 100\n")
+    pages = [consensus_bench.view(source, out=tmp_path / f"{source.stem}.html").file for source in (run.folder, file)]
+    shown = stepped(tmp_path, pages)
+    assert (len(shown["run"]), [scene["violation"] for scene in shown["seed-1"]]) == (3, [True])
+
+
 def test_livelocks_are_marked_and_values_stay_text(tmp_path, monkeypatch):
     skip_rendering(monkeypatch)
     command = Command(0, 1, "swap", MARKUP, 1)
