@@ -76,7 +76,11 @@ def test_the_summary_is_tidy_and_complete(done: ComparisonResult) -> None:
     found = rows(done.folder, "summary.csv")
     assert ",".join(found[0]) == (
         "protocol,seed,site,metric,count,throughput_ops,mean_ms,p50_ms,p90_ms,p95_ms,p99_ms,p999_ms,max_ms,"
-        "stuck_share,in_time_share,silence_ms,unanswered,given_up"
+        "stuck_share,in_time_share,silence_ms,unanswered,given_up,"
+        "read_count,read_mean_ms,read_p50_ms,read_p90_ms,read_p95_ms,read_p99_ms,read_p999_ms,read_max_ms,"
+        "read_stuck_share,write_count,write_mean_ms,write_p50_ms,write_p90_ms,write_p95_ms,write_p99_ms,write_p999_ms,"
+        "write_max_ms,write_stuck_share,"
+        "staleness_count,staleness_p50_ms,staleness_p99_ms,staleness_max_ms,outdated_share"
     )
     combinations = {(r["protocol"], r["seed"], r["site"], r["metric"]) for r in found}
     assert combinations == {
@@ -109,6 +113,7 @@ def test_operations_have_the_documented_columns(done: ComparisonResult) -> None:
     assert list(operations.columns) == [
         "protocol", "seed", "site", "client", "sequence", "key", "kind", "due_ns", "sent_ns", "committed_ns",
         "executed_ns", "answered_ns", "path", "attempts", "value", "result", "measured", "given_up_ns",
+        "staleness_ns", "outdated",
     ]  # fmt: skip
     assert set(operations.kind) == {"put", "swap"}
     assert (operations.sent_ns <= operations.committed_ns).all()
