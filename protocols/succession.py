@@ -116,7 +116,7 @@ class Succession(State):
             self.healthy = {
                 target: (process, first + 1, last + 1)
                 for target, (process, first, last) in self.healthy.items()
-                if last < ACTIVE_HEARTBEATS
+                if last < max(ACTIVE_HEARTBEATS, self.timeout_beats // 3)
             }
             ctx.broadcast_unsynced(self.targets, Poll(committed, ctx.clock_ns))
 
