@@ -331,6 +331,10 @@ class Findings:
         search, full_s, least = self.search, settings.duration_s - settings.warmup_s, 1 / 3
         if search.variant != "configured" and search.setup.scenario.method > 1:
             least = min(least, max(_SHORTEST_SHARE, 1.1 * latency_s / full_s))
+        if search.setup.learners or search.entry.options.get("reads") == "local":
+            # A few operations are then much slower than most. They must fit into half the run, or count as unbounded.
+            writes = self.probes[0].numbers.by_kind.get("write_execute", self.probes[0].numbers.execute)
+            least = max(least, 3 * (writes.p99_ms or 0) / 1000 / full_s)
         measured_s = full_s * min(1.0, max(least, SHORT_ABOVE_OPS[search.variant] / settings.workload.rate))
         return replace(settings, warmup_s=warmup_s, duration_s=round(warmup_s + measured_s, 6))
 

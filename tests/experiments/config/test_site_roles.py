@@ -13,6 +13,7 @@ from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.runs.bounds import bounds
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.tasks import Search
+from consensus_bench.live import scenario as live
 
 TWO_CENTRES = {"sites": "Virginia:2,Ohio:2,Oregon", "witnesses": "Oregon"}
 FIVE = "Virginia,Ohio,Oregon,Frankfurt,Tokyo"
@@ -154,3 +155,13 @@ def test_a_closed_loop_of_reads_that_take_no_time_is_rejected(reads):
 def test_the_conflict_sweep_is_shorter_for_all_protocols_if_most_reads_of_one_are_local():
     runs = plan(setup_of(read_percent=95, set=["raft.reads=local"]))
     assert {run.settings.duration_s for run in runs if run.purpose == "conflict"} == {2.5}
+
+
+def test_a_live_etcd_starts_at_the_preferred_leader_and_refuses_other_roles(monkeypatch):
+    monkeypatch.setattr(live, "find_etcd", lambda path: None)
+    data = {"sites": FIVE.split(","), "protocols": ["etcd"]}
+    setup = live.prepare_live({}, data | {"preferred_leaders": ["Tokyo"]}).simulated
+    assert (setup.first_leader, setup.preferred_leaders) == (4, ())
+    for role in ("witnesses", "learners"):
+        with pytest.raises(ConfigError, match=f"{role}: a live etcd cluster has only full voters"):
+            live.prepare_live({}, data | {role: ["Tokyo"]})

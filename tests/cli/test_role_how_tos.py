@@ -1,0 +1,92 @@
+"""The commands of docs/roles.md give the values that the page states."""
+
+import re
+import shlex
+from pathlib import Path
+
+import pandas as pd
+import pytest
+from click.testing import CliRunner
+
+import consensus_bench.report
+from consensus_bench.cli import group
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.experiments.throughput import tasks
+
+pytestmark = pytest.mark.slow
+PAGE = (Path(__file__).parents[2] / "docs" / "roles.md").read_text(encoding="utf-8")
+
+
+@pytest.fixture
+def run(tmp_path, monkeypatch):
+    """Run the command under a heading, and return its exit status and the numbers of each row of the table below it."""
+    monkeypatch.setattr(consensus_bench.report, "write_report", lambda folder, **_: folder / "report.html")
+
+    def run(heading, *more):
+        section = PAGE.split(f"## {heading}")[1].split("\n## ")[0].replace("\\\n", "")
+        command = shlex.split(re.search(r"^ {4}consensus-bench (.*)", section, re.MULTILINE)[1])
+        result = CliRunner().invoke(group, [*command, *more, "--jobs", "1", "--quiet", "--out", str(tmp_path)])
+        rows = re.findall(r"^\|[^|]*\|(.*)$", section, re.MULTILINE)[2:]
+        return result.exit_code, [[float(number) for number in re.findall(r"[\d.]+", row)] for row in rows]
+
+    return run
+
+
+def summary(folder):
+    rows = pd.read_csv(folder / "summary.csv", dtype={"seed": str})
+    return rows[(rows["seed"] == "ALL") & (rows["metric"] == "execute")].set_index(["site", "protocol"])
+
+
+def test_either_data_centre_may_be_lost(run, tmp_path):
+    status, table = run("Two data centres")
+    trials = pd.read_csv(tmp_path / "failover.csv").merge(pd.read_csv(tmp_path / "outages.csv"))
+    trials = trials[trials["site"] == "ALL"].groupby(["fault", "protocol"], sort=False)
+    assert status == 0
+    assert set(trials.obj["new_leader"].dropna()) == {"us-east-2a", "us-east-2b"}
+    for (_, rows), (downtime_s, before_ms, after_ms) in zip(trials, table, strict=True):
+        assert rows["unavailable_ms"].median() / 1000 == pytest.approx(downtime_s, abs=0.1)
+        assert [rows["before_ms"].mean(), rows["after_ms"].mean()] == pytest.approx([before_ms, after_ms], abs=1)
+
+
+def test_a_distant_read_replica(run, tmp_path):
+    status, table = run("A read replica")
+    found = summary(tmp_path)
+    assert status == 0
+    for protocol, row in zip(("multi-paxos", "raft", "epaxos"), table, strict=True):
+        sydney, ohio = found.loc["ap-southeast-2", protocol], found.loc["us-east-2", protocol]
+        values = [*sydney[["read_p50_ms", "staleness_p99_ms", "write_p50_ms"]], ohio["write_p50_ms"]]
+        assert values == pytest.approx(row, rel=0.05)
+
+
+def test_the_limits_on_reads_and_writes_pass(run, tmp_path):
+    status, table = run("Separate limits")
+    worst = summary(tmp_path).max(numeric_only=True)
+    assert status == 0
+    assert [worst["read_p999_ms"], worst["write_p999_ms"]] == pytest.approx([row[-1] for row in table], abs=1)
+
+
+@pytest.mark.parametrize(
+    ("change", "status"),
+    [("--set profile.fsync_ms=15 --read-percent 50 --duration 8", 1), ("--duration 3", 3)],
+    ids=["slow", "short"],
+)
+def test_the_limits_do_not_pass_with_a_slow_disk_or_too_few_samples(change, status, run):
+    assert run("Separate limits", *change.split())[0] == status
+
+
+def test_a_rolling_upgrade(run, tmp_path):
+    status, table = run("A rolling upgrade")
+    longest = summary(tmp_path)["max_ms"]["ALL"]
+    assert status == 0
+    assert [longest["raft"], longest["multi-paxos"]] == pytest.approx([row[-1] for row in table], rel=0.05)
+
+
+def test_the_load_sweep_is_long_enough_for_the_writes_of_a_distant_learner(monkeypatch):
+    monkeypatch.setattr(tasks, "COMPARE_LOADS", (0.02,))
+    data = {"sites": "Virginia,Ohio,Montreal,Sydney", "learners": "Sydney", "read_percent": 95, "read_by": "local"}
+    search = tasks.scorecard_searches(prepare(make_scenario(data | {"protocols": "raft"})))[0]
+    found = tasks.Findings(search, lambda run: measure(run)[0])
+    [sweep] = [found.results[run.key].numbers for run in found.runs if run.purpose == "load"]
+    assert sweep.by_kind["write_execute"].p99_ms == pytest.approx(210, rel=0.05)
