@@ -66,7 +66,7 @@ def _fault(given: Any, strict: bool) -> Fault:
             raise ConfigError(f"key '{key}' is unknown for {kind}{did_you_mean(key, known.__struct_fields__)}")
     for field in msgspec.structs.fields(known):
         if get_origin(field.type) is Literal and table.get(field.name, field.default) not in get_args(field.type):
-            raise ConfigError(f"{field.name} = {table[field.name]}: choose from {', '.join(get_args(field.type))}")
+            raise ConfigError(f"{field.name} = {table[field.name]!r}: choose from {', '.join(get_args(field.type))}")
     for key in TIMES:
         value = table.get(key)
         if isinstance(value, (int, float)) and not isinstance(value, bool):
