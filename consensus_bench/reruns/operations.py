@@ -117,6 +117,8 @@ def _panel(stored: StoredRun, operation: Operation, until_ns: int) -> Panel:
     stops = [panel.lanes[lane] for part in path.parts if part.message for lane in builder.ends(part.message)]
     route = [name for name, _ in groupby(stops)]
     panel.summary = f"{plural(len(route) - 1, 'hop')}: {' → '.join(route)}." if len(route) > 1 else "Served locally."
+    if command.kind == "get" and getattr(world.options, "reads", "") == "local":
+        panel.summary += " The value may be stale."
     for leg in panel.path:
         if leg.text in (*path.waits, "client retry", "backpressure") or leg.text.endswith(" timer"):
             panel.summary += f" Waits {leg.t1 - leg.t0:,.1f} ms ({leg.text})."

@@ -98,6 +98,7 @@ def test_a_local_read_at_a_learner_needs_no_other_replica(tmp_path):
     [panel] = view(tmp_path, site="Tokyo", percentile=100, kind="read").scenes[0].panels
     assert_covers(panel, table.query("site == 'ap-northeast-1' and measured and kind == 'get'")["ms"].max())
     assert ({panel.lanes[step.lane] for step in panel.steps}, panel.arrows) == ({"Tokyo (learner)"}, [])
+    assert "stale" in panel.summary
 
 
 def test_a_window_has_every_stored_response(folder):

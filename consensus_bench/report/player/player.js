@@ -234,7 +234,7 @@ class Diagram {
   }
 
   // A name that is too long keeps its last word if that tells the lanes apart, and otherwise both of its ends.
-  // Its role is abbreviated or dropped.
+  // Its role is dropped if there is no room for it.
   drawName(name, lane) {
     const room = Math.floor((this.gutter - 4) / 7.6);
     const parts = (each) => each.match(/^(.*?)(?: \((witness|learner)\))?$/s).slice(1);
@@ -242,7 +242,7 @@ class Diagram {
     const [site, role] = parts(name);
     const isUnique = this.panel.lanes.filter((each) => lastWord(each) === lastWord(name)).length === 1;
     const word = name.length > room && isUnique && lastWord(name).length > 3 ? lastWord(name) : site;
-    const forms = role ? [`${word} (${role})`, `${word} (${role[0].toUpperCase()})`, word] : [word];
+    const forms = role ? [`${word} (${role})`, word] : [word];
     const short = forms.find((each) => each.length <= room) ?? `${word.slice(0, room - 4)}…${word.slice(-3)}`;
     return html`<g><title>${name}</title>${text(short, 0, this.y(lane), "name left")}</g>`;
   }
@@ -327,12 +327,13 @@ class Diagram {
 
   // Draw a part of the critical path as a bar below the lanes, and a wait also as a thick line on its lane.
   drawLeg(leg, t) {
-    const [x0, x1, top, length] = [this.x(leg.t0), this.x(leg.t1), this.bottom + 4, number(leg.t1 - leg.t0)];
+    const [x0, x1, top] = [this.x(leg.t0), this.x(leg.t1), this.bottom + 4];
+    const length = number(leg.t1 - leg.t0, this.digits);
     const [waits, name] = [leg.lane !== undefined, leg.text.split(":")[0]];
     const labels = [`${leg.text} ${length} ms`, `${name} ${length} ms`, `${name} ${length}`, `${length} ms`, length];
     const label = labels.find((each) => each.length * 6.7 + 4 < x1 - x0);
     return html`<g class="t${this.panel.tone} ${t <= leg.t0 && "future"}">
-      <title>${leg.text}, ${number(leg.t1 - leg.t0, 1)} ms</title>
+      <title>${leg.text}, ${number(leg.t1 - leg.t0, this.digits + 1)} ms</title>
       ${waits && t > leg.t0 && line(x0, this.y(leg.lane), Math.min(x1, this.x(t)), this.y(leg.lane), "wait")}
       ${box(x0, top, x1, top + 18, waits ? "leg waiting" : "leg")}
       ${label && text(label, (x0 + x1) / 2, top + 9, "inverse")}</g>`;
@@ -345,7 +346,7 @@ class Diagram {
     return t >= end && [
       box(from, TOP, this.width, this.bottom, "after"),
       line(from, TOP, from, this.bottom + 22, "finish"),
-      this.width - from > 110 && text(`done at ${number(end)} ms`, from + 8, this.bottom + 13, "tag left"),
+      this.width - from > 110 && text(`done at ${number(end, this.digits)} ms`, from + 8, this.bottom + 13, "tag left"),
     ];
   }
 }
@@ -573,7 +574,7 @@ class TracePlayer extends HTMLElement {
     this.root.className = sourceOf(html`player ${this.mode} ${scene.timed && "timed"} ${scene.compact && "compact"}`);
     this.root.classList.toggle("narrow", narrow);
     const longest = Math.max(...scene.panels.flatMap((panel) => panel.lanes.map((name) => name.length)));
-    const gutter = clamp(8 + 7.6 * longest, scene.timed ? 74 : 0, narrow ? 74 : 138);
+    const gutter = clamp(8 + 7.6 * longest, scene.timed ? 74 : 0, narrow ? 74 : 146);
     const width = Math.max(200, this.find(".diagram").clientWidth - gutter);
     const axis = (scene.timed ? timeAxis : stepAxis)(scene, width, narrow);
     this.diagrams = scene.panels.map((panel, i) => {
@@ -617,7 +618,8 @@ class TracePlayer extends HTMLElement {
       }
     });
     const position = this.find(".position");
-    fill(position, scene.timed ? `${number(now, 1)} ms` : html`<span class="wide">Step </span>${now} / ${scene.last}`);
+    const clock = `${number(now, scene.last < 2 ? 3 : 1)} ms`;
+    fill(position, scene.timed ? clock : html`<span class="wide">Step </span>${now} / ${scene.last}`);
     if (this.mode !== "notebook") position.href = this.link();
     this.find(".slider").value = now;
     this.find(".back").ariaDisabled = String(now === scene.first);
