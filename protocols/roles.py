@@ -17,14 +17,14 @@ from typing import Any, ClassVar, Final
 
 from consensus_bench.contract import Cluster, ConfigError, State
 
-ROLES: Final = ("witnesses", "learners", "preferred_leaders")
+_ROLES: Final = ("witnesses", "learners", "preferred_leaders")
 """The names of the options."""
 
 
 def validate_roles(options: Any, size: int, first_members: int = 0) -> None:
     """Raise ``ConfigError`` unless each replica has at most one role and an initial member can lead."""
     given: dict[int, str] = {}
-    for role in ROLES:
+    for role in _ROLES:
         replicas = getattr(options, role)
         setting = f"{role} = {','.join([str(replica) for replica in replicas])}"
         for replica in replicas:

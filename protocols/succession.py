@@ -27,12 +27,12 @@ from consensus_bench.contract import Cluster, Context, HandOver, Message, State
 from consensus_bench.protocols.leadership import ACTIVE_HEARTBEATS, NEVER
 from consensus_bench.protocols.roles import Roles
 
-PROBATION_TIMEOUTS: Final = 3
+_PROBATION_TIMEOUTS: Final = 3
 """The first probation, in minimum election timeouts."""
-MAX_DOUBLINGS: Final = 6
+_MAX_DOUBLINGS: Final = 6
 _REMEMBERED_PROBATIONS: Final = 20
 """Attempts are forgotten once none has been needed for this many of the current probations."""
-STAND_ASIDE_TIMEOUTS: Final = 30
+_STAND_ASIDE_TIMEOUTS: Final = 30
 """How long a replica ignores polls after an operator's HandOver, in minimum election timeouts."""
 _DISK_WRITES: Final = 6
 """The writes that a rehearsal can wait for: at each of three senders, the one in progress and the next."""
@@ -138,7 +138,7 @@ class Succession(State):
 
     def probation(self, doublings: int) -> int:
         """Return the length of a probation in heartbeats."""
-        return PROBATION_TIMEOUTS * self.timeout_beats << doublings
+        return _PROBATION_TIMEOUTS * self.timeout_beats << doublings
 
     def doublings(self, ctx: Context, target: int) -> int:
         """Return how often recent attempts have doubled the probation of ``target``."""
@@ -149,7 +149,7 @@ class Succession(State):
         """Restart all probations, and double that of ``to`` at every replica that can lead."""
         self.healthy = {}
         if not self.roles.is_witness:
-            message = Attempted(to, min(self.doublings(ctx, to) + 1, MAX_DOUBLINGS))
+            message = Attempted(to, min(self.doublings(ctx, to) + 1, _MAX_DOUBLINGS))
             self.on_attempted(ctx, message)
             ctx.broadcast_unsynced(self.roles.successors, message)
 
@@ -174,7 +174,7 @@ class Succession(State):
     def on_hand_over(self, ctx: Context, message: HandOver) -> None:
         """Stand aside, whether or not this replica leads at the moment."""
         if self.me in self.preferred and message.to != self.me:
-            self.aside_until_ns = ctx.clock_ns + STAND_ASIDE_TIMEOUTS * self.timeout_beats * self.heartbeat_ns
+            self.aside_until_ns = ctx.clock_ns + _STAND_ASIDE_TIMEOUTS * self.timeout_beats * self.heartbeat_ns
 
     def on_poll(self, ctx: Context, source: int, message: Poll) -> None:
         """Try to reach the voters. The caller has checked that this replica could take over from ``source``."""
