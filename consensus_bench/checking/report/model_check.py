@@ -12,6 +12,7 @@ from consensus_bench.checking.explorer.properties import property_label
 from consensus_bench.checking.harness.formatting import describe_step, show, show_command
 from consensus_bench.checking.harness.trace import Trace
 from consensus_bench.checking.report.labels import readable
+from consensus_bench.report.common.formatting import display_name
 
 _STOPPED = {
     "depth bound": "reached --depth",
@@ -76,7 +77,7 @@ def search_lines(report: Report, bounds: Bounds, after: tuple[Trace, int] | None
     """Describe a search, including its counterexample."""
     start = "" if after is None else f", after {counted(after[1], 'step')}"
     lines = [
-        f"{report.protocol}{start}: {configuration(bounds, after)}",
+        f"{display_name(report.protocol)}{start}: {configuration(bounds, after)}",
         coverage(report),
         f"{report.handler_steps:,} distinct handler calls, {report.left_out:,} of them pruned by the ballot bound; "
         f"{report.transitions_per_s:,.0f} transitions/s",

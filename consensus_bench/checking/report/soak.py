@@ -21,7 +21,7 @@ from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.report.common.faults import FAULT
 from consensus_bench.report.common.folder import Folder
-from consensus_bench.report.common.formatting import filled
+from consensus_bench.report.common.formatting import display_name, filled
 from consensus_bench.report.common.page import Section
 from consensus_bench.report.common.style import BOUND, PALETTE, RC, save
 from consensus_bench.report.load import Frame
@@ -55,7 +55,7 @@ class Soak(Folder):
         ]
         return Section(
             "soak",
-            f"Soak of {self.manifest['scenario']['protocol']}",
+            f"Soak of {display_name(self.manifest['scenario']['protocol'])}",
             [summary_sentence(self.manifest["summary"]), *violated],
         )
 

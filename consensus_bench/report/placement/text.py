@@ -213,7 +213,7 @@ def _where(topology: Topology, deployment: Deployment) -> str:
 
 
 def _site_and_city(topology: Topology, site: str) -> str:
-    return site if topology.names_location(site) else f"{site} ({topology.city(site)})"
+    return site if topology.names_location(site) else f"{topology.city(site)} ({site})"
 
 
 def timeouts_section(

@@ -155,4 +155,4 @@ def test_fault_outcomes_are_returned_from_worker_processes(tmp_path: Path) -> No
         prepare(small(protocols=["raft"], duration=2, seeds=2, jobs=2, faults=faults, out=str(tmp_path / "run")))
     )
     [line] = effects(load(outcome.folder))
-    assert mentions(line, "raft", "slow-fsync", "eu-west-1", NO_EFFECT) and numbers(line) == [0.6, 2]
+    assert mentions(line, "Raft", "slow-fsync", "Dublin", NO_EFFECT) and numbers(line) == [0.6, 2]
