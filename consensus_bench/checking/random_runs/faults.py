@@ -241,5 +241,7 @@ def survivable(options: Mapping[str, Any], size: int) -> int:
     largest = max(int(options.get(name, 0)) for name in ("phase1_quorum", "phase2_quorum"))
     voters = size - len(options.get("learners", ()))
     members = int(options.get("first_members", 0)) or voters
-    witnesses = sum(replica < (options.get("first_members") or size) for replica in options.get("witnesses", ()))
+    witnesses: int = sum(
+        replica < int(options.get("first_members") or size) for replica in options.get("witnesses", ())
+    )
     return min((members - 1) // 2, voters - largest, members - witnesses - 1)
