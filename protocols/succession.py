@@ -6,7 +6,8 @@ leader therefore rehearses it at every heartbeat, with messages that change no p
     leader --Poll--> target --Reach--> voters --Reached--> target --Ready--> leader
 
 The target takes part only if it may campaign and has what the leader has committed, and it reports Ready only once a
-quorum has replied. The last three messages wait for their sender's disk, as those of an election do.
+quorum has replied within one rehearsal. The last three messages wait for their sender's disk, as those of an election
+do.
 
 - A witness transfers to the first replica that is ready, and starts over if that fails.
 - Another leader transfers to a more preferred replica once that has been ready, on time and without a restart, for a
@@ -34,6 +35,8 @@ _REMEMBERED_PROBATIONS: Final = 20
 """Attempts are forgotten once none has been needed for this many of the current probations."""
 _STAND_ASIDE_TIMEOUTS: Final = 30
 """How long a replica ignores polls after an operator's HandOver, in minimum election timeouts."""
+_OPEN_TIMEOUTS: Final = 10
+"""How long a target waits for the replies of a rehearsal, in minimum election timeouts."""
 _DISK_WRITES: Final = 6
 """The writes that a rehearsal can wait for: at each of three senders, the one in progress and the next."""
 
@@ -76,7 +79,7 @@ class Succession(State):
     """The health of the replicas that should lead instead of this one, and this replica's part in their rehearsals."""
 
     __slots__ = (
-        "aside_until_ns", "attempts", "deadline_ns", "healthy", "heartbeat_ns", "me", "preferred", "reached", "roles",
+        "attempts", "deadline_ns", "hand_over_ns", "healthy", "heartbeat_ns", "me", "preferred", "reached", "roles",
         "targets", "timeout_beats", "witnesses",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = (
@@ -104,9 +107,11 @@ class Succession(State):
         """On the leader, for each healthy target: its process, and the heartbeats since its first and last Ready."""
         self.attempts: dict[int, tuple[int, int]] = {}
         """For each target, the doublings of its probation and the local time of the last attempt."""
-        self.reached = 0
-        """On a target: bit mask of the voters that have replied since it last reported Ready."""
-        self.aside_until_ns = -NEVER
+        self.reached: dict[int, int] = {}
+        """On a target: for the ``sent_ns`` of each open rehearsal, the bit mask of the voters that have replied. If
+        late replies counted toward a later rehearsal, a slow quorum would appear to be on time."""
+        self.hand_over_ns = -NEVER
+        """Local time at which an operator last asked this replica to hand over."""
 
     # --- the leader ---------------------------------------------------------------------------------------------------
 
@@ -174,21 +179,29 @@ class Succession(State):
     def on_hand_over(self, ctx: Context, message: HandOver) -> None:
         """Stand aside, whether or not this replica leads at the moment."""
         if self.me in self.preferred and message.to != self.me:
-            self.aside_until_ns = ctx.clock_ns + _STAND_ASIDE_TIMEOUTS * self.timeout_beats * self.heartbeat_ns
+            self.hand_over_ns = ctx.clock_ns
+
+    def _stands_aside(self, ctx: Context) -> bool:
+        """Return whether the last HandOver is recent. A clock that is set far back does not prolong this."""
+        return abs(ctx.clock_ns - self.hand_over_ns) < _STAND_ASIDE_TIMEOUTS * self.timeout_beats * self.heartbeat_ns
 
     def on_poll(self, ctx: Context, source: int, message: Poll) -> None:
         """Try to reach the voters. The caller has checked that this replica could take over from ``source``."""
-        if ctx.clock_ns >= self.aside_until_ns or source in self.witnesses:
+        if source in self.witnesses or not self._stands_aside(ctx):
+            self.reached.setdefault(message.sent_ns, 0)
+            if len(self.reached) > _OPEN_TIMEOUTS * self.timeout_beats:
+                del self.reached[next(iter(self.reached))]
             ctx.broadcast(self.roles.voters, Reach(message.sent_ns))
 
-    def count(self, source: int) -> int:
-        """Record a reply to Reach, and return the bit mask of the voters reached."""
-        self.reached |= 1 << source
-        return self.reached
+    def count(self, source: int, message: Reached) -> int:
+        """Record a reply to Reach, and return the bit mask of the voters reached in its rehearsal, if that is open."""
+        if message.sent_ns in self.reached:
+            self.reached[message.sent_ns] |= 1 << source
+        return self.reached.get(message.sent_ns, 0)
 
     def report(self, ctx: Context, leader: int | None, message: Reached) -> None:
         """Tell the leader that ``message`` has completed a quorum."""
-        self.reached = 0
+        del self.reached[message.sent_ns]
         if leader is not None and leader != self.me:
             ctx.send(leader, Ready(ctx.incarnation, message.sent_ns))
 

@@ -630,7 +630,7 @@ class MultiPaxos(MultiPaxosCore):
             ctx.send(source, Reached(message.sent_ns))
 
     def on_reached(self, ctx: Context, source: int, message: Reached) -> None:
-        if self.succession.count(source).bit_count() >= max(self.phase1_quorum, self.phase2_quorum):
+        if self.succession.count(source, message).bit_count() >= max(self.phase1_quorum, self.phase2_quorum):
             self.succession.report(ctx, self.leader, message)
 
     def on_ready(self, ctx: Context, source: int, message: Ready) -> None:

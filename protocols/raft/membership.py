@@ -17,8 +17,8 @@ committed or to a later one. A server that is being removed can therefore be ele
 Servers handle RequestVote and AppendEntries from any sender, because their own configuration may be stale (section 6).
 PreVote and CheckQuorum keep a removed server from disrupting the cluster (thesis section 4.2.3).
 
-A change does not alter roles (protocols/roles.py). It can add or remove a witness, but not leave only witnesses, and
-it cannot add a server that the option ``learners`` lists.
+A change does not alter roles (protocols/roles.py). It can add or remove a witness, but must keep a responsive full
+voter, and it cannot add a server that the option ``learners`` lists.
 
 Only one change runs at a time. A leader starts one only after it has committed an entry of its own term, which also
 commits all earlier configurations in its log. The leader gives up its read lease (reads.py) when it appends C_old,new,
@@ -182,6 +182,8 @@ class Membership(State):
             return "a new member is not responding"
         if (wanted & active).bit_count() < majority(wanted.bit_count()):
             return "too few of the requested members are responding to form a majority"
+        if not wanted & active & ~mask_of(raft.options.witnesses):
+            return "of the requested members, only witnesses are responding"
         return ""
 
     def catch_up(self, raft: Raft, ctx: Context) -> None:

@@ -686,7 +686,7 @@ class Raft(RaftCore):
             ctx.send(source, Reached(message.sent_ns))
 
     def on_reached(self, ctx: Context, source: int, message: Reached) -> None:
-        if self._is_quorum(self.succession.count(source)):
+        if self._is_quorum(self.succession.count(source, message)):
             self.succession.report(ctx, self.leader, message)
 
     def on_ready(self, ctx: Context, source: int, message: Ready) -> None:

@@ -97,6 +97,13 @@ def test_a_membership_change_keeps_the_roles(members: tuple[int, ...], word: str
     assert [word in refusal for refusal in refusals] == ([True] if word else [])
 
 
+@pytest.mark.parametrize(("up", "refused"), [((0, 1, 3, 4), True), ((0, 2, 3, 4), False)])
+def test_a_membership_change_keeps_a_responsive_full_voter(up: tuple[int, ...], refused: bool) -> None:
+    cluster = Cluster(Raft, 5, witnesses=(3, 4), check_quorum=True)
+    cluster.beat(5, up)
+    assert bool(cluster.refusals(0, ChangeMembers((2, 3, 4)))) == refused
+
+
 # --- learners ---------------------------------------------------------------------------------------------------------
 
 
@@ -285,6 +292,20 @@ def test_the_backoff_outlasts_a_failover_and_a_restart(protocol: Any) -> None:
     assert cluster.leaders() == [1]
     cluster.beat(4)
     assert cluster.leaders() == [2]
+
+
+@both
+@pytest.mark.parametrize(("jump_s", "returns"), [(0, False), (-2, False), (-1000, True)])
+def test_a_clock_that_is_set_back_does_not_keep_the_preferred_leader_aside(
+    protocol: Any, jump_s: int, returns: bool
+) -> None:
+    cluster = Cluster(protocol, preferred_leaders=(0,))
+    cluster.world.receive((OPERATOR, 0, HandOver(1)))
+    cluster.exchange()
+    assert cluster.leaders() == [1]
+    cluster.now_ns += jump_s * 1000 * MS
+    cluster.beat(10)
+    assert cluster.leaders() == [0 if returns else 1]
 
 
 @both

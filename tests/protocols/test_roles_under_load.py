@@ -155,6 +155,7 @@ def test_leadership_goes_straight_to_the_first_healthy_replica_of_the_list(proto
         "partition:p0>p4@0.5+14",
         "partition:p1,p2,p3>p4@0.5+14",
         "partition:p4>p1,p2,p3@0.5+14",
+        "slow-link:p4|p1,p2,p3@0.5+14,delay=1500 ms",
         "crash:p4@0.5+0.05,every=2 s",
         "slow-fsync:p4@0.5+14,delay=700 ms",
         "stalling-disk:p4@0.5+14",
@@ -164,6 +165,14 @@ def test_leadership_goes_straight_to_the_first_healthy_replica_of_the_list(proto
 def test_an_unhealthy_preferred_replica_is_not_tried(protocol: str, fault: str) -> None:
     world = run(protocol, [fault], 12, preferred_leaders=(4,), rate=10)
     assert leaders(world) == [0] and not world.machines[0].replica.succession.attempts  # type: ignore[attr-defined]
+
+
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+@pytest.mark.parametrize(
+    ("faults", "options"), [(["slow-link:p4|p2,p3@0+9,delay=1500 ms"], {}), ([], {"heartbeat_ms": 20.0})]
+)
+def test_rehearsals_may_overlap(protocol: str, faults: list[str], options: dict[str, Any]) -> None:
+    assert leaders(run(protocol, faults, 4, preferred_leaders=(4,), rate=2, **options)) == [0, 4]
 
 
 @pytest.mark.slow
