@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib
 import re
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from functools import cache
 from importlib.metadata import EntryPoint, entry_points
 from pathlib import Path
@@ -191,6 +191,12 @@ def make_options(protocol: type[Replica], settings: dict[str, Any], size: int) -
     except ConfigError as error:
         raise ConfigError(f"{protocol.name}: {error}") from error
     return options
+
+
+def replicas_in(options: Options | Mapping[str, Any], role: str) -> tuple[int, ...]:
+    """Return the replicas that the option ``role`` lists. A user's protocol may use that name for another setting."""
+    value = options.get(role) if isinstance(options, Mapping) else getattr(options, role, None)
+    return tuple(value) if isinstance(value, list | tuple) else ()
 
 
 def _parsed(value: Any, is_list: bool) -> Any:

@@ -56,6 +56,7 @@ from consensus_bench.contract.context import (
     SET_TIMER,
     TAKE_SNAPSHOT,
 )
+from consensus_bench.contract.registry import replicas_in
 from consensus_bench.contract.replica import checked_view
 from consensus_bench.contract.steps import Deliver, Input, Recover, Request, Start, Timer, write
 from consensus_bench.contract.storage import Lost
@@ -142,7 +143,7 @@ class World:
         self.observer = observer
         self.verifier = Verifier(cluster.size, protocol.decides)
         self.servers = [LaggingServer() for _ in range(cluster.size)]
-        self.voters = sum(1 << me for me in range(cluster.size) if me not in getattr(options, "learners", ()))
+        self.voters = sum(1 << me for me in range(cluster.size) if me not in replicas_in(options, "learners"))
         """The bit mask of all replicas except the learners."""
         self.in_flight: list[Packet] = []
         self.looked_up: set[Command] = set()

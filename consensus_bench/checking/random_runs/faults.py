@@ -9,6 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.registry import replicas_in
 
 _RATES = ("request", "retry", "sync", "timer", "drop", "duplicate", "late", "crash", "restart", "partition", "heal",
           "order")  # fmt: skip
@@ -239,9 +240,9 @@ def survivable(options: Mapping[str, Any], size: int) -> int:
     """Return how many permanent crashes the cluster tolerates: a minority of its initial members, or fewer if
     ``options`` sets a quorum larger than a majority. One full voter must survive, and learners do not count."""
     largest = max(int(options.get(name, 0)) for name in ("phase1_quorum", "phase2_quorum"))
-    voters = size - len(options.get("learners", ()))
+    voters = size - len(replicas_in(options, "learners"))
     members = int(options.get("first_members", 0)) or voters
     witnesses: int = sum(
-        replica < int(options.get("first_members") or size) for replica in options.get("witnesses", ())
+        replica < int(options.get("first_members") or size) for replica in replicas_in(options, "witnesses")
     )
     return min((members - 1) // 2, voters - largest, members - witnesses - 1)

@@ -42,7 +42,7 @@ from consensus_bench.contract import (
     ReplicaId,
     ns,
 )
-from consensus_bench.contract.registry import registered_name
+from consensus_bench.contract.registry import registered_name, replicas_in
 
 PROGRESS: Final = "progress"
 """The property that all requests eventually complete and the replicas converge."""
@@ -329,7 +329,7 @@ class RandomRun(ABC, Generic[F]):
     def _order_members(self, receiver: ReplicaId, one: ReplicaId) -> None:
         """Request a change to a random configuration that includes ``one``."""
         random, replicas = self.random, range(self.size)
-        learners = getattr(self.options, "learners", ())  # one is listed only as ``one``, and the change is refused
+        learners = replicas_in(self.options, "learners")  # one is listed only as ``one``, and the change is refused
         members = tuple(r for r in replicas if r == one or (r not in learners and random.random() < MEMBER_PROBABILITY))
         if (self.faults.damage or self._damaged_disks()) and len(members) <= 2 * MAX_DAMAGED_DISKS:
             return  # such a small configuration could not survive a lost disk

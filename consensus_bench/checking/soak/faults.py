@@ -17,6 +17,7 @@ from consensus_bench import contract
 from consensus_bench.checking.random_runs.faults import survivable
 from consensus_bench.checking.soak.pairs import DISK_LOSS
 from consensus_bench.contract import HandOver, Replica
+from consensus_bench.contract.registry import replicas_in
 from consensus_bench.simulation.faults import AnyFault, Fault, Nemesis
 from consensus_bench.simulation.faults.kinds import (
     ChangeMembers,
@@ -142,7 +143,7 @@ def draw_faults(
     if protocol.repairs_disks and all_restart and survivable(options, len(sites)):  # repair needs redundancy
         damage = _damage(plain_stream(seed, "soak", f"damage{variant or ''}"), sites, timing, faults)
     if changes_members(protocol) and all_restart and not damage:
-        voters = tuple(site for replica, site in enumerate(sites) if replica not in options.get("learners", ()))
+        voters = tuple(site for replica, site in enumerate(sites) if replica not in replicas_in(options, "learners"))
         faults += _membership_changes(plain_stream(seed, "soak", "members"), voters, timing)
     return (*faults, *damage)
 

@@ -21,6 +21,7 @@ from consensus_bench.checking.soak.roles import ROLES
 from consensus_bench.checking.soak.scenarios import MEMBERS_CHANGED, NOTHING_FIXED, Fixed, draw, read_modes
 from consensus_bench.checking.soak.world import BOUND_S
 from consensus_bench.contract.registry import display_name, find_protocol
+from consensus_bench.experiments.config.roles import has_role
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.simulation.faults import AnyFault
 from consensus_bench.simulation.faults.kinds import (
@@ -393,8 +394,7 @@ def _with_roles(scenario: Scenario, builder: _ScenarioBuilder) -> Scenario:
     witnesses = random.sample(idle, min(1, len(idle)))
     preferred = [random.choice([replica for replica in range(len(sites)) if replica not in witnesses])]
     drawn = {"witnesses": witnesses, "learners": [len(sites)] if builder.spare else [], "preferred_leaders": preferred}
-    known = builder.protocol.options_type.__struct_fields__
-    roles = {role: tuple(replicas) for role, replicas in drawn.items() if role in known and random.random() < 0.3}
+    roles = {role: tuple(drawn[role]) for role in drawn if has_role(builder.protocol, role) and random.random() < 0.3}
     added = (random.choice(builder.spare),) if roles.get("learners") else ()
     return msgspec.structs.replace(
         scenario,

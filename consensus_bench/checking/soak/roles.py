@@ -7,6 +7,7 @@ from random import Random
 from typing import Any, Final
 
 from consensus_bench.contract import Options, View
+from consensus_bench.contract.registry import replicas_in
 from consensus_bench.topology.closed_forms import Roles, majority
 
 ROLES: Final = Roles._fields
@@ -32,7 +33,7 @@ def fit_roles(options: dict[str, Any], fixed: Collection[str], size: int) -> Non
             options[name] = value
 
     def given(role: str) -> list[int]:
-        return list(options.get(role, ()))
+        return list(replicas_in(options, role))
 
     def has_leader() -> bool:
         return not set(range(options.get("first_members") or size)) <= {*given("witnesses"), *given("learners")}
@@ -57,7 +58,7 @@ def fit_roles(options: dict[str, Any], fixed: Collection[str], size: int) -> Non
 def may_lead(options: Mapping[str, Any], replica: int) -> bool:
     """Whether ``replica`` is a full voter at the start."""
     is_member = replica < (options.get("first_members") or replica + 1)
-    return is_member and replica not in (*options.get("witnesses", ()), *options.get("learners", ()))
+    return is_member and replica not in (*replicas_in(options, "witnesses"), *replicas_in(options, "learners"))
 
 
 def wrong_leader(options: Options, size: int, views: Mapping[int, View]) -> str:
@@ -65,7 +66,7 @@ def wrong_leader(options: Options, size: int, views: Mapping[int, View]) -> str:
 
     If they form a quorum, the first preferred leader among their members must lead, or else any full voter.
     """
-    roles = Roles(*(tuple(getattr(options, role, ())) for role in ROLES))
+    roles = Roles(*(replicas_in(options, role) for role in ROLES))
     if not views:
         return ""
     latest = max(views.values(), key=lambda view: view.ballot)

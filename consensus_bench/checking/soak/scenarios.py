@@ -28,7 +28,8 @@ from consensus_bench.checking.soak.pairs import Combination, combination, rarity
 from consensus_bench.checking.soak.roles import draw_roles, fit_roles, may_lead
 from consensus_bench.checking.soak.world import BOUND_S
 from consensus_bench.contract import ConfigError, Replica
-from consensus_bench.contract.registry import display_name, find_protocol, parse_options
+from consensus_bench.contract.registry import display_name, find_protocol, parse_options, replicas_in
+from consensus_bench.experiments.config.roles import has_role
 from consensus_bench.experiments.config.scenario import MAX_SEED, MIN_REPLICAS, Scenario
 from consensus_bench.simulation.faults import AnyFault
 from consensus_bench.simulation.faults.kinds import Crash, Partition
@@ -326,8 +327,7 @@ def _options(protocol: type[Replica], draw: Random, size: int, timing: Timing) -
 
 
 def _roles(protocol: type[Replica], draw: Random, size: int) -> dict[str, Any]:
-    known = protocol.options_type.__struct_fields__
-    return {role: replicas for role, replicas in draw_roles(draw, size).items() if role in known}
+    return {role: replicas for role, replicas in draw_roles(draw, size).items() if has_role(protocol, role)}
 
 
 def _with_fixed(drawn: dict[str, Any], fixed: dict[str, Any], size: int) -> dict[str, Any]:
@@ -341,7 +341,7 @@ def _with_fixed(drawn: dict[str, Any], fixed: dict[str, Any], size: int) -> dict
         adjust(batch_size=max(1, min(int(options["batch_size"]), int(options["window"]))))
         adjust(window=max(int(options["window"]), int(options["batch_size"])))
     fit_roles(options, fixed, size)
-    voters = size - len(options.get("learners", ()))
+    voters = size - len(replicas_in(options, "learners"))
     for one, other in (("phase1_quorum", "phase2_quorum"), ("phase2_quorum", "phase1_quorum")):
         if one in fixed and other in drawn and not fixed.get("unsafe_quorums"):  # quorums must intersect
             needed = voters + 1 - (fixed[one] or majority(voters))
@@ -397,7 +397,7 @@ def _has_connected_majority(scenario: Scenario) -> bool:
     the scenario has no permanent partition."""
     cut = [set(f.target.split("|")) for f in scenario.faults if isinstance(f, Partition) and not f.duration]
     lost = {f.target for f in scenario.faults if isinstance(f, Crash) and f.disk == "lose"}
-    learners = {replica for options in scenario.options.values() for replica in options.get("learners", ())}
+    learners = {replica for options in scenario.options.values() for replica in replicas_in(options, "learners")}
     voters = {site for replica, site in enumerate(scenario.sites) if replica not in learners}
     majorities = combinations(voters - lost, majority(len(voters)))
     return not cut or any(not any(link <= set(majority) for link in cut) for majority in majorities)

@@ -8,6 +8,7 @@ from typing import Final
 
 from consensus_bench.checking.soak.roles import ROLES, wrong_leader
 from consensus_bench.contract import CORRUPT, LOST, Message, ns
+from consensus_bench.contract.registry import replicas_in
 from consensus_bench.simulation.events import NORMAL, Alarm
 from consensus_bench.simulation.faults.kinds import Partition
 from consensus_bench.simulation.world import DRAIN_STEP_NS, SECOND_NS, Settings, World
@@ -76,7 +77,7 @@ class SoakWorld(World):
         connected."""
         if not self.protocol.repairs_disks or self.is_partitioned():
             return False
-        learners = getattr(self.options, "learners", ())
+        learners = replicas_in(self.options, "learners")
         down = sum(1 << machine.me for machine in self.machines if not machine.alive and machine.me not in learners)
         views = (self.machines[replica].replica.view() for replica in self.live() if replica not in self._damaged)
         return not down or all(view.members and not any(each & down for each in view.members) for view in views)
@@ -106,7 +107,7 @@ class SoakWorld(World):
         """Run until a witness has handed over and the preferred leader has returned."""
         timeout_ns = ns(self.options.election_timeout_ms[0])
         deadline = self.env.now + _LEADER_TIMEOUTS * timeout_ns
-        while any(getattr(self.options, role, ()) for role in ROLES):
+        while any(replicas_in(self.options, role) for role in ROLES):
             views = {me: self.machines[me].replica.view() for me in self.live() if me not in self._damaged}
             self.wrong_leader = wrong_leader(self.options, len(self.machines), views)
             if not self.wrong_leader or self.env.now >= deadline:

@@ -89,14 +89,14 @@ def check_transfers(faults: Iterable[Fault], topology: Topology, sites: Sequence
             replicas_named(f"fault '{fault_line(fault)}': to =", fault.to, topology, sites, roles)
 
 
-def _has_role(protocol: type[Replica], role: str) -> bool:
+def has_role(protocol: type[Replica], role: str) -> bool:
     """Whether ``protocol`` implements ``role``, which is a field of ``Roles``."""
     return bool(type_hints(protocol.options_type).get(role) == tuple[int, ...])
 
 
 def why_missing(protocol: type[Replica], role: str) -> str:
     """Return why ``protocol`` runs without ``role``, as a key for reports."""
-    if _has_role(protocol, role):
+    if has_role(protocol, role):
         return "not set"
     return "hosted" if protocol.host_spec else "no option" if protocol.decides == "log" else "leaderless"
 
@@ -107,21 +107,19 @@ def study_roles(data: Mapping[str, Any], protocols: Mapping[str, type[Replica]])
     for role in Roles._fields:
         is_varied = any(role in keys for keys in (data.get("vary", ()), *data.get("points", ())))
         if is_varied or data.get(role):
-            missing = {label: why_missing(each, role) for label, each in protocols.items() if not _has_role(each, role)}
+            missing = {label: why_missing(each, role) for label, each in protocols.items() if not has_role(each, role)}
             found[role] = {"sites": [] if is_varied else list(data[role]), "missing": missing}
     return found
 
 
 def role_options(protocol: type[Replica], roles: Roles) -> dict[str, Any]:
     """Return the options that give ``roles`` to ``protocol``, as far as it has them."""
-    return {
-        role: list(replicas) for role, replicas in roles._asdict().items() if replicas and _has_role(protocol, role)
-    }
+    return {role: list(replicas) for role, replicas in roles._asdict().items() if replicas and has_role(protocol, role)}
 
 
 def roles_in(protocol: type[Replica], options: Options) -> Roles:
     """Return the roles that ``options`` assign."""
-    return Roles(**{role: getattr(options, role) for role in Roles._fields if _has_role(protocol, role)})
+    return Roles(**{role: getattr(options, role) for role in Roles._fields if has_role(protocol, role)})
 
 
 def with_non_members(roles: Roles, options: Options, size: int) -> Roles:

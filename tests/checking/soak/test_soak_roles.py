@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 import pytest
 from checking_helpers import mutant, slow
+from paxos_network import Network
 from test_soak_checks import scenario
 
 from consensus_bench.checking.random_runs.faults import survivable
@@ -79,3 +81,28 @@ def test_a_preferred_leader_that_never_returns_is_found(protocol: str) -> None:
     specs = (mutant("IgnoresPreferredLeader", protocol.replace("-", "_")), protocol)
     verdicts = [run_scenario(scenario(spec, ["crash:us-east-1@0.5+0.5"], preferred_leaders=[0])) for spec in specs]
     assert [verdict.property for verdict in verdicts] == [LEADERSHIP, ""]
+
+
+_OWN_OPTIONS = """
+from consensus_bench.protocols.multi_paxos.core import CoreOptions, MultiPaxosCore
+
+class Counts(CoreOptions, frozen=True, kw_only=True):
+    learners: int = 2
+    witnesses: int = 1
+
+class Own(MultiPaxosCore):
+    __slots__ = ()
+    name = "own"
+    options_type = Counts
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("settings", [{}, {"learners": 3}])
+def test_a_users_option_that_is_named_like_a_role_is_no_role(tmp_path: Path, settings: dict[str, Any]) -> None:
+    (path := tmp_path / f"own_options_{len(settings)}.py").write_text(_OWN_OPTIONS)
+    drawn = draw(f"{path}:Own", 1, Fixed(3, settings))
+    [options] = drawn.options.values()
+    assert {role: options[role] for role in ROLES if role in options} == settings
+    assert not run_scenario(drawn).property
+    assert Network(find_protocol(f"{path}:Own"), 3, **settings).world.voters == 0b111
