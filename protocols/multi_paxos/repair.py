@@ -105,7 +105,7 @@ class Repair(State):
         self.damaged: tuple[int, ...] = ()
         """Slots that were unreadable at startup. A slot is repaired once it holds a value again."""
         self.is_relearning = False
-        """On a learner that has dropped records: whether it has yet to catch up with a leader."""
+        """On a learner that may have dropped records: whether it has yet to catch up with a leader."""
         self.incarnation = 0
         """The value of ``process`` when this replica last found its state lost; ordinary restarts do not change it.
         Promises to earlier incarnations are ignored."""
@@ -149,6 +149,9 @@ class Repair(State):
             self.is_relearning = True
             self.rejoin(paxos, ctx)
         else:
+            # An empty log or a gap may be left from records that a learner dropped before this restart.
+            is_incomplete = paxos.slot_out == FIRST_SLOT or paxos.slot_out < paxos.log.end
+            self.is_relearning = paxos.roles.is_learner and is_incomplete
             self.send_queries(paxos, ctx)
 
     def may_lack_keys(self) -> bool:

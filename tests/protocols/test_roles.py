@@ -177,6 +177,8 @@ def test_a_damaged_learner_relearns_the_log_across_restarts(protocol: Any, damag
     assert READ not in [command for _, command in cluster.responses]
     cluster.exchange(among=(3,))
     cluster.crash(3)
+    cluster.submit(3, READ)
+    assert READ not in [command for _, command in cluster.responses]
     for _ in range(3):
         if "ask" in cluster.world.servers[3].timers:
             cluster.fire(3, "ask")
