@@ -77,6 +77,8 @@ def crash_runs(setup: Setup) -> list[Run]:
     if config is None:
         return []
     workload = replace(scenario.workload, rate=0.0, clients=CLIENTS, think_ms=max(0.0, MIN_CYCLE_MS - rtt_ms))
+    if scenario.has_local_reads and not workload.from_trace:  # they would hide that the cluster cannot commit
+        workload = replace(workload, reads=0.0, swaps=0.5)
     runs = []
     for entry in setup.entries:
         options = entry.all_options(len(setup.sites))

@@ -55,6 +55,7 @@ def _workload(scenario: Scenario, default_clients: int) -> list[str]:
     args = [] if workload.name == "conflict" else ["--workload", workload.name]
     given: dict[str, Any] = {"preset": workload.name, **layout_of(workload)}
     preset, implied = parse_workload(given), parse_workload(with_default_clients(given, default_clients))
+    implied = msgspec.structs.replace(implied, think_ms=scenario.default_think_ms())
     for field in (f for f in workload.__struct_fields__ if f not in ("name", "swaps", "layout")):
         value = getattr(workload, field)
         if value != getattr(preset, field) or value != getattr(implied, field):

@@ -293,6 +293,8 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
         implied = role_options(protocol, named)
         for name in (name for name in implied if name in options):
             raise ConfigError(f"option '{label}.{name}' cannot be combined with the setting {name}; use only one")
+        for name in sorted(options.keys() - scenario.options.get(label, {}).keys()):
+            _check_shared_choice(scenario, label, protocol, name)
         found[label] = ProtocolEntry(label, spec, _given_options(label, protocol, options | implied, size))
     known_options = {name for entry in found.values() for name in entry.protocol.options_type.__struct_fields__}
     for name in common:
@@ -314,6 +316,22 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
             )
         _given_options(name, find_protocol(name), options, size)
     return list(found.values())
+
+
+def _check_shared_choice(scenario: Scenario, label: str, protocol: type[Replica], name: str) -> None:
+    """Raise ``ConfigError`` if the option ``name`` is set for all protocols to a choice that only others offer."""
+    value, hint = scenario.options["*"][name], type_hints(protocol.options_type)[name]
+    if get_origin(hint) is not Literal or str(value) in map(str, get_args(hint)):
+        return
+    flags = [
+        f"--set {other or display_name(spec)}.{name}={value}"
+        for other, spec in map(split_entry, scenario.protocols)
+        if value in get_args(type_hints(find_protocol(spec).options_type).get(name))
+    ]
+    if flags:
+        raise ConfigError(
+            f"option '{label}.{name}' = {value}: {_expected(hint)}; for the other protocols only, use {' '.join(flags)}"
+        )
 
 
 def ineffective_options(scenario: Scenario, entries: Sequence[ProtocolEntry]) -> Iterator[str]:

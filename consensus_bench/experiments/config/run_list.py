@@ -25,8 +25,6 @@ downtime after a leader crash.
 MIN_AUTO_CONFLICT_S: Final = 6.0
 """With ``conflict_levels = "auto"``, the measurement window of each conflict sweep run is cut to a third of its
 configured length, but not below this many seconds."""
-_LOCAL_CONFLICT_S: Final = 2.0
-"""That window if most operations are local reads. They take almost no time, so a closed loop issues many more."""
 TYPICAL_LATENCY_S: Final = 0.15
 MAX_OPERATIONS: Final = 1_000_000_000
 """The most operations that one run may have. A run keeps all of them in memory for verification."""
@@ -199,8 +197,6 @@ def plan_run(setup: Setup, purpose: Purpose, entry: ProtocolEntry, seed: int, le
         duration, warmup = s.conflict_duration, s.sweep_warmup
         if s.conflict_levels == "auto":
             duration = min(duration, warmup + max(MIN_AUTO_CONFLICT_S, (duration - warmup) / 3))
-            if workload.reads > 0.5 and any(each.options.get("reads") == "local" for each in setup.entries):
-                duration = min(duration, warmup + _LOCAL_CONFLICT_S)
     if purpose == "main":
         settings = main_settings(setup, entry, seed)
         settings = msgspec.structs.replace(settings, faults=s.faults, nemesis=s.nemesis, processes=s.processes)

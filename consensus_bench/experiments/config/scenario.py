@@ -47,6 +47,8 @@ DEFAULT_SITES: Final = ("us-east-1", "us-west-2", "eu-west-1", "ap-northeast-1",
 DEFAULT_SEEDS: Final = 3
 MIN_REPLICAS: Final = 3
 AUTO_CONFLICTS: Final = (0.0, 2.0, 10.0, 25.0, 50.0, 100.0)
+LOCAL_THINK_MS: Final = 20.0
+"""The default think time with local reads. They take almost no time, so nothing else would pace a closed loop."""
 
 MAX_SEED: Final = 2**31 - 1
 MAX_NAME: Final = 100
@@ -221,7 +223,8 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         if timeouts:
             values = _without(values, timeouts.keys() - set(cls.__struct_fields__))
             values["options"] = {**options, "*": {**timeouts, **options.get("*", {})}}
-        values["workload"] = parse_workload(values.get("workload", {}))
+        workload = values.get("workload", {})
+        values["workload"] = parse_workload(workload)
         for key, parse in (("profile", parse_profile), ("faults", parse_faults), ("nemesis", parse_nemesis)):
             if key in values:
                 values[key] = parse(values[key])
@@ -233,6 +236,8 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         if scenario.workload.keys == "trace" and "duration" not in values and 0 <= scenario.warmup < MAX_DURATION_S:
             scenario.workload.validate()
             scenario = replace(scenario, duration=scenario.trace_duration())
+        if (think_ms := scenario.default_think_ms()) and (isinstance(workload, str) or "think_ms" not in workload):
+            scenario = replace(scenario, workload=replace(scenario.workload, think_ms=think_ms))
         scenario.validate()
         if defaults:
             scenario = replace(scenario, options=recorded_options(scenario.protocols, scenario.options, defaults))
@@ -250,6 +255,15 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def shares(self) -> dict[str, float]:
         """The weight of each listed client site in averages over sites."""
         return dict(map(split_share, self.client_sites))
+
+    @property
+    def has_local_reads(self) -> bool:
+        """Whether the workload has reads, and any protocol serves them from local state."""
+        return self.workload.reads > 0 and any(table.get("reads") == "local" for table in self.options.values())
+
+    def default_think_ms(self) -> float:
+        """The think time unless one is given. It is the same for all protocols, so that they get the same clients."""
+        return LOCAL_THINK_MS if self.has_local_reads and self.workload.keys != "trace" else 0.0
 
     def identity(self) -> dict[str, Any]:
         """Return the settings that determine the results, as data that TOML can represent."""

@@ -92,6 +92,10 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
         scenario = super()._of(values)
         return replace(scenario, faults=tuple(_with_default_timing(scenario, fault) for fault in scenario.faults))
 
+    def default_think_ms(self) -> float:
+        """Always 0. Clients that paused between local reads would notice an outage late, at their next write."""
+        return 0.0
+
     def trace_duration(self) -> float:
         """The default ``duration`` if the workload is a trace. A trial replays only the beginning of a long trace."""
         return min(self.duration, trace_end_s(self.workload, self.warmup))

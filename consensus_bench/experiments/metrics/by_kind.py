@@ -73,14 +73,15 @@ def operations_needed(names: Iterable[str], workload: Workload) -> float:
     return max(((count + 5 * math.sqrt(count) + 10) / share for count, share in needs), default=0.0)
 
 
-def _is_of_kind(table: Table, kind: str) -> Mask:
+def is_of_kind(table: Table, kind: str) -> Mask:
+    """Select the operations of ``kind``."""
     selected: Mask = (column(table, "kind") == KIND_CODES["get"]) == (kind == "read")
     return selected
 
 
 def kinds_in(table: Table) -> tuple[str, ...]:
     """The kinds of which ``table`` has an operation."""
-    return tuple(kind for kind in OPERATION_KINDS if _is_of_kind(table, kind).any())
+    return tuple(kind for kind in OPERATION_KINDS if is_of_kind(table, kind).any())
 
 
 def for_each_kind(kinds: Collection[str], compute: Callable[[str], _T]) -> dict[str, _T]:
@@ -94,7 +95,7 @@ def samples_by_kind(
 ) -> dict[str, LatencySamples]:
     """Return the samples of all operations and of each of ``kinds``, which must include every kind in ``table``."""
     found = for_each_kind(
-        kinds, lambda kind: latency_samples(table[_is_of_kind(table, kind)] if kind else table, window, metric)
+        kinds, lambda kind: latency_samples(table[is_of_kind(table, kind)] if kind else table, window, metric)
     )
     # A long pause between two operations of a rare kind is not an outage.
     return {kind: sample._replace(steady=found[""].steady) for kind, sample in found.items()}

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from consensus_bench.experiments.metrics.availability import response_gaps
+from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, is_of_kind, prefixed
 from consensus_bench.experiments.metrics.latency import (
     NS_PER_MS,
     NS_PER_S,
@@ -53,6 +54,7 @@ class Outage(msgspec.Struct, frozen=True):
     - ``after_ops``, ``after_ms``: throughput and mean latency in the second half of the time after the fault. If a
       site still has a backlog when that half begins, measurement starts once the backlog has drained. Both are None if
       less than a second remains to be measured.
+    - ``read_before_ms`` and so on: the mean latencies of one kind of operation.
 
     A mean latency is None if no operation completed.
     """
@@ -72,6 +74,10 @@ class Outage(msgspec.Struct, frozen=True):
     before_ms: float | None
     after_ms: float | None
     ongoing: bool = False
+    read_before_ms: float | None = None
+    read_after_ms: float | None = None
+    write_before_ms: float | None = None
+    write_after_ms: float | None = None
 
 
 def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0) -> Outage:
@@ -95,6 +101,15 @@ def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0) -> 
     delays_ns = _execution_delays_ns(table[response_ns >= fault_ns])
     before_ops, after_ops = throughput(table, before), throughput(table, second_half if too_short else after)
     completions = np.sort(response_ns[(response_ns >= window.start_ns) & (response_ns < window.end_ns)])
+    periods = {
+        "before_ms": table[(response_ns >= before.start_ns) & (response_ns < before.end_ns)],
+        "after_ms": table[:0] if too_short else measured(table, after),
+    }
+    means = {
+        prefixed(kind, name): _mean_ms(rows[is_of_kind(rows, kind)] if kind else rows)
+        for kind in ("", *OPERATION_KINDS)
+        for name, rows in periods.items()
+    }
     return Outage(
         unavailable_ms=_longest_gap_ms(table, window, fault_ns),
         usual_ms=_longest_gap_ms(table, before, window.start_ns),
@@ -108,9 +123,8 @@ def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0) -> 
         held_ms=int(delays_ns.max(initial=0)) / NS_PER_MS,
         before_ops=before_ops,
         after_ops=None if too_short else after_ops,
-        before_ms=_mean_ms(table[(response_ns >= before.start_ns) & (response_ns < before.end_ns)]),
-        after_ms=None if too_short else _mean_ms(measured(table, after)),
         ongoing=_is_ongoing(table, window, fault_ns),
+        **means,
     )
 
 

@@ -206,6 +206,15 @@ def setups(
             yield point, prepare(make(changed, error_prefix), error_prefix, load)
 
 
+def has_local_reads(study: Mapping[str, Any]) -> bool:
+    """Whether the base scenario or any combination selects local reads. ``study`` is the data of a study's file."""
+    options = study.get("options")
+    tables = [*(options.values() if isinstance(options, Mapping) else ()), *study.get("points", ())]
+    pairs = [pair for table in tables if isinstance(table, Mapping) for pair in table.items()]
+    pairs += [(key, value) for key, values in study.get("vary", {}).items() for value in values]
+    return any(value == "local" and key.rpartition(".")[2] in ("reads", "read_by") for key, value in pairs)
+
+
 def format_point(point: Point) -> str:
     """Format a point as ``clients=10 conflict=20``."""
     return " ".join(f"{key}={_text(value)}" for key, value in point.items())
@@ -242,7 +251,9 @@ def _change(key: str, value: Value, kind: type[Config]) -> dict[str, Any]:
         return change if table in ("workload", "nemesis", "profile") else {"options": change}
     setting, text = kind.setting(key), _text(value)
     if setting is None:
-        return {"workload": {key: value}} if key in WORKLOAD_KEYS else {"options": {"*": {key: value}}}
+        is_read_mode = key == "reads" and text.isalpha()  # a number is the workload's share of reads
+        is_workload = key in WORKLOAD_KEYS and not is_read_mode
+        return {"workload": {key: value}} if is_workload else {"options": {"*": {key: value}}}
     if setting.repeated:
         return kind.stored({key: [] if text == "none" else [text] if _has_commas(key) else text.split(",")})
     return kind.stored({key: text if setting.parse else value})

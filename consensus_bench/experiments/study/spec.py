@@ -12,17 +12,25 @@ from consensus_bench.contract.registry import display_name, find_protocol, user_
 from consensus_bench.contract.user_code import Snapshot, pinned
 from consensus_bench.experiments.config.resolve import split_entry
 from consensus_bench.experiments.config.roles import study_roles
-from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.config.scenario import LOCAL_THINK_MS, Scenario
 from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.metrics.intervals import more_seeds, runs_for
 from consensus_bench.experiments.runs.manifest import Violation
 from consensus_bench.experiments.runs.provenance import code_state_of, hosts_state, process_snapshots, sources_hash
 from consensus_bench.experiments.runs.tables import mean_over_sites_ms
-from consensus_bench.experiments.study.grid import Point, combinations, format_point, parse_points, parse_vary
+from consensus_bench.experiments.study.grid import (
+    Point,
+    combinations,
+    format_point,
+    has_local_reads,
+    parse_points,
+    parse_vary,
+)
 from consensus_bench.experiments.study.tasks import ELECTIONS, Simulation, Work, columns, shares_of, work_at
 from consensus_bench.experiments.throughput import settings as throughput
 from consensus_bench.experiments.upgrades.scenarios import without_version
 from consensus_bench.experiments.workloads.reading import collected_readings
+from consensus_bench.experiments.workloads.sources import with_defaults
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE
 
@@ -130,6 +138,8 @@ def _parse(given: Mapping[str, Any], where: str) -> tuple[dict[str, Any], dict[s
     if type(sample) is not int or sample < 0:
         raise ConfigError(f"{prefix}sample = {sample!r}: expected a number of combinations")
     design = {"vary": {key: list(values) for key, values in vary.items()}, "points": listed, "sample": sample}
+    if "kind" not in data and has_local_reads(data | design):  # all combinations must have the same clients
+        data["workload"] = with_defaults(data.get("workload", {}), think_ms=LOCAL_THINK_MS)
     return data, {key: what for key, what in design.items() if what}
 
 

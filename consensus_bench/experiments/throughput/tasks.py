@@ -174,15 +174,17 @@ class Search(msgspec.Struct, frozen=True):
 def scorecard_searches(setup: Setup) -> list[Search]:
     """Plan an unbatched and, if supported, a batched search per protocol.
 
-    A load sweep follows the batched search if the user enabled batching, and otherwise the unbatched search.
+    A load sweep follows the batched search if the user enabled batching, and otherwise the unbatched search. There is
+    none if most operations are local reads: the maximum is then too high to simulate quickly at full scale.
     """
     scenario = setup.scenario
     if scenario.load_rates != "auto" or not leader_capacity(setup.profile, len(setup.sites), scenario.workload.size):
         return []
     searches = []
+    loads = () if scenario.has_local_reads and scenario.workload.reads > 0.5 else COMPARE_LOADS
     for seed in scenario.seeds[: scenario.sweep_seeds]:
         for entry in setup.entries:
-            given = Search(setup, entry, seed, "unbatched", COMPARE_LOADS)
+            given = Search(setup, entry, seed, "unbatched", loads)
             if given.batch_size > 1:
                 unbatched = _variant(given, "unbatched", batch_size=1, batch_ms=0.0)
                 searches += [*unbatched, *_by_route(replace(given, variant="batched"))]

@@ -36,10 +36,15 @@ def is_workload_file(name: object) -> bool:
 
 def with_default_clients(given: Any, clients: int) -> Any:
     """Add a default number of clients to ``given``, an input of ``parse_workload``, unless ``given`` names a file."""
+    return with_defaults(given, clients=clients)
+
+
+def with_defaults(given: Any, **defaults: float) -> Any:
+    """Add the keys ``defaults`` to ``given``, an input of ``parse_workload``, unless ``given`` names a file."""
     table = {"preset": given} if isinstance(given, str) else given
     if not isinstance(table, Mapping) or is_workload_file(table.get("preset")):
         return given
-    return {"clients": clients, **table}
+    return {**defaults, **table}
 
 
 def parse_workload(given: Any) -> Workload:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from consensus_bench.report.common.formatting import display_name, joined
@@ -107,6 +107,22 @@ def coordinated_omission(scenario: Mapping[str, Any], *, injected: bool = False)
         return []  # trace replay is open-loop; in a study, a trace is recognized by its file extension
     rates = vary.get("rate", vary.get("workload.rate", [point.get("rate", rate) for point in points]))
     return [COORDINATED_OMISSION] if (faults or injected) and not all(rates) else []
+
+
+def with_local_reads(manifest: Mapping[str, Any], protocols: Sequence[str]) -> list[str]:
+    """Return those of ``protocols`` that served reads from local state."""
+    options = manifest.get("options", {}) if manifest.get("workload", {}).get("reads") else {}
+    return [name for name in protocols if options.get(name, {}).get("reads") == "local"]
+
+
+def local_reads_note(stale: Sequence[str], protocols: Sequence[str]) -> list[str]:
+    """Return a sentence on the protocols ``stale``, which have local reads, if there are any."""
+    if not stale:
+        return []
+    text = f"Reads under {joined(map(display_name, stale))} are local and possibly stale"
+    if others := [display_name(name) for name in protocols if name not in stale]:
+        return [f"{text}, so they are not comparable with the linearizable reads of {joined(others)}."]
+    return [f"{text}, not linearizable."]
 
 
 def hosted_libraries(manifest: Mapping[str, Any]) -> list[str]:

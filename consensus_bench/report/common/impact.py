@@ -8,6 +8,7 @@ from typing import Final
 
 from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS as MIN_EXTRA_GAP_MS
 from consensus_bench.experiments.failover.downtime import downtime_ms
+from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.caveats import TOO_SHORT
 from consensus_bench.report.common.formatting import display_name
@@ -25,11 +26,20 @@ COLUMNS: Final = ("site", "downtime s", "latency before ms", "latency after ms")
 
 def impact_table(caption: str, trials: Frame, sites: Mapping[str, str]) -> Table:
     """Tabulate one fault under one protocol. ``trials`` has a row per trial and site; ``sites`` has display names."""
-    rows = []
+    rows, kinds = [], mixed_kinds(trials)
     for site, name in sites.items():
         at_site = trials[trials["site"] == site]
         rows.append([name, _downtime(at_site), _mean(at_site["before_ms"]), after_fault(at_site, "after_ms")])
-    return Table(f"{caption} (downtime: median / worst trial)", list(COLUMNS), rows)
+        rows[-1] += [
+            f"{_mean(at_site[f'{kind}_before_ms'])} → {after_fault(at_site, f'{kind}_after_ms')}" for kind in kinds
+        ]
+    return Table(f"{caption} (downtime: median / worst trial)", [*COLUMNS, *(f"{kind}s ms" for kind in kinds)], rows)
+
+
+def mixed_kinds(trials: Frame) -> tuple[str, ...]:
+    """Return both kinds of operation if ``trials`` measured both, and otherwise none."""
+    columns = [f"{kind}_before_ms" for kind in OPERATION_KINDS]
+    return OPERATION_KINDS if trials.reindex(columns=columns).notna().any().all() else ()
 
 
 def overview(caption: str, trials: Frame, sites: Sequence[str], footnote: str = "") -> Table:
@@ -37,7 +47,7 @@ def overview(caption: str, trials: Frame, sites: Sequence[str], footnote: str = 
 
     For a crash, the column ``crashed`` marks the sites that lost their nearest replica.
     """
-    columns = {}
+    columns, kinds = {}, mixed_kinds(trials)
     for protocol, rows in trials.groupby("protocol", sort=False):
         all_sites, by_site = rows[rows["site"] == "ALL"], rows[rows["site"].isin(sites)]
         groups = {"  clients at the worst-hit site": by_site}
@@ -48,7 +58,9 @@ def overview(caption: str, trials: Frame, sites: Sequence[str], footnote: str = 
             **{name: _downtime(_worst_per_trial(group)) if len(group) else MISSING for name, group in groups.items()},
             "  all sites at once": _downtime(all_sites),
             "Mean latency before the fault (ms)": _mean(all_sites["before_ms"]),
+            **{f"  {kind}s before": _mean(all_sites[f"{kind}_before_ms"]) for kind in kinds},
             "Mean latency after recovery (ms)": after_fault(all_sites, "after_ms"),
+            **{f"  {kind}s after": after_fault(all_sites, f"{kind}_after_ms") for kind in kinds},
         }
     table = [[name, *(cells[name] for cells in columns.values())] for name in next(iter(columns.values()), ())]
     return Table(caption, ["", *map(display_name, columns)], table, footnote=footnote)

@@ -10,6 +10,7 @@ from consensus_bench.report.common.caveats import FULL_UTILISATION, NOT_SATURATE
 from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import MISSING, Section, Table, number
 from consensus_bench.report.compare.significance import percentile
+from consensus_bench.report.compare.stale_reads import stale_protocols
 from consensus_bench.report.compare.summary import kinds_of, latency_name
 from consensus_bench.report.load import Frame, Run
 
@@ -17,6 +18,10 @@ RESOURCES: Final = {"cpu": "CPU", "network_card": "network", "disk": "disk"}
 OPEN_LOOP: Final = (
     "Open loop: operations arrive as a Poisson process, and latency counts from their arrival. A protocol is "
     "saturated if its backlog grows; its latency then grows with the length of the run, and is shown as unbounded."
+)
+_NO_SWEEP: Final = (
+    "The load sweep was left out, because most operations are local reads and such high rates take minutes to "
+    "simulate. Use --load-rates or 'consensus-bench throughput' to measure latency under load."
 )
 
 
@@ -87,6 +92,8 @@ def throughput_section(run: Run) -> Section:
     if len(run.load):
         section.tables += [load_table(run), *map(load_table, kinds_of(run, "load"))]
         section.notes.append(OPEN_LOOP)
+    elif has_estimates(run) and stale_protocols(run):
+        section.text.append(_NO_SWEEP)
     else:
         section.text.append("This run had no load sweep.")
     return section

@@ -130,6 +130,8 @@ def _conditions(run: Run) -> str:
     if set(run.client_sites) != set(sites):
         where += f"; clients in {_listed(run.client_sites, places)}"
     load = f"{workload['rate']:,g} ops/s" if workload["rate"] else f"{plural(workload['clients'], 'client')} per site"
+    if not workload["rate"] and workload.get("think_ms"):
+        load += f" with a think time of {workload['think_ms']:g} ms"
     keys = f"{workload['conflict']:g} % conflicts" if workload["keys"] == "conflict" else f"workload {workload['name']}"
     route = manifest["scenario"].get("route")
     parts = [

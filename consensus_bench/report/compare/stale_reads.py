@@ -7,7 +7,8 @@ from itertools import product
 from typing import Final
 
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.report.common.formatting import Places, display_name, joined
+from consensus_bench.report.common.caveats import local_reads_note, with_local_reads
+from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import Table, number
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.load import Frame, Run
@@ -21,10 +22,7 @@ _MEANING: Final = (
 
 def stale_protocols(run: Run) -> list[str]:
     """The protocols whose reads may be stale. There are none if the workload, or this part of it, has no reads."""
-    if run.operation_kind == "write" or not run.manifest.get("workload", {}).get("reads"):
-        return []
-    options = run.manifest.get("options", {})
-    return [name for name in run.protocols if options.get(name, {}).get("reads") == "local"]
+    return [] if run.operation_kind == "write" else with_local_reads(run.manifest, run.protocols)
 
 
 def is_comparable(run: Run) -> bool:
@@ -40,12 +38,7 @@ def labelled(run: Run, protocol: str) -> str:
 
 def stale_note(run: Run) -> list[str]:
     """Return a sentence on the protocols with local reads, if there are any."""
-    if not (stale := stale_protocols(run)):
-        return []
-    text = f"Reads under {joined(map(display_name, stale))} are local and possibly stale"
-    if others := [display_name(name) for name in run.protocols if name not in stale]:
-        return [f"{text}, so they are not comparable with the linearizable reads of {joined(others)}."]
-    return [f"{text}, not linearizable."]
+    return local_reads_note(stale_protocols(run), run.protocols)
 
 
 def staleness_rows(run: Run) -> dict[str, list[str]]:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.faults import FAULT, lanes, with_cities
 from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.impact import mixed_kinds
 from consensus_bench.report.common.style import legend_above
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.timeline import timeline_of
@@ -64,23 +66,24 @@ def draw_timeline(run: FailoverResults, fault: str) -> Figure:
 
     found, looks = timeline_of(run, fault), Looks(run.protocols)
     faults, has_latency = typical(with_cities(found.faults, run.places)), found.bins["median_ms"].notna().any()
-    heights = [*[2.0] * (1 + has_latency), 0.15 + 0.25 * faults["kind"].nunique()]
+    kinds = (mixed_kinds(run.outages) or ("",)) if has_latency else ()
+    heights = [*[2.0] * (1 + len(kinds)), 0.15 + 0.25 * faults["kind"].nunique()]
     width, height = plt.rcParams["figure.figsize"]
     figure, (*charts, below) = plt.subplots(
-        len(heights), sharex=True, layout="constrained", height_ratios=heights, figsize=(width, height + has_latency)
+        len(heights), sharex=True, layout="constrained", height_ratios=heights, figsize=(width, height + len(kinds))
     )
     for protocol in run.protocols:
         ops, name = found.by_trial(protocol, "ops"), display_name(protocol)
         if len(ops):
             _steps(charts[0], found.edges, ops.median(), (ops.min(), ops.max()), name, looks.line(protocol))
-        if len(ops) and has_latency:
-            median = found.by_trial(protocol, "median_ms").median().where(ops.median() > 0)
-            slowest = found.by_trial(protocol, "max_ms").max()
-            _steps(charts[1], found.edges, median, (median, slowest), name, looks.line(protocol))
+            for axes, kind in zip(charts[1:], kinds, strict=True):
+                median = found.by_trial(protocol, prefixed(kind, "median_ms")).median().where(ops.median() > 0)
+                slowest = found.by_trial(protocol, prefixed(kind, "max_ms")).max()
+                _steps(axes, found.edges, median, (median, slowest), name, looks.line(protocol))
     charts[0].set(ylabel="throughput, ops/s", ylim=(-0.03 * charts[0].get_ylim()[1], None))
-    if has_latency:
-        charts[1].set(ylabel="latency, ms", yscale="log")
-        _label_log_axis(charts[1])
+    for axes, kind in zip(charts[1:], kinds, strict=True):
+        axes.set(ylabel=f"{kind or 'latency'}, ms", yscale="log")
+        _label_log_axis(axes)
     for axes in charts:
         for row in faults.itertuples():
             axes.axvline(row.start_ms / 1000, color=FAULT, lw=1)

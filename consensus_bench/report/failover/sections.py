@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.runs.tables import ALL
-from consensus_bench.report.common.caveats import coordinated_omission
+from consensus_bench.report.common.caveats import coordinated_omission, local_reads_note, with_local_reads
 from consensus_bench.report.common.checks import VERDICTS, check_label
 from consensus_bench.report.common.faults import kind_descriptions, outcomes
 from consensus_bench.report.common.folder import Folder
@@ -41,6 +41,9 @@ if TYPE_CHECKING:
 _TIMELINE: Final = (
     "Throughput (median and range of the trials) and latency (median operation, shaded up to the slowest) by the time "
     "of the response. Solid vertical lines mark the start of a fault, and dotted ones its end."
+)
+_HIDDEN_OUTAGE: Final = (
+    "They need no quorum, so they can hide an outage of writes. For the downtime of writes, use --read-percent 0."
 )
 
 
@@ -89,6 +92,8 @@ def summary_text(run: FailoverResults) -> list[str]:
         else f"No safety violation found in {plural(run.manifest['runs'], 'trial')}."
     ]
     text += role_lines(run.manifest)
+    if stale := with_local_reads(run.manifest, run.protocols):
+        text += [f"{note} {_HIDDEN_OUTAGE}" for note in local_reads_note(stale, run.protocols)]
     all_sites = run.trials[run.trials["site"] == ALL]
     failed = all_sites.groupby("protocol", sort=False)["failed"].sum()
     if failed.any():

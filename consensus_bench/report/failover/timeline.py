@@ -12,8 +12,10 @@ from itertools import groupby
 from typing import Any, Final, NamedTuple
 
 from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS
+from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.experiments.runs.tables import ALL
+from consensus_bench.report.common.impact import mixed_kinds
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.load import Frame
 
@@ -27,7 +29,8 @@ _MAX_BINS: Final = 400
 class Timeline(NamedTuple):
     """The trials of one fault. ``edges`` and the times of ``faults`` count from the fault under test.
 
-    ``bins`` has the columns protocol, seed, bin, ops, median_ms and max_ms. ``edges`` are in seconds.
+    ``bins`` has the columns protocol, seed, bin, ops, median_ms and max_ms. If the workload has reads and writes, it
+    also has the latencies of each kind, such as read_median_ms. ``edges`` are in seconds.
     """
 
     edges: Any
@@ -91,15 +94,18 @@ def _binned(run: FailoverResults, fault: str, starts_ms: Frame, edges: Any) -> F
     import numpy as np
     import pandas as pd
 
-    scenario, parts = run.manifest["scenario"], []
+    scenario, kinds, parts = run.manifest["scenario"], mixed_kinds(run.outages), []
     for (protocol, seed), rows in _trials(run, fault):
         if (protocol, seed) in starts_ms.index:
             times_s = edges + starts_ms[protocol, seed] / 1000
             done = rows.dropna(subset="answered_ns")
             place = np.searchsorted(times_s * NS_PER_S, done["answered_ns"], side="right") - 1
-            groups = ((done["answered_ns"] - done["due_ns"]) / NS_PER_MS).groupby(place)
+            latency_ms = (done["answered_ns"] - done["due_ns"]) / NS_PER_MS
             within = np.flatnonzero((times_s[:-1] >= scenario["warmup"]) & (times_s[1:] <= scenario["duration"]))
-            part = groups.agg(ops="size", median_ms="median", max_ms="max").reindex(within)
+            part = latency_ms.groupby(place).agg(ops="size", median_ms="median", max_ms="max").reindex(within)
+            for kind in kinds:
+                groups = latency_ms.where(done["kind"].eq("get") == (kind == "read")).groupby(place)
+                part[prefixed(kind, "median_ms")], part[prefixed(kind, "max_ms")] = groups.median(), groups.max()
             ops = part["ops"].fillna(0) / np.diff(edges)[within]
             parts.append(part.assign(protocol=protocol, seed=seed, bin=within, ops=ops))
     return pd.concat(parts, ignore_index=True)
@@ -111,7 +117,7 @@ def _trials(run: FailoverResults, fault: str) -> Iterator[tuple[Any, Frame]]:
     import pyarrow.parquet as pq
 
     with pq.ParquetFile(run.folder / "operations.parquet") as file:
-        columns = ["protocol", "seed", "fault", "due_ns", "answered_ns"]
+        columns = ["protocol", "seed", "fault", "kind", "due_ns", "answered_ns"]
         groups = (file.read_row_group(number, columns).to_pandas() for number in range(file.num_row_groups))
         pieces = (
             piece

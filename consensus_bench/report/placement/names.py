@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from typing import Final
 
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.topology import Topology
 from consensus_bench.topology.placement import Deployment, region_of
+
+OBJECTIVES: Final = {"mean": "the mean latency", "p99": "the p99 latency", "worst": "the slowest site's mean latency"}
 
 
 def city(topology: Topology, site: str) -> str:

@@ -11,7 +11,7 @@ from consensus_bench.experiments.placement.results import Plan, RoleEffect, Traf
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.page import MISSING, Section, Table
-from consensus_bench.report.placement.names import city, family
+from consensus_bench.report.placement.names import OBJECTIVES, city, family
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import majority
 from consensus_bench.topology.placement import Deployment, region_of
@@ -73,13 +73,16 @@ def roles_section(plan: Plan) -> Section:
             _change(topology, each),
             _survives(topology, each.deployment),
             *(_ms(getattr(each.deployment, f"{kind}_ms")) for kind in kinds),
-            _ms(each.deployment.after_ms),
+            " → ".join(map(_ms, _around_failure(plan, each.deployment))),
             *([rounded(each.traffic.total_gb), cost(each.traffic, plan.prices)] if each.traffic else []),
         ]
         for each in plan.role_effects
     ]
-    columns = ["deployment", "survives the loss of", *(f"{kind}, ms" for kind in kinds), "after failure, ms"]
-    text = ["Each row has the same leader and the same other replicas. Read and write latencies are means."]
+    columns = ["deployment", "survives the loss of", *(f"{kind}, ms" for kind in kinds), "failure, ms"]
+    text = [
+        "Each row has the same leader and the same other replicas. Read and write latencies are means. Failure: "
+        f"{OBJECTIVES[plan.objective]} of all operations, before → after the worst failure."
+    ]
     if traffic := plan.role_effects[0].traffic:
         columns += ["GB", "US dollars"]
         text.append(
@@ -93,6 +96,10 @@ def roles_section(plan: Plan) -> Section:
         text.append("A linearizable read at a learner still crosses to the voters. --read-by local avoids that.")
     text += [f"{display_name(protocol)}: n/a, because {reason}." for protocol, reason in plan.not_applicable.items()]
     return Section("roles", "Witnesses and learners", text, [Table("", columns, rows, 2)])
+
+
+def _around_failure(plan: Plan, deployment: Deployment) -> tuple[float, float]:
+    return getattr(deployment, f"{plan.objective}_ms"), deployment.after_ms
 
 
 def _change(topology: Topology, effect: RoleEffect) -> str:

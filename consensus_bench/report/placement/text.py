@@ -22,7 +22,15 @@ from consensus_bench.experiments.placement.results import (
 from consensus_bench.experiments.placement.timeouts import DEFAULTS, Timeouts, farthest_pair, timeouts_for
 from consensus_bench.report.common.formatting import display_name, filled, joined, seconds
 from consensus_bench.report.common.page import MISSING, Section, Table, print_lines, print_table
-from consensus_bench.report.placement.names import cities, city, family, leader_first, preferred_leaders, role_of
+from consensus_bench.report.placement.names import (
+    OBJECTIVES,
+    cities,
+    city,
+    family,
+    leader_first,
+    preferred_leaders,
+    role_of,
+)
 from consensus_bench.report.placement.roles import cost, kinds_section, limits_section, roles_section
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.topology import Topology
@@ -35,7 +43,6 @@ if TYPE_CHECKING:
 SHOWN: Final = 4
 """The maximum number of deployments listed for each protocol family (leader-based or leaderless)."""
 DEPLOYMENT: Final = "replicas, leader first"
-OBJECTIVES: Final = {"mean": "the mean latency", "p99": "the p99 latency", "worst": "the slowest site's mean latency"}
 
 
 def print_plan(plan: Plan, console: Console) -> None:

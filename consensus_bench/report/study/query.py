@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.metrics.by_kind import split_kind
+from consensus_bench.experiments.metrics.by_kind import prefixed, split_kind, variants
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.study.spec import KIND
 from consensus_bench.report.common.caveats import (
@@ -108,15 +108,21 @@ def short_runs(rows: Frame, manifest: Mapping[str, Any]) -> Frame:
     return too_short(rows, duration - warmup) if "stuck_share" in rows else False
 
 
-def mean_latencies(folder: Path) -> Frame:
+def mean_latencies(folder: Path, kind: str = "") -> Frame:
     """Tabulate mean latency in ms as text, with a row per combination of settings and a column per protocol.
 
     Means are over client sites and runs. If availability is reduced, the cell includes it: "171.2 (95.0% within 1 s)".
     Returns None if the study did not measure latency, or if it varies the weights of the client sites.
+    ``kind`` selects reads or writes, and gives None unless the study has both.
     """
     import pandas as pd
 
     frame = pd.read_parquet(folder / "results")
+    if kind:
+        if not frame.reindex(columns=variants(["count"])).gt(0).any().all():
+            return None
+        frame = frame.assign(**{AVERAGED: frame[prefixed(kind, AVERAGED)]})
+        frame = frame[frame[AVERAGED].notna()]
     manifest = read_manifest(folder) or {}
     shares = manifest.get("shares", {})
     if shares is None or not {AVERAGED, "metric"} <= {*frame.columns}:

@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
+from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.study.grid import has_local_reads
 from consensus_bench.experiments.study.store import unfinished_runs
 from consensus_bench.report.common.caveats import (
     TOO_SHORT,
@@ -30,7 +32,7 @@ from consensus_bench.report.study.ranking import (
     conditions,
     value_words,
 )
-from consensus_bench.report.study.values import AVAILABILITY, STALENESS, Measure, StudyValues
+from consensus_bench.report.study.values import AVAILABILITY, Measure, StudyValues
 from consensus_bench.report.study.winner_map import winner_map
 
 if TYPE_CHECKING:
@@ -138,9 +140,7 @@ class StudyReport(StudyValues):
     def summary_section(self, max_rows: int = MAX_HEADLINE) -> Section:
         """Build the summary: the table of the first metric, the answer, and the result of the safety checks."""
         text = [self._verdict(), *self.answer()] if self.manifest["violations"] else [*self.answer(), self._verdict()]
-        text += role_lines(self.manifest)
-        if STALENESS in self.measures:
-            text.append("Some reads are local and may be stale; their latency is not that of linearizable reads.")
+        text += self.cluster_notes()
         if missing := unfinished_runs(self.folder):
             text.append(f"Incomplete: {missing:,} of {self.manifest['planned_runs']:,} runs are missing.")
         if self.kind == "study":
@@ -148,6 +148,16 @@ class StudyReport(StudyValues):
             if self.manifest.get("shares", {}) is None:
                 text.append("This study varies the client sites' weights, so means weigh all sites equally.")
         return Section("answer", "Scorecard", text, headline=[self.table(each, max_rows) for each in self.measures[:1]])
+
+    def cluster_notes(self) -> list[str]:
+        """State the replica roles, and whether reads may be stale."""
+        notes = role_lines(self.manifest)
+        if has_local_reads(self.manifest["scenario"]):
+            notes.append("Local reads (reads=local) may be stale; their latency is not that of linearizable reads.")
+            workload = self.manifest["scenario"].get("workload")
+            if isinstance(workload, dict) and workload.get("think_ms") and not workload.get("rate"):
+                notes.append(f"Closed-loop clients have a think time of {float(workload['think_ms']):g} ms.")
+        return notes
 
     def _verdict(self) -> str:
         if violated := len(self.manifest["violations"]):
@@ -232,10 +242,13 @@ def print_results(folder: Path, console: Console) -> None:
     if means is None:
         print_study(folder, console)
         return
-    console.out(
-        "mean latency, ms", means.head(MAX_PRINTED).to_string(index=False, na_rep="-"), sep="\n", highlight=False
-    )
-    if len(means) > MAX_PRINTED:
-        print_lines([f"and {len(means) - MAX_PRINTED} more"], console)
+    by_kind = {f"mean {kind} latency, ms": mean_latencies(folder, kind) for kind in OPERATION_KINDS}
+    for title, table in {"mean latency, ms": means, **by_kind}.items():
+        if table is not None:
+            console.out(title, table.head(MAX_PRINTED).to_string(index=False, na_rep="-"), sep="\n", highlight=False)
+            if len(table) > MAX_PRINTED:
+                print_lines([f"and {len(table) - MAX_PRINTED} more"], console)
+    if notes := StudyReport(folder).cluster_notes():
+        print_lines(notes, console)
     for line in coordinated_omission((read_manifest(folder) or {}).get("scenario", {})):
         print(line, file=sys.stderr)

@@ -98,7 +98,7 @@ _BY_KIND: Final = tuple(
     for kind in OPERATION_KINDS
     for name in ("p50", "p99")
 )
-STALENESS: Final = Measure("Latency", "Staleness of reads, p99 (ms)", "staleness_p99_ms")
+_STALENESS: Final = Measure("Latency", "Staleness of reads, p99 (ms)", "staleness_p99_ms")
 
 
 class StudyValues(Folder):
@@ -116,7 +116,7 @@ class StudyValues(Folder):
         self.measures = list(MEASURES[self.kind]) if len(rows) else []
         self.measures[2:2] = [
             *(_BY_KIND if all(_any_positive(rows, f"{kind}_count") for kind in OPERATION_KINDS) else ()),
-            *([STALENESS] if _any_positive(rows, "staleness_count") else ()),
+            *([_STALENESS] if _any_positive(rows, "staleness_count") else ()),
         ]
         if "in_time_share" in rows and (rows["in_time_share"] < FULL_AVAILABILITY).any():
             self.measures.insert(0, AVAILABILITY)

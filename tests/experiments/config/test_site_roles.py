@@ -146,15 +146,11 @@ def test_sweeps_start_at_the_preferred_leader_and_so_does_their_replay():
 @pytest.mark.parametrize("reads", ["local", "lease"])
 def test_a_closed_loop_of_reads_that_take_no_time_is_rejected(reads):
     data = {"protocols": "raft", "profile": "zero", "read_percent": 100, "read_by": reads, "no_sweeps": True}
+    data["set"] = ["workload.think_ms=0"]
     with pytest.raises(ConfigError, match="take no simulated time"):
         plan(setup_of(**data))
     for change in ({"local_rtt": 0.1}, {"rate": 10}, {"read_percent": 99}, {"client_sites": "Sydney"}):
         assert plan(setup_of(**data | change))
-
-
-def test_the_conflict_sweep_is_shorter_for_all_protocols_if_most_reads_of_one_are_local():
-    runs = plan(setup_of(read_percent=95, set=["raft.reads=local"]))
-    assert {run.settings.duration_s for run in runs if run.purpose == "conflict"} == {2.5}
 
 
 def test_a_live_etcd_starts_at_the_preferred_leader_and_refuses_other_roles(monkeypatch):

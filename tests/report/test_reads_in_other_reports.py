@@ -1,0 +1,40 @@
+"""Failover reports and the terminal output of studies show reads and writes apart, and label local reads."""
+
+import io
+
+import pytest
+from rich.console import Console
+
+import consensus_bench
+from consensus_bench.report.failover.charts import draw_timeline
+from consensus_bench.report.failover.sections import FailoverReport
+from consensus_bench.report.failover.tables import impact_tables
+from consensus_bench.report.study.query import mean_latencies
+from consensus_bench.report.study.sections import print_results
+
+pytestmark = pytest.mark.slow
+
+SMALL = {"protocols": ["raft"], "runs": 1, "jobs": 1, "profile": "zero", "jitter": "none", "read_percent": 50}
+
+
+def test_failover_separates_reads_from_writes(tmp_path):
+    load = {"sites": "Virginia,Dublin,Tokyo", "rate": 60, "read_by": "local", "client_timeout": 300}
+    consensus_bench.failover(**SMALL, **load, faults=["crash:Tokyo"], at=2, duration=6, out=tmp_path)
+    run = FailoverReport(tmp_path)
+    section = run.summary_section()
+    rows = {name.strip(): value for name, value in section.headline[0].rows}
+    assert float(rows["reads before"]) == 0 < float(rows["reads after"]) < float(rows["writes after"])
+    assert float(rows["Mean latency before the fault (ms)"]) < float(rows["writes before"])
+    assert any("stale" in line for line in section.text)
+    assert impact_tables(run, run.faults[0])[0].columns[-2:] == ["reads ms", "writes ms"]
+    _, reads, writes, _ = draw_timeline(run, run.faults[0]).axes
+    assert (reads.get_ylabel(), writes.get_ylabel()) == ("read, ms", "write, ms")
+
+
+def test_a_study_prints_its_roles_and_each_kind(tmp_path):
+    cluster = {"sites": "Virginia,Ohio,Montreal,Sydney", "learners": "Sydney", "clients": 1, "duration": 3}
+    consensus_bench.study({"reads": ["log", "local"]}, **SMALL, **cluster, out=tmp_path)
+    reads, writes = (mean_latencies(tmp_path, kind).set_index("reads")["raft"] for kind in ("read", "write"))
+    assert float(reads["local"]) == 0 < float(writes["local"]) == float(writes["log"])
+    print_results(tmp_path, Console(file=(out := io.StringIO()), width=200))
+    assert all(part in out.getvalue() for part in ("Learner: Sydney", "stale", "20 ms", writes["local"]))
