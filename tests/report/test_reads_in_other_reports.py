@@ -31,10 +31,17 @@ def test_failover_separates_reads_from_writes(tmp_path):
     assert (reads.get_ylabel(), writes.get_ylabel()) == ("read, ms", "write, ms")
 
 
+def test_local_reads_do_not_hide_the_downtime_of_writes(tmp_path):
+    load = {"sites": "Virginia,Ohio,Montreal", "rate": 150, "read_by": "local"}
+    consensus_bench.failover(**SMALL, **load, faults=["crash:leader"], at=2, duration=7, out=tmp_path)
+    rows = {name.strip(): value for name, value in FailoverReport(tmp_path).summary_section().headline[0].rows}
+    assert float(rows["all sites at once"]) == 0 < 0.9 < float(rows["writes of all sites"])
+
+
 def test_a_study_prints_its_roles_and_each_kind(tmp_path):
     cluster = {"sites": "Virginia,Ohio,Montreal,Sydney", "learners": "Sydney", "clients": 1, "duration": 3}
     consensus_bench.study({"reads": ["log", "local"]}, **SMALL, **cluster, out=tmp_path)
     reads, writes = (mean_latencies(tmp_path, kind).set_index("reads")["raft"] for kind in ("read", "write"))
     assert float(reads["local"]) == 0 < float(writes["local"]) == float(writes["log"])
     print_results(tmp_path, Console(file=(out := io.StringIO()), width=200))
-    assert all(part in out.getvalue() for part in ("Learner: Sydney", "stale", "20 ms", writes["local"]))
+    assert all(part in out.getvalue() for part in ("Learner: Sydney", "stale", "10 ms", writes["local"]))

@@ -47,7 +47,7 @@ DEFAULT_SITES: Final = ("us-east-1", "us-west-2", "eu-west-1", "ap-northeast-1",
 DEFAULT_SEEDS: Final = 3
 MIN_REPLICAS: Final = 3
 AUTO_CONFLICTS: Final = (0.0, 2.0, 10.0, 25.0, 50.0, 100.0)
-LOCAL_THINK_MS: Final = 20.0
+LOCAL_THINK_MS: Final = 10.0
 """The default think time with local reads. They take almost no time, so nothing else would pace a closed loop."""
 
 MAX_SEED: Final = 2**31 - 1

@@ -13,6 +13,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.definition import TIME, Metric, samples_needed
 from consensus_bench.experiments.metrics.latency import (
     METRICS,
+    NS_PER_S,
     Latencies,
     LatencySamples,
     Window,
@@ -97,8 +98,19 @@ def samples_by_kind(
     found = for_each_kind(
         kinds, lambda kind: latency_samples(table[is_of_kind(table, kind)] if kind else table, window, metric)
     )
+    if len(kinds) > 1:
+        found |= {kind: _uncensored_if_rare(found[kind]) for kind in kinds}
     # A long pause between two operations of a rare kind is not an outage.
     return {kind: sample._replace(steady=found[""].steady) for kind, sample in found.items()}
+
+
+def _uncensored_if_rare(sample: LatencySamples) -> LatencySamples:
+    """Most of a few operations can be in flight at the end by chance. If all were answered soon, none is stuck."""
+    count, latency_ns = len(sample.elapsed_ns), sample.latency_ns
+    is_chance = 2 * sample.completed.sum() <= count == len(latency_ns) and latency_ns.max(initial=0) < NS_PER_S
+    if not is_chance or sample.rising:
+        return sample
+    return sample._replace(elapsed_ns=latency_ns, completed=latency_ns >= 0)
 
 
 def latencies_by_kind(table: Table, window: Window) -> dict[str, Latencies]:

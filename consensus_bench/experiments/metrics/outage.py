@@ -54,7 +54,7 @@ class Outage(msgspec.Struct, frozen=True):
     - ``after_ops``, ``after_ms``: throughput and mean latency in the second half of the time after the fault. If a
       site still has a backlog when that half begins, measurement starts once the backlog has drained. Both are None if
       less than a second remains to be measured.
-    - ``read_before_ms`` and so on: the mean latencies of one kind of operation.
+    - ``read_before_ms`` and so on: the same for one kind of operation. Reads can hide an outage of writes.
 
     A mean latency is None if no operation completed.
     """
@@ -78,6 +78,9 @@ class Outage(msgspec.Struct, frozen=True):
     read_after_ms: float | None = None
     write_before_ms: float | None = None
     write_after_ms: float | None = None
+    write_unavailable_ms: float | None = None
+    write_usual_ms: float | None = None
+    write_ongoing: bool = False
 
 
 def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0) -> Outage:
@@ -110,6 +113,7 @@ def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0) -> 
         for kind in ("", *OPERATION_KINDS)
         for name, rows in periods.items()
     }
+    writes = table[is_of_kind(table, "write")]
     return Outage(
         unavailable_ms=_longest_gap_ms(table, window, fault_ns),
         usual_ms=_longest_gap_ms(table, before, window.start_ns),
@@ -124,6 +128,9 @@ def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0) -> 
         before_ops=before_ops,
         after_ops=None if too_short else after_ops,
         ongoing=_is_ongoing(table, window, fault_ns),
+        write_unavailable_ms=_longest_gap_ms(writes, window, fault_ns),
+        write_usual_ms=_longest_gap_ms(writes, before, window.start_ns),
+        write_ongoing=_is_ongoing(writes, window, fault_ns),
         **means,
     )
 

@@ -119,7 +119,10 @@ def _judged(row: Mapping[str, Any], metric: Metric, blank: LimitVerdict) -> tupl
     if sign * value > sign * blank.limit:
         found["verdict"] = "exceeded"
     elif count < needed:
-        found |= {"verdict": "inconclusive", "reason": f"{count:,.0f} samples, but {needed:,} are needed"}
+        found |= {
+            "verdict": "inconclusive",
+            "reason": f"{count:,.0f} sample{'s' * (count != 1)}, but {needed:,} are needed",
+        }
     elif math.isnan(value):
         found = {"verdict": "not measured"}
     if not math.isnan(value):

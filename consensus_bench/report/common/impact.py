@@ -57,6 +57,7 @@ def overview(caption: str, trials: Frame, sites: Sequence[str], footnote: str = 
             "Downtime, median / worst trial (s)": "",
             **{name: _downtime(_worst_per_trial(group)) if len(group) else MISSING for name, group in groups.items()},
             "  all sites at once": _downtime(all_sites),
+            **({"  writes of all sites": _downtime(_of_writes(all_sites))} if kinds else {}),
             "Mean latency before the fault (ms)": _mean(all_sites["before_ms"]),
             **{f"  {kind}s before": _mean(all_sites[f"{kind}_before_ms"]) for kind in kinds},
             "Mean latency after recovery (ms)": after_fault(all_sites, "after_ms"),
@@ -64,6 +65,12 @@ def overview(caption: str, trials: Frame, sites: Sequence[str], footnote: str = 
         }
     table = [[name, *(cells[name] for cells in columns.values())] for name in next(iter(columns.values()), ())]
     return Table(caption, ["", *map(display_name, columns)], table, footnote=footnote)
+
+
+def _of_writes(trials: Frame) -> Frame:
+    return trials.assign(
+        **{name: trials[f"write_{name}"] for name in ("unavailable_ms", "usual_ms", "after_ms", "ongoing")}
+    )
 
 
 def _worst_per_trial(trials: Frame) -> Frame:

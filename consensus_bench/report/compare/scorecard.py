@@ -32,7 +32,7 @@ from consensus_bench.report.compare.capacity import (
     sweep_bottleneck,
 )
 from consensus_bench.report.compare.recovery import HEADING, recovery_notes, recovery_rows, recovery_winners
-from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, MIN_SAMPLES
+from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, MIN_SAMPLES, milliseconds
 from consensus_bench.report.compare.stale_reads import (
     is_comparable,
     labelled,
@@ -79,8 +79,12 @@ def scorecard(run: Run) -> Table:
     rows["Safety checks"] = _Row([safety(run, name) for name in run.protocols])
     footnotes = ["~ marks an estimate"] if has_estimates(run) else []
     footnotes += [*_seed_note(run), *_library_note(run), *forwarded_note(run), *recovery_notes(run), *_few_samples(run)]
-    if stale_protocols(run) and (len(run.faults) or len(run.crash)):
+    if stale_protocols(run) and (
+        len(run.faults) or (len(run.crash) and run.manifest["workload"]["keys"].startswith("trace"))
+    ):
         footnotes.append("local reads need no quorum, so they count as responses while writes are down")
+    elif stale_protocols(run) and len(run.crash):
+        footnotes.append("the leader crash has only writes")
     if not is_comparable(run):
         footnotes.append("stale and linearizable reads are not comparable, so rows that include reads have no best")
     if run.replayed and (has_estimates(run) or len(run.crash)):
@@ -193,7 +197,7 @@ def _latency_row(run: Run, metric: str) -> _Row:
     labels, table, names = infinite_labels(run), _percentiles(run, metric), ("p50_ms", "p99_ms")
 
     def cell(protocol: str, row: Frame) -> str:
-        p50, p99 = (number(row[name], infinite=labels[protocol]) for name in names)
+        p50, p99 = (milliseconds(row[name], labels[protocol]) for name in names)
         return f"{p50} / {p99}" if math.isfinite(row["p50_ms"]) else p50
 
     best = _if_comparable(run, *(fastest(run, table[name], metric, name) for name in names))

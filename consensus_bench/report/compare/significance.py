@@ -23,7 +23,12 @@ MAX_AVAILABILITY_GAP: Final = 0.01
 
 def percentile(row: Frame, name: str, infinite: str = "unbounded") -> str:
     """Format the latency column ``name``, or return "" if ``row`` has too few samples for it."""
-    return "" if row["count"] < MIN_SAMPLES.get(name, 0) else number(row[name], infinite=infinite)
+    return "" if row["count"] < MIN_SAMPLES.get(name, 0) else milliseconds(row[name], infinite)
+
+
+def milliseconds(value: float, infinite: str = "unbounded") -> str:
+    """Format a latency. One that would round to 0.0, as that of a local read does, gets more digits."""
+    return number(value, 3 if 0 < value < 0.05 else 1, infinite)
 
 
 def means_by_seed(run: Run) -> Frame:

@@ -13,7 +13,7 @@ from consensus_bench.report.common.formatting import Places, percent
 from consensus_bench.report.common.page import WIDTH, Table, number, print_lines, print_section, print_table
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.scorecard import summary
-from consensus_bench.report.compare.significance import speedup_summaries
+from consensus_bench.report.compare.significance import milliseconds, speedup_summaries
 from consensus_bench.report.compare.stale_reads import labelled
 from consensus_bench.report.compare.summary import kinds_of, latency_name, lower_bounds, overall
 from consensus_bench.report.compare.warmup import warm_up
@@ -98,7 +98,7 @@ def bar_chart(run: Run) -> str:
                 lines.append(f"{label} {infinite_labels(run)[protocol]:{bar_width}}       {availability}")
                 continue
             bar = _bar(value / max_ms, floors[site] / max_ms if site in floors else None, bar_width)
-            lines.append(f"{label} {bar} {value:6.1f}{availability}")
+            lines.append(f"{label} {bar} {milliseconds(value).replace(',', ''):>6}{availability}")
     return "\n".join(lines)
 
 

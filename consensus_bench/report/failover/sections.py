@@ -42,9 +42,7 @@ _TIMELINE: Final = (
     "Throughput (median and range of the trials) and latency (median operation, shaded up to the slowest) by the time "
     "of the response. Solid vertical lines mark the start of a fault, and dotted ones its end."
 )
-_HIDDEN_OUTAGE: Final = (
-    "They need no quorum, so they can hide an outage of writes. For the downtime of writes, use --read-percent 0."
-)
+_HIDDEN_OUTAGE: Final = "They need no quorum, so they count as responses while writes are down."
 
 
 class FailoverReport(FailoverResults, Folder):

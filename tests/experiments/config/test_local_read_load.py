@@ -20,8 +20,8 @@ LOCAL = {"read_percent": 95, "options": {"raft": {"reads": "local"}}}
 @pytest.mark.parametrize(
     ("data", "think_ms"),
     [
-        (LOCAL, 20),
-        ({"workload": "ycsb-b", "read_by": "local"}, 20),
+        (LOCAL, 10),
+        ({"workload": "ycsb-b", "read_by": "local"}, 10),
         (LOCAL | {"think_ms": 0}, 0),
         (LOCAL | {"think_ms": 3}, 3),
         (LOCAL | {"read_percent": 0}, 0),
@@ -42,8 +42,8 @@ def test_the_command_line_keeps_a_think_time_of_zero():
 @pytest.mark.parametrize("key", ["reads", "raft.reads", "read_by"])
 def test_all_combinations_of_a_study_get_the_same_think_time(key):
     study = prepare_study({"protocols": ["raft"], "workload": {"reads": 0.9}, "vary": {key: "log,local"}})
-    assert {run.work.run.settings.workload.think_ms for run in study.runs.values()} == {20}
-    assert study.identity()["workload"]["think_ms"] == 20
+    assert {run.work.run.settings.workload.think_ms for run in study.runs.values()} == {10}
+    assert study.identity()["workload"]["think_ms"] == 10
 
 
 def test_local_reads_do_not_delay_the_start_of_a_measured_outage():

@@ -173,3 +173,10 @@ def test_a_search_runs_long_enough_for_a_rare_kind(tmp_path: Path) -> None:
     (found,) = result.throughput.itertuples()
     assert 8 * 0.05 * found.saturation_ops < 100, "a run of the usual length has too few writes"
     assert found.max_throughput_ops > found.saturation_ops / 2
+
+
+@pytest.mark.parametrize(("ms", "p50_ms"), [(200, 200), (None, float("inf"))])
+def test_the_only_write_is_unbounded_only_if_it_gets_no_response(ms, p50_ms):
+    write = operations(("put", 100, ms))[-1:]  # in flight when the load ends
+    table = np.concatenate([operations(("get", 100, 1)), write])
+    assert latencies_by_kind(table, Window(0, 10_000 * MS))["write_execute"].p50_ms == p50_ms

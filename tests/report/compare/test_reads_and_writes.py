@@ -15,7 +15,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.report import load
 from consensus_bench.report.compare.latency import latency_section
 from consensus_bench.report.compare.scorecard import scorecard, sentences
-from consensus_bench.report.compare.significance import differences, speedup_summaries
+from consensus_bench.report.compare.significance import differences, milliseconds, speedup_summaries
 from consensus_bench.report.compare.terminal import bar_chart
 
 SETTINGS = {
@@ -114,3 +114,8 @@ def test_the_sweeps_are_split_too(tmp_path: Path) -> None:
         assert (reads["count"] + writes["count"]).equals(whole["count"])
         assert reads["p99_ms"].max() < 5 < writes["p50_ms"].min()
     assert [axes.get_title("left")[:4] for axes in result.figure("load").axes] == ["Read", "Writ"] * 2
+
+
+@pytest.mark.parametrize(("ms", "text"), [(0.014, "0.014"), (0.0, "0.0"), (0.06, "0.1"), (1234.56, "1,234.6")])
+def test_a_latency_is_not_rounded_to_zero(ms, text):
+    assert milliseconds(ms) == text
