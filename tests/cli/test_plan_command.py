@@ -298,3 +298,11 @@ def test_an_unreachable_limit_gives_the_closest_deployment_and_status_1(tmp_path
     result = CliRunner().invoke(command, [*args, "--no-proof", "--out", str(tmp_path)])
     found = json.loads(result.stdout)
     assert (result.exit_code, found["plans"][0]["over_limit_ms"], found["limits"][0]["value"]) == (1, 30, 80)
+
+
+@pytest.mark.slow
+def test_the_role_table_compares_latency_after_a_failure_with_that_of_the_same_operations(tmp_path):
+    args = "--users Virginia=3,Sydney --candidates Virginia,Ohio,Montreal --learners Sydney --read-percent 95".split()
+    text = plan(tmp_path, *args, "--read-by", "local")
+    write_ms, before_ms, after_ms = map(float, re.search(r"recommended .* (\S+) +(\S+) → (\S+)", text).groups())
+    assert before_ms == pytest.approx(0.05 * write_ms, abs=0.06) and before_ms < after_ms

@@ -59,7 +59,7 @@ def test_tables_and_bars_show_each_site_and_kind(folder: Path) -> None:
     tables = {table.caption.split(" by site")[0]: table for table in latency_section(run).tables}
     sites = run.summary.query("seed == 'ALL' and site != 'ALL' and metric == 'execute'")
     for kind, part in run.by_kind.items():
-        expected = sorted(f"{ms:.1f}" for ms in sites[f"{kind}_p50_ms"])
+        expected = sorted(milliseconds(ms) for ms in sites[f"{kind}_p50_ms"])
         assert sorted(row[4] for row in tables[f"{kind.title()} latency"].rows[2:]) == expected
         assert sorted(line.split()[-1] for line in bar_chart(part).splitlines()[1:]) == expected
     assert [row[1] for row in tables["Staleness of local reads"].rows] == ["local"] * 3
