@@ -32,8 +32,8 @@ def test_failover_separates_reads_from_writes(tmp_path):
 
 
 def test_local_reads_do_not_hide_the_downtime_of_writes(tmp_path):
-    load = {"sites": "Virginia,Ohio,Montreal", "rate": 150, "read_by": "local"}
-    consensus_bench.failover(**SMALL, **load, faults=["crash:leader"], at=2, duration=7, out=tmp_path)
+    load = {"sites": "Virginia,Ohio,Montreal", "rate": 150, "read_by": "local", "profile": "m5-large"}
+    consensus_bench.failover(**SMALL | load, faults=["crash:leader"], at=2, duration=7, out=tmp_path)
     rows = {name.strip(): value for name, value in FailoverReport(tmp_path).summary_section().headline[0].rows}
     assert float(rows["all sites at once"]) == 0 < 0.9 < float(rows["writes of all sites"])
 

@@ -35,7 +35,9 @@ def test_the_scorecard_has_a_row_for_each_kind(folder: Path) -> None:
     rows = {name: cells for name, *cells in scorecard(run).rows}
     for kind in ("read", "write"):
         pairs = run.scorecard[[f"{kind}_execute_p50_ms", f"{kind}_execute_p99_ms"]].to_numpy()
-        assert rows[f"{kind.title()} latency, p50 / p99 (ms)"] == [f"{milliseconds(p50)} / {milliseconds(p99)}" for p50, p99 in pairs]
+        assert rows[f"{kind.title()} latency, p50 / p99 (ms)"] == [
+            f"{milliseconds(p50)} / {milliseconds(p99)}" for p50, p99 in pairs
+        ]
     assert rows["Reads are"] == ["possibly stale", "linearizable"]
     assert [cell.count(" / ") for cell in rows["  staleness, p50 / p99 / max (ms)"]] == [2, 0]
 
