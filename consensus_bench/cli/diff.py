@@ -69,7 +69,7 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
             table.add_column(name, justify="right" if name in ("before", "after", "change") else "left")
         for each in significant:
             digits = 3 if max(each.before, each.after) <= 1 else 1
-            numbers = [number(value, digits) for value in (each.before, each.after)]
+            numbers = [number(value, 3 if 0 < value < 0.05 else digits) for value in (each.before, each.after)]
             table.add_row(
                 *map(str, each.where.values()),
                 each.measure,

@@ -3,9 +3,11 @@
 import io
 
 import pytest
+from click.testing import CliRunner
 from rich.console import Console
 
 import consensus_bench
+from consensus_bench.cli.diff import command as diff
 from consensus_bench.report.failover.charts import draw_timeline
 from consensus_bench.report.failover.sections import FailoverReport
 from consensus_bench.report.failover.tables import impact_tables
@@ -36,6 +38,13 @@ def test_local_reads_do_not_hide_the_downtime_of_writes(tmp_path):
     consensus_bench.failover(**SMALL | load, faults=["crash:leader"], at=2, duration=7, out=tmp_path)
     rows = {name.strip(): value for name, value in FailoverReport(tmp_path).summary_section().headline[0].rows}
     assert float(rows["all sites at once"]) == 0 < 0.9 < float(rows["writes of all sites"])
+
+
+def test_diff_shows_the_digits_of_a_local_read(tmp_path):
+    load = {"profile": "m5-large", "rate": 100, "duration": 2, "no_sweeps": True}
+    folders = [consensus_bench.compare(**SMALL | load, read_by=by, out=tmp_path / by).folder for by in ("local", "log")]
+    lines = CliRunner().invoke(diff, [*map(str, folders)]).stdout.splitlines()
+    assert 0 < float(next(line for line in lines if "read_mean_ms" in line).split()[2]) < 0.05
 
 
 def test_a_study_prints_its_roles_and_each_kind(tmp_path):

@@ -71,13 +71,13 @@ def test_the_scorecard_is_the_same_everywhere(tmp_path: Path, monkeypatch: pytes
     folder = write_scorecard_run(tmp_path)
     assert cells(folder) == [
         ["70.0 / 95.0", "90.0 / 120.0"], ["70.0 / 95.0", "90.0 / 120.0"], ["~7,600", "~18,000"], ["≥64,000", "n/a"],
-        ["CPU at us-east-1", "disk at eu-west-1"], ["1.5", "0"], ["3.3", "does not recover"], ["passed", "passed"],
+        ["CPU", "disk"], ["us-east-1", "eu-west-1"], ["1.5", "0"], ["3.3", "does not recover"], ["passed", "passed"],
     ]  # fmt: skip
     run = consensus_bench.load(folder)
     table = " ".join(["Raft EPaxos", *(cell.strip() for row in scorecard(run).rows for cell in row)])
     assert terminal(folder).startswith(f"{scorecard(run).caption} {table}")
     for text in (repr(run), write_report(folder).read_text("utf-8"), (folder / "report.md").read_text("utf-8")):
-        assert table in " ".join(re.sub(r"<[^>]*>|[|\\]|---:?", " ", text).split())
+        assert table in " ".join(re.sub(r"<[^>]*>|[|\\*]|---:?", " ", text).split())
     assert len(sentences(run)) == 3
     assert re.match(r"EPaxos .* 2\.4×", sentences(run)[2])
     run.manifest["complete"] = False
