@@ -95,6 +95,8 @@ def view(
     selection = msgspec.structs.replace(selection, fault=fault)
     file = None if out is None else Path(out)
     if file is not None:
+        if file.is_dir():
+            raise ConfigError(f"--out {file}: is a folder; expected a file, such as page.html")
         check_output(file.parent, glob.escape(file.name))
     elif format == "perfetto":
         raise ConfigError("--format perfetto: requires --out FILE")

@@ -41,8 +41,9 @@ def read_table(path: Path, columns: Sequence[str]) -> Frame:
     """Read a result CSV file. ``columns`` come first, and any that the file lacks are filled with NaN."""
     import pandas as pd
 
-    missing = {str(name): [""] if name in TEXTS else ["", "nan"] for name in pd.read_csv(path, nrows=0)}
-    frame = pd.read_csv(path, dtype=dict.fromkeys(TEXTS, str), keep_default_na=False, na_values=missing)
+    with tables.reading_table(path):
+        missing = {str(name): [""] if name in TEXTS else ["", "nan"] for name in pd.read_csv(path, nrows=0)}
+        frame = pd.read_csv(path, dtype=dict.fromkeys(TEXTS, str), keep_default_na=False, na_values=missing)
     return frame.reindex(columns=[*columns, *(name for name in frame if name not in columns)])
 
 
@@ -75,7 +76,8 @@ class Run:
         import pandas as pd
 
         path = self.folder / name
-        return pd.read_parquet(path) if path.is_file() else pd.DataFrame()
+        with tables.reading_table(path):
+            return pd.read_parquet(path) if path.is_file() else pd.DataFrame()
 
     @property
     def name(self) -> str:
@@ -107,7 +109,8 @@ class Run:
         import pandas as pd
 
         path, stored = self.folder / "summary.csv", self._csv("summary.csv", tables.SUMMARY)
-        known = pd.read_csv(path, nrows=0).columns if path.is_file() else tables.SUMMARY
+        with tables.reading_table(path):
+            known = pd.read_csv(path, nrows=0).columns if path.is_file() else tables.SUMMARY
         missing = [name for name in tables.SUMMARY if name not in known]
         if not (missing and len(self.operations)):
             return stored
@@ -247,13 +250,31 @@ class Run:
                 execute = (o["answered_ns"] - o["due_ns"]).to_numpy("float64") / 1e6
                 commit = execute - (o["executed_ns"] - o["committed_ns"]).to_numpy("float64") / 1e6
                 slow = o["path"].eq("slow").to_numpy()
+                network_ms = self._read_path_ms(*key) if o["kind"].eq("get").all() else math.inf
+                network_ms = min(minimum[key], network_ms)
                 rows += [
-                    (*key, name, len(o), slow.mean(), ms, *breakdown(ms, minimum[key], commit, execute, slow))
+                    (*key, name, len(o), slow.mean(), ms, *breakdown(ms, network_ms, commit, execute, slow))
                     for name in ("p50", "p99")
                     if math.isfinite(ms := row[f"{name}_ms"])
                 ]
         columns = ["site", "protocol", "percentile", "count", "slow_share", "total_ms", *Breakdown._fields]
         return pd.DataFrame(rows, columns=columns)
+
+    def _read_path_ms(self, site: str, protocol: str) -> float:
+        """Return the RTT to the nearest replica that can answer a read alone, or infinity if reads need a quorum."""
+        witnesses = self.manifest.get("roles", {}).get("witnesses", {}).get("sites", ())
+        servers = {
+            "local": [each for each in self.manifest["sites"] if each not in witnesses],
+            "lease": [self.manifest["leaders"].get(protocol)],
+        }.get(self.manifest.get("options", {}).get(protocol, {}).get("reads"), [])
+        if site in servers:
+            return 0.0
+        rtt = self.manifest["topology"]["rtt_ms"]
+        ms = {
+            name: dict(zip(rtt["sites"], row, strict=True))
+            for name, row in zip(rtt["sites"], rtt["matrix"], strict=True)
+        }
+        return min(((ms[site][to] + ms[to][site]) / 2 for to in servers if {site, to} <= ms.keys()), default=math.inf)
 
     def latency_survival(self, protocol: str) -> tuple[Any, Any]:
         """Return the latency survival function of ``protocol``: sorted latencies in ms, and the share above each.

@@ -24,6 +24,7 @@ from consensus_bench.reruns.stored_run import StoredComparison, StoredRun, Store
 from consensus_bench.reruns.windows import Window, chrome_trace, window_scene
 
 _PERCENTILES: Final = {"median": 50.0, "tail": 99.0}
+_SOURCES: Final = "view needs a trace file, a scenario that soak saved, or the folder of compare or failover"
 MAX_REPORT_OPERATIONS: Final = 10_000
 """A report omits a scene if one of its reruns would simulate more operations than this."""
 
@@ -112,11 +113,13 @@ class _Selected:
 
 
 def _select(folder: Path, selection: Selection) -> _Selected:
+    if not (folder / "manifest.json").exists():
+        raise ConfigError(f"{folder}: not a run folder (no manifest.json); {_SOURCES}")
     kind = (read_manifest(folder) or {}).get("kind")
     if kind == FAILOVER:
         return _Selected(StoredTrials(folder, selection.fault), selection)
     if kind is not None:
-        raise ConfigError(f"{folder}: holds a run of `consensus-bench {kind}`; view needs one of compare or failover")
+        raise ConfigError(f"{folder}: holds a run of `consensus-bench {kind}`; {_SOURCES}")
     if selection.fault is not None:
         raise ConfigError("--fault: applies only to the folder of a failover experiment")
     return _Selected(StoredComparison(folder), selection)

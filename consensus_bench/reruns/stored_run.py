@@ -20,6 +20,7 @@ from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE
+from consensus_bench.experiments.runs.tables import reading_table
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.failover.results import FailoverResults
@@ -159,7 +160,8 @@ class StoredTrials(StoredRun):
             raise ConfigError(f"{folder}: {_NO_OPERATIONS}")
         self.fault = self.results.faults[0] if fault is None else fault
         check_choice("--fault", self.fault, self.results.faults)
-        self.operations = pd.read_parquet(folder / "operations.parquet", filters=[("fault", "==", self.fault)])
+        with reading_table(path := folder / "operations.parquet"):
+            self.operations = pd.read_parquet(path, filters=[("fault", "==", self.fault)])
         file = folder / SCENARIO_FILE
         self.setup = prepare_failover(read_toml(file, lambda _note: None), f"scenario {file}")
 

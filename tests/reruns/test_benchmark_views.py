@@ -216,7 +216,16 @@ def test_bad_sources_are_refused_and_a_users_file_is_kept(folder, tmp_path):
         (tmp_path, {}, "not a run folder"),
         ("raft", {"site": "Tokyo"}, "run folder"),
         (folder, {"out": mine}, "mine.html"),
+        ("raft", {"out": ""}, "is a folder"),
     ]:
         with pytest.raises(ConfigError, match=cause):
             view(source, **keywords)
     assert mine.read_text() == "mine"
+
+
+@pytest.mark.parametrize("size", [0, 5, 900])
+def test_truncated_operations_are_refused_in_one_line(copy, size):
+    file = copy / "operations.parquet"
+    file.write_bytes(file.read_bytes()[:size])
+    with pytest.raises(ConfigError, match=r"\A.*operations.parquet: cannot be read.*\Z"):
+        view(copy)

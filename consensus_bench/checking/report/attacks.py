@@ -134,6 +134,8 @@ def _player(outcome: AttackResult, key: str, title: str = "") -> str:
         for key, tab, trace in traces
         if trace
     ]
+    if len(scenes) > 1 and scenes[1].panels[0].cycle:
+        scenes[0].subtitle += " The full trace marks the cycle of the livelock."
     return player(scenes) if scenes else ""
 
 

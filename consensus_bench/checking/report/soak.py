@@ -50,7 +50,7 @@ class Soak(Folder):
     def summary_section(self) -> Section:
         """Return the summary, and each violation with the command that reproduces it."""
         violated = [
-            f"{each['property']}: {readable(each['detail'])}; to reproduce: {each['replay']}"
+            f"{each['property']}: {readable(each['detail'])}; to reproduce: {each['replay']}{_view_hint(each)}"
             for each in self.manifest["violations"]
         ]
         return Section(
@@ -65,6 +65,11 @@ class Soak(Folder):
         import pandas as pd
 
         return pd.read_csv(self.folder / "runs.csv")
+
+
+def _view_hint(violation: dict[str, Any]) -> str:
+    file = str(violation.get("file"))
+    return f"; to step through it, in this folder: consensus-bench view {file}" * file.endswith((".toml", ".json"))
 
 
 def draw_failure(file: Path) -> Path | None:

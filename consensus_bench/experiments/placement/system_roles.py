@@ -114,7 +114,8 @@ def cockroach_features(layout: Layout) -> Iterator[Feature]:
 
 def _manual_transfer(layout: Layout, command: str) -> Feature:
     order = ", or else ".join(dict.fromkeys(layout.preferred_leaders))
-    return Feature("preferred leaders", False, f"None. After each election, move the leadership to {order}.", [command])
+    text = f"There is no such setting. After each election, move the leadership to {order}."
+    return Feature("preferred leaders", False, text, [command])
 
 
 def _no_witness(layout: Layout, substitute: str) -> Feature:

@@ -9,6 +9,7 @@ import csv
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from decimal import Decimal
 from itertools import takewhile
 from pathlib import Path
@@ -16,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run
 from consensus_bench.experiments.metrics.availability import SITE_METRICS, Values, over_runs, site_metrics
@@ -142,6 +144,16 @@ def read_csv(path: Path) -> list[dict[str, str]]:
         return []
     with path.open(encoding="utf-8", newline="") as file:
         return list(csv.DictReader(file))
+
+
+@contextmanager
+def reading_table(path: Path) -> Iterator[None]:
+    """Raise ``ConfigError`` if pandas cannot parse the table at ``path``, for example after an incomplete copy."""
+    try:
+        yield
+    except (ValueError, OSError) as error:
+        cause = str(error).strip().partition("\n")[0].rpartition(": ")[2]
+        raise ConfigError(f"{path}: cannot be read ({cause}); restore it or repeat the run") from error
 
 
 def _cell(value: Any) -> Any:

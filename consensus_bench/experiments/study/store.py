@@ -25,6 +25,7 @@ from consensus_bench.experiments.failover.tables import MEASUREMENTS as FAILOVER
 from consensus_bench.experiments.metrics.by_kind import variants
 from consensus_bench.experiments.runs.checkpoints import read_manifest, write_atomically
 from consensus_bench.experiments.runs.limits import Measurements, metrics_of
+from consensus_bench.experiments.runs.tables import reading_table
 from consensus_bench.experiments.study.grid import format_point
 from consensus_bench.experiments.study.spec import RunResult, Study, StudyRun
 from consensus_bench.experiments.throughput.tables import MEASUREMENTS as THROUGHPUT
@@ -134,7 +135,8 @@ def read_results(folder: Path) -> DataFrame:
 
     if not any((folder / RESULTS).glob("*.parquet")):
         raise ConfigError(f"{folder}: the study has no results yet; run its command again")
-    return pd.read_parquet(folder / RESULTS)
+    with reading_table(folder / RESULTS):
+        return pd.read_parquet(folder / RESULTS)
 
 
 def _limited_rows(folder: Path) -> Iterator[dict[str, Any]]:

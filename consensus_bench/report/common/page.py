@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 WIDTH: Final = 100
 """The width of terminal output, in characters."""
 MISSING: Final = "n/a"
+_FLAG: Final = re.compile(r"(?<![\w-])--[a-z][a-z-]{0,30}")
+"""A command-line flag, which a browser would otherwise wrap after any of its hyphens."""
 
 
 class Table(msgspec.Struct, frozen=True):
@@ -133,10 +135,13 @@ def section_html(part: Section, drawn: dict[str, str]) -> str:
 
 def _rendered(template: str, drawn: dict[str, str], **data: Any) -> str:
     from jinja2 import Environment, PackageLoader
-    from markupsafe import Markup
+    from markupsafe import Markup, escape
 
     environment = Environment(
         loader=PackageLoader("consensus_bench.report"), autoescape=True, trim_blocks=True, lstrip_blocks=True
+    )
+    environment.filters["whole_flags"] = lambda text: Markup(
+        _FLAG.sub(r'<span class="s">\g<0></span>', str(escape(text)))
     )
     pictures = {name: Markup(_inline_svg(svg, name)) for name, svg in drawn.items()}
     panels = {name for name, svg in drawn.items() if _inches(svg) < NARROW_INCHES}

@@ -94,6 +94,9 @@ def breakdown(axes: Any, run: Run, name: str) -> None:
         left = left + rows[column]
     for row, at in zip(rows.itertuples(), y, strict=True):
         _annotate(axes, display_name(row.protocol), row.total_ms, at)
+    for y_at, site in enumerate(run.client_sites):
+        if site not in {*rows["site"]}:
+            _annotate(axes, "too few operations, or unbounded", 0, y_at)
     _site_axis(axes, run)
     axes.set_xlim(0, 1.35 * rows["total_ms"].max() or 1)
     axes.set_xlabel(f"{name} {_latency(run)}, ms")

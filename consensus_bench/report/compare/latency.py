@@ -135,7 +135,10 @@ def _by_site(run: Run) -> Table:
             )
     columns = ["site", "protocol", *_headings(), "mean ms", "p50 ms", "p99 ms", "closed form ms", "lower bound ms"]
     caption = "Execution latency by site. Each mean is taken over operations."
-    return Table(caption, [*columns, "ops/s"], rows, texts=2, grouped=True)
+    modes = {options.get("reads") for options in run.manifest.get("options", {}).values()}
+    skips_quorum = bool(run.manifest.get("workload", {}).get("reads") and modes & {"local", "lease"})
+    footnote = "The closed form and the lower bound apply to writes; local and lease reads need no quorum."
+    return Table(caption, [*columns, "ops/s"], rows, texts=2, grouped=True, footnote=footnote * skips_quorum)
 
 
 def _all_sites(run: Run) -> Table:

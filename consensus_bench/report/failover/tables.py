@@ -105,7 +105,9 @@ def phases_table(run: FailoverResults, fault: str) -> Table:
         "commit under a new leader and to the recovery of total throughput. The gap between responses is that of the "
         f"worst-hit site. '{AFTER}' is throughput after recovery, relative to before the fault."
     )
-    return Table(caption, ["protocol", *METRICS, AFTER], rows_of(run, fault, columns))
+    rows = rows_of(run, fault, columns)
+    footnote = "never: not before the trial ended" * any("never" in cell for row in rows for cell in row[1:])
+    return Table(caption, ["protocol", *METRICS, AFTER], rows, footnote=footnote)
 
 
 def sites_table(run: FailoverResults, fault: str) -> Table:

@@ -3,6 +3,7 @@
 /* global STYLE */
 
 const NARROW = 720; // pixels
+const PAPER = 640; // the pixels that fit across a printed page
 const TOP = 24; // the height of the axis above the lanes
 const SHORTENED = 146; // the width of a long idle period
 const STAR = "M0-8 2.2-2.8 7.8-2.4 3.5 1.3 4.8 6.8 0 3.8-4.8 6.8-3.5 1.3-7.8-2.4-2.2-2.8Z";
@@ -233,15 +234,14 @@ class Diagram {
       </g></svg>`;
   }
 
-  // A name that is too long keeps its last word if that tells the lanes apart, and otherwise both of its ends.
-  // Its role is dropped if there is no room for it.
+  // A name that is too long loses a leading compass point if the lanes stay distinct, then its role, and then its middle.
   drawName(name, lane) {
     const room = Math.floor((this.gutter - 4) / 7.6);
     const parts = (each) => each.match(/^(.*?)(?: \((witness|learner)\))?$/s).slice(1);
-    const lastWord = (each) => parts(each)[0].split(" ").at(-1);
+    const core = (each) => parts(each)[0].replace(/^(North|South|East|West)(ern)? /, "");
     const [site, role] = parts(name);
-    const isUnique = this.panel.lanes.filter((each) => lastWord(each) === lastWord(name)).length === 1;
-    const word = name.length > room && isUnique && lastWord(name).length > 3 ? lastWord(name) : site;
+    const isUnique = this.panel.lanes.filter((each) => core(each) === core(name)).length === 1;
+    const word = name.length > room && isUnique ? core(name) : site;
     const forms = role ? [`${word} (${role})`, word] : [word];
     const short = forms.find((each) => each.length <= room) ?? `${word.slice(0, room - 4)}…${word.slice(-3)}`;
     return html`<g><title>${name}</title>${text(short, 0, this.y(lane), "name left")}</g>`;
@@ -573,6 +573,9 @@ class TracePlayer extends HTMLElement {
     const narrow = (this.laidOutWidth = this.clientWidth) < NARROW;
     this.root.className = sourceOf(html`player ${this.mode} ${scene.timed && "timed"} ${scene.compact && "compact"}`);
     this.root.classList.toggle("narrow", narrow);
+    // Printing runs no script, so the page gets this layout, scaled down.
+    this.root.style.setProperty("--laid-out", `${this.clientWidth}px`);
+    this.root.style.setProperty("--print-zoom", Math.min(1, PAPER / this.clientWidth));
     const longest = Math.max(...scene.panels.flatMap((panel) => panel.lanes.map((name) => name.length)));
     const gutter = clamp(8 + 7.6 * longest, scene.timed ? 74 : 0, narrow ? 74 : 146);
     const width = Math.max(200, this.find(".diagram").clientWidth - gutter);

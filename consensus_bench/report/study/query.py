@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.experiments.config.resolve import topology_of
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.by_kind import prefixed, split_kind, variants
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.study.spec import KIND
+from consensus_bench.experiments.study.store import read_results
 from consensus_bench.report.common.caveats import (
     FULL_AVAILABILITY,
     TOO_SHORT,
@@ -27,24 +30,30 @@ from consensus_bench.report.load import Frame
 from consensus_bench.report.study.curves import AVERAGED, Curves, Lines, PlotSpec, line_name, value_text
 
 _LOAD_SETTINGS: Final = ("rate", "clients", "workload.rate", "workload.clients")
+_MAX_CHOICES: Final = 12
 
 
 def curves(folder: str | Path, spec: PlotSpec) -> Curves:
     """Read the curves that ``spec`` selects from the study in ``folder``."""
-    import pandas as pd
-
     path = Path(folder)
     manifest = read_manifest(path) or {}
     if manifest.get("kind") != KIND:
         raise ConfigError(f"{folder}: holds no study; give the output folder of `consensus-bench study`")
-    frame = pd.read_parquet(path / "results")
+    frame = read_results(path)
     keys = list(frame.columns[: frame.columns.get_loc("protocol")])
     keys += ["fault"] if "fault" in frame and "fault" not in keys else []
     _validate(frame, keys, spec)
+    if spec.site:
+        spec = replace(spec, site=_site(spec.site, frame, manifest))
     if "metric" in frame:
         frame = frame[frame["metric"] == spec.metric]
     for key, value in spec.where.items():
-        frame = frame[frame[key].map(value_text) == value_text(value)]
+        texts = frame[key].map(value_text)
+        if value_text(value) not in {*texts}:
+            known = [*texts.unique()]
+            choices = ", ".join(known[:_MAX_CHOICES]) + ", ..." * (len(known) > _MAX_CHOICES)
+            raise ConfigError(f"--where {key}={value}: no run has this value; choose from {choices}")
+        frame = frame[texts == value_text(value)]
     if spec.x in keys:
         return _curves(folder, manifest, frame, keys, spec)
     free = [key for key in keys if key != spec.by]
@@ -62,6 +71,22 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
     notes = [f"the points of a line are the values of {along}", *found.notes, *across.notes]
     notes += [f"not drawn, because a value is unbounded or missing: {'; '.join(omitted)}"] * bool(omitted)
     return found._replace(across=across, notes=tuple(dict.fromkeys(notes)))
+
+
+def _site(name: str, frame: Frame, manifest: Mapping[str, Any]) -> str:
+    """Return the client site that ``name`` stands for. As in other commands, it may be a city."""
+    sites = [*dict.fromkeys(frame.get("site", ()))]
+    if not sites:
+        raise ConfigError(f"--site {name}: this study has no results by site")
+    matching = [name]
+    with suppress(ConfigError):  # the topology's file may be gone
+        scenario = manifest.get("scenario", {})
+        cluster = Scenario.of({key: scenario[key] for key in ("topology", "table", "sites") if key in scenario})
+        matching += topology_of(cluster).find(name)
+    if found := next((site for site in matching if site in sites), None):
+        return found
+    choices = ", ".join(site for site in sites if site != "ALL")
+    raise ConfigError(f"--site {name}: no run has clients there; choose from {choices}")
 
 
 def _curves(
@@ -115,9 +140,7 @@ def mean_latencies(folder: Path, kind: str = "") -> Frame:
     Returns None if the study did not measure latency, or if it varies the weights of the client sites.
     ``kind`` selects reads or writes, and gives None unless the study has both.
     """
-    import pandas as pd
-
-    frame = pd.read_parquet(folder / "results")
+    frame = read_results(folder)
     if kind:
         if not frame.reindex(columns=variants(["count"])).gt(0).any().all():
             return None
@@ -180,6 +203,8 @@ def _validate(frame: Frame, keys: Sequence[str], spec: PlotSpec) -> None:
     for flag, key in (("--by", spec.by), *(("--where", key) for key in spec.where)):
         if key and key not in keys:
             raise ConfigError(f"{flag} {key}: does not vary in this study{did_you_mean(key, keys)}")
+    if spec.by == spec.x:
+        raise ConfigError(f"--by {spec.by}: is already on the x axis")
     if spec.y not in measures:
         if split_kind(spec.y)[1] in measures and "metric" in frame and "read_count" not in frame:
             raise ConfigError(f"--y {spec.y}: this study predates the metric; repeat it")

@@ -12,6 +12,7 @@ from rich.console import Console
 
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.formatting import filled
+from consensus_bench.report.common.page import Section, section_html
 from consensus_bench.report.compare.terminal import print_summary
 
 
@@ -41,3 +42,8 @@ def test_terminal_output_does_not_wrap_at_hyphens(tmp_path: Path) -> None:
         console = Console(record=True, width=width, soft_wrap=True, file=(tmp_path / "out").open("w"))
         print_summary(folder, console)
         assert "-\n" not in console.export_text()
+
+
+def test_a_page_keeps_flags_on_one_line_and_escapes_the_text_around_them() -> None:
+    page = section_html(Section("key", "Title", ["<u> (--client-timeout) a--b"]), {})
+    assert '<p>&lt;u&gt; (<span class="s">--client-timeout</span>) a--b</p>' in page

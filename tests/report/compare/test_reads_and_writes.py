@@ -9,10 +9,12 @@ import numpy as np
 import pandas as pd
 import pytest
 import run_folder
+from matplotlib.figure import Figure
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.report import load
+from consensus_bench.report.compare.charts import breakdown as breakdown_chart
 from consensus_bench.report.compare.latency import latency_section
 from consensus_bench.report.compare.scorecard import scorecard, sentences
 from consensus_bench.report.compare.significance import differences, milliseconds, speedup_summaries
@@ -121,3 +123,19 @@ def test_the_sweeps_are_split_too(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("ms", "text"), [(0.014, "0.014"), (0.0, "0.0"), (0.06, "0.1"), (1234.56, "1,234.6")])
 def test_a_latency_is_not_rounded_to_zero(ms, text):
     assert milliseconds(ms) == text
+
+
+def test_a_local_read_spends_no_time_on_the_network(folder: Path) -> None:
+    run = load(folder)
+    reads, writes = (run.by_kind[kind].breakdown.set_index("protocol") for kind in ("read", "write"))
+    assert (reads.loc["local", "network_ms"] == 0).all()
+    assert reads.loc["local", "queueing_ms"].tolist() == pytest.approx(reads.loc["local", "total_ms"].tolist())
+    assert min(reads.loc["epaxos", "network_ms"].min(), writes["network_ms"].min()) > 10
+    assert any("lower bound apply to writes" in table.footnote for table in latency_section(run).tables)
+
+
+def test_the_breakdown_says_which_sites_it_omits(folder: Path) -> None:
+    run = load(folder)
+    run.breakdown = run.breakdown[run.breakdown["site"] != run.client_sites[1]]
+    breakdown_chart(axes := Figure().add_subplot(), run, "p50")
+    assert [text.xy for text in axes.texts if "too few" in text.get_text()] == [(0, 1)]

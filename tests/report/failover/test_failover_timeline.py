@@ -12,6 +12,7 @@ from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.report.failover import timeline
 from consensus_bench.report.failover.charts import draw_timeline
 from consensus_bench.report.failover.sections import FailoverReport
+from consensus_bench.report.failover.tables import phases_table
 from consensus_bench.report.failover.timeline import timeline_of
 
 OLDER = Path(__file__).parents[1] / "older" / "failover"
@@ -82,3 +83,11 @@ def test_the_footnote_names_the_client_timeout_only_if_clients_wait_for_it(pause
     closed = failover(tmp_path, "crash:leader,connections=close", seeds=1)
     assert "--client-timeout" not in closed.summary_section().headline[0].footnote
     assert "3 s" in paused.summary_section().headline[0].footnote
+
+
+def test_never_is_explained_as_the_end_of_the_trial(paused) -> None:
+    run = FailoverReport(paused.folder)
+    [fault] = run.faults
+    assert not phases_table(run, fault).footnote
+    run.summary.loc[run.summary["metric"] == "recovered", "worst_ms"] = np.nan
+    assert phases_table(run, fault).footnote.startswith("never:")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from html import unescape
 from itertools import combinations
 from pathlib import Path
 
@@ -173,3 +174,17 @@ def test_a_phone_shows_a_separate_marker_for_every_replica(tmp_path):
     points = [complex(int(x), int(y)) for _, x, y in markers]
     assert all(20 < point.real < 370 for point in points)
     assert all(abs(a - b) >= 12 for a, b in combinations(points, 2))
+
+
+@pytest.mark.slow
+def test_markup_in_a_site_name_stays_text(tmp_path: Path) -> None:
+    name = "<!--<script><u>'&<img>"
+    (tmp_path / "mine.csv").write_text(f",{name},b,c\n{name},,40,60\nb,,,50\n")
+    topology = load_topology(str(tmp_path / "mine.csv"))
+    placement = Placement(topology, Demand(users={name: 1.0}))
+    page = tmp_path / "plan.html"
+    write_planner(topology, placement.demand, [placement.evaluate(("raft",), [name, "b", "c"], 0)], page)
+    probe = "document.title = `${document.querySelectorAll('u, img').length} ${summary.textContent}`"
+    page.write_text(page.read_text("utf-8").replace("</body>", f"<script>{probe}</script></body>"), "utf-8")
+    title = unescape(re.search("<title>(.*?)</title>", browse(page.as_uri()))[1])
+    assert title.startswith("0 ") and name in title

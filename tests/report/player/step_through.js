@@ -1,6 +1,18 @@
 // Loads each page in a frame of each width, uses its players as a reader would, and reports what went wrong.
 /* exported inspect */
 
+// Apply the rules for print in a frame as wide as a page, without running the player's script.
+function fitsOnPaper(frame, player) {
+  const root = player.shadowRoot;
+  const { media } = [...root.styleSheets[0].cssRules].find((rule) => rule.media?.mediaText === "print");
+  const [diagram, width] = [root.querySelector(".diagram"), frame.width];
+  const onScreen = diagram.clientWidth;
+  [media.mediaText, frame.width] = ["all", 720];
+  const fits = diagram.clientWidth >= onScreen - 4 && root.lastChild.getBoundingClientRect().right <= 720;
+  [media.mediaText, frame.width] = ["print", width];
+  return fits;
+}
+
 function checkScene(frame, player, problems) {
   const [window, root] = [frame.contentWindow, player.shadowRoot];
   const find = (selector) => root.querySelector(selector);
@@ -25,6 +37,8 @@ function checkScene(frame, player, problems) {
   const links = [...visited.keys()];
   const summary = { steps: links.length - 1, text: find(".player").textContent };
   Object.assign(summary, { violation: find(".violation") !== null, cycle: find(".diagram .cycle") !== null });
+  summary.names = [...root.querySelectorAll(".diagram .name")].map((name) => name.textContent);
+  expect(fitsOnPaper(frame, player), "is cut off in print");
   press("ArrowLeft");
   expect(window.location.hash === links.at(-2), "the left arrow does not go back");
   window.location.hash = links[1];

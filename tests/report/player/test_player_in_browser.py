@@ -51,7 +51,8 @@ def test_benchmark_views_play_and_site_names_stay_text(tmp_path, monkeypatch):
 def test_a_failover_trial_with_roles_and_a_saved_scenario_play(tmp_path, monkeypatch):
     skip_rendering(monkeypatch)
     run = consensus_bench.failover(
-        protocols=["raft"], witnesses=["Virginia"], learners=["Tokyo"], faults=["pause:leader@1+3"], runs=1, clients=1,
+        protocols=["raft"], sites=["Virginia", "Oregon", "Dublin", "Cape Town"], witnesses=["Virginia"],
+        learners=["Cape Town"], faults=["pause:leader@1+3"], runs=1, clients=1,
         warmup=0.5, at=1, duration=5, jobs=1, out=tmp_path / "run",
     )  # fmt: skip
     mutant = HERE.parents[1] / "mutants/raft_mutants.py:ExecutesRetries"
@@ -59,6 +60,7 @@ def test_a_failover_trial_with_roles_and_a_saved_scenario_play(tmp_path, monkeyp
     pages = [consensus_bench.view(source, out=tmp_path / f"{source.stem}.html").file for source in (run.folder, file)]
     shown = stepped(tmp_path, pages)
     assert (len(shown["run"]), [scene["violation"] for scene in shown["seed-1"]]) == (3, [True])
+    assert shown["run"][0]["names"] == ["Virginia", "Oregon", "Dublin", "Cape Town"]
 
 
 def test_livelocks_are_marked_and_values_stay_text(tmp_path, monkeypatch):
@@ -73,4 +75,5 @@ def test_livelocks_are_marked_and_values_stay_text(tmp_path, monkeypatch):
     shown = stepped(tmp_path, [values, report])
     assert f"{MARKUP}=1" in shown["values"][0]["text"]
     assert [scene["cycle"] for scene in shown["report"]] == [False, True, False, True, False]
+    assert "livelock" in shown["report"][0]["text"]
     assert report.read_text(encoding="utf-8").count("customElements.define") == 1

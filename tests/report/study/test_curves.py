@@ -180,7 +180,9 @@ def test_latex_escaping() -> None:
         (PlotSpec("conflict"), "--where clients=1.*--by clients"),
         (PlotSpec("conflicts"), "--x conflicts: .*'conflict'"),
         (PlotSpec("conflict", "mean"), "--y mean: .*'mean_ms'"),
-        (PlotSpec("conflict", where={"clients": "2"}), "no run"),
+        (PlotSpec("conflict", where={"clients": "2"}), "--where clients=2: no run.* 1, 10$"),
+        (PlotSpec("conflict", by="conflict", where={"clients": "1"}), "--by conflict"),
+        (PlotSpec("conflict", by="clients", site="Mars"), "--site Mars: .*Tokyo, Dublin$"),
         (PlotSpec("conflict", "read_mean_ms"), "--y read_mean_ms: .*predates"),
         (PlotSpec("throughput_ops"), "--where conflict=0.*--by conflict"),
         (PlotSpec("throughput_ops", by="conflict", ratio_to="raft"), "--ratio-to"),
@@ -221,3 +223,22 @@ def test_long_names_fit_the_figure_and_are_not_parsed_as_math(tmp_path: Path) ->
     figure.draw_without_rendering()
     assert all(figure.bbox.contains(*corner) for corner in figure.legends[0].get_window_extent().corners())
     assert figure.axes[0].get_position().width > 0.7
+
+
+def test_a_site_can_be_named_by_its_city(folder: Path) -> None:
+    file = folder / "results" / "1-of-1.parquet"
+    table = pd.read_parquet(file).replace({"Tokyo": "ap-northeast-1"})
+    table.assign(mean_ms=table["mean_ms"].mask(table["site"] == "ap-northeast-1", 7.0)).to_parquet(file)
+    found = curves(folder, PlotSpec("conflict", where={"clients": 1}, site="tokyo"))
+    assert {point.mean for line in found.intervals().values() for point in line.values()} == {7}
+
+
+@pytest.mark.parametrize("size", [None, 0, 5, 900])
+def test_a_missing_or_truncated_table_is_refused_in_one_line(folder: Path, size: int | None) -> None:
+    file = folder / "results" / "1-of-1.parquet"
+    if size is None:
+        file.unlink()
+    else:
+        file.write_bytes(file.read_bytes()[:size])
+    with pytest.raises(ConfigError, match=r"\A.*results.*\Z"):
+        curves(folder, PlotSpec("conflict"))

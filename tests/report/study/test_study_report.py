@@ -3,6 +3,7 @@
 import json
 import math
 import re
+from html import unescape
 from itertools import product
 from pathlib import Path
 
@@ -170,3 +171,14 @@ def test_the_report_of_a_throughput_search(tmp_path: Path) -> None:
     assert "2.0×" in section.text[0] and "4.0×" in section.text[1], "the winner's CPU is half idle"
     assert CliRunner().invoke(command, [str(tmp_path)], catch_exceptions=False).exit_code == 0
     assert (tmp_path / "report.html").read_text("utf-8").count("<svg") == 3
+
+
+@pytest.mark.slow
+def test_markup_in_a_setting_stays_text_in_the_answer_the_map_and_the_hover_values(tmp_path: Path) -> None:
+    values = ["</metadata><u>'&amp;$a", '</script><img>"$_$']
+    latencies(tmp_path, product(values, (0, 40)), lambda x, y: 60 + 3 * y * (x == values[0]))
+    page = write_study_report(tmp_path).read_text(encoding="utf-8")
+    assert "<u>" not in page and "<img>" not in page and page.count("</script>") == 1
+    assert values[0] in unescape(re.search(r"<p>(.*?)</p>", page)[1])
+    plots = json.loads(unescape(re.search(r'<metadata class="values">(.*?)</metadata>', page)[1]))["plots"]
+    assert any("<u>'&amp;" in point[2] for series in plots[0]["series"] for point in series["points"])
