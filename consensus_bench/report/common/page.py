@@ -13,6 +13,7 @@ from consensus_bench.report.common.formatting import display_name, filled
 from consensus_bench.report.common.style import NARROW_INCHES
 
 if TYPE_CHECKING:
+    from jinja2 import Template
     from rich.console import Console
 
 WIDTH: Final = 100
@@ -133,19 +134,27 @@ def section_html(part: Section, drawn: dict[str, str]) -> str:
     return _rendered("section.html.j2", drawn, section=part, keys=set())
 
 
-def _rendered(template: str, drawn: dict[str, str], **data: Any) -> str:
+def load_template(name: str) -> Template:
+    """Load a template of a page. It escapes every value."""
     from jinja2 import Environment, PackageLoader
     from markupsafe import Markup, escape
+
+    def whole_flags(text: str) -> Markup:
+        return Markup(_FLAG.sub(r'<span class="s">\g<0></span>', str(escape(text))))
 
     environment = Environment(
         loader=PackageLoader("consensus_bench.report"), autoescape=True, trim_blocks=True, lstrip_blocks=True
     )
-    environment.filters["whole_flags"] = lambda text: Markup(
-        _FLAG.sub(r'<span class="s">\g<0></span>', str(escape(text)))
-    )
+    environment.filters["whole_flags"] = whole_flags
+    return environment.get_template(name)
+
+
+def _rendered(template: str, drawn: dict[str, str], **data: Any) -> str:
+    from markupsafe import Markup
+
     pictures = {name: Markup(_inline_svg(svg, name)) for name, svg in drawn.items()}
     panels = {name for name, svg in drawn.items() if _inches(svg) < NARROW_INCHES}
-    return environment.get_template(template).render(pictures=pictures, panels=panels, **data)
+    return load_template(template).render(pictures=pictures, panels=panels, **data)
 
 
 def _inches(svg: str) -> float:

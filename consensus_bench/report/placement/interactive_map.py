@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.placement.system_settings import SystemSettings
 from consensus_bench.report.common.maps import world_map
-from consensus_bench.report.common.page import Section
+from consensus_bench.report.common.page import Section, load_template
 from consensus_bench.report.common.style import literal_text, save
 from consensus_bench.report.placement.names import city, preferred_leaders
 from consensus_bench.topology import Topology, shipped_folder
@@ -51,13 +51,11 @@ def write_planner(
     The map initially shows the first of ``choices``. A table lists all choices and ``today``, the user's current
     deployment. ``sections`` and ``settings`` appear below the map.
     """
-    from jinja2 import Environment, PackageLoader
     from markupsafe import Markup
 
-    environment = Environment(loader=PackageLoader("consensus_bench.report"), autoescape=True, trim_blocks=True)
     vendor = files("consensus_bench.report") / "vendor"
     libraries = "\n".join((vendor / f"{name}.min.js").read_text(encoding="utf-8") for name in LIBRARIES)
-    page = environment.get_template("plan.html.j2").render(
+    page = load_template("plan.html.j2").render(
         title="Replica placement",
         source=", ".join(text for text in (topology.name, topology.date) if text != NOT_STATED),
         sections=sections,
