@@ -86,7 +86,7 @@ def _failover() -> Experiment:
     return Experiment(
         settings=scenario.Failover,
         plan=run.plan_failover,
-        measurements=(tables.MEASUREMENTS,),
+        measurements=(tables.MEASUREMENTS, tables.OF_WRITES),
         result=FailoverResult,
         read=FailoverRun,
         write_report=sections.write_failover_report,

@@ -8,6 +8,7 @@ from rich.console import Console
 
 import consensus_bench
 from consensus_bench.cli.diff import command as diff
+from consensus_bench.contract import ConfigError
 from consensus_bench.report.failover.charts import draw_timeline
 from consensus_bench.report.failover.sections import FailoverReport
 from consensus_bench.report.failover.tables import impact_tables
@@ -35,9 +36,19 @@ def test_failover_separates_reads_from_writes(tmp_path):
 
 def test_local_reads_do_not_hide_the_downtime_of_writes(tmp_path):
     load = {"sites": "Virginia,Ohio,Montreal", "rate": 150, "read_by": "local", "profile": "m5-large"}
-    consensus_bench.failover(**SMALL | load, faults=["crash:leader"], at=2, duration=7, out=tmp_path)
+    limits = ["unavailable_ms=9000", "write_unavailable_ms=900"]
+    result = consensus_bench.failover(
+        **SMALL | load, faults=["crash:leader"], at=2, duration=7, limits=limits, out=tmp_path
+    )
+    assert [each.verdict for each in result.limits] == ["passed", "exceeded"]
     rows = {name.strip(): value for name, value in FailoverReport(tmp_path).summary_section().headline[0].rows}
     assert float(rows["all sites at once"]) == 0 < 0.9 < float(rows["writes of all sites"])
+
+
+def test_the_downtime_of_writes_cannot_be_limited_without_writes(tmp_path):
+    with pytest.raises(ConfigError, match="no writes"):
+        consensus_bench.failover(read_percent=100, limits=["write_unavailable_ms=900"], out=tmp_path / "run")
+    assert not (tmp_path / "run").exists()
 
 
 def test_diff_shows_the_digits_of_a_local_read(tmp_path):

@@ -12,8 +12,10 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.failover.scenario import KIND, Failover, resolve_failover
 from consensus_bench.experiments.failover.tables import measured_trials, write_failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, do_trial, trials
+from consensus_bench.experiments.metrics.by_kind import check_kind
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import Job, Notify, run_scenario, run_tasks
+from consensus_bench.experiments.runs.limits import Limit
 from consensus_bench.experiments.runs.manifest import (
     ComparisonResult,
     Violation,
@@ -27,7 +29,12 @@ from consensus_bench.experiments.runs.runner import Progress, Work, load_results
 def plan_failover(scenario: Failover, where: str, _notify: Notify) -> Job:
     """Resolve the scenario."""
     setup = resolve_failover(scenario, where)
-    return Job([entry.label for entry in setup.entries], partial(run_failover, setup))
+    return Job([entry.label for entry in setup.entries], partial(run_failover, setup), partial(_check_kinds, setup))
+
+
+def _check_kinds(setup: Setup, limits: list[Limit]) -> None:
+    for limit in limits:
+        check_kind("--limit", limit.measure, [setup.workload])
 
 
 def run_failover(setup: Setup, progress: Progress = silent) -> ComparisonResult:

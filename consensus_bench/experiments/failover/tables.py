@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -36,14 +37,19 @@ SUMMARY: Final = ("protocol", "fault", "seed", "site", "metric", "trials", "medi
 FAULTS: Final = ("protocol", "seed", "fault", "kind", "target", "start_ms", "end_ms", "outcome")
 METRICS: Final = ("detect", "elect", "unavailable", "recovered")
 TIMELINE: Final = ("protocol", "seed", "site", "second", "completed_ops")
+
+
+def _site_rows(name: str, folder: Path) -> Iterator[dict[str, str]]:
+    for row in read_csv(folder / name):
+        if row["site"] != ALL:
+            yield row | {"where": f"{row['site']}, {row['fault']}, seed {row['seed']}"}
+
+
 MEASUREMENTS: Final = Measurements(
     {"detect_ms": TIME, "elect_ms": TIME, "unavailable_ms": TIME, "recovered_ms": TIME_UNTIL, "failed": FAILURES},
-    lambda folder: (
-        row | {"where": f"{row['site']}, {row['fault']}, seed {row['seed']}"}
-        for row in read_csv(folder / "failover.csv")
-        if row["site"] != ALL
-    ),
+    partial(_site_rows, "failover.csv"),
 )
+OF_WRITES: Final = Measurements({"write_unavailable_ms": TIME}, partial(_site_rows, "outages.csv"))
 
 
 def write_failover(folder: Path, planned: list[Trial], results: dict[str, TrialResult]) -> None:
