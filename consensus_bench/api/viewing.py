@@ -75,7 +75,7 @@ def view(
     fault: str | None = None,
     site: str | None = None,
     percentile: float | None = None,
-    kind: Literal["read", "write"] | None = None,
+    only: Literal["read", "write"] | None = None,
     operation: str | tuple[int, int] | None = None,
     between: str | tuple[float, float] | None = None,
     format: Literal["html", "perfetto"] = "html",
@@ -84,14 +84,14 @@ def view(
     """Open a trace, a scenario saved by ``soak``, a correct run of a protocol or a run folder in the player.
 
     The other keywords select a part of a comparison or of the failover trials of ``fault``, which is rerun: an
-    operation by ``site``, ``percentile`` and ``kind`` or as (client, sequence), or all ``between`` two simulated
+    operation by ``site``, ``percentile`` and ``only`` or as (client, sequence), or all ``between`` two simulated
     seconds. A file is written only if ``out`` is given. Raises ``ConfigError`` if the rerun does not reproduce the run.
 
     >>> consensus_bench.view("raft", out="raft.html").file.name
     'raft.html'
     """
     check_choice("--format", format, ("html", "perfetto"))
-    selection = _selection(protocols, seed, site, percentile, kind, operation, between)
+    selection = _selection(protocols, seed, site, percentile, only, operation, between)
     selection = msgspec.structs.replace(selection, fault=fault)
     file = None if out is None else Path(out)
     if file is not None:
@@ -157,20 +157,20 @@ def _selection(
     seed: int | None,
     site: str | None,
     percentile: Any,
-    kind: str | None,
+    only: str | None,
     operation: Any,
     window: Any,
 ) -> Selection:
-    given = {"--operation": operation, "--between": window, "--site": site, "--percentile": percentile, "--kind": kind}
+    given = {"--operation": operation, "--between": window, "--site": site, "--percentile": percentile, "--only": only}
     flags = [flag for flag, value in given.items() if value is not None]
     if len(flags) > 1 and flags[0] in ("--operation", "--between"):
         raise ConfigError(f"{flags[0]} and {flags[1]} cannot be combined")
     if percentile is not None and not (isinstance(percentile, int | float) and 0 <= percentile <= 100):
         raise ConfigError(f"--percentile {percentile}: must be a number from 0 to 100")
-    if kind is not None:
-        check_choice("--kind", kind, OPERATION_KINDS)
+    if only is not None:
+        check_choice("--only", only, OPERATION_KINDS)
     labels = tuple(names("--protocols", protocols)) if protocols else ()
-    return Selection(labels, seed, site, percentile, _operation(operation), _window_ns(window), kind=kind)
+    return Selection(labels, seed, site, percentile, _operation(operation), _window_ns(window), kind=only)
 
 
 def _joined(value: object) -> str:

@@ -17,11 +17,11 @@ from consensus_bench.cli.options import number
 @click.option(
     "--percentile", type=float, metavar="P", help="Show an operation at this latency percentile.  [default: 50 and 99]"
 )
-@click.option("--kind", type=click.Choice(["read", "write"]), help="Show reads or writes.  [default: writes, if any]")
+@click.option("--only", type=click.Choice(["read", "write"]), help="Show reads or writes.  [default: writes, if any]")
 @click.option("--operation", metavar="CLIENT:SEQUENCE", help="Show this operation of operations.parquet.")
 @click.option("--between", metavar="START:END", help="Show all events between these times, in simulated seconds.")
 @click.option("--protocols", metavar="NAME,...", default="", show_default=False, help="Show only these protocols.")
-@click.option("--fault", metavar="NAME", help="Use the failover trials of this fault.  [default: the first]")
+@click.option("--fault", metavar="KIND[:TARGET]", help="Use the failover trials of this fault.  [default: the first]")
 @number("SEED", "--seed", help="Use the run with this seed.  [default: any for a percentile, otherwise the first]")
 @click.option(
     "--format",

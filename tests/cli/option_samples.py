@@ -310,7 +310,7 @@ MODES = {
             "source": ["{slower}"],
             "--site": [None, "Dublin"],
             "--percentile": [None, "99.9"],
-            "--kind": [None, "write"],
+            "--only": [None, "write"],
             "--fault": [None, "crash-leader"],
             "--operation": [None, "0:3"],
             "--between": [None, "0.5:0.7"],

@@ -95,7 +95,7 @@ def test_paths_add_up_and_name_their_waits(name, tmp_path):
 def test_a_local_read_at_a_learner_needs_no_other_replica(tmp_path):
     settings = {"protocols": ["raft"], "learners": ["Tokyo"], "read_percent": 70, "think_ms": 50}
     table = operations(consensus_bench.compare(**SMALL | settings, options=["reads=local"], out=tmp_path).folder)
-    [panel] = view(tmp_path, site="Tokyo", percentile=100, kind="read").scenes[0].panels
+    [panel] = view(tmp_path, site="Tokyo", percentile=100, only="read").scenes[0].panels
     assert_covers(panel, table.query("site == 'ap-northeast-1' and measured and kind == 'get'")["ms"].max())
     assert ({panel.lanes[step.lane] for step in panel.steps}, panel.arrows) == ({"Tokyo (learner)"}, [])
     assert "stale" in panel.summary
@@ -197,8 +197,8 @@ def test_a_report_skips_long_reruns_and_ignores_the_scenes_of_other_results(copy
         ("--between 1:2 --site Tokyo", "cannot be combined"),
         ("--protocols paxos", "raft"),
         ("--fault crash-leader", "failover"),
-        ("--kind read", "no reads"),
-        ("--operation 1:1 --kind write", "cannot be combined"),
+        ("--only read", "no reads"),
+        ("--operation 1:1 --only write", "cannot be combined"),
         ("--seed 7", "--seed"),
     ],
 )
