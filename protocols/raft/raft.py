@@ -560,8 +560,17 @@ class Raft(RaftCore):
         RaftCore._commit(self, ctx, index)
         if self.broadcasts_commit and self.replicating:
             self._replicate(ctx, AppendEntries(self.current_term, self.log.last_index, self.log.last_term, (), index))
+        elif self.reads.local and self.replicating:
+            self._tell_learners(ctx)
         if index >= self.wake_at:
             self._wake(ctx, before)
+
+    def _tell_learners(self, ctx: Context) -> None:
+        """Send the commit index to the learners at once, so that their local reads are as fresh as in Multi-Paxos."""
+        learners = tuple([server for server in self.options.learners if server in self.replicating])
+        if learners:
+            notice = AppendEntries(self.current_term, self.log.last_index, self.log.last_term, (), self.commit_index)
+            ctx.broadcast_unsynced(learners, AppendNoAck(notice))
 
     def _plan_wake(self) -> None:
         """Set ``wake_at`` to the next commit index that a component waits for.

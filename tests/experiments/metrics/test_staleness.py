@@ -80,6 +80,17 @@ def test_staleness_equals_the_closed_form(protocol: str, conflict: float) -> Non
     assert 35 < summarise_staleness(at(reads, 2)).p99_ms < 42
 
 
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+@pytest.mark.parametrize("thrifty", [False, True])
+def test_a_learner_lags_by_the_one_way_delay(protocol: str, thrifty: bool) -> None:
+    reads, writes = operations(protocol, {"learners": (2,), "thrifty": thrifty})
+    committed, here = column(writes, "executed_ns"), at(reads, 2)
+    here = here[column(here, "due_ns") > 500 * MS]  # Raft first has to find the end of the learner's log
+    lacked = [committed[(committed <= now) & (now < committed + DELAYS[0][2])] for now in column(here, "due_ns")]
+    lags = [now - each.min(initial=now) for now, each in zip(column(here, "due_ns"), lacked, strict=True)]
+    assert local_read_column(here, "staleness_ns").tolist() == lags
+
+
 @pytest.mark.parametrize("route", ["direct", "nearest", "leader"])
 def test_reads_go_to_the_nearest_replica_under_every_route(route: str) -> None:
     reads, writes = operations("raft", route=route)
