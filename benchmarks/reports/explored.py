@@ -70,6 +70,7 @@ CONFIGURATIONS: Final[dict[str, tuple[dict[str, Any], ...]]] = {
         ONE_ELECTION,
         {**ONE_ELECTION, "crashes": 1, "commands": 1, "lost": ("Forward", "Refused", "Conflict")},
         {**TWO_ELECTIONS, "lost": ("Forward",)},
+        {**STABLE_LEADER, "reads": 1},
     ),
     "epaxos": (
         {"ballots": 1, "timeouts": 0},
