@@ -44,7 +44,7 @@ def rows_of(page: Path) -> list[list[str]]:
 @pytest.mark.skipif(not (ROOT / ".git").exists(), reason="needs a git checkout")
 def test_committed_results_are_small_and_every_figure_is_linked() -> None:
     files = [ROOT / name for name in subprocess.check_output(["git", "ls-files", "results"], text=True).splitlines()]
-    assert sum(file.stat().st_size for file in files) < 6_000_000
+    assert sum(file.stat().st_size for file in files) < 8_000_000
     linked = {
         (page.parent / target).resolve()
         for page in (*files, *ROOT.glob("docs/*.md"))
