@@ -317,9 +317,10 @@ def _large_snapshot(builder: _ScenarioBuilder) -> Scenario | None:
         target=builder.sites[-1], at=builder.time(FAULT_RTTS + (periods - 2) * builder.period),
         duration=builder.time(2 * builder.period), disk=disk,
     )  # fmt: skip
-    scenario = builder.at_healthy_sites(
-        fault, builder.writes(12, size), builder.sites[:1], periods + 8, snapshot_every=5, thrifty=False
-    )
+    required: dict[str, Any] = {"snapshot_every": 5, "thrifty": False}
+    if not size:  # a second message per empty command would saturate the NIC before the fault
+        required["broadcast_commit"] = False
+    scenario = builder.at_healthy_sites(fault, builder.writes(12, size), builder.sites[:1], periods + 8, **required)
     return _with_bandwidth(scenario, "bandwidth_mbps", (3 if size else 2.2) * peers)
 
 

@@ -79,3 +79,12 @@ def test_a_saved_failure_keeps_its_checks(tmp_path: Any, monkeypatch: pytest.Mon
     saved = failures._minimize_scenario(failure, deaf_leader_without_check_quorum(), tmp_path)
     loaded = make_scenario(tomllib.loads((tmp_path / saved.file).read_text(encoding="utf-8")))
     assert run_scenario(loaded).property == HEALTHY_SITES
+
+
+@pytest.mark.slow
+def test_the_load_before_a_large_snapshot_leaves_the_nic_room() -> None:
+    """This seed draws leases and ``broadcast_commit``, whose messages together exceed the scenario's bandwidth."""
+    scenario = draw_liveness("multi-paxos", 1863)
+    assert (scenario.name, scenario.workload.size) == ("large-snapshot", 0)
+    verdict = run_scenario(scenario)
+    assert verdict.property == "" and verdict.longest_wait_ms < 3000
