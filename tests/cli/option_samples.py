@@ -322,7 +322,7 @@ MODES = {
             *(
                 f"{one} {other}"
                 for one in ("--operation", "--between")
-                for other in ("--site", "--percentile", "--kind")
+                for other in ("--site", "--percentile", "--only")
             ),
         ),
         rejects="--fault",
@@ -334,7 +334,7 @@ MODES = {
             "--fault": [None, "crash-leader"],
             "--between": [None, "0.2:0.5"],
             "--seed": [None, "2"],
-            **{name: [None] for name in ("--site", "--percentile", "--kind", "--operation", "--protocols")},
+            **{name: [None] for name in ("--site", "--percentile", "--only", "--operation", "--protocols")},
         },
     ),
     "plot": Mode(
