@@ -38,8 +38,8 @@ SEEDS: Final = {FIXED: 200, REGRESSION: 50, "lib-raft-rs": 50, "lib-omnipaxos": 
 
 
 def compare(folder: Path) -> None:
-    """Run the default comparison with one seed, and keep its scorecard."""
-    settings = {"protocols": PROTOCOLS, "seeds": 1, "conflict_levels": "off", "out": str(WORK / "compare")}
+    """Run the default comparison, and keep its scorecard."""
+    settings = {"protocols": PROTOCOLS, "out": str(WORK / "compare")}
     out = checked(run_prepared(prepare(make_scenario(settings))))
     shutil.copy(out / "scorecard.csv", folder)
     card = scorecard(load(out))
