@@ -135,8 +135,9 @@ def test_the_declared_tables_are_those_of_the_reader(kind, declared, finished):
     result = finished(kind)
     members = inspect.getmembers(declared, lambda member: isinstance(member, cached_property))
     hints = {name: member.func.__annotations__["return"] for name, member in members}
+    types = {"DataFrame": pd.DataFrame, "dict[str, Run]": dict}
     for name, hint in hints.items():
-        assert isinstance(getattr(result, name), pd.DataFrame if hint == "DataFrame" else list), name
+        assert isinstance(getattr(result, name), types.get(hint, list)), name
     frames = {name for name in dir(result.run) if isinstance(getattr(result.run, name), pd.DataFrame)}
     assert {name for name in frames if len(getattr(result.run, name))} <= hints.keys()
     assert "Raft" in str(result) and str(result) == repr(consensus_bench.load(result.folder, kind))
