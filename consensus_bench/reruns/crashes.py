@@ -126,8 +126,9 @@ def _panel(trial: Trial) -> Panel:
     else:
         path, responses = _path_to(response, elected, fault_ns), [response]
         shown = {call for call in recovering if elected and call.at_ns <= elected[-1].at_ns} | _receivers(elected)
-    messages = [sent for call in (*shown, *path.calls) for sent in call.sent if sent.to != CLIENT]
-    last_ns = max(call.at_ns for call in (*shown, *path.calls))
+    senders = sorted({*shown, *path.calls}, key=lambda call: call.number)
+    messages = [sent for call in senders for sent in call.sent if sent.to != CLIENT]
+    last_ns = max(call.at_ns for call in senders)
     shown |= {call for call in calls if call.kind in ("crash", "restart") and call.at_ns <= last_ns}
     builder = PanelBuilder(subject, world, fault_ns, path)
     panel = builder.build(shown, sorted(messages, key=lambda sent: (sent.leave_ns, sent.to)), responses)

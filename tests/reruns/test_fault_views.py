@@ -15,6 +15,7 @@ from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.experiments.config.scenario import load_scenario, scenario_toml
 from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.simulation.calls import Call
 
 TESTS = Path(__file__).parents[1]
 SITES = ["us-east-1", "us-east-2", "us-west-2"]
@@ -100,3 +101,13 @@ def test_a_scenario_without_a_violation_says_so(tmp_path) -> None:
     for keywords, cause in [({"site": "Ohio"}, "--between"), ({"between": (900, 901)}, "ends at")]:
         with pytest.raises(ConfigError, match=cause):
             view(file, **keywords)
+
+
+def test_a_scene_does_not_depend_on_the_addresses_of_its_calls(tmp_path, monkeypatch) -> None:
+    """Without costs and jitter, many messages to one replica leave at the same time."""
+    ties = {"profile": "zero", "jitter": "none", "protocols": ["multi-paxos"], "seeds": 1}
+    run, scenes = failover(tmp_path, ["crash-leader"], **ties), []
+    for sign in (1, -1):
+        monkeypatch.setattr(Call, "__hash__", lambda call, sign=sign: sign * call.number)
+        scenes.append(view(run).scenes[0])
+    assert scenes[0] == scenes[1]
