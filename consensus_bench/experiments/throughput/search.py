@@ -107,7 +107,7 @@ def _next_rate(low: float, high: float, guess: float, step: float, misses: int) 
 
 
 def meets(probe: Probe, slo: Mapping[str, float]) -> bool:
-    """Whether the load is sustained within all latency targets, such as ``p99_ms`` or ``read_commit_p50_ms``.
+    """Whether the load is sustained within all latency targets, such as ``p99_ms`` or its variant for reads.
 
     A target for reads or writes is not met without enough samples of that kind.
     """

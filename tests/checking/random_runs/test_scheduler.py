@@ -41,17 +41,18 @@ TESTED_ELSEWHERE: dict[str, set[str]] = {
     "multi-paxos": {
         *("RepairQuery", "RepairReply", "Snapshot", "Install"),
         *("Extend", "Extended", "ReadQuery", "ReadReply", "Fill", "HandOver", "TakeOver", "Outdated", "Alive"),
-        "Declined",
+        *("Declined", "Attempted"),
     },
-    "raft": {"Declined", "AskBarrier", "BarrierCommitted"},
+    "raft": {"Declined", "AskBarrier", "BarrierCommitted", "Attempted"},
 }
-"""Messages that need admin commands, options or faults that these runs lack. The protocols' own tests cover them."""
+"""Messages that need admin commands, options, faults or a whole probation. The protocols' own tests cover them."""
 BATCHED = {"batch_size": 2, "thrifty": True}
 FOLLOWER_READS = {"reads": "index", "follower_reads": True}
+PREFERRED = {"preferred_leaders": (2, 1)}
 OPTIMIZED = {
     "epaxos": [{**BATCHED, "inline_bytes": 0}],
-    "multi-paxos": [BATCHED, {"reads": "lease"}, FOLLOWER_READS],
-    "raft": [BATCHED, FOLLOWER_READS],
+    "multi-paxos": [BATCHED, {"reads": "lease"}, FOLLOWER_READS, PREFERRED],
+    "raft": [BATCHED, FOLLOWER_READS, PREFERRED],
 }
 """Further settings that have messages of their own; they need more clients to fill batches."""
 RECOVERING = Faults(timer=0.2, early=1.0, late=0.1, crash=0.01, crashed_at_most=1, sync=0.2, order=0.01, steps=600)
