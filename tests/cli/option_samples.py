@@ -263,7 +263,7 @@ MODES = {
             "--limit": [None, "unavailable_ms=100"],
         },
         rejects=f"{SWEEPS} --no-sweeps --nemesis --precision --process",
-        conflicts=(NO_LEASE,),
+        conflicts=(NO_LEASE, "--witnesses --reroute"),  # the witness leaves its site without clients
     ),
     "study": Mode(
         "study",
