@@ -294,7 +294,8 @@ MODES = {
         },
         rejects=f"{SWEEPS} --no-sweeps --nemesis scenario --client-sites --leader --workload --clients --rate "
         "--conflict --read-percent --reads --size --duration --warmup --jitter --profile --local-rtt "
-        "--client-timeout --fault --precision --process --route --method --read-by",
+        "--client-timeout --fault --precision --process --route --method --read-by --witnesses --learners "
+        "--preferred-leaders",
     ),
     "elections": Mode(
         "elections",

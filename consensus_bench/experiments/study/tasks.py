@@ -38,6 +38,7 @@ from consensus_bench.experiments.throughput.tables import Maximum, maximum
 from consensus_bench.experiments.throughput.tasks import PILOT_RATE, Findings, Search
 from consensus_bench.experiments.upgrades.scenarios import recorded_options
 from consensus_bench.simulation.world import Settings
+from consensus_bench.topology.closed_forms import Roles
 from consensus_bench.verification import Check
 
 Rows: TypeAlias = list[tuple[Any, ...]]
@@ -316,6 +317,8 @@ def _elections_at(data: Mapping[str, Any], point: Point) -> list[Work]:
     common, per_protocol = dict(data.get("options", {}).get("*", {})), dict(data.get("options", {}))
     entries = data.get("protocols", ("raft", "multi-paxos"))
     protocols = {label or display_name(spec): spec for label, spec in map(split_entry, entries)}
+    options_types = [find_protocol(spec).options_type for spec in protocols.values()]
+    option_names = {name for each in options_types for name in each.__struct_fields__} - {*Roles._fields}
     varied = {}
     for key, value in [*given.items(), *point.items()]:
         protocol, dot, option = key.rpartition(".")
@@ -326,7 +329,7 @@ def _elections_at(data: Mapping[str, Any], point: Point) -> list[Work]:
             raise ConfigError(f"vary {key}: {setting.fixed}")
         elif setting and not setting.into:
             varied[setting.key] = setting.parsed(key, value)
-        elif setting or any(key in find_protocol(spec).options_type.__struct_fields__ for spec in protocols.values()):
+        elif setting or key in option_names:
             common[setting.key if setting else key] = value
         else:
             settable = [each.name for each in elections.Elections.offered() if not each.fixed]
