@@ -85,7 +85,7 @@ def test_a_rolling_upgrade(run, tmp_path):
 
 def test_the_load_sweep_is_long_enough_for_the_writes_of_a_distant_learner(monkeypatch):
     monkeypatch.setattr(tasks, "COMPARE_LOADS", (0.02,))
-    data = {"sites": "Virginia,Ohio,Montreal,Sydney", "learners": "Sydney", "read_percent": 95, "read_by": "local"}
+    data = {"sites": "Virginia,Ohio,Montreal,Sydney", "learners": "Sydney", "read_percent": 50, "read_by": "local"}
     search = tasks.scorecard_searches(prepare(make_scenario(data | {"protocols": "raft"})))[0]
     found = tasks.Findings(search, lambda run: measure(run)[0])
     [sweep] = [found.results[run.key].numbers for run in found.runs if run.purpose == "load"]
