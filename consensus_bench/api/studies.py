@@ -124,6 +124,11 @@ def plot(
     path = folder.folder if isinstance(folder, StudyResult) else Path(folder)
     result = Plot(*curves(path, PlotSpec(x, y, by, where or {}, site, metric, ratio_to)))
     result.labels, result.width, result.font_size = labels, width, font_size
+    protocols = (line.partition(", ")[0] for line in result.values)
+    shown = [*dict.fromkeys(filter(None, [*protocols, ratio_to, x, y]))]
+    for name in labels or ():
+        if name not in (*shown, *result.values, result.spec.x):  # not an error: several plots may share their labels
+            print_note(f"--label {name} is not used; this plot shows {', '.join(shown)}")
     if missing := unfinished_runs(path):
         print_note(f"{missing:,} runs of the study are not finished; repeat `study` with --out {path} to resume")
     if out:

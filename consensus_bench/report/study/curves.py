@@ -193,6 +193,12 @@ class Curves(NamedTuple):
                 findings.append(f"{pair} are {NOT_SIGNIFICANT} at {x} = {joined(tied)}")
         return [*findings, *([f"{y}: {self.estimate}"] if self.outages else []), *self.notes]
 
+    def with_line_labels(self, labels: Mapping[str, str]) -> dict[str, str]:
+        """Extend a protocol's label to its line for each value of ``by``, unless that value would be read as math."""
+        parts = {line: line.partition(", ") for line in self.values if "$" not in line}
+        lines = {line: labels[name] + comma + rest for line, (name, comma, rest) in parts.items() if name in labels}
+        return lines | dict(labels)
+
     def figure(
         self, width: float = COLUMN_INCHES, font_size: float = 8.0, labels: Mapping[str, str] | None = None
     ) -> Figure:
@@ -202,7 +208,7 @@ class Curves(NamedTuple):
         """
         import matplotlib.pyplot as plt
 
-        spec, labels = self.spec, labels or {}
+        spec, labels = self.spec, self.with_line_labels(labels or {})
         line_chars = int(width * 72 / (0.7 * font_size))
         size = {"figure.figsize": (width, 0.7 * width), "font.size": font_size, "pdf.fonttype": 42}
         with literal_text(RC | size):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+import re
 from collections.abc import Callable
 from pathlib import Path
 
@@ -163,6 +164,15 @@ def test_plot_writes_reproducible_files(folder: Path, tmp_path: Path) -> None:
     table = files[-1].read_text()
     assert r"operations on the hot key, \% & Raft & E\_Paxos \\" in table
     assert table.count(r"\pm") == 8
+
+
+def test_a_protocols_label_names_each_of_its_lines_and_unused_labels_are_noted(folder, capsys):
+    labels = {"epaxos": "Ours", "raft, clients 10": "Busy", "rafd": "typo", "conflict": "hot"}
+    plot = consensus_bench.plot(folder, "conflict", by="clients", labels=labels)
+    names = ["Raft, clients 1", "Busy", "Ours, clients 1", "Ours, clients 10"]
+    assert sorted(plot.figure().axes[0].get_legend_handles_labels()[1]) == sorted(names)
+    assert all(f"& {name} " in latex(plot, labels) for name in names)
+    assert re.findall(r"--label (\S+)", capsys.readouterr().err) == ["rafd"]
 
 
 def test_latex_escaping() -> None:
