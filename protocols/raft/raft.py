@@ -49,6 +49,7 @@ from consensus_bench.protocols.raft.barrier import AskBarrier, Barrier, BarrierC
 from consensus_bench.protocols.raft.core import (
     FOLLOWER,
     LEADER,
+    PAUSED,
     PROBE,
     Appended,
     AppendEntries,
@@ -515,13 +516,17 @@ class Raft(RaftCore):
                 self.inflights.record(self, follower)
 
     def _send_missing(self, ctx: Context, follower: int) -> None:
+        was_probed = self.progress[follower].state == PROBE
         if self.inflights is None:
             super()._send_missing(ctx, follower)
         elif not self.inflights.is_full(self, follower):
             super()._send_missing(ctx, follower)
             self.inflights.record(self, follower)
-        if self.broadcasts_commit and self.match_index[follower] == self.log.last_index:
-            self._send_entries(ctx, follower, self.log.last_index + 1, 0)  # it was left out of the broadcasts
+        if self.match_index[follower] == self.log.last_index:  # no entry is left to carry a commit index that it missed
+            if self.broadcasts_commit:
+                self._send_entries(ctx, follower, self.log.last_index + 1, 0)
+            elif was_probed and self.reads.local and follower in self.options.learners:
+                ctx.send_unsynced(follower, self._commit_notice(self.log.last_index))
 
     def _set_progress(self, follower: int, state: str, next_index: int) -> None:
         super()._set_progress(follower, state, next_index)
@@ -560,17 +565,28 @@ class Raft(RaftCore):
         RaftCore._commit(self, ctx, index)
         if self.broadcasts_commit and self.replicating:
             self._replicate(ctx, AppendEntries(self.current_term, self.log.last_index, self.log.last_term, (), index))
-        elif self.reads.local and self.replicating:
-            self._tell_learners(ctx)
+        elif self.reads.local and self.role == LEADER and not self.broadcasts_commit:
+            self._tell_learners(ctx, before)
         if index >= self.wake_at:
             self._wake(ctx, before)
 
-    def _tell_learners(self, ctx: Context) -> None:
-        """Send the commit index to the learners at once, so that their local reads are as fresh as in Multi-Paxos."""
+    def _tell_learners(self, ctx: Context, before: int) -> None:
+        """Send the commit index to the learners at once, so that their local reads are as fresh as in Multi-Paxos.
+
+        A paused learner is told only if it was sent an entry after ``before``, the previous commit index. Flow control
+        therefore also limits these messages.
+        """
         learners = tuple([server for server in self.options.learners if server in self.replicating])
         if learners:
-            notice = AppendEntries(self.current_term, self.log.last_index, self.log.last_term, (), self.commit_index)
-            ctx.broadcast_unsynced(learners, AppendNoAck(notice))
+            ctx.broadcast_unsynced(learners, self._commit_notice(self.log.last_index))
+        for learner in self.options.learners:
+            progress = self.progress[learner]
+            if progress.state == PAUSED and progress.next_index - 1 > before:
+                ctx.send_unsynced(learner, self._commit_notice(progress.next_index - 1))
+
+    def _commit_notice(self, last_sent: int) -> AppendNoAck:
+        """Return a heartbeat that needs no reply, for a follower that was sent the log up to ``last_sent``."""
+        return AppendNoAck(AppendEntries(self.current_term, last_sent, self.log.term(last_sent), (), self.commit_index))
 
     def _plan_wake(self) -> None:
         """Set ``wake_at`` to the next commit index that a component waits for.
