@@ -7,6 +7,7 @@ works offline: it embeds the latency matrix, the coastlines and D3.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from importlib.resources import files
 from io import BytesIO
 from pathlib import Path
@@ -15,9 +16,9 @@ from typing import TYPE_CHECKING, Any, Final
 from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.placement.system_settings import SystemSettings
 from consensus_bench.report.common.maps import world_map
-from consensus_bench.report.common.page import Section, load_template
+from consensus_bench.report.common.page import Section, Table, load_template, number
 from consensus_bench.report.common.style import literal_text, save
-from consensus_bench.report.placement.names import city, preferred_leaders
+from consensus_bench.report.placement.names import cities, city, family, leader_first, preferred_leaders, with_cities
 from consensus_bench.topology import Topology, shipped_folder
 from consensus_bench.topology.loading import NOT_STATED
 from consensus_bench.topology.matrix import NEVER_NS
@@ -58,8 +59,10 @@ def write_planner(
     page = load_template("plan.html.j2").render(
         title="Replica placement",
         source=", ".join(text for text in (topology.name, topology.date) if text != NOT_STATED),
+        ranking=_ranking(topology, choices, today),
         sections=sections,
         settings=settings,
+        with_cities=partial(with_cities, topology),
         leaders=next((preferred_leaders(topology, each) for each in choices if each.leader), ""),
         demand=demand,
         is_map=any(topology.locations),
@@ -71,6 +74,21 @@ def write_planner(
         },
     )
     path.write_text(page, encoding="utf-8")
+
+
+def _ranking(topology: Topology, choices: Sequence[Deployment], today: Deployment | None) -> Section:
+    """The deployments as a table that needs no JavaScript."""
+    named = [(family(each), each) for each in choices] + ([("today", today)] if today else [])
+    rows = [
+        [
+            f"{name}: {', '.join(cities(topology, leader_first(each), each))}",
+            number(each.mean_ms),
+            number(each.worst_ms),
+        ]
+        for name, each in named
+    ]
+    table = Table("", ["replicas, leader first", "mean, ms", "slowest site, ms"], rows)
+    return Section("ranking", "", ["The map needs JavaScript."], [table])
 
 
 @literal_text()

@@ -30,6 +30,7 @@ from consensus_bench.report.placement.names import (
     leader_first,
     preferred_leaders,
     role_of,
+    with_cities,
 )
 from consensus_bench.report.placement.roles import cost, kinds_section, limits_section, roles_section
 from consensus_bench.simulation.profiles import find_profile
@@ -62,7 +63,7 @@ def print_plan(plan: Plan, console: Console) -> None:
             console.print(f"    {line}", soft_wrap=True)  # a wrapped line could not be pasted
         print_lines([*each.notes, *(f"Warning: {warning}" for warning in each.warnings)], console)
         for feature in each.features:
-            print_lines([f"{feature.topic.capitalize()}: {feature.text}"], console)
+            print_lines([f"{feature.topic.capitalize()}: {with_cities(plan.topology, feature.text)}"], console)
             for line in feature.lines:
                 console.print(f"    {line}", soft_wrap=True, markup=False)
 

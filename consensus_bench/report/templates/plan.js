@@ -312,6 +312,8 @@ function fromHash() {
 for (const input of document.querySelectorAll("#protocol input")) input.onchange = () => { state.protocol = input.value; state.leader = bestLeader(); show(); };
 const refit = () => { fit(); show(); };
 for (const input of document.querySelectorAll("#view input")) input.onchange = refit;
+// On a phone, distant users would shrink the replicas to one spot.
+if (!data.plane && matchMedia("(max-width: 40rem)").matches) document.querySelector("#view [value=replicas]").checked = true;
 window.onresize = refit;
 window.onhashchange = () => { state = fromHash() || state; refit(); };
 refit();

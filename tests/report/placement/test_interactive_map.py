@@ -10,9 +10,12 @@ from pathlib import Path
 import pytest
 from browser import BROWSER, browse
 
+from consensus_bench.experiments.placement.system_roles import Layout
+from consensus_bench.experiments.placement.system_settings import system_settings
+from consensus_bench.experiments.placement.timeouts import DEFAULTS
 from consensus_bench.report.placement.interactive_map import write_planner
 from consensus_bench.topology import load_topology, summarise
-from consensus_bench.topology.placement import Demand, Placement
+from consensus_bench.topology.placement import Demand, Deployment, Placement
 
 CLICK = "document.querySelector('[data-site=\"{}\"]').dispatchEvent(new MouseEvent('click', {{bubbles: true}}));"
 USERS = {"eu-central-1": 1.0, "us-east-1": 1.0, "ap-south-1": 1.0}
@@ -188,3 +191,46 @@ def test_markup_in_a_site_name_stays_text(tmp_path: Path) -> None:
     page.write_text(page.read_text("utf-8").replace("</body>", f"<script>{probe}</script></body>"), "utf-8")
     title = unescape(re.search("<title>(.*?)</title>", browse(page.as_uri()))[1])
     assert title.startswith("0 ") and name in title
+
+
+def american_plan(page: Path) -> Deployment:
+    """Write a page with neighbouring replicas, distant users and the settings of each system."""
+    placement, replicas = (
+        Placement(load_topology("aws-2025"), Demand(users=USERS)),
+        ["us-east-1", "us-east-2", "ca-central-1"],
+    )
+    choice = placement.evaluate(("raft",), replicas, 0)
+    settings = system_settings(DEFAULTS, 30, Layout(replicas, [], [], replicas[:2], None))
+    write_planner(placement.topology, placement.demand, [choice], page, settings=settings)
+    return choice
+
+
+def test_the_settings_name_cities_in_prose_and_regions_in_code(tmp_path: Path) -> None:
+    american_plan(page := tmp_path / "plan.html")
+    text = unescape(re.sub("<[^>]+>", "", page.read_text("utf-8").partition('id="settings"')[2]))
+    assert text.count("Northern Virginia (us-east-1), or else Ohio (us-east-2).") == 2
+    assert "\n  lease_preferences = '[[+region=us-east-1], [+region=us-east-2]]';" in text
+
+
+def test_the_deployments_are_listed_without_javascript(tmp_path: Path) -> None:
+    choice = american_plan(page := tmp_path / "plan.html")
+    static = re.search("<noscript>(.*?)</noscript>", page.read_text("utf-8"), re.DOTALL)[1]
+    cells = ["Raft: Northern Virginia, Ohio, Montreal", f"{choice.mean_ms:.1f}", f"{choice.worst_ms:.1f}"]
+    assert re.findall("<td.*?>(.*?)</td>", static) == cells
+
+
+@pytest.mark.slow
+def test_a_phone_zooms_to_the_replicas_and_wraps_code_between_words(tmp_path: Path) -> None:
+    american_plan(tmp_path / "plan.html")
+    (frame := tmp_path / "frame.html").write_text(
+        """<iframe src="plan.html" width="390" height="844" style="border: 0" onload="
+        const all = (selector) => [...this.contentDocument.querySelectorAll(selector)];
+        const xs = all('.dot:not(.none)').map((dot) => dot.getBoundingClientRect().x);
+        const words = all('pre span'), broken = words.filter((word) => word.getClientRects().length > 1);
+        const clipped = all('pre').filter((code) => code.scrollWidth > code.clientWidth);
+        const counts = [Math.max(...xs) - Math.min(...xs), words.length, broken.length, clipped.length];
+        document.body.append(`counts=${counts.map(Math.round)};`)"></iframe>"""
+    )
+    counts = re.search(r"counts=([\d,]+);", browse(frame.as_uri(), "--allow-file-access-from-files"))[1]
+    spread, words, broken, clipped = map(int, counts.split(","))
+    assert spread > 150 and words > 40 and (broken, clipped) == (0, 0)
