@@ -3,20 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 
+_SITE_KEYS: Final = ("sites", "client_sites", "leader", "witnesses", "learners", "preferred_leaders")
 
-def scenario_rows(scenario: Mapping[str, Any], prefix: str = "") -> list[list[str]]:
-    """Return (setting, value) rows. A nested key is written as in ``--set``, such as workload.clients."""
+
+def scenario_rows(scenario: Mapping[str, Any], prefix: str = "", places: Places | None = None) -> list[list[str]]:
+    """Return (setting, value) rows. A nested key is written as in ``--set``, such as workload.clients.
+
+    Protocols have their display names, and sites have their cities if ``places`` is given.
+    """
     rows = []
     for key, value in scenario.items():
         if isinstance(value, Mapping):
             rows += scenario_rows(value, prefix if key in ("options", "*") else f"{prefix}{key}.")
         elif key in ("faults", "background") and isinstance(value, list):
             rows.append([prefix + key, "; ".join(map(_fault, value)) or "none"])
+        elif prefix + key == "protocols" and isinstance(value, list):
+            rows.append([key, setting_text([display_name(setting_text(each)) for each in value])])
+        elif places and key in _SITE_KEYS:
+            rows.append([prefix + key, places.with_cities(setting_text(value), capitalize=False)])
         else:
             rows.append([prefix + key, setting_text(value)])
     return rows

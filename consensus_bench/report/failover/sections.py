@@ -180,7 +180,7 @@ def _checks(run: FailoverResults) -> Section:
 
 
 def _settings(run: FailoverResults) -> Section:
-    rows = [["command", run.manifest["command"]], *scenario_rows(run.manifest["scenario"])]
+    rows = [["command", run.manifest["command"]], *scenario_rows(run.manifest["scenario"], places=run.places)]
     for protocol, options in run.manifest["options"].items():
         timers = {k: options[k] for k in ("heartbeat_ms", "election_timeout_ms", "retry_ms") if k in options}
         rows += scenario_rows(timers, f"{display_name(protocol)}: ")

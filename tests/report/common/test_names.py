@@ -12,9 +12,11 @@ from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
 from consensus_bench.experiments.runs.tables import write_csv
+from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.common.maps import write_topology_figures
 from consensus_bench.report.common.markdown import page_markdown
 from consensus_bench.report.common.page import Section, Table
+from consensus_bench.report.common.scenario_rows import scenario_rows
 from consensus_bench.report.load import read_table
 from consensus_bench.topology import load_topology
 
@@ -47,3 +49,15 @@ def test_csv_keeps_names_and_warns_of_formulas(
     write_csv(tmp_path / "t.csv", ["site", "ms"], [(name, -1.5), (name, None)])
     table = read_table(tmp_path / "t.csv", ["site", "ms"])
     assert (table["site"].tolist(), table["ms"].sum(), len(caplog.records)) == ([name, name], -1.5, warnings)
+
+
+def test_settings_spell_protocols_and_sites_as_the_rest_of_the_page() -> None:
+    places = Places({"topology": {"sites": {"us-east-2": {"place": "Ohio (Columbus)"}, "lab": {"place": "lab"}}}})
+    scenario = {"name": "us-east-2", "protocols": ["epaxos", "mine=raft"], "sites": ["us-east-2a", "lab"]}
+    assert dict(scenario_rows(scenario | {"leader": "us-east-2", "faults": ["crash:us-east-2@1"]}, places=places)) == {
+        "name": "us-east-2",
+        "protocols": "EPaxos, mine=raft",
+        "sites": "Ohio a (us-east-2a), lab",
+        "leader": "Ohio (us-east-2)",
+        "faults": "crash:us-east-2@1",
+    }
