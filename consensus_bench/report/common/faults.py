@@ -53,22 +53,30 @@ def lanes(axes: Any, faults: Frame) -> None:
         width = max((row.end_ms - row.start_ms) / 1e3, SHORTEST_SHARE * (high - low))
         lane = kinds.index(row.kind)
         label = f"_: {row.target}" if width == (row.end_ms - row.start_ms) / 1e3 else "_guide"
-        alpha = 0.25 + 0.5 * row.runs / runs
+        alpha = 0.15 + 0.3 * row.runs / runs
         axes.barh(lane, width, left=row.start_ms / 1e3, height=0.6, color=FAULT, alpha=alpha, label=label)
-        if len(rows) <= MAX_LABELS and _labels_fit(rows[rows["kind"] == row.kind], axes):
-            axes.text(
-                row.start_ms / 1e3 + 0.004 * (high - low), lane, row.target, va="center", fontsize=8, clip_on=True
-            )
+    inches = axes.figure.get_figwidth() - 0.4 - CHARACTER_INCHES * max([6, *map(len, kinds)])
+    for lane, kind in enumerate(kinds if len(rows) <= MAX_LABELS else ()):
+        _label_lane(axes, lane, rows[rows["kind"] == kind], inches)
     axes.set_yticks(range(len(kinds)), kinds)
     axes.set_ylim(len(kinds) - 0.4, -0.6)
     axes.grid(axis="y", visible=False)
 
 
-def _labels_fit(lane: Frame, axes: Any) -> bool:
-    """Whether each label in a lane ends before the next one starts."""
+def _label_lane(axes: Any, lane: int, rows: Frame, inches: float) -> None:
+    """Label a lane's bars, unless the labels would overlap. ``inches`` is the estimated width of the axes.
+
+    A label that would cross the right edge ends there instead, and one that is longer than the lane is shortened.
+    """
     low, high = axes.get_xlim()
-    gaps_inches = -lane["start_ms"].diff(-1) / 1e3 / (high - low) * 0.8 * axes.figure.get_figwidth()
-    return not (gaps_inches < CHARACTER_INCHES * lane["target"].str.len()).any()
+    most = int(inches / CHARACTER_INCHES)
+    labels = rows["target"].map(lambda target: target if len(target) <= most else f"{target[: most - 1]}…")
+    widths, gap = labels.str.len() / most * (high - low), 0.004 * (high - low)
+    starts = (rows["start_ms"] / 1e3).clip(upper=high - widths)
+    if not (-starts.diff(-1) < widths).any():
+        for label, start, is_moved in zip(labels, starts, starts < rows["start_ms"] / 1e3, strict=True):
+            x, side = (high - gap, "right") if is_moved else (start + gap, "left")
+            axes.text(x, lane, label, ha=side, va="center", fontsize=8, clip_on=True)
 
 
 def outcomes(faults: Frame) -> list[str]:

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pandas as pd
+import pytest
 import run_folder
+from matplotlib.figure import Figure
 from text_checks import mentions, numbers
 
 from consensus_bench.experiments.config.catalogue import fault_meanings
-from consensus_bench.report.common.faults import effects, occurrences, outcomes, rows_of, without_target
+from consensus_bench.report.common.faults import effects, lanes, occurrences, outcomes, rows_of, without_target
+from consensus_bench.report.common.style import PANEL, drawing
 from consensus_bench.report.compare.figures import timeline
 from consensus_bench.report.compare.sections import sections
 from consensus_bench.report.load import load
@@ -115,3 +119,21 @@ def test_a_run_without_faults_has_one_panel_and_no_table(tmp_path: Path) -> None
     run = load(run_folder.write(tmp_path / "run"))
     assert len(timeline(run).axes) == 1
     assert next(s for s in sections(run) if s.key == "failover").tables == []
+
+
+@pytest.mark.parametrize(
+    ("kind", "target", "is_whole"),
+    [
+        ("crash", "Northern Virginia", True),
+        ("corrupt-record", "Northern Virginia, Oregon, Dublin | Tokyo, Singapore", False),
+    ],
+)
+def test_the_label_of_a_late_fault_stays_within_the_axes(kind: str, target: str, is_whole: bool) -> None:
+    fault = {"protocol": "raft", "seed": 1, "kind": kind, "target": target, "start_ms": 4500, "end_ms": 5000}
+    with drawing(PANEL):
+        axes = Figure(layout="constrained").add_subplot(xlim=(0, 5))
+        lanes(axes, pd.DataFrame([fault]))
+        axes.figure.draw_without_rendering()
+        [label] = axes.texts
+        assert axes.bbox.x0 <= label.get_window_extent().x0 < label.get_window_extent().x1 <= axes.bbox.x1
+    assert target.startswith(label.get_text().removesuffix("…")) and (label.get_text() == target) == is_whole
