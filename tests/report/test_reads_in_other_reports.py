@@ -11,7 +11,7 @@ from consensus_bench.cli.diff import command as diff
 from consensus_bench.contract import ConfigError
 from consensus_bench.report.failover.charts import draw_timeline
 from consensus_bench.report.failover.sections import FailoverReport
-from consensus_bench.report.failover.tables import impact_tables
+from consensus_bench.report.failover.tables import impact_tables, sites_table
 from consensus_bench.report.study.query import mean_latencies
 from consensus_bench.report.study.sections import print_results
 
@@ -30,6 +30,7 @@ def test_failover_separates_reads_from_writes(tmp_path):
     assert float(rows["Mean latency before the fault (ms)"]) < float(rows["writes before"])
     assert any("stale" in line for line in section.text)
     assert impact_tables(run, run.faults[0])[0].columns[-2:] == ["reads ms", "writes ms"]
+    assert sites_table(run, run.faults[0]).caption.startswith("Reads and writes together")
     _, reads, writes, _ = draw_timeline(run, run.faults[0]).axes
     assert (reads.get_ylabel(), writes.get_ylabel()) == ("read, ms", "write, ms")
 

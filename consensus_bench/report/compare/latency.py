@@ -152,6 +152,8 @@ def _all_sites(run: Run) -> Table:
         for p, r in overall(run).iterrows()
     ]
     caption = "Execution latency of all sites. Statistics are over operations, except for the mean over sites."
+    if len(run.scorecard_samples):
+        caption += " The scorecard's percentiles can differ, because they weight each site by its configured share."
     return Table(caption, ["protocol", *_headings(), *names.values(), "ops/s"], rows)
 
 

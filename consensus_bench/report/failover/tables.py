@@ -9,7 +9,7 @@ from typing import Final
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.caveats import TOO_SHORT
 from consensus_bench.report.common.formatting import display_name, plural
-from consensus_bench.report.common.impact import after_fault, impact_table, median_trial
+from consensus_bench.report.common.impact import after_fault, impact_table, median_trial, mixed_kinds
 from consensus_bench.report.common.page import Table, number
 from consensus_bench.report.failover.fault_names import describe_fault
 from consensus_bench.report.failover.results import FailoverResults
@@ -137,6 +137,8 @@ def sites_table(run: FailoverResults, fault: str) -> Table:
         "Slower than 1 s: the share of the operations that were in flight at the fault or issued later. "
         "Operation counts are summed over trials. Throughput and latency are before the fault → after recovery."
     )
+    if mixed_kinds(outages):
+        caption = f"Reads and writes together; the tables above give the latency of each. {caption}"
     return Table(caption, columns, per_site, texts=2, grouped=True, collapsed="Details by site")
 
 

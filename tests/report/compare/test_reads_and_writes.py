@@ -139,3 +139,10 @@ def test_the_breakdown_says_which_sites_it_omits(folder: Path) -> None:
     run.breakdown = run.breakdown[run.breakdown["site"] != run.client_sites[1]]
     breakdown_chart(axes := Figure().add_subplot(), run, "p50")
     assert [text.xy for text in axes.texts if "too few" in text.get_text()] == [(0, 1)]
+
+
+def test_the_latency_table_says_when_the_scorecard_weights_sites(folder: Path) -> None:
+    run = load(folder)
+    assert "weight" in latency_section(run).tables[0].caption
+    run.scorecard_samples = run.scorecard_samples[:0]
+    assert "weight" not in latency_section(run).tables[0].caption
