@@ -48,7 +48,8 @@ class Table(msgspec.Struct, frozen=True):
     @property
     def marked_footnote(self) -> str:
         """The footnote for an output that shows bold text."""
-        return "; ".join(filter(None, ["bold: the best of a row, unless it is a tie" * bool(self.best), self.footnote]))
+        legend = "bold: the best of a row, unless it is a tie" * bool(self.best)
+        return (". " if self.footnote.endswith(".") else "; ").join(filter(None, [legend, self.footnote]))
 
     @property
     def shown_rows(self) -> list[list[str]]:

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 import run_folder
-from browser import BROWSER, inspected
+from browser import BROWSER, browse, inspected
 from matplotlib.figure import Figure
 
-from consensus_bench.report.common.page import Section, page_html
+from consensus_bench.report.common.page import Section, Table, page_html
 from consensus_bench.report.common.style import PANEL, drawing, legend_above, save
 from consensus_bench.report.compare.write import write_report
 
@@ -36,3 +36,14 @@ def test_charts_show_values_and_toggle_series_and_names_stay_text(tmp_path):
     charts, [bar] = shown["report"]["charts"], shown["markup"]["charts"]
     assert len(charts) >= 5 and charts[0]["switches"] == ["Raft", "EPaxos", "lower bound"]
     assert (bar["switches"], bar["tips"][0].count(MARKUP), bar["tips"][0].split()[-1]) == ([MARKUP], 4, "42.5")
+
+
+def test_a_phone_wraps_pairs_of_numbers_instead_of_hiding_columns(tmp_path):
+    table = Table("", ["protocol", *"abcde"], [["multi-paxos", *["1,027 / 1,445"] * 5]])
+    (tmp_path / "page.html").write_text(page_html("Phases", [Section("k", "", tables=[table])], {}), encoding="utf-8")
+    (frame := tmp_path / "frame.html").write_text(
+        """<iframe src="page.html" width="390" style="border: 0" onload="
+        const box = this.contentDocument.querySelector('.wide');
+        document.body.append(`hidden=${box.scrollWidth - box.clientWidth};`)"></iframe>"""
+    )
+    assert "hidden=0;" in browse(frame.as_uri(), "--allow-file-access-from-files")
