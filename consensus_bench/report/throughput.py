@@ -109,7 +109,10 @@ def _load_section(run: Throughput) -> Section:
             for r in run.in_order(run.probes).itertuples()
         ]
         columns = ["protocol", "offered ops/s", "achieved ops/s", "utilization", "saturated", "slowdown"]
-        caption = "Runs of the search. Slowdown: the factor by which machines were slowed to save simulation time."
+        caption = (
+            "Runs of the search. Utilization: that of the busiest resource, above 100 % if work arrives faster than it "
+            "is served. Slowdown: the factor by which machines were slowed to save simulation time."
+        )
         section.tables.append(Table(caption, columns, rows, grouped=True, collapsed="Runs of the search"))
     return section
 
