@@ -134,8 +134,11 @@ def _player(outcome: AttackResult, key: str, title: str = "") -> str:
         for key, tab, trace in traces
         if trace
     ]
-    if len(scenes) > 1 and scenes[1].panels[0].cycle:
-        scenes[0].subtitle += " The full trace marks the cycle of the livelock."
+    if len(scenes) > 1 and (cycle := scenes[1].panels[0].cycle):
+        scenes[0].subtitle += (
+            " This schedule shows the pattern only once and leaves messages undelivered, so no state repeats."
+            f" The full trace marks the cycle of the livelock, in steps {cycle.first} to {cycle.last}."
+        )
     return player(scenes) if scenes else ""
 
 

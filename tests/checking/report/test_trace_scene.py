@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 from random import Random
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -17,6 +18,7 @@ from consensus_bench.checking.attacks.scheduled import swap
 from consensus_bench.checking.harness.execution import Execution, length_of
 from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.checking.harness.trace import read_trace, write_trace
+from consensus_bench.checking.report import attacks
 from consensus_bench.checking.report.trace_scene import trace_scene
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
@@ -95,10 +97,15 @@ def test_a_recording_that_does_not_replay_is_shown_with_a_notice(protocol, notic
 
 
 @pytest.mark.parametrize("name", ["dueling-proposers", "raft-leaders-deposed"])
-def test_the_cycle_of_an_attack_has_the_steps_that_its_verdict_names(name):
+def test_the_cycle_of_an_attack_has_the_steps_that_its_verdict_names(name, monkeypatch):
     found = ATTACKS[name].runner.attack()
     cycle = trace_scene(found.trace).panels[0].cycle
     assert f"steps {cycle.first} to {cycle.last} " in found.detail
+    monkeypatch.setattr(attacks, "player", lambda scenes: scenes)
+    short, full = attacks._player(SimpleNamespace(attack=ATTACKS[name], found=found), name)
+    assert (short.panels[0].cycle, full.panels[0].cycle) == (None, cycle)
+    assert any(arrow.t1 is None for arrow in short.panels[0].arrows)
+    assert f"steps {cycle.first} to {cycle.last}." in short.subtitle
 
 
 @pytest.mark.parametrize(("protocol", "bounds"), [slow("raft", {"replicas": 2}), ("epaxos", {})])
