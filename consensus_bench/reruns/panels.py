@@ -37,19 +37,21 @@ class PanelBuilder:
     """Builds the panel of a recorded ``world``, with times in ms since ``origin_ns``.
 
     If ``focus`` is given, the logs show only that command. Otherwise they show their last entries or, since the
-    instances of a dependency graph have no order, those that the drawn calls changed last.
+    instances of a dependency graph have no order, those that the drawn calls changed last. They also show the
+    position ``disputed``.
     """
 
     def __init__(
-        self, subject: Subject, world: RecordedWorld, origin_ns: int, path: Path | None, focus: Command | None = None
-    ) -> None:
+        self, subject: Subject, world: RecordedWorld, origin_ns: int, path: Path | None, focus: Command | None = None,
+        disputed: str = "",
+    ) -> None:  # fmt: skip
         self._subject, self._world, self._origin_ns, self._focus = subject, world, origin_ns, focus
         self._path = path or Path(origin_ns, [], [])
         self._lanes = [*subject.replicas]
         self._client_lanes: dict[int, int] = {}
         self._states: dict[int, list[State]] = {}  # before and after each call, by number
         self._instances: list[Any] = []
-        self._panel = Panel(self._lanes, title=display_name(subject.run.protocol), tone=subject.tone)
+        self._panel = Panel(self._lanes, title=display_name(subject.run.protocol), tone=subject.tone, disputed=disputed)
 
     def build(self, calls: Collection[Call], messages: Iterable[Sent], responses: Iterable[Sent] = ()) -> Panel:
         """Draw ``calls``, ``messages``, the arrival of ``responses``, and the path."""
@@ -147,6 +149,8 @@ class PanelBuilder:
             positions = (
                 [at for at in self._instances if at in view.entries] if is_graph else [*view.entries][-_ENTRIES:]
             )
+        if self._panel.disputed:
+            positions += [at for at in view.entries if _text(at) == self._panel.disputed]
         cells = [self._cell(at, view.entries[at]) for at in positions]
         role = role_of(me, view.leader, self._lanes, bool(self._world.elections))
         return State(role, "" if is_graph else self._ballot(view.ballot), {cell.at: cell for cell in cells})

@@ -31,7 +31,7 @@ class Window(NamedTuple):
         return [call for call in self.world.calls if self.start_ns <= call.at_ns <= self.end_ns]
 
 
-def window_scene(window: Window) -> Scene:
+def window_scene(window: Window, disputed: str = "") -> Scene:
     """Show every call and message. Raises ``ConfigError`` if there are none or too many."""
     subject, world, start_ns, end_ns = window
     calls, protocol = window.calls(), subject.run.protocol
@@ -42,7 +42,7 @@ def window_scene(window: Window) -> Scene:
     responses = [sent for sent in messages if sent.is_response and sent.arrive_ns <= end_ns]
     return Scene(
         f"From {start_ns / 1e9:g} to {end_ns / 1e9:g} s", "ms",
-        [PanelBuilder(subject, world, 0, None).build(calls, messages, responses)],
+        [PanelBuilder(subject, world, 0, None, disputed=disputed).build(calls, messages, responses)],
         f"All events of the run with seed {subject.run.seed}.", key=protocol, tab=display_name(protocol),
         footnote="6:12 is request 12 of client 6.",
     )  # fmt: skip

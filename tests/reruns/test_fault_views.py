@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 from itertools import pairwise
 from pathlib import Path
@@ -76,9 +77,9 @@ def test_each_kind_of_fault_has_a_scene_or_a_notice(fault, shown, tmp_path) -> N
     assert bool(scenes[0].notice) == (len(shown) < 2)
 
 
-def scenario(folder: Path, protocol: str) -> Path:
+def scenario(folder: Path, protocol: str, **more: object) -> Path:
     data = SMALL | {"protocols": [protocol], "seeds": [1], "duration": 2.0, "client_timeout_ms": 30.0}
-    data |= {"load_rates": [], "conflict_levels": []}
+    data |= {"load_rates": [], "conflict_levels": []} | more
     (file := folder / "seed-1.toml").write_text(scenario_toml(data))
     return file
 
@@ -92,6 +93,25 @@ def test_a_saved_scenario_ends_in_its_violation(tmp_path) -> None:
     [early] = view(file, between=(0, verdict.simulated_s / 2)).scenes[0].panels
     assert not early.violation and early.steps[-1].t <= 500 * verdict.simulated_s
     assert json.loads(view(file, format="perfetto", out=tmp_path / "out.json").file.read_text())["traceEvents"]
+
+
+@pytest.mark.slow
+def test_the_cards_hold_an_old_position_that_the_violation_names(tmp_path) -> None:
+    more = {"faults": ["partition:leader|*@1+2"], "duration": 4.0, "client_timeout_ms": 500.0}
+    file = scenario(tmp_path, f"{TESTS}/mutants/raft_mutants.py:KeepsConflicts", workload={"clients": 6}, **more)
+    detail = run_scenario(load_scenario(file)).detail
+    me, client, sequence, at = re.search(
+        r"replica (.).*?client=(\d+), sequence=(\d+).*?position (\d+)", detail
+    ).groups()
+    [panel] = view(file).scenes[0].panels
+    changes = [*panel.initial, *(change for step in panel.steps for change in step.changes)]
+    held = {change.lane: cell.text for change in changes for cell in change.log if cell.at == at}
+    assert held == dict.fromkeys(range(3), "no-op") | {int(me): f"{client}:{sequence}"}
+    assert max(int(cell.at) for change in changes for cell in change.log) > int(at) + 20
+    commit, last = (step for step in panel.steps if step.mark == "conflict")
+    assert (panel.disputed, commit.lane, last) == (at, int(me), panel.steps[-1])
+    assert [cell.status for cell in commit.changes[0].log if cell.at == at] == ["executed"]
+    assert f"{panel.lanes[int(me)]} commits {client}:{sequence} " in panel.violation
 
 
 def test_a_scenario_without_a_violation_says_so(tmp_path) -> None:

@@ -65,6 +65,12 @@ _INSTANCE: Final = re.compile(
 """Matches the disk record of an uncommitted EPaxos instance."""
 
 
+def position_in(detail: str) -> str:
+    """Return the first position that the text of a violation names, as the player writes it, or ""."""
+    found = re.search(r"\b(?:position|instance|committed entry) (\d+|\(\d+, \d+\))", detail)
+    return found[1].strip("()").replace(", ", ".") if found else ""
+
+
 def readable(text: str) -> str:
     """Replace the sentinel values in the text of a step, record or violation with their meanings."""
     text = _INSTANCE.sub(_instance_record, show_detail(text))

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -10,7 +11,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from consensus_bench.checking.report.labels import readable
+from consensus_bench.checking.report.labels import position_in, readable
 from consensus_bench.checking.soak.healthy_sites import patience_ns
 from consensus_bench.checking.soak.run import DRAIN_S, Recording, record
 from consensus_bench.checking.soak.world import SoakWorld
@@ -20,7 +21,7 @@ from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import Scenario, load_scenario
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.player.scene import Scene, Step
+from consensus_bench.report.player.scene import Panel, Scene, Step
 from consensus_bench.reruns.selection import Selection
 from consensus_bench.reruns.stored_run import subject_of
 from consensus_bench.reruns.windows import Window, chrome_trace, window_scene
@@ -74,15 +75,34 @@ def _rerun(path: Path, selection: Selection) -> tuple[Window, Recording]:
     return Window(subject, world, start_ns, min(end_ns, found.end_ns)), found
 
 
+def _worded(detail: str, replicas: Sequence[str]) -> str:
+    """Name the commands and replicas in the text of a violation as the cards do."""
+    detail = readable(re.sub(r"Command\(client=(\d+), sequence=(\d+),[^()]*\)", r"\1:\2 (\g<0>)", detail))
+    names = {f"replica {me}": name for me, name in enumerate(replicas)} | {"noop": "no-op"}
+    return re.sub(r"\b(?:replica \d+|noop)\b", lambda found: names.get(found[0], found[0]), detail)
+
+
+def _disputed_commits(panel: Panel) -> list[Step]:
+    """Return the steps that commit the disputed position. A commit is checked only once it is durable, which may be
+    several steps later."""
+    first: dict[int, Step | None] = {}
+    for step in [None, *panel.steps]:
+        for change in step.changes if step else panel.initial:
+            if any(cell.at == panel.disputed and cell.status in ("committed", "executed") for cell in change.log):
+                first.setdefault(change.lane, step)
+    return [step for step in first.values() if step]
+
+
 def scenario_scene(path: Path, selection: Selection) -> Scene:
     """Show the last events of the run and its violation, or the selected window."""
     window, found = _rerun(path, selection)
-    scene, run, verdict = window_scene(window), window.subject.run, found.verdict
+    run, verdict = window.subject.run, found.verdict
+    scene = window_scene(window, position_in(verdict.detail))
     [panel] = scene.panels
-    violation = f"Violation of {verdict.property}: {readable(verdict.detail)}"
+    violation = f"Violation of {verdict.property}: {_worded(verdict.detail, window.subject.replicas)}"
     faults = "; ".join(map(fault_line, run.settings.faults)) or "none"
-    protocol = panel.title = display_name(run.settings.protocol.rpartition(":")[2])
-    scene.title, scene.key = path.stem, ""
+    protocol = display_name(run.settings.protocol.rpartition(":")[2])
+    scene.title, scene.key, panel.title = path.stem, "", ""
     scene.subtitle = (
         f"{protocol} from {window.start_ns / 1e9:.3f} to {window.end_ns / 1e9:.3f} s of "
         f"{found.end_ns / 1e9:.3f} s. Faults: {faults}."
@@ -97,6 +117,8 @@ def scenario_scene(path: Path, selection: Selection) -> Scene:
         panel.violation = violation
         if not panel.steps or panel.steps[-1].t < window.end_ns / 1e6:
             panel.steps.append(Step(window.end_ns / 1e6, window.calls()[-1].replica, "The run ends."))
+        for step in [*_disputed_commits(panel)[-1:], panel.steps[-1]]:
+            step.mark = "conflict"
     return scene
 
 

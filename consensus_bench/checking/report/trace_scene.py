@@ -13,7 +13,7 @@ import msgspec
 
 from consensus_bench.checking.harness.formatting import describe_step, show_command
 from consensus_bench.checking.harness.trace import Trace, TraceStep
-from consensus_bench.checking.report.labels import compact, label_of, readable, unreadable, value_of
+from consensus_bench.checking.report.labels import compact, label_of, position_in, readable, unreadable, value_of
 from consensus_bench.contract import Command
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.player.scene import DOWN, Arrow, Cell, Mark, Panel, Passage, Scene, State, Step, tone_of
@@ -94,6 +94,7 @@ class _Narrator:
             panel.violation = f"Violation of {trace.violation.property}: {textwrap.shorten(detail, 600)}."
             if panel.steps and not panel.disputed:
                 panel.steps[-1].mark, panel.steps[-1].tag = "conflict", "violation"
+                panel.disputed = position_in(trace.violation.detail)
         return panel
 
     # States.

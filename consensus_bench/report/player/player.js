@@ -355,21 +355,23 @@ class Diagram {
 
 const NOTHING = html`<i class="none">empty</i>`;
 
-// Return the log positions to show, which line up across replicas: all if they are few, and otherwise those that the
-// step changes or disputes and the latest ones.
+// Return the log positions to show, which line up across replicas: all if they are few, and otherwise the disputed
+// one, those that the step changes and the latest ones.
 function shownPositions(scene, panel, count) {
   const known = panel.positions.filter((at) => panel.history[count].some((state) => state.log.has(at)));
   if (panel.positions.length <= 4) return [panel.positions, 0];
   const changed = (panel.steps[count - 1]?.changes ?? []).flatMap((change) => change.log ?? []).map(([at]) => at);
-  const wanted = [...known, ...changed.slice(-3), count === panel.steps.length && panel.disputed].reverse();
+  const wanted = [...known, ...changed.slice(-3), panel.disputed].reverse();
   const chosen = [...new Set(wanted.filter((at) => known.includes(at)))].slice(0, scene.timed ? 4 : 7);
   return [known.filter((at) => chosen.includes(at)), scene.timed ? 0 : known.length - chosen.length];
 }
 
 function drawLog(scene, panel, count, state, before) {
   const [aligned, hidden] = shownPositions(scene, panel, count);
-  const lags = scene.timed && state.log.size > 0 && !aligned.some((at) => state.log.has(at));
-  const positions = lags ? panel.positions.filter((at) => state.log.has(at)).slice(-4) : aligned;
+  const isHeld = (at) => at !== panel.disputed && state.log.has(at);
+  const own = scene.timed && !aligned.some(isHeld) ? panel.positions.filter(isHeld) : []; // of a replica that lags
+  const pinned = aligned.filter((at) => at === panel.disputed);
+  const positions = own.length ? [...pinned, ...own.slice(pinned.length - 4)].sort(byNumber) : aligned;
   const cell = (at) => {
     const [entry, old] = [state.log.get(at), before.log.get(at)];
     const width = html`style="width:${Math.round(panel.widths.get(at))}px"`;
@@ -378,7 +380,7 @@ function drawLog(scene, panel, count, state, before) {
       return html`<span ${width} class="cell empty ${isLost && "new"}">
         <i>${at}</i>${isLost && html`<del>${old.text}</del>`}</span>`;
     }
-    const isDisputed = count === panel.steps.length && at === panel.disputed && isDecided(entry);
+    const isDisputed = panel.violation && count === panel.steps.length && at === panel.disputed && isDecided(entry);
     return html`<span ${width} title="${entry.text}: ${entry.status}"
       class="cell t${entry.tone} ${entry.status} ${entry !== old && "new"} ${isDisputed && "disputed"}">
       <i>${at}</i><b>${entry.text}</b><small>${entry.note || entry.status}</small></span>`;
@@ -438,7 +440,7 @@ function drawNarration(scene, panel, t) {
     ${story && !showsViolation && html`<p class="story">${story.text}</p>`}
     ${panel.cycle && t >= panel.cycle.first && html`<p class="livelock">${panel.cycle.text}</p>`}
     ${showsViolation && html`<p class="violation">${panel.violation}
-      ${earlier && html`<a href="#" data-go="${earlier.t}">See step ${earlier.t}</a>`}</p>`}`;
+      ${earlier && html`<a href="#" data-go="${earlier.t}">See ${scene.timed ? `${number(earlier.t, 1)} ms` : `step ${earlier.t}`}</a>`}</p>`}`;
 }
 
 function drawMessages(scene, panel, t) {

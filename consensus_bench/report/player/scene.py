@@ -123,7 +123,7 @@ class Panel(_Record):
     cycle: Passage | None = None
     violation: str = ""
     disputed: str = ""
-    """The position at which two commands were committed."""
+    """The position at which the property is violated. The cards always show it."""
 
 
 class Scene(_Record):

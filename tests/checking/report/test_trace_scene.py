@@ -16,8 +16,9 @@ import consensus_bench
 from consensus_bench.checking.attacks.registry import ATTACKS
 from consensus_bench.checking.attacks.scheduled import swap
 from consensus_bench.checking.harness.execution import Execution, length_of
+from consensus_bench.checking.harness.lesson import correct_run
 from consensus_bench.checking.harness.manual import ManualNetwork
-from consensus_bench.checking.harness.trace import read_trace, write_trace
+from consensus_bench.checking.harness.trace import Violation, read_trace, write_trace
 from consensus_bench.checking.report import attacks
 from consensus_bench.checking.report.trace_scene import trace_scene
 from consensus_bench.cli import group
@@ -62,6 +63,16 @@ def test_figure_8_marks_both_commits_of_the_disputed_position():
     assert ([step.t for step in panel.steps if step.mark == "conflict"], panel.disputed) == ([24, 31], "2")
     assert [log["2"].text for _, log, _ in final_states(panel)] == ["x=1", "no-op", "no-op"]
     assert (scene.notice, "agreement" in panel.violation) == ("", True)
+
+
+@pytest.mark.parametrize(
+    ("detail", "position"),
+    [("x is decided at position 11, but", "11"), ("is chosen at position (2, 40)", "2.40"),
+     ("committed entry 10 is overwritten (commit index 12)", "10"), ("two leaders in term 3", "")],
+)  # fmt: skip
+def test_the_position_that_a_violation_names_is_disputed(detail, position):
+    trace = msgspec.structs.replace(correct_run("raft"), violation=Violation(property="durability", detail=detail))
+    assert trace_scene(trace).panels[0].disputed == position
 
 
 @pytest.mark.slow
