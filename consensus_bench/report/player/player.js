@@ -6,6 +6,7 @@ const NARROW = 720; // pixels
 const PAPER = 640; // the pixels that fit across a printed page
 const TOP = 24; // the height of the axis above the lanes
 const SHORTENED = 146; // the width of a long idle period
+const MARK = 14; // the width of a mark above the slider
 const STAR = "M0-8 2.2-2.8 7.8-2.4 3.5 1.3 4.8 6.8 0 3.8-4.8 6.8-3.5 1.3-7.8-2.4-2.2-2.8Z";
 const SHAPES = {
   "": "M-3 0a3 3 0 1 0 6 0a3 3 0 1 0-6 0",
@@ -485,12 +486,17 @@ function drawLegend({ panels, timed, compact, footnote }) {
   ];
 }
 
-// Draw an overview above the slider. If there are too many marks, only the rarer kinds are shown.
-function drawOverview({ panels: [panel], first, last, timed, compact }) {
+// Draw an overview above the slider. If there are too many marks, only the rarer kinds are shown. Of marks that would
+// overlap in `width` pixels, the rarer kind is shown, and then the later one.
+function drawOverview({ panels: [panel], first, last, timed, compact }, width) {
   const percent = (t) => (100 * (t - first)) / (last - first || 1);
   const kinds = ["conflict", "crash", "elected", "answer", timed ? "timer" : "commit"];
   const ofKinds = (count) => panel.steps.filter((step) => kinds.slice(0, count).includes(step.mark));
-  const steps = [5, 4, 3, 2].map(ofKinds).find((found) => found.length <= 30) ?? ofKinds(1);
+  const wanted = [5, 4, 3, 2].map(ofKinds).find((found) => found.length <= 30) ?? ofKinds(1);
+  const steps = [];
+  for (const step of wanted.sort((a, b) => kinds.indexOf(a.mark) - kinds.indexOf(b.mark) || b.t - a.t)) {
+    if (steps.every(({ t }) => Math.abs(percent(t) - percent(step.t)) * width >= 100 * MARK)) steps.push(step);
+  }
   const { cycle } = panel;
   return !compact && [
     cycle && html`<div class="repeats" title="${cycle.text}" data-go="${cycle.first}"
@@ -499,6 +505,9 @@ function drawOverview({ panels: [panel], first, last, timed, compact }) {
       <title>${step.tag}</title>${mark(step.mark)}</svg>`),
   ];
 }
+
+const drawPosition = ({ timed, last }, t) =>
+  timed ? `${number(t, last < 2 ? 3 : 1)} ms` : html`<span class="wide">Step </span>${t} / ${last}`;
 
 function drawPanelFrame(scene, panel) {
   const part = (leg) => html`<tr><td>${number(leg.t1 - leg.t0, 2)} ms</td>
@@ -526,7 +535,7 @@ function drawFrame(scenes, scene) {
     <div class="controls">
       ${button("back", "Previous step", "M10 3 5 8l5 5")}${button("play", "Play")}
       ${button("next", "Next step", "m6 3 5 5-5 5")}
-      <div class="track"><div class="marks">${drawOverview(scene)}</div><input class="slider" type="range"
+      <div class="track"><div class="marks"></div><input class="slider" type="range"
         aria-label="Position" min="${scene.first}" max="${scene.last}" step="${scene.timed ? "any" : 1}"></div>
       <a class="position" title="Link to this step"></a>
     </div>
@@ -578,6 +587,11 @@ class TracePlayer extends HTMLElement {
     // Printing runs no script, so the page gets this layout, scaled down.
     this.root.style.setProperty("--laid-out", `${this.clientWidth}px`);
     this.root.style.setProperty("--print-zoom", Math.min(1, PAPER / this.clientWidth));
+    const [position, marks] = [this.find(".position"), this.find(".marks")];
+    position.style.width = "auto";
+    fill(position, drawPosition(scene, scene.last));
+    position.style.width = `${position.offsetWidth + 1}px`; // the longest label, so that the slider keeps its length
+    fill(marks, drawOverview(scene, marks.clientWidth));
     const longest = Math.max(...scene.panels.flatMap((panel) => panel.lanes.map((name) => name.length)));
     const gutter = clamp(8 + 7.6 * longest, scene.timed ? 74 : 0, narrow ? 74 : 146);
     const width = Math.max(200, this.find(".diagram").clientWidth - gutter);
@@ -623,8 +637,7 @@ class TracePlayer extends HTMLElement {
       }
     });
     const position = this.find(".position");
-    const clock = `${number(now, scene.last < 2 ? 3 : 1)} ms`;
-    fill(position, scene.timed ? clock : html`<span class="wide">Step </span>${now} / ${scene.last}`);
+    fill(position, drawPosition(scene, now));
     if (this.mode !== "notebook") position.href = this.link();
     this.find(".slider").value = now;
     this.find(".back").ariaDisabled = String(now === scene.first);

@@ -21,22 +21,29 @@ function checkScene(frame, player, problems) {
     find(".player").dispatchEvent(new window.KeyboardEvent("keydown", { key, bubbles: true, composed: true }));
   const shown = () => find(".position").textContent + [...root.querySelectorAll(".say")].map((say) => say.textContent);
   const visited = new Map();
-  const tops = new Set();
+  const [tops, lengths] = [new Set(), new Set()];
   press("Home");
   for (let more = true; more; press("ArrowRight")) {
     more = find(".next").ariaDisabled !== "true";
     if (visited.has(window.location.hash)) return expect(false, "the right arrow does not advance");
     visited.set(window.location.hash, shown());
     tops.add(Math.round(find(".diagram").getBoundingClientRect().top - player.getBoundingClientRect().top));
+    lengths.add(find(".slider").offsetWidth);
     expect(find(".position").hash === window.location.hash, "the link differs from the address");
     expect(window.document.documentElement.scrollWidth <= frame.clientWidth, "scrolls sideways");
     expect(!/NaN|undefined|Infinity|\[object/.test(find(".player").innerHTML), "shows a missing value");
     expect(!root.querySelector("img, script, u"), "has injected markup");
   }
   expect(Math.max(...tops) - Math.min(...tops) <= 1, "the diagram moves between steps");
+  expect(lengths.size === 1, "the slider changes its length");
+  const marks = [...root.querySelectorAll(".marks svg")].map((mark) => mark.getBoundingClientRect());
+  marks.sort((a, b) => a.left - b.left);
+  expect(marks.slice(1).every((mark, i) => mark.left > marks[i].right - 0.5), "the slider's marks overlap");
   const links = [...visited.keys()];
   const summary = { steps: links.length - 1, text: find(".player").textContent };
   Object.assign(summary, { violation: find(".violation") !== null, cycle: find(".diagram .cycle") !== null });
+  summary.marks = [...root.querySelectorAll(".marks svg")].map((mark) => Number(mark.dataset.go)).sort((a, b) => a - b);
+  summary.disputed = [...root.querySelectorAll(".cell.disputed")].map((cell) => cell.querySelector("i").textContent);
   summary.names = [...root.querySelectorAll(".diagram .name")].map((name) => name.textContent);
   expect(fitsOnPaper(frame, player), "is cut off in print");
   press("ArrowLeft");

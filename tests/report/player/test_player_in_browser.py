@@ -32,6 +32,7 @@ def test_every_attack_trace_plays_to_its_end(tmp_path):
     for file in TRACES:
         trace, [scene] = read_trace(file), shown[file.stem]
         assert (scene["steps"], scene["violation"]) == (trace.length, trace.violation is not None), file.stem
+    assert shown["raft-figure-8"][0]["marks"] == [4, 8, 15, 20, 24, 31]  # on a phone, the election at 27 has no room
 
 
 def test_benchmark_views_play_and_site_names_stay_text(tmp_path, monkeypatch):
@@ -61,6 +62,17 @@ def test_a_failover_trial_with_roles_and_a_saved_scenario_play(tmp_path, monkeyp
     shown = stepped(tmp_path, pages)
     assert (len(shown["run"]), [scene["violation"] for scene in shown["seed-1"]]) == (3, [True])
     assert shown["run"][0]["names"] == ["Virginia", "Oregon", "Dublin", "Cape Town"]
+
+
+def test_the_cards_of_a_saved_scenario_show_the_disputed_position(tmp_path):
+    (file := tmp_path / "seed-1.toml").write_text(
+        f"protocols = ['{HERE.parents[1]}/mutants/raft_mutants.py:KeepsConflicts']\nclient_timeout_ms = 500\n"
+        "sites = ['us-east-1', 'us-east-2', 'us-west-2']\nwarmup = 0.5\nduration = 4\n"
+        "faults = ['partition:leader|*@1+2']\nworkload.clients = 6\n"
+    )
+    result = consensus_bench.view(file, out=tmp_path / "page.html")
+    [panel], [scene] = result.scenes[0].panels, stepped(tmp_path, [result.file])["page"]
+    assert scene["disputed"] == [panel.disputed] * 3
 
 
 def test_livelocks_are_marked_and_values_stay_text(tmp_path, monkeypatch):
