@@ -65,6 +65,7 @@ const EMPTY = { role: "", ballot: "", log: new Map(), disk: new Map(), unsynced:
 const cellOf = ([at, text, status, note, tone]) => ({ at, text, status, note, tone });
 const arrowOf = ([source, to, t0, t1, kind, fields, tone, hot, lost]) =>
   ({ source, to, t0, t1, kind, fields, tone, hot, lost });
+const spelled = (status) => status.replace("preaccepted", "pre-accepted");
 const isDecided = (cell) => cell.status === "committed" || cell.status === "executed";
 
 function applied(states, changes = []) {
@@ -94,7 +95,7 @@ function readPanel(data, timed) {
   panel.cells = changes.flatMap((change) => change.log ?? []).map(cellOf);
   panel.widths = new Map();
   for (const { at, text, note, status } of panel.cells) {
-    const width = 22 + 6 * at.length + Math.max(8 * text.length, 5.6 * (note || status).length);
+    const width = 22 + 6 * at.length + Math.max(8 * text.length, 5.6 * (note || spelled(status)).length);
     panel.widths.set(at, Math.max(panel.widths.get(at) ?? 0, width));
   }
   panel.positions = [...panel.widths.keys()].sort(byNumber);
@@ -382,9 +383,9 @@ function drawLog(scene, panel, count, state, before) {
         <i>${at}</i>${isLost && html`<del>${old.text}</del>`}</span>`;
     }
     const isDisputed = panel.violation && count === panel.steps.length && at === panel.disputed && isDecided(entry);
-    return html`<span ${width} title="${entry.text}: ${entry.status}"
+    return html`<span ${width} title="${entry.text}: ${spelled(entry.status)}"
       class="cell t${entry.tone} ${entry.status} ${entry !== old && "new"} ${isDisputed && "disputed"}">
-      <i>${at}</i><b>${entry.text}</b><small>${entry.note || entry.status}</small></span>`;
+      <i>${at}</i><b>${entry.text}</b><small>${entry.note || spelled(entry.status)}</small></span>`;
   };
   const more = hidden > 0 && html`<span class="cell empty">${hidden} more</span>`;
   return html`<div class="log">${more}${positions.length ? positions.map(cell) : !scene.timed && NOTHING}</div>`;
@@ -409,7 +410,7 @@ function drawCard(scene, panel, lane, count) {
   const [step, state] = [panel.steps[count - 1], panel.history[count][lane]];
   if (scene.compact) {
     const status = state.role === "down" ? "down" : [...state.log.values()].at(-1)?.status;
-    return html`<div class="status">${status && html`<span class="cell t${panel.tone} ${status}">${status}</span>`}</div>`;
+    return html`<div class="status">${status && html`<span class="cell t${panel.tone} ${status}">${spelled(status)}</span>`}</div>`;
   }
   const isActive = step?.lane === lane;
   const before = isActive ? panel.history[count - 1][lane] : state;
@@ -445,18 +446,25 @@ function drawNarration(scene, panel, t) {
 }
 
 function drawMessages(scene, panel, t) {
-  const chip = (arrow, target, hint) => html`<button class="t${arrow.tone}" data-go="${target}" title="${hint}">
-    ${panel.lanes[arrow.source]} → ${panel.lanes[arrow.to]} <b>${arrow.kind}</b> ${arrow.fields}</button>`;
+  const chip = (arrow, target, hint, count = 1) => html`<button class="t${arrow.tone}" data-go="${target}" title="${hint}">
+    ${panel.lanes[arrow.source]} → ${panel.lanes[arrow.to]} <b>${arrow.kind}</b> ${arrow.fields}
+    ${count > 1 && `× ${count}`}</button>`;
   const row = (name, parts) => html`<small>${name}</small><div>${parts.some(Boolean) ? parts : "nothing"}</div>`;
   const sent = panel.arrows.filter((arrow) => arrow.t0 <= t);
   const flying = sent.filter((arrow) => arrow.t1 !== null && t < arrow.t1);
+  const alike = new Map(); // messages with the same label share a chip, which leads to the first arrival
+  for (const arrow of flying.sort((a, b) => a.t1 - b.t1)) {
+    const label = sourceOf(chip(arrow));
+    alike.set(label, [...(alike.get(label) ?? []), arrow]);
+  }
+  const [groups, more] = [[...alike.values()].slice(0, 8), [...alike.values()].slice(8).flat().length];
   const undelivered = sent.filter((arrow) => arrow.t1 === null);
   const received = sent.filter((arrow) => arrow.t1 === t).map((arrow) => chip(arrow, arrow.t0, "Go to its departure"));
   return [
     !scene.timed && row("received", received),
     row("in flight", [
-      ...flying.slice(0, 8).map((arrow) => chip(arrow, arrow.t1, "Go to its arrival")),
-      flying.length > 8 && html`<span>and ${flying.length - 8} more</span>`,
+      ...groups.map((group) => chip(group[0], group[0].t1, "Go to its arrival", group.length)),
+      more > 0 && html`<span>and ${more} more</span>`,
       undelivered.length > 0 &&
         html`<span>${flying.length > 0 && "and "}${undelivered.length} that this trace never delivers</span>`,
     ]),

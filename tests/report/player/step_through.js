@@ -28,7 +28,7 @@ function checkScene(frame, player, problems) {
     if (visited.has(window.location.hash)) return expect(false, "the right arrow does not advance");
     visited.set(window.location.hash, shown());
     tops.add(Math.round(find(".diagram").getBoundingClientRect().top - player.getBoundingClientRect().top));
-    lengths.add(find(".slider").offsetWidth);
+    lengths.add(player.clientWidth - find(".slider").offsetWidth); // a scroll bar may narrow both
     expect(find(".position").hash === window.location.hash, "the link differs from the address");
     expect(window.document.documentElement.scrollWidth <= frame.clientWidth, "scrolls sideways");
     expect(!/NaN|undefined|Infinity|\[object/.test(find(".player").innerHTML), "shows a missing value");
@@ -36,6 +36,7 @@ function checkScene(frame, player, problems) {
   }
   expect(Math.max(...tops) - Math.min(...tops) <= 1, "the diagram moves between steps");
   expect(lengths.size === 1, "the slider changes its length");
+  player.onResize(); // the observer has had no turn since the scroll bar appeared
   const marks = [...root.querySelectorAll(".marks svg")].map((mark) => mark.getBoundingClientRect());
   marks.sort((a, b) => a.left - b.left);
   expect(marks.slice(1).every((mark, i) => mark.left > marks[i].right - 0.5), "the slider's marks overlap");
@@ -44,6 +45,7 @@ function checkScene(frame, player, problems) {
   Object.assign(summary, { violation: find(".violation") !== null, cycle: find(".diagram .cycle") !== null });
   summary.marks = [...root.querySelectorAll(".marks svg")].map((mark) => Number(mark.dataset.go)).sort((a, b) => a - b);
   summary.disputed = [...root.querySelectorAll(".cell.disputed")].map((cell) => cell.querySelector("i").textContent);
+  summary.chips = [...root.querySelectorAll(".flight button")].map((chip) => chip.textContent.trim());
   summary.names = [...root.querySelectorAll(".diagram .name")].map((name) => name.textContent);
   expect(fitsOnPaper(frame, player), "is cut off in print");
   press("ArrowLeft");

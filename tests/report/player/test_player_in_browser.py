@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from pathlib import Path
 
 import msgspec
@@ -73,6 +74,9 @@ def test_the_cards_of_a_saved_scenario_show_the_disputed_position(tmp_path):
     result = consensus_bench.view(file, out=tmp_path / "page.html")
     [panel], [scene] = result.scenes[0].panels, stepped(tmp_path, [result.file])["page"]
     assert scene["disputed"] == [panel.disputed] * 3
+    end = panel.steps[-1].t
+    flying = Counter((arrow.source, arrow.to, arrow.kind) for arrow in panel.arrows if arrow.t0 <= end < arrow.t1)
+    assert sorted(int(chip.partition("\u00d7")[2] or 1) for chip in scene["chips"]) == sorted(flying.values())
 
 
 def test_livelocks_are_marked_and_values_stay_text(tmp_path, monkeypatch):
