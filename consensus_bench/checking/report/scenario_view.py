@@ -99,7 +99,7 @@ def scenario_scene(path: Path, selection: Selection) -> Scene:
     run, verdict = window.subject.run, found.verdict
     scene = window_scene(window, position_in(verdict.detail))
     [panel] = scene.panels
-    violation = f"Violation of {verdict.property}: {_worded(verdict.detail, window.subject.replicas)}"
+    violation = f"Violation of {verdict.property}: {_worded(verdict.detail, window.subject.replicas)}."
     faults = "; ".join(map(fault_line, run.settings.faults)) or "none"
     protocol = display_name(run.settings.protocol.rpartition(":")[2])
     scene.title, scene.key, panel.title = path.stem, "", ""

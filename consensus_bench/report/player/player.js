@@ -448,7 +448,7 @@ function drawNarration(scene, panel, t) {
 function drawMessages(scene, panel, t) {
   const chip = (arrow, target, hint, count = 1) => html`<button class="t${arrow.tone}" data-go="${target}" title="${hint}">
     ${panel.lanes[arrow.source]} → ${panel.lanes[arrow.to]} <b>${arrow.kind}</b> ${arrow.fields}
-    ${count > 1 && `× ${count}`}</button>`;
+    ${count > 1 && `×${count}`}</button>`;
   const row = (name, parts) => html`<small>${name}</small><div>${parts.some(Boolean) ? parts : "nothing"}</div>`;
   const sent = panel.arrows.filter((arrow) => arrow.t0 <= t);
   const flying = sent.filter((arrow) => arrow.t1 !== null && t < arrow.t1);
