@@ -164,6 +164,24 @@ def test_the_fast_path_returns_after_a_repair():
     assert [fact for fact, _ in cluster.notes if fact.endswith("_path")] == ["fast_path"] * 3
 
 
+@pytest.mark.parametrize("protocol", [EPaxos, mutants.IgnoresCorruptRecords])
+def test_a_corrupt_fence_does_not_turn_its_gap_into_missing_instances(protocol):
+    cluster = EPaxosCluster(3, protocol=protocol)
+    repair(cluster, 1)
+    submit(cluster, 1, put(1, "x", 1))
+    cluster.settle()
+    cluster.timer(0, "tick")
+    cluster.crash(0)
+    cluster.disks[0]["fences", 1] = CORRUPT
+    cluster.restart(0)
+    for _ in range(8):
+        cluster.timer(0, "tick")
+        cluster.settle()
+    replica = cluster.replicas[0]
+    assert next(replica.graph.missing(), None) is None
+    assert (replica.repair.lost_state, replica.graph.executed_upto[1]) == (False, EPOCH_SIZE + 1)
+
+
 @given(st.lists(st.tuples(st.integers(0, 3), st.booleans()), max_size=5), st.integers(0, 3))
 def test_the_numbers_outside_the_gaps_are_those_that_were_used(repairs, last_count):
     numbering, used, start = Numbering(), [], 0

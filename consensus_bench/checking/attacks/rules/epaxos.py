@@ -14,7 +14,7 @@ from consensus_bench.protocols.epaxos.graph import DependencyGraph
 from consensus_bench.protocols.epaxos.messages import Instance, Leading, PreAccept, pre_accepted
 from consensus_bench.protocols.epaxos.published import PublishedRules
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules
-from consensus_bench.protocols.epaxos.repair import Repair
+from consensus_bench.protocols.epaxos.repair import Repair, is_instance
 
 
 class UnsafePreAcceptanceNotOnDisk(EPaxos):
@@ -159,5 +159,6 @@ class UnsafeNeverWritten(Repair):
     __slots__ = ()
 
     def read_disk(self, epaxos: EPaxos, ctx: Context, disk: Mapping[Any, Any]) -> dict[InstanceId, Any]:
-        """Ignore the corrupt records."""
-        return super().read_disk(epaxos, ctx, {key: value for key, value in disk.items() if value is not CORRUPT})
+        """Ignore the corrupt instances. Without a fence, the replica would try to recover a whole epoch's gap."""
+        kept = {key: value for key, value in disk.items() if value is not CORRUPT or not is_instance(key)}
+        return super().read_disk(epaxos, ctx, kept)
