@@ -27,6 +27,8 @@ def configuration(manifest: Mapping[str, Any], results: Frame) -> Table:
     keys = [*results.columns[: results.columns.get_loc("protocol")]]
     varied = {key: scenario.get("vary", {}).get(key) or results[key].unique().tolist() for key in keys}
     fixed = {key: value for key, value in scenario.items() if key not in ("vary", "points", *keys)}
+    if "defaults" in fixed:  # a saved scenario lists every option of every protocol
+        fixed["defaults"] = "as recorded in scenario.toml"
     sites = [] if scenario.get("kind") == "elections" else _sites(scenario, varied, results)
     if scenario.get("kind") in (None, "study"):
         fixed |= {key: getattr(Scenario(), key) for key in _DEFAULTS if key not in (*scenario, *keys)}

@@ -147,6 +147,13 @@ def test_the_configuration_names_the_sites_and_has_no_json(tmp_path: Path) -> No
     assert not re.search(r"[{\[]", "".join(settings.values()))
 
 
+def test_the_configuration_of_a_repeated_study_does_not_list_every_default(tmp_path: Path) -> None:
+    scenario = {"options": {"raft": {"thrifty": True}}, "defaults": {"raft": {"window": 100000, "retry_ms": 800}}}
+    found = study(tmp_path, "study", "x protocol seed site metric mean_ms", [], scenario=scenario)
+    names = [name for name, _ in configuration(found.manifest, found.results).rows]
+    assert [name for name in names if "raft" in name or "defaults" in name] == ["raft.thrifty", "defaults"]
+
+
 def test_a_study_whose_runs_all_failed(tmp_path: Path) -> None:
     violation = {"protocol": "own", "seed": 1, "property": "agreement", "detail": "slot 7"}
     study(tmp_path, "study", "x protocol seed site metric mean_ms", [], violations=[violation])
