@@ -31,7 +31,7 @@ from consensus_bench.protocols.epaxos.batching import (
 )
 from consensus_bench.protocols.epaxos.core import CoreOptions, EPaxosCore
 from consensus_bench.protocols.epaxos.late_votes import LateVotes
-from consensus_bench.protocols.epaxos.messages import Accept, Commit, Leading, PreAccept
+from consensus_bench.protocols.epaxos.messages import Accept, Commit, Leading, PreAccept, Refused
 from consensus_bench.protocols.epaxos.payloads import (
     AcceptShort,
     CommitShort,
@@ -365,6 +365,11 @@ class EPaxos(EPaxosCore):
         The result is always True while this replica repairs lost state, so that it neither votes nor promises.
         """
         return EPaxosCore._reply_if_committed(self, ctx, source, instance_id) or self.repair.lost_state
+
+    def on_refused(self, ctx: Context, source: int, message: Refused) -> None:
+        """Join the higher ballot, except under repair: the promise could overwrite the corrupt record of a vote."""
+        if not self.repair.lost_state:
+            super().on_refused(ctx, source, message)
 
     def on_try_pre_accept(self, ctx: Context, source: int, message: TryPreAccept) -> None:
         """Pre-accept the attributes that a recovery proposes, or report conflicts (SOSP'13 TLA+: ReplyTryPreaccept)."""

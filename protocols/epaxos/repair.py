@@ -2,7 +2,8 @@
 
 A replica must not act as if it had never cast the votes that it has lost (Alagappan et al., FAST 2018). Until it is
 repaired, it therefore only learns, executes and serves decisions. It does not vote, promise, validate, lead, recover or
-send heartbeats. Its peers treat it as crashed and recover its instances without it.
+send heartbeats. Its peers treat it as crashed and recover its instances without it. Only a decision may overwrite
+a corrupt instance record, because after another crash that record is the only evidence of the damage.
 
 - If only instance records are corrupt, the replica rejoins once it has learned the decisions of those instances.
 - If the disk is lost or any other record is corrupt, it sends ``RepairQuery`` to *all* peers. Each reports the highest

@@ -23,7 +23,7 @@ from consensus_bench.protocols.epaxos.messages import (
 )
 from consensus_bench.protocols.epaxos.numbering import EPOCH_SIZE
 from consensus_bench.protocols.epaxos.recovery import Validate
-from consensus_bench.protocols.epaxos.repair import RepairQuery, RepairReply
+from consensus_bench.protocols.epaxos.repair import LostInstances, RepairQuery, RepairReply
 from consensus_bench.protocols.epaxos.snapshots import Install, RepairFetch
 
 NONE3 = (-1,) * 3
@@ -128,6 +128,44 @@ def test_a_damaged_replica_sends_only_repair_messages_and_decisions() -> None:
     cluster.drop()
     cluster.feed(1, Deliver(2, Recover((0, 0), (1, 2))))
     assert cluster.messages == [(1, 2, decided)], "any replica may relay a decision"
+
+
+@pytest.mark.parametrize("options", [{}, {"rules": "sosp13"}, {"rules": "sosp13", "toq": True}, {"batch_size": 2}])
+@pytest.mark.parametrize("row", [0, 1])
+def test_only_a_decision_overwrites_a_corrupt_record(options, row):
+    """A peer's repair gives the damaged replica blank state for the instance. If a late message made it persist that
+    state, it would rejoin after its next restart as if it had never voted."""
+    cluster, instance = EPaxosCluster(3, **options), (row, 0)
+    cluster.request(row, put(1))
+    for timer in ("batch", "open") * 2:
+        for r in range(3):
+            if timer in cluster.timers[r]:
+                cluster.timer(r, timer)
+        cluster.settle()
+    assert cluster.committed[2][instance] == put(1)
+    cluster.crash(1)
+    cluster.drop()
+    cluster.disks[1][instance] = CORRUPT
+    cluster.restart(1)
+    messages = [
+        RepairFetch(instance, True),
+        LostInstances((instance,), True),
+        Refused(instance, (1, 2)),
+        PreAccept(instance, (2, 2), put(1), NONE3, 0, 7, 0),
+        Recover(instance, (3, 2)),
+        Validate(instance, (3, 2), put(1), NONE3),
+        Accept(instance, (3, 2), put(1), NONE3, 0),
+    ]
+    for message in messages:
+        cluster.feed(1, Deliver(2, message))
+        cluster.timer(1, "tick")
+        assert cluster.disks[1][instance] is CORRUPT, message
+    cluster.crash(1)
+    cluster.drop()
+    cluster.restart(1)
+    assert cluster.replicas[1].repair.damaged == (instance,)
+    assert repaired(cluster, 1)
+    assert cluster.disks[1][instance].command == put(1)
 
 
 def test_deferred_requests_are_submitted_after_repair() -> None:
