@@ -16,6 +16,8 @@ from __future__ import annotations
 from itertools import chain
 from typing import TYPE_CHECKING, Final
 
+import msgspec
+
 from consensus_bench.contract import Context, Message, Snapshot, State
 from consensus_bench.protocols.epaxos.attributes import Dependencies, IndexImage, InstanceId, union
 from consensus_bench.protocols.epaxos.messages import Executed, Fetch
@@ -186,8 +188,11 @@ class Snapshots(State):
         if not epaxos.repair.lost_state:
             return
         if self.can_install(epaxos, message.image):
-            self.adopt(epaxos, ctx, message.snapshot, message.image)
-            ctx.persist(IMAGE, (message.snapshot, message.image))
+            # The sender may have compacted less of some row, whose records are already deleted here.
+            collected = union(tuple(epaxos.compacted_upto), message.image.collected)
+            image = msgspec.structs.replace(message.image, collected=collected)
+            self.adopt(epaxos, ctx, message.snapshot, image)
+            ctx.persist(IMAGE, (message.snapshot, image))
         elif self.compacts_more(epaxos, message.image) and not epaxos.graph.paused:
             epaxos.graph.paused = True
             epaxos.catch_up.in_flight.clear()

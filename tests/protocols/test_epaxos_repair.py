@@ -606,6 +606,41 @@ def test_a_delayed_snapshot_does_not_replace_a_newer_one() -> None:
     assert cluster.stores[1] == cluster.stores[0]
 
 
+@pytest.mark.parametrize("rules", ["star", "sosp13"])
+def test_an_installed_snapshot_keeps_the_instances_compacted_here(rules: str) -> None:
+    """Replicas 1 and 2 hear different heartbeats, so each compacts an instance that the other has not. Replica 1 then
+    replaces its own snapshot with that of 2, and must still know after a restart that both instances are decided."""
+    cluster = EPaxosCluster(3, rules=rules, snapshot_every=1)
+    cluster.request(0, put(1, "a"))
+    cluster.request(2, put(2, "b"))
+    late = cluster.in_flight(PreAccept, 2, 1)[0]
+    cluster.settle(keep=lambda source, to, message: type(message) is Commit and to != 1)
+    cluster.timer(0, "tick")
+    cluster.timer(2, "tick")
+    cluster.settle()
+    for _ in range(2):
+        for r in range(3):
+            cluster.timer(r, "tick")
+        cluster.drop(source=0, to=2)
+        cluster.drop(source=2, to=1)
+        cluster.settle()
+    assert [cluster.replicas[r].compacted_upto for r in (1, 2)] == [[-1, -1, 0], [0, -1, -1]]
+    cluster.crash(1)
+    cluster.disks[1][0, 0] = CORRUPT
+    cluster.restart(1)
+    for _ in range(12):
+        if cluster.replicas[1].repair.lost_state:
+            cluster.timer(1, "tick")
+            cluster.drop(to=0)
+            cluster.settle()
+    cluster.crash(1)
+    cluster.restart(1)
+    assert not cluster.replicas[1].repair.lost_state
+    assert not cluster.feed(1, Deliver(2, late)), "a second vote in a decided instance"
+    cluster.pass_time(3)
+    assert not cluster.replicas[1].live
+
+
 def test_compaction_resumes_after_a_replica_catches_up() -> None:
     """Snapshots must not replace decisions that the crashed replica still needs."""
     cluster = EPaxosCluster(3, snapshot_every=6)
