@@ -16,8 +16,6 @@ from __future__ import annotations
 from itertools import chain
 from typing import TYPE_CHECKING, Final
 
-import msgspec
-
 from consensus_bench.contract import Context, Message, Snapshot, State
 from consensus_bench.protocols.epaxos.attributes import Dependencies, IndexImage, InstanceId, union
 from consensus_bench.protocols.epaxos.messages import Executed, Fetch
@@ -189,8 +187,9 @@ class Snapshots(State):
             return
         if self.can_install(epaxos, message.image):
             # The sender may have compacted less of some row, whose records are already deleted here.
-            collected = union(tuple(epaxos.compacted_upto), message.image.collected)
-            image = msgspec.structs.replace(message.image, collected=collected)
+            sent = message.image
+            collected = union(tuple(epaxos.compacted_upto), sent.collected)
+            image = Image(sent.upto, sent.ahead, collected, sent.sessions, sent.index, sent.noops)
             self.adopt(epaxos, ctx, message.snapshot, image)
             ctx.persist(IMAGE, (message.snapshot, image))
         elif self.compacts_more(epaxos, message.image) and not epaxos.graph.paused:
