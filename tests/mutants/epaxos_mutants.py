@@ -48,7 +48,7 @@ from consensus_bench.protocols.epaxos.queueing import Queueing
 from consensus_bench.protocols.epaxos.quorum_reads import QuorumReads
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules, Validate
 from consensus_bench.protocols.epaxos.repair import Repair, RepairReply
-from consensus_bench.protocols.epaxos.snapshots import Image, Snapshots
+from consensus_bench.protocols.epaxos.snapshots import IMAGE, Image, Install, Snapshots
 
 CORE: Final = "tests/protocols/test_epaxos.py::"
 GRAPH: Final = "tests/protocols/test_epaxos_graph.py::"
@@ -521,6 +521,34 @@ class InstallsStaleSnapshot(Snapshots):
         return any(map(gt, image.collected, epaxos.compacted_upto))
 
 
+@with_part(
+    Mutant,
+    killed_by=REPAIR + "test_an_installed_snapshot_keeps_the_instances_compacted_here",
+    settings={"snapshot_every": 1},
+)
+class ForgetsCompactedPrefix(Snapshots):
+    """Stores a peer's snapshot with only the peer's compacted prefix, so it votes in deleted instances again."""
+
+    __slots__ = ()
+
+    def on_install(self, epaxos: EPaxos, ctx: Context, message: Install) -> None:
+        if epaxos.repair.lost_state and self.can_install(epaxos, message.image):
+            self.adopt(epaxos, ctx, message.snapshot, message.image)
+            ctx.persist(IMAGE, (message.snapshot, message.image))
+        else:
+            super().on_install(epaxos, ctx, message)
+
+
+class PromisesDuringRepair(Mutant):
+    """Joins the ballot of a Refused message during a repair, and so overwrites the corrupt record of a vote."""
+
+    __slots__ = ()
+    killed_by = REPAIR + "test_only_a_decision_overwrites_a_corrupt_record"
+
+    def on_refused(self, ctx: Context, source: int, message: Refused) -> None:
+        EPaxosCore.on_refused(self, ctx, source, message)
+
+
 @with_part(Mutant, killed_by=REPAIR + "test_a_snapshot_preserves_client_sessions")
 class ForgetsSessions(Snapshots):
     """Does not restore the client sessions from a snapshot."""
@@ -842,7 +870,7 @@ MUTANTS: tuple[type[Mutant], ...] = (
     TryPreAcceptRaisesVoteBallot, TryPreAcceptOverwritesAccept, CountsStaleRecoverOk, ExecutesTwice,
     IgnoresUnknownDependencies, IgnoresHigherSeqDependencies, OrdersSameLeaderBySeq, IgnoresUncommittedDependencies,
     OmitsQueuedDependencies, ReportsProgressBeforeFsync, ReportsFenceAsVote, RejoinsBeforeFsync, InstallsStaleSnapshot,
-    IgnoresDependenciesOfConflicts,
+    IgnoresDependenciesOfConflicts, ForgetsCompactedPrefix, PromisesDuringRepair,
 )  # fmt: skip
 
 # Traces and results of earlier releases refer to some mutants by a former name.

@@ -132,10 +132,11 @@ def test_a_damaged_replica_sends_only_repair_messages_and_decisions() -> None:
 
 @pytest.mark.parametrize("options", [{}, {"rules": "sosp13"}, {"rules": "sosp13", "toq": True}, {"batch_size": 2}])
 @pytest.mark.parametrize("row", [0, 1])
-def test_only_a_decision_overwrites_a_corrupt_record(options, row):
+@pytest.mark.parametrize("protocol", [EPaxos, mutants.PromisesDuringRepair])
+def test_only_a_decision_overwrites_a_corrupt_record(protocol, options, row):
     """A peer's repair gives the damaged replica blank state for the instance. If a late message made it persist that
     state, it would rejoin after its next restart as if it had never voted."""
-    cluster, instance = EPaxosCluster(3, **options), (row, 0)
+    cluster, instance = EPaxosCluster(3, protocol, **options), (row, 0)
     cluster.request(row, put(1))
     for timer in ("batch", "open") * 2:
         for r in range(3):
@@ -156,16 +157,17 @@ def test_only_a_decision_overwrites_a_corrupt_record(options, row):
         Validate(instance, (3, 2), put(1), NONE3),
         Accept(instance, (3, 2), put(1), NONE3, 0),
     ]
-    for message in messages:
-        cluster.feed(1, Deliver(2, message))
-        cluster.timer(1, "tick")
-        assert cluster.disks[1][instance] is CORRUPT, message
-    cluster.crash(1)
-    cluster.drop()
-    cluster.restart(1)
-    assert cluster.replicas[1].repair.damaged == (instance,)
-    assert repaired(cluster, 1)
-    assert cluster.disks[1][instance].command == put(1)
+    with nullcontext() if protocol is EPaxos else pytest.raises(AssertionError, match="overwritten by Refused"):
+        for message in messages:
+            cluster.feed(1, Deliver(2, message))
+            cluster.timer(1, "tick")
+            assert cluster.disks[1][instance] is CORRUPT, f"overwritten by {message}"
+        cluster.crash(1)
+        cluster.drop()
+        cluster.restart(1)
+        assert cluster.replicas[1].repair.damaged == (instance,)
+        assert repaired(cluster, 1)
+        assert cluster.disks[1][instance].command == put(1)
 
 
 def test_deferred_requests_are_submitted_after_repair() -> None:
@@ -607,10 +609,11 @@ def test_a_delayed_snapshot_does_not_replace_a_newer_one() -> None:
 
 
 @pytest.mark.parametrize("rules", ["star", "sosp13"])
-def test_an_installed_snapshot_keeps_the_instances_compacted_here(rules: str) -> None:
+@pytest.mark.parametrize("protocol", [EPaxos, mutants.ForgetsCompactedPrefix])
+def test_an_installed_snapshot_keeps_the_instances_compacted_here(protocol: type[EPaxos], rules: str) -> None:
     """Replicas 1 and 2 hear different heartbeats, so each compacts an instance that the other has not. Replica 1 then
     replaces its own snapshot with that of 2, and must still know after a restart that both instances are decided."""
-    cluster = EPaxosCluster(3, rules=rules, snapshot_every=1)
+    cluster = EPaxosCluster(3, protocol, rules=rules, snapshot_every=1)
     cluster.request(0, put(1, "a"))
     cluster.request(2, put(2, "b"))
     late = cluster.in_flight(PreAccept, 2, 1)[0]
@@ -636,9 +639,10 @@ def test_an_installed_snapshot_keeps_the_instances_compacted_here(rules: str) ->
     cluster.crash(1)
     cluster.restart(1)
     assert not cluster.replicas[1].repair.lost_state
-    assert not cluster.feed(1, Deliver(2, late)), "a second vote in a decided instance"
-    cluster.pass_time(3)
-    assert not cluster.replicas[1].live
+    with nullcontext() if protocol is EPaxos else pytest.raises(AssertionError, match="a second vote"):
+        assert not cluster.feed(1, Deliver(2, late)), "a second vote in a decided instance"
+        cluster.pass_time(3)
+        assert not cluster.replicas[1].live
 
 
 def test_compaction_resumes_after_a_replica_catches_up() -> None:
