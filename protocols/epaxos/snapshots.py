@@ -186,10 +186,7 @@ class Snapshots(State):
         if not epaxos.repair.lost_state:
             return
         if self.can_install(epaxos, message.image):
-            # The sender may have compacted less of some row, whose records are already deleted here.
-            sent = message.image
-            collected = union(tuple(epaxos.compacted_upto), sent.collected)
-            image = Image(sent.upto, sent.ahead, collected, sent.sessions, sent.index, sent.noops)
+            image = _with_own_prefixes(epaxos, message.image)
             self.adopt(epaxos, ctx, message.snapshot, image)
             ctx.persist(IMAGE, (message.snapshot, image))
         elif self.compacts_more(epaxos, message.image) and not epaxos.graph.paused:
@@ -262,6 +259,18 @@ class Snapshots(State):
                 epaxos._execute(ctx, graph.commit_noop(commit.instance, None))
             else:
                 epaxos._execute(ctx, graph.commit(commit))
+
+
+def _with_own_prefixes(epaxos: EPaxos, sent: Image) -> Image:
+    """Extend the prefixes of an installable snapshot to this replica's, because it replaces the snapshot on disk.
+
+    The sender may have compacted less of some row, whose records are already deleted here. It may also not have skipped
+    a gap (numbering.py) that is compacted here. A gap holds only no-ops, so the snapshot's state covers it.
+    """
+    upto = union(tuple(epaxos.graph.executed_upto), sent.upto)
+    ahead = tuple((row, number) for row, number in sent.ahead if number > upto[row])
+    collected = union(tuple(epaxos.compacted_upto), sent.collected)
+    return Image(upto, ahead, collected, sent.sessions, sent.index, sent.noops)
 
 
 def _executed_ahead(epaxos: EPaxos) -> tuple[InstanceId, ...]:

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from consensus_bench.contract import CORRUPT
 from consensus_bench.contract.steps import Deliver
 from consensus_bench.protocols.epaxos import EPaxos
-from consensus_bench.protocols.epaxos.messages import PreAccept, PreAcceptReply, Recover
+from consensus_bench.protocols.epaxos.messages import Commit, Executed, PreAccept, PreAcceptReply, Recover
 from consensus_bench.protocols.epaxos.numbering import EPOCH_SIZE, Numbering
 from consensus_bench.protocols.epaxos.repair import RepairQuery, RepairReply
 
@@ -194,3 +194,56 @@ def test_the_numbers_outside_the_gaps_are_those_that_were_used(repairs, last_cou
     assert list(numbering.between(0, 0, used[-1])) == used
     numbering.skipped[0] = numbering.gaps(0, used[-1])
     assert [numbering.successor(0, number) for number in [-1, *used[:-1]]] == used
+
+
+@pytest.mark.parametrize("rules", ["star", "sosp13"])
+def test_an_installed_snapshot_keeps_a_gap_that_its_sender_has_not_skipped(rules):
+    """Replica 1 compacts the gap of row 0, and replica 2 compacts (4, 0). Replica 2 forgets the gap in a restart, and
+    then sends the snapshot that repairs replica 1."""
+    cluster = EPaxosCluster(5, rules=rules, snapshot_every=1)
+
+    def heartbeat(r, *to):
+        cluster.timer(r, "tick")
+        cluster.settle(keep=lambda s, t, m: not (s == t or (type(m) is Executed and t in to)))
+        cluster.drop()
+
+    def reboot(r, *corrupt):
+        cluster.crash(r)
+        cluster.disks[r].update(dict.fromkeys(corrupt, CORRUPT))
+        cluster.restart(r)
+
+    cluster.request(4, put(1))
+    cluster.settle(keep=lambda s, t, m: t == 3 and type(m) is Commit)
+    [missed] = cluster.in_flight(Commit)
+    cluster.drop()
+    for r in (0, 1, 4):
+        heartbeat(r, 2)
+    cluster.lose_disk(0)
+    while cluster.replicas[0].repair.lost_state:
+        cluster.timer(0, "tick")
+        cluster.settle()
+    for r, *to in ((0, 1, 3, 4), (4, 1), (3, 1)):
+        heartbeat(r, *to)
+    reboot(3)
+    cluster.drop()
+    cluster.feed(3, Deliver(4, missed))
+    for r, *to in ((3, 2), (2,), (0, 2), (2, 1), (1,)):
+        heartbeat(r, *to)
+    reboot(2)
+    reboot(1, (4, 0))
+    assert cluster.replicas[1].compacted_upto == [EPOCH_SIZE, -1, -1, -1, -1]
+    assert cluster.replicas[2].graph.executed_upto == cluster.replicas[2].compacted_upto == [-1, -1, -1, -1, 0]
+    for _ in range(40):
+        if cluster.replicas[1].repair.lost_state:
+            cluster.timer(1, "tick")
+            cluster.settle(keep=lambda s, t, m: not {s, t} <= {1, 2})
+            cluster.drop()
+    reboot(1)
+    restarted = cluster.replicas[1]
+    assert restarted.graph.executed_upto == restarted.compacted_upto == [EPOCH_SIZE, -1, -1, -1, 0]
+    assert restarted.index.noops == (EPOCH_SIZE, -1, -1, -1, -1)
+    for r in range(3):
+        cluster.request(r, put(10 + r))
+        cluster.settle()
+    cluster.pass_time(6)
+    assert cluster.executed == [[put(1), put(10), put(11), put(12)]] * 5
