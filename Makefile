@@ -185,7 +185,7 @@ sensitivity: $(STAMP) ## The scorecard under other client settings, in docs/meas
 	$(GENERATE).sensitivity
 
 # These subclass or inspect the protocols, so they need the uncompiled code even after `make fast`.
-protection soak explored state-counts track-record: export CONSENSUS_BENCH_PURE = 1
+protection soak explored state-counts track-record libraries: export CONSENSUS_BENCH_PURE = 1
 
 ##@ Reproduce published experiments into results/runs/
 
