@@ -205,19 +205,25 @@ class RecordedWorld(World):
         number = self._count = self._count + 1
         if number in self._watched:
             self._watch(self, number)
-        if (now := self.env.now) < self._since_ns:
-            handler(context, *arguments)
-        else:
-            given = arguments[-1] if arguments and kind != "restart" else None
-            cause = self._armed.get((me, given)) if kind == "timer" else self._arrived.get((me, id(given)))
-            call = Call(number, now, me, kind, given, cause, now)
-            if isinstance(cause, Sent) and cause.handled is None:
-                cause.handled = call
-            self.calls.append(call)
-            handler(_NotingContext(context, call, self._armed), *arguments)
-            call.done_ns = max(now, context._cpu_free)
-        if number in self._watched:
-            self._watch(self, number)
+        try:
+            if self.env.now < self._since_ns:
+                handler(context, *arguments)
+            else:
+                call = self._new_call(number, me, kind, arguments)
+                handler(_NotingContext(context, call, self._armed), *arguments)
+                call.done_ns = max(call.at_ns, context._cpu_free)
+        finally:  # a violation ends the run in the middle of a handler
+            if number in self._watched:
+                self._watch(self, number)
+
+    def _new_call(self, number: int, me: int, kind: str, arguments: tuple[Any, ...]) -> Call:
+        given = arguments[-1] if arguments and kind != "restart" else None
+        cause = self._armed.get((me, given)) if kind == "timer" else self._arrived.get((me, id(given)))
+        call = Call(number, self.env.now, me, kind, given, cause, self.env.now)
+        if isinstance(cause, Sent) and cause.handled is None:
+            cause.handled = call
+        self.calls.append(call)
+        return call
 
 
 def _kind(event: Any) -> str:

@@ -24,7 +24,15 @@ import msgspec
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.tabular import read_bytes, read_text
 from consensus_bench.topology.assembly import assemble
-from consensus_bench.topology.matrix import ZONE_RTT_MS, Location, Topology, names_in, place_words, split_zone
+from consensus_bench.topology.matrix import (
+    ZONE_RTT_MS,
+    Location,
+    Topology,
+    format_sites,
+    names_in,
+    place_words,
+    split_zone,
+)
 from consensus_bench.topology.notices import log_parsing
 from consensus_bench.topology.pairs import Table
 from consensus_bench.topology.pings import read_pings
@@ -51,6 +59,22 @@ class _Metadata(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     note: str = ""
     inferred: tuple[tuple[str, str], ...] = ()
     places: dict[str, _Place] = {}
+
+
+class _LoadedTopology(Topology, frozen=True, kw_only=True):
+    """A matrix whose errors can refer to the built-in data."""
+
+    def _elsewhere(self, name: str) -> str:
+        """Return the hint for a real region or city that this matrix lacks, or "" if ``name`` may be a typo.
+
+        A similar name would be a bad suggestion: us-central1 is in Iowa, and eu-central-1 in Frankfurt.
+        """
+        if self.path in topology_names():
+            holders = [each for each in topology_names() if load_topology(each)._matching(name)]
+            if holders and self.path not in holders:
+                return f"; use --topology {' or '.join(holders)}"
+        place = known_locations().get(name)
+        return f": that region is in {place.name}; choose from {format_sites(self.sites)}" if place else ""
 
 
 def shipped_folder() -> Traversable:
@@ -138,7 +162,7 @@ def _load_pings(folder: Path, given: TableFormat) -> Topology:
 def _build(name: str, file: str, table: Table, metadata: _Metadata, given: TableFormat) -> Topology:
     places = {site: Location(p.name, p.latitude, p.longitude) for site, p in metadata.places.items()}
     matrices = assemble(table, file, given.zero, lambda site: places.get(site) or known_location(site))
-    return Topology(
+    return _LoadedTopology(
         name=name,
         sites=tuple(matrices.places),
         columns=table.columns,

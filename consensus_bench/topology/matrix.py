@@ -172,18 +172,8 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True):
         return found
 
     def _elsewhere(self, name: str) -> str:
-        """Return the hint for a real region or city that this matrix lacks, or "" if ``name`` may be a typo.
-
-        A similar name would be a bad suggestion: us-central1 is in Iowa, and eu-central-1 in Frankfurt.
-        """
-        from consensus_bench.topology.loading import known_locations, load_topology, topology_names
-
-        if self.path in topology_names():
-            holders = [each for each in topology_names() if load_topology(each)._matching(name)]
-            if holders and self.path not in holders:
-                return f"; use --topology {' or '.join(holders)}"
-        place = known_locations().get(name)
-        return f": that region is in {place.name}; choose from {format_sites(self.sites)}" if place else ""
+        """Return a hint on where else to find the site ``name``. A matrix alone knows no other data, and has none."""
+        return ""
 
     def did_you_mean(self, name: str, otherwise: str) -> str:
         """Return the suggestion to append to an error about an unknown site or city."""

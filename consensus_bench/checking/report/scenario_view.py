@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -12,13 +11,11 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from consensus_bench.checking.report.labels import position_in, readable
-from consensus_bench.checking.soak.healthy_sites import patience_ns
 from consensus_bench.checking.soak.run import DRAIN_S, Recording, record
-from consensus_bench.checking.soak.world import SoakWorld
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import Scenario, load_scenario
+from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.player.scene import Panel, Scene, Step
@@ -26,30 +23,35 @@ from consensus_bench.reruns.selection import Selection
 from consensus_bench.reruns.stored_run import subject_of
 from consensus_bench.reruns.windows import Window, chrome_trace, window_scene
 from consensus_bench.simulation.calls import RecordedWorld
+from consensus_bench.simulation.events import NORMAL, Alarm
 from consensus_bench.simulation.faults.parsing import fault_line
-from consensus_bench.simulation.world import Settings
+from consensus_bench.simulation.world import DRAIN_STEP_NS, Settings
 
 _LAST_MESSAGES: Final = 60
 
 
-class _RecordedSoak(RecordedWorld, SoakWorld):
-    """Records a soak run to its end, which may be a violation in the middle of a handler."""
+class _SoakReplay(RecordedWorld):
+    """Repeats a soak run to its end. A soak only decides when the load and the run end, and ``found`` has both."""
 
-    def __init__(self, scenario: Scenario, settings: Settings, *recording: Any) -> None:
+    def __init__(self, found: Recording, settings: Settings, *recording: Any) -> None:
         super().__init__(replace(settings, drain_s=DRAIN_S), *recording)
-        self.patience_ns = patience_ns(scenario, self.options)
+        self._found = found
 
     def run_until(self, at_ns: int) -> None:
-        with suppress(Exception):  # the verdict names it, and ``_rerun`` checks that both runs end at the same time
-            self.run()
-
-    def _handle(self, me: int, kind: str, handler: Callable[..., None], context: Any, *arguments: Any) -> None:
+        end_ns, has_failed = self._found.end_ns, bool(self._found.verdict.property)
+        self.schedule(Alarm(self._extend_load), NORMAL, self.stop_ns - 1)
         try:
-            super()._handle(me, kind, handler, context, *arguments)
+            self.run()
+            if self.env.now < end_ns:  # the soak waited for the replicas to converge
+                self.env.run(until=end_ns + 1 if has_failed else end_ns)
         except Exception:
-            if self._count in self._watched:
-                self._watch(self, self._count)
-            raise
+            if not has_failed or self.env.now != end_ns:  # not the failure that the verdict names
+                raise
+
+    def _extend_load(self, _alarm: Alarm) -> None:
+        if self.stop_ns < self._found.stop_ns:
+            self.stop_ns += DRAIN_STEP_NS
+            self.schedule(Alarm(self._extend_load), NORMAL, DRAIN_STEP_NS)
 
 
 def _rerun(path: Path, selection: Selection) -> tuple[Window, Recording]:
@@ -68,9 +70,9 @@ def _rerun(path: Path, selection: Selection) -> tuple[Window, Recording]:
     if start_ns > found.end_ns:
         raise ConfigError(f"--between: the run ends at {found.end_ns / 1e9:.3f} s")
     subject = subject_of(run, setup, setup.topology.city, Looks([run.protocol]))
-    subject = replace(subject, world=partial(_RecordedSoak, scenario))
+    subject = replace(subject, world=partial(_SoakReplay, found))
     world = subject.record(start_ns, end_ns)
-    if world.env.now != found.end_ns:
+    if world.env.now not in (found.end_ns, found.end_ns + 1) or len(world.operations) != found.verdict.operations:
         raise ConfigError(f"{path}: two runs of this scenario differ, so {run.protocol} is not deterministic")
     return Window(subject, world, start_ns, min(end_ns, found.end_ns)), found
 

@@ -83,7 +83,7 @@ class Recording(msgspec.Struct, frozen=True):
     """The data for a run's space-time diagram.
 
     ``faults`` holds (start_ns, end_ns, kind, target) and ``elections`` (time_ns, replica). A safety violation ends the
-    run immediately, at ``end_ns``.
+    run immediately, at ``end_ns``. The clients ran until ``stop_ns``, which a disk repair postpones.
     """
 
     sites: tuple[str, ...]
@@ -92,6 +92,7 @@ class Recording(msgspec.Struct, frozen=True):
     elections: list[tuple[int, int]]
     end_ns: int
     verdict: Verdict
+    stop_ns: int = 0
 
 
 def record(scenario: Scenario) -> Recording:
@@ -103,7 +104,7 @@ def record(scenario: Scenario) -> Recording:
     result, table = run_and_check(run.key, world, lambda: False)
     verdict = _verdict(scenario, world, result, table)
     faults = [(fault.start_ns, fault.end_ns, fault.kind, fault.target) for fault in world.fault_log]
-    return Recording(setup.sites, recorder.messages, faults, world.elections, world.env.now, verdict)
+    return Recording(setup.sites, recorder.messages, faults, world.elections, world.env.now, verdict, world.stop_ns)
 
 
 def _world(scenario: Scenario, settings: Settings) -> SoakWorld:
