@@ -10,6 +10,7 @@ import msgspec
 
 from consensus_bench.contract import NOOP, Ballot, Command, Context, ProtocolBug, Snapshot
 from consensus_bench.hosted.process import excerpt
+from consensus_bench.hosted.wire import MAX_BYTES
 from consensus_bench.protocols.sessions import SessionsImage
 
 _SNAPSHOT: Final = msgspec.json.Decoder(tuple[Snapshot, SessionsImage])
@@ -30,6 +31,8 @@ def command_of(payload: str) -> Command:
         return NOOP
     try:
         client, sequence, kind, value, size, key = payload.split(" ", 5)
+        if not 0 <= int(size) <= MAX_BYTES:
+            raise ValueError(size)
         return Command(int(client), int(sequence), kind, key[1:] if key[:1] == "=" else int(key), int(value), int(size))
     except ValueError:
         raise ProtocolBug(f"the host reported a payload that was never proposed: {excerpt(payload)}") from None

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
-import tempfile
 import threading
 import weakref
 from collections.abc import Iterator, Sequence
@@ -22,7 +21,7 @@ TIMEOUT_VARIABLE: Final = "CONSENSUS_BENCH_HOST_TIMEOUT"
 _TIMEOUT_S: Final = 30.0
 _POLLS: Final = 10
 """The watchdog counts its polls instead of reading a clock, so suspending the command does not cause a timeout."""
-_MAX_REPLY_BYTES: Final = 1 << 28
+_KEPT_LOG_BYTES: Final = 1 << 16
 _encode: Final = msgspec.json.Encoder().encode
 _EFFECTS: Final = msgspec.json.Decoder(list[wire.Effect])
 _T = TypeVar("_T")
@@ -55,7 +54,7 @@ def guarded(command: Sequence[str], **arguments: Any) -> Iterator[subprocess.Pop
 
 def excerpt(text: bytes | str) -> str:
     """Quote the start of a host's output on one line."""
-    text = (text.decode(errors="replace") if isinstance(text, bytes) else text).strip()
+    text = (text[:_KEPT_LOG_BYTES].decode(errors="replace") if isinstance(text, bytes) else text).strip()
     return repr(text[:200] + "..." * (len(text) > 200))
 
 
@@ -88,6 +87,27 @@ class _Watchdog:
                     os.killpg(group, signal.SIGKILL)
 
 
+class _Log:
+    """Reads a host's standard error from the pipe ``descriptor`` until it is closed, and keeps only its end."""
+
+    def __init__(self, descriptor: int) -> None:
+        self._end = b""
+        self._reader = threading.Thread(target=self._read, args=(descriptor,), daemon=True)
+        self._reader.start()
+
+    def _read(self, descriptor: int) -> None:
+        while chunk := os.read(descriptor, _KEPT_LOG_BYTES):
+            self._end = (self._end + chunk)[-_KEPT_LOG_BYTES:]
+        os.close(descriptor)
+
+    def last_words(self) -> str:
+        """Quote the line that best explains why the host ended, after a colon. Call this once it has ended."""
+        self._reader.join(timeout=5)  # a child that left the process group may hold the pipe open
+        lines = self._end.strip().splitlines()
+        panics = [each for each in lines if each.startswith((b"panic:", b"fatal error:"))]  # Go's stack trace follows
+        return f": {excerpt((panics or lines)[-1])}" if lines else ""
+
+
 class Process:
     """One process of a host. It ends on ``close``, after a failure, or when nothing refers to it."""
 
@@ -99,12 +119,15 @@ class Process:
         resources = ExitStack()
         self.close = weakref.finalize(self, resources.close)
         self._watchdog = _Watchdog(resources, _timeout_s())
-        self._log = resources.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - closed by ``close``
+        log_reader, log_writer = os.pipe()
+        self._log = _Log(log_reader)
         try:
-            pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": self._log}
+            pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": log_writer}
             self._child = resources.enter_context(guarded(command, **pipes))
         except OSError as error:
             raise HostError(f"host {name}: cannot be started: {error.strerror}") from error
+        finally:
+            os.close(log_writer)
         assert self._child.stdin and self._child.stdout
         self._input, self._output = self._child.stdin, self._child.stdout
         group = os.getpgid(self._child.pid)
@@ -134,9 +157,9 @@ class Process:
                 try:
                     self._input.write(_encode(request) + b"\n")
                     self._input.flush()
-                    line = self._output.readline(_MAX_REPLY_BYTES)
+                    line = self._output.readline(wire.MAX_BYTES)
                     return decoder.decode(line)
-                except (BrokenPipeError, msgspec.DecodeError, UnicodeDecodeError) as error:
+                except (BrokenPipeError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                     raise self._failure(request["op"], line, error) from None
             except BaseException:  # after Ctrl-C too, the next reply would belong to this request
                 self.close()
@@ -152,13 +175,13 @@ class Process:
                 f"host {self.name}: no reply to '{op}' within {self._watchdog.timeout_s:g} s; "
                 f"it must print and flush one line per request ({TIMEOUT_VARIABLE} sets the limit)"
             )
+        if len(line) == wire.MAX_BYTES:
+            return HostError(f"host {self.name}: the reply to '{op}' exceeds {wire.MAX_BYTES:,} bytes: {excerpt(line)}")
         if line:
             problem = readable_error(error) if isinstance(error, msgspec.ValidationError) else "not JSON"
             return HostError(f"host {self.name}: invalid reply to '{op}' ({problem}): {excerpt(line)}")
-        self._log.seek(max(0, self._log.seek(0, os.SEEK_END) - (1 << 16)))
-        lines = self._log.read().strip().splitlines()
-        panics = [each for each in lines if each.startswith((b"panic:", b"fatal error:"))]  # Go's stack trace follows
-        last_words = f": {excerpt((panics or lines)[-1])}" if lines else ""
+        self.close()  # its children share the pipe
+        last_words = self._log.last_words()
         return HostFailed(f"host {self.name}: exited with status {self._child.returncode} during '{op}'{last_words}")
 
 

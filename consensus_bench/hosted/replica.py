@@ -33,13 +33,15 @@ from consensus_bench.contract.errors import HostError
 from consensus_bench.contract.values import FRAME_BYTES
 from consensus_bench.hosted import wire
 from consensus_bench.hosted.disk import Disk, command_of, data_of, payload_of, snapshot_of
-from consensus_bench.hosted.process import HostFailed, Node, Process
+from consensus_bench.hosted.process import HostFailed, Node, Process, excerpt
 from consensus_bench.protocols.sessions import Sessions, SessionsImage
 
 _SEED_MASK: Final = (1 << 53) - 1
 _BOOT_NS: Final = 100_000
 _NEVER_NS: Final = ns(3_600_000)
 _MIN_ELECTION_TICKS: Final = 5
+_MAX_ERROR_LENGTH: Final = 2000
+_MAX_ECHOES: Final = 100_000
 
 
 class Packet(Message, frozen=True):
@@ -73,8 +75,8 @@ class Hosted(Replica):
     """A replica whose consensus logic runs in a host. ``protocol.py`` creates a subclass for each host."""
 
     __slots__ = (
-        "_applied", "_asked", "_batches", "_disk", "_images", "_leader", "_node", "_readable", "_seed",
-        "_sessions", "_snapshot_due", "_tick_ns", "_unasked", "_waiting",
+        "_applied", "_asked", "_batches", "_disk", "_echo_ns", "_echoes", "_images", "_leader", "_node", "_readable",
+        "_seed", "_sessions", "_snapshot_due", "_tick_ns", "_unasked", "_waiting",
     )  # fmt: skip
     packets: ClassVar[dict[str, type[Packet]]] = {}
     process: ClassVar[Callable[[], Process]]
@@ -93,6 +95,7 @@ class Hosted(Replica):
         self._images: dict[int, SessionsImage] = {}  # the sessions at each snapshot that is being taken
         self._unasked: list[Command] = []  # the reads that are in no batch yet
         self._batches = 0
+        self._echo_ns, self._echoes = 0, 0
         self._asked: dict[str, list[Command]] = {}  # the batches that wait for a read index, by name
         self._readable: list[tuple[int, list[Command]]] = []  # the batches that wait for their read index to commit
 
@@ -177,10 +180,22 @@ class Hosted(Replica):
                 return
 
     def on_packet(self, ctx: Context, source: ReplicaId, message: Packet) -> None:
-        self._step(ctx, {"op": "message", "from": source, "body": message.body})
+        effects = self._step(ctx, {"op": "message", "from": source, "body": message.body})
+        if source == self.me:
+            self._count_echoes(ctx, effects)
 
     def on_durable(self, ctx: Context, source: ReplicaId, message: Durable) -> None:
-        self._step(ctx, {"op": "durable"})
+        self._count_echoes(ctx, self._step(ctx, {"op": "durable"}))
+
+    def _count_echoes(self, ctx: Context, effects: list[wire.Effect]) -> None:
+        """Stop a node that keeps answering its own inputs with more of them. They take no time, so no run would end."""
+        if ctx.clock_ns != self._echo_ns:
+            self._echo_ns, self._echoes = ctx.clock_ns, 0
+        for effect in effects:
+            if isinstance(effect, wire.Sync) or (isinstance(effect, wire.Send) and effect.to == self.me):
+                self._echoes += 1
+        if self._echoes > _MAX_ECHOES:
+            raise HostError(f"host {self.name}: answers 'durable' or its own messages with 'sync' or 'send' forever")
 
     def on_hand_over(self, ctx: Context, source: ReplicaId, message: HandOver) -> None:
         to = self.cluster.nearest(self.me)[1] if message.to is None else message.to
@@ -200,8 +215,8 @@ class Hosted(Replica):
             self._waiting[command] = None
             self._step(ctx, {"op": "propose", "payload": payload_of(command)})
 
-    def _step(self, ctx: Context, request: dict[str, Any]) -> bool:
-        """Pass one input to the node and carry out its effects. Return whether there were any."""
+    def _step(self, ctx: Context, request: dict[str, Any]) -> list[wire.Effect]:
+        """Pass one input to the node, and carry out and return its effects."""
         node = self._node or self._start(ctx)
         self._seed = request["seed"] = hash((self._seed, 1)) & _SEED_MASK
         leader = self._leader
@@ -214,9 +229,9 @@ class Hosted(Replica):
             self._ask_again(ctx)
         if self._readable or self._unasked:
             self._serve_reads(ctx)
-        return bool(effects)
+        return effects
 
-    # Reads. As in etcd, a retry repeats the name of its batch.
+    # Reads. As in etcd before 3.6.9, a retry repeats the name of its batch.
 
     def _serve_reads(self, ctx: Context) -> None:
         """Respond to the batches whose read index is committed, and start the next batch."""
@@ -252,7 +267,8 @@ class Hosted(Replica):
 
     def _on_send(self, ctx: Context, effect: wire.Send) -> None:
         if (kind := self.packets.get(effect.kind)) is None:
-            raise HostError(f"host {self.name}: sent the message type {effect.kind!r}, which its description lacks")
+            unknown = excerpt(effect.kind)
+            raise HostError(f"host {self.name}: sent the message type {unknown}, which its description lacks")
         packet = kind(effect.term, effect.size, effect.body, tuple(map(command_of, effect.payloads)))
         if isinstance(packet, SnapshotPacket) and self._disk.snapshot:
             packet = replace(packet, snapshot=self._disk.snapshot[1])
@@ -309,7 +325,7 @@ class Hosted(Replica):
         self._leader = None if effect.replica < 0 else self._replica(effect.replica)
 
     def _on_error(self, ctx: Context, effect: wire.Error) -> None:
-        raise HostFailed(f"host {self.name}: {' '.join(effect.text.split())}")
+        raise HostFailed(f"host {self.name}: {' '.join(effect.text[:_MAX_ERROR_LENGTH].split())}")
 
 
 _HANDLERS: Final[dict[type, Callable[[Hosted, Context, Any], None]]] = {

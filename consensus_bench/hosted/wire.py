@@ -9,6 +9,9 @@ from msgspec import Meta, Struct
 VERSION: Final = 1
 """The version of the host protocol."""
 
+MAX_BYTES: Final = 1 << 28
+"""The maximum length of a reply, and the maximum size of a message or a payload in it."""
+
 _Natural: TypeAlias = Annotated[int, Meta(ge=0)]
 _Position: TypeAlias = Annotated[int, Meta(ge=1)]
 _Rows: TypeAlias = list[tuple[_Natural, str]]
@@ -46,7 +49,7 @@ class Send(_Effect):
     to: _Natural
     kind: str
     term: int
-    size: _Natural
+    size: Annotated[int, Meta(ge=0, le=MAX_BYTES)]
     body: str
     payloads: list[str]
     synced: bool

@@ -15,6 +15,7 @@ import consensus_bench
 from consensus_bench.contract import ConfigError, user_code
 from consensus_bench.contract.errors import HostError
 from consensus_bench.contract.registry import find_protocol, user_digest, user_snapshots
+from consensus_bench.hosted import replica, wire
 from consensus_bench.hosted.process import TIMEOUT_VARIABLE
 
 TICK = "        self.ticks -= 1\n"
@@ -63,6 +64,12 @@ def wait_until(condition):
         (at_tick("self.effects.append(['sned'])"), "invalid reply to 'tick'.*sned"),
         (at_tick("self.effects.append(['leader'])"), "invalid reply to 'tick'"),
         (at_tick("self.send(3, 'Voted')"), "replica 3"),
+        (at_tick("self.effects.append(['send', 0, 'Vote', 1, 2**64 - 16, '', [], False])"), "invalid reply.*268435456"),
+        (at_tick("self.effects.append(['send', 0, 'Vote', 1, 2**32 - 16, '', [], False])"), "invalid reply.*268435456"),
+        (at_tick("self.effects.append(['append', 1, [[1, f'0 1 put 1 {2**64 - 16} 7']]])"), "never proposed"),
+        (at_tick("self.effects.append(['send', 0, 'V' * 10**5, 1, 0, '', [], False])"), "lacks"),
+        (at_tick("self.effects.append(['error', 'long ' * 10**5])"), "long long"),
+        (at_tick("print('noise\\n' * 10**6, file=sys.stderr); sys.exit('the cause')"), "status 1 .*'the cause'"),
         (at_tick("self.effects.append(['error', 'index out\\nof range'])"), "conformance check: index out of range"),
         (at_tick("self.effects.append(['commit', 9, []])"), "position 9; expected 1"),
         (at_tick("self.effects.append(['append', 9, []])"), "appended at position 9"),
@@ -77,7 +84,32 @@ def wait_until(condition):
 def test_a_broken_host_is_refused_before_any_run(edited, edit, cause):
     with pytest.raises(HostError, match=cause) as raised:
         user_digest(edited(*edit))
-    assert "\n" not in str(raised.value)
+    assert "\n" not in str(raised.value) and len(str(raised.value)) < 2500
+
+
+def test_an_endless_reply_is_cut_off(edited, monkeypatch):
+    monkeypatch.setattr(wire, "MAX_BYTES", 10_000)
+    with pytest.raises(HostError, match="'tick' exceeds 10,000 bytes"):
+        user_digest(edited(*at_tick("while True: sys.stdout.write('[' * 4096)")))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("effect", ["['sync']", "['send', self.me, 'Vote', 0, 0, 'echo', [], False]"])
+def test_a_host_that_calls_itself_forever_ends_the_command(edited, tmp_path, monkeypatch, effect):
+    monkeypatch.setattr(replica, "_MAX_ECHOES", 100)
+    handle = "    def handle(self, request):\n"
+    is_echo = "request['op'] == 'durable' or request.get('body') == 'echo' or request.get('payload', '0')[0] != '0'"
+    spec = edited(handle, f"{handle}        if {is_echo}: return [{effect}]\n")
+    with pytest.raises(HostError, match="forever"):
+        consensus_bench.compare(protocols=[spec], no_sweeps=True, out=tmp_path / "out", **SMALL)
+
+
+def test_only_the_end_of_standard_error_is_kept(edited):
+    noise = "import os, stat, sys; assert stat.S_ISFIFO(os.fstat(2).st_mode); print('noise' * 10**6, file=sys.stderr)"
+    process = find_protocol(edited("import sys", noise)).process()
+    process.close()
+    assert "noise" in process._log.last_words()
+    assert len(process._log._end) == 1 << 16
 
 
 def test_a_file_that_cannot_be_executed_is_refused(tmp_path):
