@@ -39,7 +39,11 @@ _MODES: Final = {"log": "reads through the log", "index": "ReadIndex", "lease": 
 
 def etcd_features(layout: Layout) -> Iterator[Feature]:
     """Yield what etcd offers for ``layout``."""
-    yield _manual_transfer(layout, "etcdctl move-leader MEMBER_ID")
+    yield _manual_transfer(
+        layout,
+        "etcdctl --endpoints=ALL_VOTERS move-leader MEMBER_ID",
+        " ALL_VOTERS is the comma-separated client URLs of the voters; omit any that is down, or the command fails.",
+    )
     if layout.witnesses:
         yield _no_witness(layout, "member, and leave it out of the clients' endpoints")
     if count := len(layout.learners):
@@ -49,10 +53,11 @@ def etcd_features(layout: Layout) -> Iterator[Feature]:
         )
         if count > 1:
             text += f" Start every member with --max-learners={count} (v3.6; the default is 1)."
-        yield Feature("learners", True, text, ["etcdctl member add NAME --peer-urls=URL --learner"])
+        command = "etcdctl --endpoints=ALL_VOTERS member add NAME --peer-urls=URL --learner"
+        yield Feature("learners", True, text, [command])
     if layout.read_by == "local":
         text = "Ask for serializable reads, which may be stale."
-        yield Feature("reads", True, text, ["etcdctl get KEY --consistency=s"])
+        yield Feature("reads", True, text, ["etcdctl --endpoints=NEAREST_MEMBER get KEY --consistency=s"])
     elif layout.read_by == "index":
         yield Feature("reads", True, "ReadIndex at the contacted member is the default.")
     elif layout.read_by:
@@ -112,9 +117,9 @@ def cockroach_features(layout: Layout) -> Iterator[Feature]:
         yield Feature("reads", False, text)
 
 
-def _manual_transfer(layout: Layout, command: str) -> Feature:
+def _manual_transfer(layout: Layout, command: str, usage: str = "") -> Feature:
     order = ", or else ".join(dict.fromkeys(layout.preferred_leaders))
-    text = f"There is no such setting. After each election, move the leadership to {order}."
+    text = f"There is no such setting. After each election, move the leadership to {order}.{usage}"
     return Feature("preferred leaders", False, text, [command])
 
 
