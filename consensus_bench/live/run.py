@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 import numpy as np
-import psutil
 
 from consensus_bench.contract import ConfigError, ns
 from consensus_bench.experiments.metrics import latency
@@ -91,6 +90,8 @@ class LiveRun:
             raise ConfigError(f"the live run failed: {error}") from error
 
     async def _run(self, stop: Callable[[], bool]) -> None:
+        import psutil  # not at the top, because it imports modules that depend on the platform
+
         cluster, clients, clock, window = self.cluster, self._clients, self.cluster.clock, self._window
         cluster.tasks.spawn(self._monitor(stop))
         try:

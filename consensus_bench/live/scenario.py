@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
+from importlib.util import find_spec
 from typing import Any, Final, NamedTuple
 
 from consensus_bench import IS_COMPILED
@@ -49,7 +50,7 @@ def prepare_live(
     file: Mapping[str, Any], changes: Mapping[str, Any], where: str = "", etcd_path: str | None = None
 ) -> LiveSetup:
     """Apply ``changes`` (flags) to a scenario ``file``. Raise ``ConfigError`` for anything that cannot run live."""
-    if os.name != "posix":
+    if os.name != "posix" or find_spec("resource") is None:
         raise ConfigError("live needs POSIX signals and process groups; on Windows, use WSL")
     if IS_COMPILED:  # the codec needs messages to be structs, and the replicas' processes must agree on their types
         raise ConfigError("live runs need uncompiled protocols; set CONSENSUS_BENCH_PURE=1 before Python starts")

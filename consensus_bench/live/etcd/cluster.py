@@ -7,7 +7,6 @@ detected by parsing the members' logs.
 from __future__ import annotations
 
 import asyncio
-import resource
 import secrets
 from collections.abc import Sequence
 from contextlib import closing, suppress
@@ -210,6 +209,8 @@ def _url(port: int) -> str:
 
 
 def _raise_file_limit(wanted: int) -> None:
+    import resource  # Windows lacks it, and must be able to import this module
+
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if 0 <= soft < wanted:
         resource.setrlimit(resource.RLIMIT_NOFILE, (wanted if hard < 0 else min(wanted, hard), hard))
