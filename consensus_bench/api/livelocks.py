@@ -43,6 +43,11 @@ class LivenessResult(msgspec.Struct, frozen=True):
     """The counts and cycles, as ``--json`` prints them."""
     text: str
 
+    @property
+    def inconclusive(self) -> bool:
+        """Whether the search reached its state limit, and found no livelock under some fairness assumption."""
+        return not self.exhaustive and not all(self.livelocks.values()) and "schedule" not in self.livelocks
+
     def __str__(self) -> str:
         return self.text
 
@@ -107,14 +112,16 @@ def _verdict_lines(goal: str, graph: Graph, lassos: Mapping[str, Lasso | None]) 
     lines = [f"{counts}; {graph.blocked:,} transitions were not followed because they exceed the bounds"]
     for name, lasso in lassos.items():
         label = "every-choice (random scheduler)" if name == "every-choice" else name
-        lines.append(f"fairness {label}: {_verdict(goal, name, lasso, graph.is_whole)}")
+        lines.append(f"fairness {label}: {_verdict(goal, name, lasso, graph)}")
     return lines
 
 
-def _verdict(goal: str, name: str, lasso: Lasso | None, is_exhaustive: bool) -> str:
+def _verdict(goal: str, name: str, lasso: Lasso | None, graph: Graph) -> str:
     if lasso is not None:
         return f"{NEVER[goal]}: a cycle of {len(lasso.cycle)} steps"
-    if not is_exhaustive:
+    if not graph.closed:
+        return "inconclusive: no cycle found before the search stopped"
+    if not graph.is_whole:
         return "no cycle found within the bounds"
     qualifier = ", with probability one" if name == "every-choice" else ""
     return f"{EVENTUALLY[goal]}{qualifier}, provided that the system keeps taking steps"

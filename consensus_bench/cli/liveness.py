@@ -25,7 +25,8 @@ def command(ctx: click.Context, /, protocol: str, as_json: bool, **flags: Any) -
     the default) can leave committed commands unexecuted forever.
 
     Each reported cycle is confirmed by replaying two iterations of it. If the search is exhaustive and finds
-    no cycle, none exists within --window.
+    no cycle, none exists within --window. The exit status is 3 if the search reaches --states and leaves an
+    assumption without a verdict.
     """
     from consensus_bench.api.livelocks import liveness
     from consensus_bench.checking.explorer.chain import SCHEDULES
@@ -37,3 +38,5 @@ def command(ctx: click.Context, /, protocol: str, as_json: bool, **flags: Any) -
         raise ConfigError(f"{flag}: liveness {name} runs a fixed schedule, not a search; only --out and --json apply")
     result = liveness(protocol, **flags)
     click.echo(msgspec.json.encode(result.summary) if as_json else result)
+    if result.inconclusive:
+        ctx.exit(3)

@@ -247,3 +247,23 @@ def test_the_listed_cycle_has_the_step_numbers_and_ballots_of_the_trace() -> Non
     first = len(search.commands) + len(lasso.stem) + 1
     assert [int(line.split(".")[0]) for line in lines] == list(range(first, first + len(lasso.cycle)))
     assert set(lines) < set(step_lines(repetition.trace))
+
+
+@pytest.mark.parametrize("output", [[], ["--json"]])
+@pytest.mark.parametrize(
+    ("flags", "status"),
+    [
+        ("--states 5", 3),
+        ("raft --states 5", 3),
+        ("--proposers 1 --network fifo --fairness strong", 0),
+        ("--proposers 1 --timers any --states 300 --fairness none", 0),  # a livelock is a verdict
+        ("--proposers 1 --timers any --states 300 --fairness none --fairness every-choice", 3),
+    ],
+)
+def test_a_search_that_stops_without_a_verdict_is_inconclusive(flags: str, status: int, output: list[str]) -> None:
+    result = CliRunner().invoke(command, [*flags.split(), *output])
+    assert result.exit_code == status, result.output
+    if output:
+        assert ('"closed":false' in result.output) == ("--states" in flags)
+    else:
+        assert ("inconclusive" in result.output) == (status == 3)
