@@ -15,6 +15,7 @@ from consensus_bench.checking.attacks.attack import AttackResult
 from consensus_bench.checking.report.attacks import COLUMNS, table_rows, write_attack_report
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import REPORT, check_output, images
+from consensus_bench.contract.signatures import ATTACK_REPORT
 from consensus_bench.experiments.config.flag_values import make_folder
 from consensus_bench.experiments.runs.runner import pool_size
 
@@ -89,6 +90,7 @@ def _run(
     if out is not None:
         make_folder("--out", out)
         figures = images(*(f"figures/{attack.name}" for attack in chosen))
+        check_output(out, "report.html", kind=ATTACK_REPORT)
         check_output(out, *REPORT, *figures, *(f"traces/{attack.name}.json" for attack in chosen))
     outcomes = run_attacks(chosen, done or (lambda _: None), pool_size(0, len(chosen)))
     return BreakResult(outcomes, out and write_attack_report(outcomes, out))

@@ -14,7 +14,7 @@ from consensus_bench.api.traces import TraceResult, check_diagram_output, write_
 from consensus_bench.api.uncompiled import call_uncompiled
 from consensus_bench.checking.explorer import campaign
 from consensus_bench.checking.explorer.bounds import Bounds, Exploration
-from consensus_bench.checking.explorer.prefix import read_prefix
+from consensus_bench.checking.explorer.prefix import read_prefix, split_prefix
 from consensus_bench.checking.explorer.properties import property_label
 from consensus_bench.checking.explorer.reachability import witness
 from consensus_bench.checking.explorer.walks import Plan
@@ -23,7 +23,7 @@ from consensus_bench.checking.harness.trace import Trace, write_trace
 from consensus_bench.checking.report import model_check
 from consensus_bench.checking.report.labels import readable
 from consensus_bench.contract import ConfigError, Replica
-from consensus_bench.contract.output import check_trace_output
+from consensus_bench.contract.output import check_not_input, check_trace_output
 from consensus_bench.contract.registry import find_protocol, refuse_hosted
 from consensus_bench.experiments.config.flag_values import make_folder, settings_of
 from consensus_bench.experiments.runs.user_protocols import spec_of
@@ -40,6 +40,8 @@ class ExploreResult(TraceResult, frozen=True):
     """The statistics and verdicts that ``--json`` prints."""
     bounds: Bounds
     after: tuple[Trace, int] | None
+    after_file: Path | None = None
+    """The file from which ``after`` was read."""
 
     @property
     def states(self) -> int:
@@ -80,6 +82,10 @@ class ExploreResult(TraceResult, frozen=True):
             raise ConfigError("there is no counterexample to save")
         outcome = self.violation.property if self.violation else "reachable"
         file = Path(path or f"results/runs/traces/{self._name}-{outcome.replace(' ', '-')}.json")
+        if self.after_file is not None:
+            if not path and file.resolve() == self.after_file.resolve():
+                file = file.with_stem(f"{file.stem}-continued")
+            check_not_input(file, self.after_file)
         write_trace(file, self.trace)
         if draw:
             write_diagram(self.trace, file)
@@ -126,9 +132,12 @@ def explore(protocol: str | type[Replica], **settings: Unpack[ExploreSettings]) 
         if getattr(bounds, name) != getattr(Bounds(), name):
             raise ConfigError(f"{name}=... and after=... cannot be combined: the trace determines this setting")
     refuse_hosted(spec := spec_of(protocol), "explore")
+    after_file = None if after is None else split_prefix(after)[0]
     if trace is not None:
         make_folder("--trace", Path(trace).parent)
         check_trace_output(Path(trace))
+        if after_file is not None:
+            check_not_input(Path(trace), after_file)
         if draw:
             check_diagram_output(Path(trace))
     walks = None if given.runs is None else Plan(given.runs, given.steps, given.seed, given.jobs)
@@ -136,7 +145,8 @@ def explore(protocol: str | type[Replica], **settings: Unpack[ExploreSettings]) 
     report = call_uncompiled(
         partial(campaign.explore, spec, bounds, settings_of(spec, given.options), given.properties, walks, prefix)
     )
-    result = ExploreResult(report.trace, report.trace.violation if report.trace else None, report, bounds, prefix)
+    violation = report.trace.violation if report.trace else None
+    result = ExploreResult(report.trace, violation, report, bounds, prefix, after_file)
     if draw and not result.violation and report.reached:
         search = campaign.campaign_of(spec, bounds, settings_of(spec, given.options), given.properties, prefix)
         result = msgspec.structs.replace(result, trace=call_uncompiled(partial(witness, search, report)))

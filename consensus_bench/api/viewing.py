@@ -15,6 +15,7 @@ from consensus_bench.api.uncompiled import call_uncompiled
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.output import check_output, writing
 from consensus_bench.contract.registry import is_hosted, protocol_names
+from consensus_bench.contract.signatures import VIEW
 from consensus_bench.experiments.config.flag_values import check_choice, names
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.experiments.runs.user_protocols import spec_of
@@ -97,7 +98,7 @@ def view(
     if file is not None:
         if file.is_dir():
             raise ConfigError(f"--out {file}: is a folder; expected a file, such as page.html")
-        check_output(file.parent, glob.escape(file.name))
+        check_output(file.parent, glob.escape(file.name), kind=VIEW)
     elif format == "perfetto":
         raise ConfigError("--format perfetto: requires --out FILE")
     path = Path(source) if isinstance(source, str | Path) else None

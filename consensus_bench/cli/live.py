@@ -72,7 +72,8 @@ def command(
     source, changes = read_scenario(scenario), changes_from_flags(flags)
     if calibrate is None:
         ctx.exit(_run(source, changes, etcd, as_json, quiet))
-    _calibrate(prepare_live(DEFAULTS | source.data, changes, source.where, etcd), calibrate, as_json, quiet)
+    inputs = [Path(each) for each in (scenario, flags.get("profile")) if each]
+    _calibrate(prepare_live(DEFAULTS | source.data, changes, source.where, etcd), calibrate, as_json, quiet, inputs)
 
 
 def _run(source: Source, changes: dict[str, Any], etcd: str | None, as_json: bool, quiet: bool) -> int:
@@ -88,11 +89,14 @@ def _run(source: Source, changes: dict[str, Any], etcd: str | None, as_json: boo
     return report_result(result, kind_at(result.folder).print_summary, as_json, quiet)
 
 
-def _calibrate(live: LiveSetup, file: str, as_json: bool, quiet: bool) -> None:
+def _calibrate(live: LiveSetup, file: str, as_json: bool, quiet: bool, inputs: list[Path]) -> None:
+    from consensus_bench.contract.output import check_not_input
     from consensus_bench.live.calibration import calibrate
 
     out = Path(live.simulated.scenario.out)
     path = Path(file) if file else out if out.suffix == ".toml" else out / "profile.toml"
+    for source in inputs:
+        check_not_input(path, source)
     costs = calibrate(live, path)
     if as_json:
         click.echo(json.dumps({"profile": str(path), **costs}))

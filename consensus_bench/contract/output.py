@@ -3,16 +3,17 @@
 ``check_output`` reports conflicts before any work starts. ``writing`` stages the new files and checks again before
 moving them into place, which protects files created in the meantime. Each folder records the checksums of its generated
 files, so edited files are protected too. A file without a recorded checksum may be replaced only if ``signatures.py``
-recognises it as output of this program.
+recognises it as output of this program. A generated file is replaced only by one of the same kind, and only through
+the folder that records it, so that one command never destroys the results of another.
 """
 
 from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
-from hashlib import file_digest
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from hashlib import file_digest, sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
@@ -21,7 +22,7 @@ from uuid import uuid4
 import msgspec
 
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.contract.signatures import has_signature, is_trace
+from consensus_bench.contract.signatures import has_signature, is_trace, output_kind
 
 CHECKSUMS: Final = ".consensus-bench.sums"
 REPORT: Final = ("report.html", "report.md")
@@ -30,6 +31,8 @@ CACHED: Final = " (cached: nothing was run)"
 LOCK_TIMEOUT_S: Final = 30
 MAX_NAMED: Final = 4
 """The maximum number of files that an error message lists."""
+_MAX_DEPTH: Final = 2
+"""A generated file is at most this many levels below its folder, as ``figures/load.svg`` is."""
 
 
 class _Checksums(msgspec.Struct):
@@ -47,23 +50,34 @@ def images(*names: str) -> tuple[str, ...]:
     return tuple(f"{name}.{kind}" for name in names for kind in ("png", "svg"))
 
 
-def check_output(folder: Path, *patterns: str) -> None:
-    """Raise ``ConfigError`` if ``folder`` is not writable or a user's file matches one of the glob ``patterns``. This
-    function creates no files."""
+def check_output(folder: Path, *patterns: str, kind: str = "") -> None:
+    """Raise ``ConfigError`` if ``folder`` is not writable, or one of the glob ``patterns`` matches a user's file or an
+    output of another ``kind`` (see ``output_kind``). This function creates no files."""
     with _reporting_os_errors(folder):
         for subfolder in sorted({folder, *((folder / pattern).parent for pattern in patterns)}):
             _check_folder(subfolder)
-        _check_overwrite(
-            folder, {path.relative_to(folder).as_posix() for pattern in patterns for path in folder.glob(pattern)}
-        )
+        existing = {path.relative_to(folder).as_posix() for pattern in patterns for path in folder.glob(pattern)}
+        _check_overwrite(folder, existing)
+        for name in existing if kind else ():
+            _check_kind(folder / name, kind)
+
+
+def check_not_input(output: Path, source: Path) -> None:
+    """Raise ``ConfigError`` if ``output`` is the file ``source``, under any name."""
+    with suppress(OSError):  # one of them does not exist
+        if output.samefile(source):
+            raise ConfigError(f"{output}: is an input of this command; choose another name for the output")
 
 
 def check_trace_output(path: Path) -> None:
-    """Raise ``ConfigError`` unless ``path`` is new or holds a trace. Standalone traces have no checksum file."""
+    """Raise ``ConfigError`` unless ``path`` is new or holds a standalone trace, which has no recorded checksum."""
     with _reporting_os_errors(path):
         _check_folder(path.parent)
         if os.path.lexists(path) and not is_trace(path):
             raise ConfigError(f"{path}: exists and is not a consensus-bench trace; move it or choose another name")
+        if path.exists():
+            trace = path.resolve()  # writing follows a link
+            _check_owner(trace, trace.parents)
 
 
 @contextmanager
@@ -90,7 +104,10 @@ def publish(stage: Path, folder: Path, obsolete: Iterable[str] = ()) -> None:
             _check_folder(subfolder)
         existing = [name for name in new if os.path.lexists(folder / name)]
         old = {name: _sha256(folder / name) for name in existing if (folder / name).is_file()}
-        _check_overwrite(folder, [name for name in existing if old.get(name) != new[name]])
+        replaced = [name for name in existing if old.get(name) != new[name]]
+        _check_overwrite(folder, replaced)
+        for name in replaced:
+            _check_kind(folder / name, output_kind(stage / name))
         known = _checksums(folder)
         deleted = [
             name for name in obsolete if name not in new and name in known and _is_generated(folder, name, known)
@@ -121,7 +138,7 @@ def atomic(path: Path) -> Iterator[Path]:
         new.unlink(missing_ok=True)
 
 
-def _check_overwrite(folder: Path, names: Iterable[str]) -> None:
+def _check_overwrite(folder: Path, names: Collection[str]) -> None:
     known = _checksums(folder)
     if foreign := sorted(name for name in names if not _is_generated(folder, name, known)):
         more = f" and {len(foreign) - MAX_NAMED} more" if len(foreign) > MAX_NAMED else ""
@@ -129,13 +146,30 @@ def _check_overwrite(folder: Path, names: Iterable[str]) -> None:
             f"out '{folder}': contains unrelated files; choose another folder or move {', '.join(foreign[:MAX_NAMED])}"
             f"{more} (edited, or not written by consensus-bench)"
         )
+    if not (folder / "manifest.json").exists():  # a run inside another one owns its files
+        for name in (name for name in names if name not in known):
+            _check_owner(folder.resolve() / name, folder.resolve().parents)
+
+
+def _check_kind(path: Path, kind: str) -> None:
+    if (found := output_kind(path)) != kind:
+        raise ConfigError(f"{path}: is {found}, and would be replaced by {kind}; move it or write elsewhere")
+
+
+def _check_owner(path: Path, folders: Sequence[Path]) -> None:
+    """Raise ``ConfigError`` if one of ``folders``, the nearest first, records ``path`` among its generated files."""
+    for folder in folders[:_MAX_DEPTH]:
+        if path.relative_to(folder).as_posix() in _checksums(folder):
+            raise ConfigError(f"{path}: belongs to the results in {folder}; write elsewhere")
 
 
 def _is_generated(folder: Path, name: str, known: Mapping[str, list[str]]) -> bool:
     path = folder / name
     if path.is_symlink() or not path.is_file():
         return False
-    return _sha256(path) in known[name] if name in known else has_signature(path)
+    if name not in known:
+        return has_signature(path)
+    return _sha256(path) in known[name] or _sha256_with_lf(path) in known[name]
 
 
 def _check_folder(folder: Path) -> None:
@@ -152,6 +186,15 @@ def _sha256(path: Path) -> str:
         return file_digest(file, "sha256").hexdigest()
 
 
+def _sha256_with_lf(path: Path) -> str:
+    """The checksum that ``path`` had before Git on Windows converted its line endings."""
+    digest = sha256()
+    with path.open("rb") as file:
+        for line in file:
+            digest.update(line.replace(b"\r\n", b"\n"))
+    return digest.hexdigest()
+
+
 def _checksums(folder: Path) -> dict[str, list[str]]:
     try:
         return msgspec.json.decode((folder / CHECKSUMS).read_bytes(), type=_Checksums).sha256
@@ -161,9 +204,9 @@ def _checksums(folder: Path) -> dict[str, list[str]]:
         raise ConfigError(f"{folder / CHECKSUMS}: is not a list of checksums; move or delete it") from None
 
 
-def _record(folder: Path, sha256: dict[str, list[str]]) -> None:
+def _record(folder: Path, digests: dict[str, list[str]]) -> None:
     with atomic(folder / CHECKSUMS) as new:
-        new.write_bytes(msgspec.json.format(msgspec.json.encode(_Checksums(sha256), order="sorted"), indent=1) + b"\n")
+        new.write_bytes(msgspec.json.format(msgspec.json.encode(_Checksums(digests), order="sorted"), indent=1) + b"\n")
 
 
 @contextmanager

@@ -79,6 +79,27 @@ _SIGNATURES: Final = (
     _Signature("*-by-*.pdf", b"%PDF", ("{}.tex",)),
 )
 
+TRACE: Final = "a trace"
+VIEW: Final = "a page or export of the player"
+PROFILE: Final = "a calibrated profile"
+ATTACK_REPORT: Final = "a report of `break`"
+_KINDS: Final = {
+    VIEW: rb'\{"traceEvents":|<!doctype html>.*<trace-player data-mode="page"',
+    PROFILE: rb'(version = \d+\s+)?base = "zero"\s+name = "calibrated"',
+    ATTACK_REPORT: rb"<!doctype html>.*<title>(Broken protocol variants<|Attacks: )",
+    "a report of several runs": rb"<!doctype html>.*<title>Runs compared: ",
+}
+"""How the outputs start whose names the user chooses, or several commands share."""
+
+
+def output_kind(path: Path) -> str:
+    """Describe the generated file ``path`` by its content. A file may be replaced only by one of the same kind."""
+    head = _head(path)
+    for kind, start in _KINDS.items():
+        if re.match(start, head, re.DOTALL):
+            return kind
+    return TRACE if head.startswith(b"{") and is_trace(path) else "a result of a run"
+
 
 def has_signature(path: Path) -> bool:
     """Whether ``path`` is recognisably an output file of consensus-bench."""

@@ -11,6 +11,7 @@ from typing import Final
 
 from consensus_bench.contract import ConfigError, PropertyViolated
 from consensus_bench.contract.output import check_output, writing
+from consensus_bench.contract.signatures import PROFILE
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.notices import warn_once
@@ -28,7 +29,7 @@ def calibrate(live: LiveSetup, path: Path) -> dict[str, float]:
     runs = [run for run in plan(live.simulated) if run.protocol not in live.etcd]
     if not runs or live.simulated.scenario.faults:
         raise ConfigError("--calibrate needs a protocol other than etcd, and no faults")
-    check_output(path.parent, glob.escape(path.name))
+    check_output(path.parent, glob.escape(path.name), kind=PROFILE)
     polls: list[Counters] = []
     for run in (LiveRun(run.settings) for run in runs):
         for check in run.measure()[0].checks:

@@ -14,10 +14,13 @@ from matplotlib.figure import Figure
 from released import SNAPSHOTS, invoke, unpack
 from small import SITES
 
+import consensus_bench
+from consensus_bench.checking.report.trace_views import lesson_scene
 from consensus_bench.cli import COMMANDS, main
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import CHECKSUMS, check_output, writing
 from consensus_bench.experiments.comparison.run import compare
+from consensus_bench.report.player.page import player_page
 from consensus_bench.simulation.world import World
 
 RESULTS = Path(__file__).parents[2] / "results"
@@ -120,6 +123,96 @@ def test_generated_files_are_replaced_unless_the_user_edited_them() -> None:
     write_user_file("c")
     write(obsolete=("a", "b", "c", "d"))
     assert set(files()) == {"b", "c", CHECKSUMS}
+
+
+LIVE = "live --protocols raft --sites us-east-1:3 --clients 1 --duration 0.5 --warmup 0"
+CALIBRATED = 'base = "zero"\nname = "calibrated"\nreceive_us = 5.0\n'
+
+
+@pytest.mark.parametrize(
+    "writer",
+    [
+        "view compare --out",
+        "view compare --format perfetto --out",
+        f"{LIVE} --calibrate",
+        "explore basic-paxos --trace",
+    ],
+)
+def test_an_output_named_by_the_user_replaces_no_result(writer: str) -> None:
+    for name in ("compare", "break", "liveness/duel"):
+        unpack("0.3.0", name, Path()).rename(Path(name).name)
+    before = files()
+    assert {"compare/summary.csv", "compare/report.html", "compare/manifest.json", "duel/lasso.json"} < {*before}
+    for name in before:
+        with pytest.raises(ConfigError, match=Path(name).name):
+            run(f"{writer} {name}")
+    assert files() == before
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "view trace.json --out trace.json",
+        "view link.json --out ./trace.json",
+        "explore raft --after trace.json:3 --trace trace.json",
+        "explore raft --after trace.json --trace link.json",
+        f"{LIVE} --profile host.toml --calibrate host.toml",
+    ],
+)
+def test_no_command_overwrites_its_input(line: str) -> None:
+    Path("trace.json").write_bytes((RESULTS / "break/traces/raft-figure-8.json").read_bytes())
+    Path("link.json").symlink_to("trace.json")
+    write("host.toml", text=CALIBRATED)
+    before = files()
+    with pytest.raises(ConfigError, match=r"(json|toml): is (a trace|an input)"):
+        run(line)
+    assert files() == before
+
+
+@pytest.mark.slow
+def test_a_search_after_a_default_trace_keeps_that_trace() -> None:
+    broken = "consensus_bench.checking.attacks.rules.basic_paxos:UnsafeNoPhase1"
+    first = consensus_bench.explore(broken).save()
+    saved = first.read_bytes()
+    second = consensus_bench.explore(broken, after=f"{first}:4").save()
+    assert second != first and first.read_bytes() == saved
+
+
+def test_a_file_is_replaced_only_by_one_of_its_kind() -> None:
+    page = "<!doctype html><title>{}</title>".format
+    kinds = [
+        page("Consensus protocols compared"),
+        page("Runs compared: a, b"),
+        page("Broken protocol variants"),
+        player_page([lesson_scene("raft")]),
+        CALIBRATED,
+    ]
+    for old in kinds:
+        write("out", text=old)
+        for other in (each for each in kinds if each != old):
+            with pytest.raises(ConfigError, match="would be replaced"):
+                write("out", text=other)
+        write("out", text=f"{old}\n")
+        assert files()["out"].decode() == f"{old}\n"
+        Path("out").unlink()
+
+
+def test_a_subfolder_is_no_way_to_replace_a_result() -> None:
+    with writing(Path()) as stage:
+        (stage / "figures").mkdir()
+        (stage / "report.html").write_text("<!doctype html> #1d2328 16px/1.5 system-ui")
+        Figure().savefig(stage / "figures/load.svg", metadata={"Date": None, "Creator": None})
+    with pytest.raises(ConfigError, match="belongs to"):
+        run("explore basic-paxos --trace figures/load.json --draw")
+
+
+def test_converted_line_endings_are_no_edit() -> None:
+    write("report.md", text="one\ntwo\n")
+    Path("report.md").write_bytes(b"one\r\ntwo\r\n")
+    write("report.md", text="three\n")
+    Path("report.md").write_bytes(b"three!\r\n")
+    with pytest.raises(ConfigError, match=r"move report\.md"):
+        write("report.md")
 
 
 def test_links_and_folders_are_not_replaced() -> None:

@@ -31,10 +31,15 @@ class Prefix(msgspec.Struct, frozen=True):
     where: str = "the prefix"
 
 
+def split_prefix(where: str) -> tuple[Path, int | None]:
+    """Split ``FILE`` or ``FILE:N`` into the file and any number of steps."""
+    file, colon, number = where.rpartition(":")
+    return (Path(file), int(number)) if colon and number.isdecimal() else (Path(where), None)
+
+
 def read_prefix(where: str) -> tuple[Trace, int]:
     """Parse ``FILE`` or ``FILE:N`` into a trace and a number of steps. Raises ``ConfigError`` for bad input."""
-    file, colon, number = where.rpartition(":")
-    path, steps = (Path(file), int(number)) if colon and number.isdecimal() else (Path(where), None)
+    path, steps = split_prefix(where)
     trace = read_trace(path)
     if steps is None:
         return trace, trace.length
