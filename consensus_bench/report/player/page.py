@@ -12,6 +12,8 @@ import msgspec
 from consensus_bench.report.player.scene import Scene
 
 _NO_SCRIPT: Final = "<p>The step-through player needs JavaScript.</p>"
+_DRAWING: Final = ("markup.js", "scene.js", "diagram.js", "cards.js")
+"""The scripts that draw a scene. They leave the keys and the address to an element, such as that of player.js."""
 
 
 def player(scenes: Sequence[Scene], fallback: str = "", mode: str = "section") -> str:
@@ -27,7 +29,8 @@ def player(scenes: Sequence[Scene], fallback: str = "", mode: str = "section") -
 def player_script() -> str:
     """Return the script element that brings the players of a page to life."""
     folder = files("consensus_bench.report.player")
-    style, script = ((folder / name).read_text(encoding="utf-8") for name in ("player.css", "player.js"))
+    style = (folder / "player.css").read_text(encoding="utf-8")
+    script = "\n".join((folder / name).read_text(encoding="utf-8") for name in (*_DRAWING, "player.js"))
     return f"<script>\n(() => {{\nconst STYLE = `{style}`;\n{script}}})();\n</script>"
 
 
