@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Hashable, Iterable
 from difflib import get_close_matches
 
 import msgspec
@@ -21,12 +21,39 @@ class ProtocolBug(AssertionError):
 
 
 class PropertyViolated(Exception):
-    """A run violated the property ``name``. ``detail`` describes the violation and the replicas involved."""
+    """A run violated the property ``name``. ``detail`` describes the violation and the replicas involved.
 
-    def __init__(self, name: str, detail: str) -> None:
+    ``position`` is the log position or instance that is in dispute, if there is one.
+    """
+
+    def __init__(self, name: str, detail: str, position: Hashable = None) -> None:
         super().__init__(f"{name}: {detail}")
         self.name = name
         self.detail = detail
+        self.position = position
+
+
+class AtPosition(str):
+    """The message of a failed assertion about a log ``position``, which the player then marks.
+
+    Use it as ``assert condition, AtPosition("the entry is overwritten", index)``.
+    """
+
+    position: Hashable
+
+    def __new__(cls, message: str, position: Hashable = None) -> AtPosition:
+        self = super().__new__(cls, message)
+        self.position = position
+        return self
+
+
+def position_of(error: BaseException) -> Hashable:
+    """Return the position that a violation or a failed assertion is about, or None."""
+    if isinstance(error, PropertyViolated):
+        return error.position
+    if error.args and isinstance(error.args[0], AtPosition):
+        return error.args[0].position
+    return None
 
 
 def at_least(least: int, **flags: int | None) -> None:

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable
 from functools import cache
-from typing import Any, Final, TypeAlias, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Final, TypeAlias, get_args, get_origin, get_type_hints
 
 import msgspec
 
 ReplicaId: TypeAlias = int
-Ballot: TypeAlias = tuple[int, int]
-"""A (round, replica) pair. Ballots are totally ordered, and each belongs to one replica."""
+Ballot: TypeAlias = Annotated[tuple[int, int], "ballot"]
+"""A (round, replica) pair. Ballots are totally ordered, and each belongs to one replica. Diagrams show a field
+of this type as ``round.replica``."""
 Key: TypeAlias = int | str
 Position: TypeAlias = Hashable
 """A Multi-Paxos slot, a Raft log index or an EPaxos (replica, number) instance."""

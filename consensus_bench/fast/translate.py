@@ -98,7 +98,7 @@ def compiled(name: str, text: str) -> str:
     lines.append(f"_finish_import({name!r}, {module.__doc__ or ''!r})")
     text = "\n".join(lines) + "\n"
     # mypyc unboxes fixed-length tuples and would reallocate a pair for every lookup or comparison.
-    pair = r"(\w+): TypeAlias = (tuple\[int, int\])"
+    pair = r'(\w+): TypeAlias = (?:Annotated\[)?(tuple\[int, int\])(?:, "\w+"\])?'
     text = re.sub(pair, r"\1: TypeAlias = tuple[int, ...]; globals()['\1'] = \2", text)
     return with_prelude(text, IMPORTS)
 

@@ -185,6 +185,7 @@ class GraphOrder:
                             AGREEMENT,
                             f"neither {command} of instance {(leader, number)} nor {known.command} of instance "
                             f"{(row, other)} depends on the other",
+                            (leader, number),
                         )
         insort(instances.setdefault(leader, []), number)
 

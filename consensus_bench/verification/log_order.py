@@ -81,12 +81,14 @@ class LogOrder:
     def _begin_at_zero(self, position: int, command: Command) -> None:
         """Switch to a zero-based log when position 0 is first committed."""
         if position != 0:
-            raise PropertyViolated(VALIDITY, f"{command} is committed at position {position}: a log starts at 0 or 1")
+            raise PropertyViolated(
+                VALIDITY, f"{command} is committed at position {position}: a log starts at 0 or 1", position
+            )
         for replica, cursor in enumerate(self._cursor):
             if cursor > 1:
                 first = self._chosen[cursor - 1]
                 raise PropertyViolated(
-                    EXECUTION_ORDER, f"replica {replica} executed {first} before position 0 was chosen"
+                    EXECUTION_ORDER, f"replica {replica} executed {first} before position 0 was chosen", 0
                 )
         for replica, ahead in enumerate(self._ahead):
             ahead.update(range(1, self._next[replica]))
@@ -129,7 +131,7 @@ class LogOrder:
         elif positions[sequence]:
             first = self._chosen[positions[sequence] - 1]
             if first is not None and first != command:
-                raise_changed_command(first, command, f"is chosen at position {position}")
+                raise_changed_command(first, command, f"is chosen at position {position}", position)
             self._skipped.add(position)
             return
         positions[sequence] = position + 1
@@ -155,9 +157,9 @@ class LogOrder:
         if known is not None and known != command:
             raise_changed_command(known, command, f"is executed by replica {replica}")
         if first < self._cursor[replica]:
-            raise PropertyViolated(EXACTLY_ONCE, f"{text} again (it is chosen at position {first})")
+            raise PropertyViolated(EXACTLY_ONCE, f"{text} again (it is chosen at position {first})", first)
         due = self._chosen[position] if position < self._next[replica] else "not yet committed"
-        raise PropertyViolated(EXECUTION_ORDER, f"{text} of position {first} before position {position} ({due})")
+        raise PropertyViolated(EXECUTION_ORDER, f"{text} of position {first} before position {position} ({due})", first)
 
     def took(self, replica: ReplicaId, position: int) -> None:
         """Check a new snapshot: ``replica`` must have executed all commands up to ``position`` and none after it."""
@@ -166,6 +168,7 @@ class LogOrder:
             raise PropertyViolated(
                 VALIDITY,
                 f"replica {replica} takes a snapshot of position {position}, but has executed up to {end - 1}",
+                position,
             )
 
     def _next_to_execute(self, replica: ReplicaId) -> int:
@@ -181,11 +184,13 @@ class LogOrder:
                 VALIDITY,
                 f"replica {replica} installs a snapshot of position {position}, "
                 f"but position {self._scanned} is not chosen",
+                position,
             )
         if self._cursor[replica] > position + 1:
             raise PropertyViolated(
                 EXECUTION_ORDER,
                 f"replica {replica} rolls back to a snapshot of position {position} from {self._cursor[replica] - 1}",
+                position,
             )
         self._cursor[replica] = position + 1
         if self._next[replica] <= position:

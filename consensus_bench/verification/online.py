@@ -99,7 +99,7 @@ class Verifier:
         self._log("installs").installed(replica, snapshot.position)
         if snapshot.position not in self._snapshots:
             text = f"replica {replica} installs a snapshot of position {snapshot.position}, which no replica took"
-            raise PropertyViolated(VALIDITY, text)
+            raise PropertyViolated(VALIDITY, text, snapshot.position)
         self._compare(replica, snapshot)
 
     def _log(self, what: str) -> LogOrder:
@@ -111,7 +111,9 @@ class Verifier:
         digest = hash(snapshot.items)
         if self._snapshots.setdefault(snapshot.position, digest) != digest:
             raise PropertyViolated(
-                EXECUTION_ORDER, f"the snapshot of position {snapshot.position} differs at replica {replica}"
+                EXECUTION_ORDER,
+                f"the snapshot of position {snapshot.position} differs at replica {replica}",
+                snapshot.position,
             )
 
     def restarted(self, replica: ReplicaId) -> None:

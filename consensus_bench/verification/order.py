@@ -45,17 +45,23 @@ class Order(Protocol):
 
 def raise_disagreement(replica: ReplicaId, position: Position, known: Command, command: Command) -> NoReturn:
     raise PropertyViolated(
-        AGREEMENT, f"replica {replica} commits {command} at position {position}, but {known} is already chosen there"
+        AGREEMENT,
+        f"replica {replica} commits {command} at position {position}, but {known} is already chosen there",
+        position,
     )
 
 
-def raise_changed_command(known: Command, command: Command, where: str) -> NoReturn:
-    raise PropertyViolated(VALIDITY, f"{command} {where}, but {known} has the same client and sequence number")
+def raise_changed_command(known: Command, command: Command, where: str, position: Position = None) -> NoReturn:
+    raise PropertyViolated(
+        VALIDITY, f"{command} {where}, but {known} has the same client and sequence number", position
+    )
 
 
 def raise_different_decision(replica: ReplicaId, position: Position, known: Any, decision: Any) -> NoReturn:
     raise PropertyViolated(
-        AGREEMENT, f"replica {replica} commits {decision} at position {position}, but {known} is already decided there"
+        AGREEMENT,
+        f"replica {replica} commits {decision} at position {position}, but {known} is already decided there",
+        position,
     )
 
 

@@ -10,13 +10,13 @@ because an instance commits that command or a no-op, so its number must never be
 
 from __future__ import annotations
 
-from typing import ClassVar, TypeAlias
+from typing import Annotated, ClassVar, TypeAlias
 
 from consensus_bench.contract import Command, Key, Message, State
 
-InstanceId: TypeAlias = tuple[int, int]
+InstanceId: TypeAlias = Annotated[tuple[int, int], "instance"]
 """(row, number): the command leader and its instance counter, which starts at 0."""
-Dependencies: TypeAlias = tuple[int, ...]
+Dependencies: TypeAlias = Annotated[tuple[int, ...], "dependencies"]
 IndexImage: TypeAlias = tuple[tuple[Key, Dependencies, Dependencies, tuple[int, int]], ...]
 """A ``ConflictIndex`` as stored in a snapshot: each key with its entries in ``latest`` and ``sequences``."""
 

@@ -33,6 +33,7 @@ from typing import Any, ClassVar, Final
 
 from consensus_bench.contract import (
     NOOP,
+    AtPosition,
     Cluster,
     Command,
     ConfigError,
@@ -687,7 +688,9 @@ class RaftCore(Replica):
 
     def _truncate(self, ctx: Context, first: int) -> None:
         """Remove the entry at ``first`` and all that follow."""
-        assert first > self.commit_index, f"committed entry {first} is overwritten (commit index {self.commit_index})"
+        assert first > self.commit_index, AtPosition(
+            f"committed entry {first} is overwritten (commit index {self.commit_index})", first
+        )
         for index in self.log.truncate(first):
             ctx.forget(index)
 

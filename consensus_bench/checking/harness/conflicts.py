@@ -16,7 +16,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from consensus_bench.checking.harness.world import World
-from consensus_bench.contract import Command, Context, ReplicaId, View, interferes
+from consensus_bench.contract import AtPosition, Command, Context, ReplicaId, View, interferes
 from consensus_bench.contract.context import SET_TIMER
 
 PROBE_CLIENT: Final = 1 << 20
@@ -71,9 +71,10 @@ class ConflictMonitor:
         for position, command in self._votes[me].items():
             match position:
                 case (int(row), int(number)) if number > deps[row] and interferes(command, probe):
-                    return (
+                    return AtPosition(
                         f"replica {me} voted for {command} at position {position} and has forgotten the conflict: "
-                        f"its vote for a new {probe.kind} on that key would have the dependencies {deps}"
+                        f"its vote for a new {probe.kind} on that key would have the dependencies {deps}",
+                        position,
                     )
         return ""
 

@@ -18,7 +18,18 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from consensus_bench.checking.harness.world import World
-from consensus_bench.contract import Ballot, Command, Context, Entry, Replica, ReplicaId, Snapshot, State, View
+from consensus_bench.contract import (
+    AtPosition,
+    Ballot,
+    Command,
+    Context,
+    Entry,
+    Replica,
+    ReplicaId,
+    Snapshot,
+    State,
+    View,
+)
 from consensus_bench.contract.state import freeze
 
 DURABILITY: Final = "durability"
@@ -65,7 +76,7 @@ def missing_quorum(world: World, decider: ReplicaId, position: Any, command: Com
         return ""
     at = "" if decided.ballot is None else f" in ballot {decided.ballot}"
     known = f"which only replicas {sorted(holders)} would know after a crash"
-    return f"replica {decider} decides {command} at position {position}{at}, {known}"
+    return AtPosition(f"replica {decider} decides {command} at position {position}{at}, {known}", position)
 
 
 def lost_decision(world: World) -> str:
@@ -84,9 +95,10 @@ def lost_decision(world: World) -> str:
         executed = {me for me in replicas if world.verifier.has_executed(me, command)}
         holders = executed | {me for me in replicas if _holds(world, me, position, command, entry)}
         if not is_quorum(world, holders, (), "phase2_quorum"):
-            return (
+            return AtPosition(
                 f"{command} is decided at position {position}, "
-                f"but after crashes only replicas {sorted(holders)} hold it"
+                f"but after crashes only replicas {sorted(holders)} hold it",
+                position,
             )
     return ""
 
@@ -120,9 +132,10 @@ def overruling_quorum(world: World, positions: Sequence[Any] = ()) -> str:
     rule = _overruling_paxos_quorum if adopts == "entry" else _overruling_raft_quorum
     for position, command in decided.items():
         if quorum := rule(world, disks, position, command):
-            return (
+            return AtPosition(
                 f"{command} is decided at position {position}, "
-                f"but replicas {sorted(quorum)} could choose a different value"
+                f"but replicas {sorted(quorum)} could choose a different value",
+                position,
             )
     return ""
 
@@ -139,7 +152,9 @@ def forgotten(before: Replica, after: Replica) -> str:
     for position, entry in was.entries.items():
         restored = recovered.entries.get(position)
         if not entry.is_decided and (restored is None or not _is_same(restored, entry)):
-            return f"after a crash, replica {before.me} has {restored} at position {position}; it had {entry}"
+            return AtPosition(
+                f"after a crash, replica {before.me} has {restored} at position {position}; it had {entry}", position
+            )
     return ""
 
 

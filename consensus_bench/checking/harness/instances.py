@@ -17,7 +17,7 @@ from typing import Any
 
 from consensus_bench.checking.harness.conflicts import PROBE_CLIENT, proposal_of
 from consensus_bench.checking.harness.world import World
-from consensus_bench.contract import Command
+from consensus_bench.contract import AtPosition, Command
 from consensus_bench.verification.graph_order import depends_on
 
 
@@ -49,9 +49,10 @@ class InstanceMonitor:
         dependent = self._dependent(position, self._requested.get(command, 0))
         if dependent is None:
             return ""
-        return (
+        return AtPosition(
             f"{command} is committed in instance {position}, but was first requested after instance {dependent} had "
-            "committed with a dependency on that instance"
+            "committed with a dependency on that instance",
+            position,
         )
 
     def check(self) -> str:
@@ -63,9 +64,10 @@ class InstanceMonitor:
                     continue
                 position, _ = proposal_of(self._world, me, Command(PROBE_CLIENT, 1, "put", 0, 1))
                 if position is not None and (dependent := self._dependent(position, len(self._deps))) is not None:
-                    return (
+                    return AtPosition(
                         f"replica {me} would propose a new command in instance {position}, on which the committed "
-                        f"instance {dependent} already depends"
+                        f"instance {dependent} already depends",
+                        position,
                     )
         return ""
 

@@ -35,7 +35,7 @@ from consensus_bench.checking.harness.durability import (
 )
 from consensus_bench.checking.harness.instances import InstanceMonitor
 from consensus_bench.checking.harness.world import World
-from consensus_bench.contract import Ballot, Command, Entry, PropertyViolated, Replica, ReplicaId, View
+from consensus_bench.contract import AtPosition, Ballot, Command, Entry, PropertyViolated, Replica, ReplicaId, View
 from consensus_bench.contract.replica import exemption_hint
 
 NEVER: Final = (-1, -1)
@@ -115,7 +115,8 @@ class InvariantChecker:
     def _require(self, invariant: str, violation: str) -> None:
         """Raise ``violation`` unless it is empty or the protocol is exempt from ``invariant``."""
         if violation and invariant not in self.world.protocol.exempt_from:
-            raise PropertyViolated(DURABILITY, violation + exemption_hint(invariant))
+            position = violation.position if isinstance(violation, AtPosition) else None
+            raise PropertyViolated(DURABILITY, violation + exemption_hint(invariant), position)
 
     def _on_commit(self, me: ReplicaId, position: Any, command: Command, decision: Any = None) -> None:
         """Forward a commit to the verifier, and check the durability of a new decision."""
@@ -188,7 +189,7 @@ class InvariantChecker:
                 first = self.decided.setdefault(position, (entry.command, entry.extra))
                 if first != (entry.command, entry.extra):
                     decided = f"replica {me} decided {entry.command} at position {position}"
-                    raise PropertyViolated(DURABILITY, f"{decided}, but {first[0]} was chosen")
+                    raise PropertyViolated(DURABILITY, f"{decided}, but {first[0]} was chosen", position)
             if entry.ballot is not None:
                 self._check_vote(me, view, position, entry)
 
@@ -206,7 +207,7 @@ class InvariantChecker:
             before = self.votes.get((me, position), (ballot, is_accept))
             if (ballot, is_accept) < before:
                 voted = f"replica {me} had voted at ballot {before[0]} in position {position}"
-                self._require("votes", f"{voted}, but reverted to {entry}")
+                self._require("votes", AtPosition(f"{voted}, but reverted to {entry}", position))
             self.votes[me, position] = ballot, is_accept
         if not is_accept:
             return
@@ -214,11 +215,11 @@ class InvariantChecker:
         proposal = proposals.get(ballot)
         if proposal is None:
             if entry.promised is not None:
-                self._require("safe proposals", self._check_proposal(position, ballot, entry))
+                self._require("safe proposals", AtPosition(self._check_proposal(position, ballot, entry), position))
             proposal = proposals[ballot] = _Votes(entry)
         if (proposal.command, proposal.extra) != (entry.command, entry.extra):
             both = f"{proposal.command} and {entry.command} were both accepted at {ballot}"
-            self._require("votes", f"at position {position}, {both}")
+            self._require("votes", AtPosition(f"at position {position}, {both}", position))
         if adopts and ballot > view.ballot and not self.world.servers[me].damaged:
             accepted = f"replica {me} accepted {entry.command} at {ballot}"
             self._require("votes", f"{accepted}, but has promised only {view.ballot}")
@@ -340,7 +341,7 @@ class InvariantChecker:
                     for other, violation in self._possibly_chosen(position, view.ballot, command, extra):
                         if entry is not None or not is_covered(self.world, me, view, position, other):
                             at = f"leads at {view.ballot} and has {command} at position {position}"
-                            return f"replica {me} {at}, but {violation}"
+                            return AtPosition(f"replica {me} {at}, but {violation}", position)
         return ""
 
     # --- reads --------------------------------------------------------------------------------------------------------
