@@ -41,6 +41,15 @@ def mean_ms(percentiles: Percentiles) -> float:
     return total
 
 
+def percentile_ms(percentiles: Percentiles, percentile: float) -> float:
+    """Return the time at a ``percentile`` below 100."""
+    tails, above = _tails(percentiles), 1 - percentile / 100
+    for (low_ms, low_tail), (high_ms, high_tail) in pairwise(tails):
+        if low_tail > above >= high_tail:
+            return low_ms * math.pow(high_ms / low_ms, math.log(above / low_tail) / math.log(high_tail / low_tail))
+    return tails[0][0] if above >= tails[0][1] else tails[-1][0]
+
+
 def percentiles_ns(percentiles: Percentiles, rng: np.random.Generator) -> Callable[[], int]:
     """Return a sampler of times in whole nanoseconds."""
     import numpy as np

@@ -2,34 +2,34 @@
 
 from __future__ import annotations
 
-import json
 import math
 import re
-from collections import defaultdict
-from collections.abc import Iterable, Mapping
-from itertools import accumulate, pairwise
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import pairwise
 from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.disks.fio import read_fio
+from consensus_bench.experiments.config.disks.histograms import read_histogram
+from consensus_bench.experiments.config.disks.measurement import MAX_MS, MIN_MS, Disk, Measurement
+from consensus_bench.experiments.config.disks.members import MEMBER
+from consensus_bench.experiments.notices import warn_once
 from consensus_bench.simulation.percentiles import Percentiles
+from consensus_bench.topology.notices import log_parsing
 
 PERCENTILES_KEY: Final = "fsync_percentiles_ms"
 _NAMES: Final = {"min": 0.0, "median": 50.0, "max": 100.0}
 _MAX_PERCENTILES: Final = 1000
-_MS_PER_UNIT: Final = {"nsec": 1e-6, "usec": 1e-3, "msec": 1.0}
-_NUMBER: Final = r"\d+(?:\.\d+)?"
-_FIO_SUMMARY: Final = re.compile(
-    rf"^[ \t]*sync \(([num]sec)\): min= *({_NUMBER})(k?), max= *({_NUMBER})(k?), avg= *({_NUMBER}), stdev= *({_NUMBER})"
-    r"(?:\s+sync percentiles \(([num]sec)\):((?:\s*\|.*)+))?",
-    re.MULTILINE,
-)
-_BUCKET: Final = re.compile(
-    r"^(\w*fsync\w*_seconds)_bucket\{(?:[^\n]*, ?)?le=\"([^\"]+)\"[^\n]*\} +(\S+)", re.MULTILINE
-)
+_NUMBER: Final = re.compile(r"\d+(?:\.\d+)?|\.\d+", re.ASCII)
+_PLAUSIBLE_MS: Final = (0.01, 200)
+"""The range of a disk's median fsync time."""
 
 
 def parse_percentiles(given: Any) -> Percentiles:
-    """Parse a table such as ``{p50 = 3, p999 = 120}``, or the same as the text "p50=3 p999=120"."""
+    """Parse a table such as ``{p50 = 3, p999 = 120}``, or the same as the text "p50=3 p999=120".
+
+    If the keys that are plain numbers are all at most 1, they are quantiles, as in Prometheus.
+    """
     pairs: Iterable[tuple[Any, Any]]
     if isinstance(given, str):
         words = re.split(r"[\s,]+", re.sub(r"\s*[=:]\s*", "=", given.replace('"', "")).strip("{}, "))
@@ -38,7 +38,9 @@ def parse_percentiles(given: Any) -> Percentiles:
         pairs = given.items()
     else:
         raise ConfigError(f"profile.{PERCENTILES_KEY} = {given!r}: expected a table, as in {{ p50 = 3, p99 = 12 }}")
-    found = sorted(_point(str(name), value) for name, value in pairs)
+    named = [(str(name), value) for name, value in pairs]
+    are_quantiles = all(float(name) <= 1 for name, _ in named if _NUMBER.fullmatch(name))
+    found = sorted(_point(name, value, are_quantiles) for name, value in named)
     if len(found) > _MAX_PERCENTILES:
         raise ConfigError(f"profile.{PERCENTILES_KEY}: has more than {_MAX_PERCENTILES} percentiles")
     for (low, low_ms), (high, high_ms) in pairwise(found):
@@ -57,16 +59,22 @@ def _name(percentile: float) -> str:
     return {0.0: "min", 100.0: "max"}.get(percentile, f"p{percentile:.9f}".rstrip("0").rstrip("."))
 
 
-def _point(name: str, given: Any) -> tuple[float, float]:
-    digits = name.lower().removeprefix("p")
+def _percentile(name: str, are_quantiles: bool) -> float:
+    if are_quantiles and _NUMBER.fullmatch(name):
+        return round(100 * float(name), 9)
+    digits = re.sub(r"^p|(?:%|th)$", "", name.lower())
     if re.fullmatch(r"99\d+", digits):  # p999 is the 99.9th percentile
         digits = f"99.{digits[2:]}"
-    percentile = round(float(digits), 9) if re.fullmatch(_NUMBER, digits, re.ASCII) else _NAMES.get(name, math.nan)
+    return round(float(digits), 9) if _NUMBER.fullmatch(digits) else _NAMES.get(name.lower(), math.nan)
+
+
+def _point(name: str, given: Any, are_quantiles: bool) -> tuple[float, float]:
+    percentile = _percentile(name, are_quantiles)
     if not percentile <= 100:
         raise ConfigError(f"profile.{PERCENTILES_KEY}: {name!r} is not a percentile such as p50, p999, min or max")
     if isinstance(given, Mapping):
         raise ConfigError(f'profile.{PERCENTILES_KEY}.{name}: put a percentile with a dot in quotes, as in "p99.5"')
-    if not 0.001 <= (ms := _number(given)) <= 1e6:
+    if not MIN_MS <= (ms := _number(given)) <= MAX_MS:
         raise ConfigError(f"profile.{PERCENTILES_KEY}.{name} = {given!r}: must be between 0.001 and 1,000,000")
     return percentile, float(f"{ms:.12g}")
 
@@ -78,84 +86,52 @@ def _number(given: Any) -> float:
         return math.nan
 
 
+def read_measurement(text: str, member: str = "") -> Measurement | None:
+    """The disks that ``text`` measures, or None if it is not a measurement. ``member`` selects one of several."""
+    if found := read_histogram(text, member):
+        return found
+    if member:
+        raise ConfigError(f"#{member} selects a member, but only a Prometheus histogram has members")
+    return read_fio(text)
+
+
 def measured_disk(text: str) -> dict[str, Any] | None:
-    """Return the profile keys of the disk that ``text`` measures, or None if it is not a measurement."""
-    if buckets := _BUCKET.findall(text):
-        return _from_histogram(buckets)
-    if summaries := _FIO_SUMMARY.findall(text):
-        return _from_fio_text(*_only(summaries))
-    if '"fio version"' in text:
-        return _from_fio_json(text[text.find("{") :])
-    if re.search(r"^fio-\d|^[^\s#]+: \(groupid=\d", text, re.MULTILINE):
-        _only([])
-    return None
+    """Return the profile keys of the disks that ``text`` measures, or None if it is not a measurement."""
+    return profile_keys(found) if (found := read_measurement(text)) else None
 
 
-def _only(jobs: list[Any]) -> Any:
-    if len(jobs) != 1:
-        remedy = "keep one job or use --group_reporting" if jobs else "run fio 3.5 or later with --fdatasync=1"
-        raise ConfigError(f"has the fsync times of {len(jobs)} fio jobs; {remedy}")
-    return jobs[0]
+def profile_keys(measurement: Measurement) -> dict[str, Any]:
+    """The keys of a profile with these disks. Of several, the median one also stands for a machine without a site."""
+    disks = sorted(measurement.disks.values(), key=lambda disk: disk.mean_ms)
+    sites = {MEMBER + name: _disk_keys(disk) for name, disk in sorted(measurement.disks.items())}
+    return _disk_keys(disks[len(disks) // 2]) | ({"sites": sites} if len(disks) > 1 else {})
 
 
-def _from_fio_text(
-    unit: str, low: str, low_k: str, high: str, high_k: str, mean: str, deviation: str, rows_unit: str, rows: str
-) -> dict[str, Any]:
-    summary = (
-        float(low) * (1000 if low_k else 1),
-        float(high) * (1000 if high_k else 1),
-        float(mean),
-        float(deviation),
-    )
-    points = re.findall(rf"({_NUMBER})th=\[ *(\d+)\]", rows)
-    percentiles = {float(percentile): float(time) * _MS_PER_UNIT[rows_unit] for percentile, time in points}
-    return _from_fio(percentiles, *(value * _MS_PER_UNIT[unit] for value in summary))
+def _disk_keys(disk: Disk) -> dict[str, Any]:
+    if disk.percentiles:
+        return {PERCENTILES_KEY: format_percentiles(disk.percentiles)}
+    return {"fsync_ms": disk.mean_ms, "fsync_cv": disk.cv}
 
 
-def _from_fio_json(text: str) -> dict[str, Any]:
-    try:
-        jobs = [job.get("sync", {}).get("lat_ns", {}) for job in json.loads(text)["jobs"]]
-        times = _only([job for job in jobs if job.get("mean")])
-        percentiles = {float(percentile): ns / 1e6 for percentile, ns in times.get("percentile", {}).items()}
-        return _from_fio(percentiles, *(times[key] / 1e6 for key in ("min", "max", "mean", "stddev")))
-    except ConfigError:
-        raise
-    except (ValueError, KeyError, TypeError, AttributeError, OverflowError, RecursionError) as error:
-        raise ConfigError("is not the complete output of fio --output-format=json") from error
+def announce_measurement(file: str, measurement: Measurement) -> None:
+    """Log how ``file`` was read, and warn of what is doubtful in it."""
+    summaries = (f"{name or 'fsync'}: {disk.summary()}" for name, disk in measurement.disks.items())
+    log_parsing(file, "; ".join([measurement.reading, *summaries]), ())
+    for name, disk in measurement.disks.items():
+        doubts = () if disk.percentiles else implausible_times(disk)  # percentiles are checked wherever they come from
+        for warning in (*disk.warnings, *doubts):
+            warn_once(f"{file}{'#' * bool(name)}{name}: {warning}")
 
 
-def _from_fio(
-    percentiles: dict[float, float], low: float, high: float, mean: float, deviation: float
-) -> dict[str, Any]:
-    """Use the percentiles if fio printed them. They are rounded, so they can lie outside its minimum and maximum."""
-    if not percentiles:
-        return {"fsync_ms": round(mean, 3), "fsync_cv": min(10.0, round(deviation / (mean or 1), 3))}
-    points = sorted(({0.0: min(low, *percentiles.values()), 100.0: high} | percentiles).items())
-    times = accumulate((max(0.001, round(ms, 3)) for _, ms in points), max)
-    return {PERCENTILES_KEY: format_percentiles(zip((percentile for percentile, _ in points), times, strict=True))}
-
-
-def _from_histogram(buckets: list[tuple[str, str, str]]) -> dict[str, Any]:
-    """Convert cumulative buckets, summed over all labels. Of several metrics, use that of the write-ahead log."""
-    names = sorted({name for name, _, _ in buckets})
-    chosen = [name for name in names if "wal" in name] or names
-    if len(chosen) > 1:
-        raise ConfigError(f"has several fsync histograms ({', '.join(chosen)}); keep one")
-    counts: dict[float, float] = defaultdict(float)
-    for name, bound, count in buckets:
-        if name == chosen[0]:
-            if not (_number(bound) > 0 and 0 <= _number(count) < 1e30):
-                raise ConfigError(f"{name}: the bucket le={bound!r} with the count {count!r} is invalid")
-            counts[1000 * _number(bound)] += _number(count)
-    bounds = sorted(counts)
-    if len(bounds) < 2 or not counts.get(math.inf) or any(counts[a] > counts[b] for a, b in pairwise(bounds)):
-        raise ConfigError(f'{chosen[0]}: expected cumulative counts that end with a nonzero bucket le="+Inf"')
-    # The first bucket has no lower bound and the last no upper one. Assume a factor of two, as between etcd's buckets.
-    points: dict[float, float] = {}
-    for low_ms, high_ms in pairwise([bounds[0] / 2, *bounds]):
-        start, end = (round(100 * counts[ms] / counts[math.inf], 8) for ms in (low_ms, high_ms))
-        if end > start:
-            if points.setdefault(start, low_ms) < low_ms:  # skip the empty buckets before this one
-                points[start + 1e-9] = low_ms
-            points[end] = min(high_ms, 2 * bounds[-2])
-    return {PERCENTILES_KEY: format_percentiles(points.items())}
+def implausible_times(disk: Disk) -> Iterator[str]:
+    """Warn if the median is not that of any disk, or if the percentiles do not determine it."""
+    median = disk.at(50)
+    given = [percentile for percentile, _ in disk.percentiles] or [50]
+    if given[0] > 50:
+        yield f"the lowest percentile is {_name(given[0])}, so the median fsync takes {median:g} ms too; add p50"
+    elif given[-1] < 50:
+        yield f"the highest percentile is {_name(given[-1])}, so the median fsync takes {median:g} ms too; add p50"
+    if median < _PLAUSIBLE_MS[0]:
+        yield f"a median fsync of {median:.3g} ms is faster than a disk; check the unit, and that a disk was measured"
+    elif median > _PLAUSIBLE_MS[1]:
+        yield f"a median fsync of {median:,.0f} ms is slower than a working disk; check the unit"

@@ -15,14 +15,19 @@ import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.documents import read_document
+from consensus_bench.experiments.config.disks.measurement import Disk, Measurement
+from consensus_bench.experiments.config.disks.members import MEMBER, assigned, several_disks
 from consensus_bench.experiments.config.measured_disks import (
     PERCENTILES_KEY,
+    announce_measurement,
     format_percentiles,
-    measured_disk,
+    implausible_times,
     parse_percentiles,
+    profile_keys,
+    read_measurement,
 )
 from consensus_bench.experiments.config.toml import MAX_BYTES, parse_toml
-from consensus_bench.experiments.notices import warn_once
+from consensus_bench.experiments.notices import note_reading, warn_once
 from consensus_bench.simulation.percentiles import mean_ms
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile, find_profile, in_version_1, profile_names
 from consensus_bench.topology.deployment import matching_sites
@@ -38,6 +43,7 @@ COST_KEYS: Final = tuple(key for key in Profile.__struct_fields__ if key not in 
 _MACHINE_KEYS: Final = (*COST_KEYS, PERCENTILES_KEY)
 _LOGNORMAL_KEYS: Final = ("fsync_ms", "fsync_cv")
 _SITES: Final = "sites."
+_EXPECTED: Final = "a profile in TOML, fio's output or a Prometheus histogram"
 _RESOLUTION: Final = 0.001
 """The smallest nonzero cost. The simulator stores times in whole nanoseconds, and per-byte costs in picoseconds."""
 _MAXIMA: Final = {"fsync_cv": 10.0}
@@ -98,15 +104,33 @@ def profile_flags(given: str | Profile) -> list[str]:
 
 
 def at_replicas(profile: Profile, topology: Topology, replicas: Sequence[str]) -> Profile:
-    """Replace the names in ``profile.sites`` with the replicas that they match. A zone overrides its region."""
+    """Replace the names in ``profile.sites`` with the replicas that they match, and warn of implausible disks.
+
+    A zone overrides its region, and both override a member of a measured cluster.
+    """
+    for where, disk in _disks_with_percentiles(profile).items():
+        for warning in implausible_times(disk):
+            warn_once(f"profile {profile.name}{' at ' * bool(where)}{where}: {warning}")
     if not profile.sites:
         return profile
-    matches = {name: matching_sites(topology, name, replicas) for name, _, _ in profile.sites}
+    names = dict.fromkeys(name for name, _, _ in profile.sites)
+    matches = {name: matching_sites(topology, name, replicas) for name in names if not name.startswith(MEMBER)}
+    if members := [name.removeprefix(MEMBER) for name in names if name not in matches]:
+        replica_of = assigned(members, topology, replicas, profile.name)
+        matches |= {MEMBER + member: (replica,) for member, replica in replica_of.items()}
+        places = ", ".join(f"{member} at {replica}" for member, replica in replica_of.items())
+        note_reading(profile.name, f"disks: {places}; choose a site's disk with --set 'profile.sites.SITE=FILE#MEMBER'")
     for name in (name for name, found in matches.items() if not found):
         raise ConfigError(f"profile.sites.{name}: no replica is there; the replicas are at {', '.join(replicas)}")
-    rows = sorted(profile.sites, key=lambda row: -len(matches[row[0]]))
+    rows = sorted(profile.sites, key=lambda row: (not row[0].startswith(MEMBER), -len(matches[row[0]])))
     sites = tuple((site, key, value) for name, key, value in rows for site in matches[name])
     return msgspec.structs.replace(profile, sites=sites)
+
+
+def _disks_with_percentiles(profile: Profile) -> dict[str, Disk]:
+    """Those of ``profile``, by site. The disk of all other sites has the key ""."""
+    found = {"": profile.fsync_percentiles_ms} | {s: v for s, key, v in profile.sites or () if key == PERCENTILES_KEY}
+    return {site: Disk(mean_ms(percentiles), percentiles) for site, percentiles in found.items() if percentiles}
 
 
 # Files.
@@ -118,19 +142,39 @@ def _is_path(given: Any) -> bool:
 
 def _from_file(name: str | Path, folder: Path, for_site: bool = False) -> tuple[Profile, dict[str, Any] | None]:
     """Read a profile. If the file is the measurement of a disk, also return the keys that it sets."""
-    path = Path(name).expanduser()
-    path = folder / path if (folder / path).exists() else path
-    text = read_document(path, "a profile in TOML, fio's output or a Prometheus histogram", MAX_BYTES)
+    path, member = _located(name, folder)
+    text = read_document(path, _EXPECTED, MAX_BYTES)
     try:
-        if disk := measured_disk(text):
-            return _from_table({"name": path.name, **disk}), disk
+        if measurement := read_measurement(text, member):
+            if for_site and len(measurement.disks) > 1:
+                raise ConfigError(f"is given for one site, but {several_disks(list(measurement.disks), str(path))}")
+            selected, keys = f"#{member}" * bool(member), profile_keys(measurement)
+            profile = _from_table({"name": path.name + selected, **keys})
+            announce_measurement(f"{path}{selected}", measurement)
+            return profile, keys
     except ConfigError as error:
         raise ConfigError(f"{path}: {error}") from error
-    table = parse_toml(text, path)
     try:
-        return _from_toml(table, path, for_site), None
+        table = parse_toml(text, path)
+    except ConfigError as error:
+        raise ConfigError(f"{error}; expected {_EXPECTED}") from error
+    try:
+        profile = _from_toml(table, path, for_site)
     except ConfigError as error:
         raise ConfigError(f"{path}: {error}") from error
+    if disks := _disks_with_percentiles(profile):
+        announce_measurement(str(path), Measurement("percentiles", disks))
+    return profile, None
+
+
+def _located(name: str | Path, folder: Path) -> tuple[Path, str]:
+    """The file that ``name`` refers to, and the member that it selects in the form FILE#MEMBER."""
+    file, _, member = str(name).rpartition("#")
+    for path, selected in ((Path(name), ""), (Path(file), member)) if file else ((Path(name), ""),):
+        for candidate in (folder / path.expanduser(), path.expanduser()):
+            if candidate.exists():
+                return candidate, selected
+    return Path(name).expanduser(), ""
 
 
 def _from_toml(table: dict[str, Any], path: Path, for_site: bool) -> Profile:
@@ -193,8 +237,13 @@ def _flat(table: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _merged(base: Mapping[str, Any], override: Mapping[str, Any]) -> dict[str, Any]:
-    """Merge two tables. Percentiles of the fsync time replace its mean and variation, and the reverse."""
+    """Merge two tables. Percentiles of the fsync time replace its mean and variation, and the reverse.
+
+    An fsync time for all sites replaces the disks of a measured cluster's members.
+    """
     found, changes = _flat(base), _flat(override)
+    if changes.keys() & {PERCENTILES_KEY, "fsync_ms"}:
+        found = {key: value for key, value in found.items() if not key.startswith(_SITES + MEMBER)}
     for key in changes:
         site, dot, name = key.rpartition(".")
         for replaced in {PERCENTILES_KEY: _LOGNORMAL_KEYS, "fsync_ms": (PERCENTILES_KEY,)}.get(name, ()):

@@ -64,8 +64,10 @@ def test_fio_output_sets_the_fsync_time(tmp_path: Path) -> None:
     summary = read(tmp_path, FIO_SUMMARY)
     assert (summary.fsync_ms, summary.fsync_cv, summary.tcp_window_kb) == (1.5, 0.8, 3370)
     full = read(tmp_path, FIO_SUMMARY + FIO_PERCENTILES)
-    assert full.fsync_percentiles_ms == ((0, 0.6), (1, 1), (50, 2), (99.9, 22), (100, 22))
-    assert read(tmp_path, FIO_JSON).fsync_percentiles_ms == ((0, 0.6), (50, 2), (100, 21))
+    assert {*full.fsync_percentiles_ms} >= {(0, 0.6), (1, 1), (50, 2), (99.9, 22), (100, 22)}
+    from_json = read(tmp_path, FIO_JSON)
+    assert {*from_json.fsync_percentiles_ms} >= {(0, 0.6), (50, 2), (100, 21)}
+    assert [full.fsync_ms, from_json.fsync_ms] == pytest.approx([1.5, 1.5], rel=0.05)
 
 
 def test_a_histogram_keeps_its_rare_stalls(tmp_path: Path) -> None:

@@ -1,0 +1,183 @@
+"""Reads the time of a durable write from fio's report, as text or JSON.
+
+fio times a write and its fsync separately. The wait for the disk is normally in the fsync, but with an asynchronous
+engine, ``O_SYNC`` or ``O_DIRECT``, some or all of it is in the write.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from itertools import accumulate
+from typing import Any, Final, NamedTuple
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.disks.measurement import MIN_MS, Disk, Measurement, fitted
+
+_COMMAND: Final = "fio --name=wal --rw=write --bs=4k --size=20m --ioengine=sync --fdatasync=1"
+_MS_PER_UNIT: Final = {"nsec": 1e-6, "usec": 1e-3, "msec": 1.0}
+_PREFIXES: Final = {"": 1, "k": 1e3, "M": 1e6}
+_NUMBER: Final = r"\d+(?:\.\d+)?"
+_SIGNATURE: Final = re.compile(r"^[ \t]*(?:fio-\d|[^\s#]+: \(groupid=\d|3;fio-\d)", re.M)
+_WRITE_SECTION: Final = re.compile(
+    rf"^[ \t]*write: IOPS=({_NUMBER})([kM]?)(.*?)(?=^[ \t]*(?:trim:|fsync/)|\Z)", re.M | re.S
+)
+_MINOR_SHARE: Final = 0.25
+"""Writes that take less than this share of the fsync time only copy to the page cache."""
+_NO_WAIT_MS: Final = 0.01
+"""An fsync that returns sooner has not waited for a disk."""
+
+
+class _Times(NamedTuple):
+    """One of fio's latencies, in ms."""
+
+    low: float
+    high: float
+    mean: float
+    deviation: float
+    percentiles: dict[float, float]
+
+
+class _Job(NamedTuple):
+    """A job, or a group of ``threads`` jobs. A value that the report lacks is None or 0."""
+
+    sync: _Times
+    write: _Times | None
+    writes_per_s: float
+    writes_per_sync: float
+    threads: int
+
+
+def read_fio(text: str) -> Measurement | None:
+    """The measurement in ``text``, or None if it is not fio's output."""
+    if reports := len(_summary("sync").findall(text)):
+        _require_one(reports)
+        return _measurement(_text_job(text))
+    if reports := text.count('"fio version"'):
+        _require_one(reports)
+        return _measurement(_json_job(text))
+    if _SIGNATURE.search(text):
+        _require_one(0)
+    return None
+
+
+def _require_one(jobs: int) -> None:
+    if jobs > 1:
+        raise ConfigError(
+            f"has the fsync times of {jobs} fio jobs; for one disk, keep one job or use --group_reporting; "
+            "for several, give each site its file with --set profile.sites.SITE=FILE"
+        )
+    if not jobs:
+        raise ConfigError(f"has no fsync times; measure with fio 3.5 or later: {_COMMAND}")
+
+
+def _measurement(job: _Job) -> Measurement:
+    sync, write = job.sync, job.write
+    if write is None or write.mean < _MINOR_SHARE * sync.mean:
+        used, disk = "fio's sync times", _disk(sync, 0)
+    else:
+        used = f"fio's write times (mean {write.mean:.3g} ms) plus its sync times (mean {sync.mean:.3g} ms)"
+        disk = _disk(write, sync.mean) if write.mean > sync.mean else _disk(sync, write.mean)
+    if write and write.mean > sync.mean:
+        if write.mean * job.writes_per_s / 1000 > 1.5 * job.threads:
+            raise ConfigError(f"the write times exceed the sync times, and include queueing; measure with: {_COMMAND}")
+        if job.writes_per_sync > 1.5:
+            raise ConfigError(f"the write times exceed the sync times, but few are synced; measure with: {_COMMAND}")
+    if job.writes_per_s and (interval := 1000 * job.threads / job.writes_per_s) > 4 * disk.mean_ms:
+        gap = f"a write and its sync take {disk.mean_ms:.3g} ms, which does not account for {interval:.3g} ms per write"
+        if sync.mean < _NO_WAIT_MS < interval:
+            raise ConfigError(f"{gap}; measure with: {_COMMAND}")
+        disk = disk._replace(warnings=(*disk.warnings, f"{gap}; unless the job also reads or pauses, use: {_COMMAND}"))
+    return Measurement(used, {"": disk})
+
+
+def _disk(times: _Times, added_ms: float) -> Disk:
+    """Use the percentiles if fio printed them. They are rounded, so they can lie outside its minimum and maximum."""
+    mean = max(MIN_MS, times.mean + added_ms)
+    if not times.percentiles:
+        return Disk(round(mean, 3), cv=min(10.0, round(times.deviation / mean, 3)))
+    if not all(0 <= percentile <= 100 for percentile in times.percentiles):
+        raise ConfigError("has a percentile that is not between 0 and 100")
+    ends = {0.0: min(times.low, *times.percentiles.values()), 100.0: times.high}
+    points = dict(sorted((ends | times.percentiles).items()))
+    increasing = accumulate((max(MIN_MS, round(ms + added_ms, 3)) for ms in points.values()), max)
+    return fitted(tuple(zip(points, increasing, strict=True)), mean)
+
+
+def _whole_write(total: _Times | None, completion: _Times | None) -> _Times | None:
+    """By default fio gives percentiles only for the completion, which is usually nearly all of a write's time."""
+    if total and completion and not total.percentiles and completion.mean > 0.9 * total.mean:
+        return total._replace(percentiles=completion.percentiles)
+    return total or completion
+
+
+def _summary(name: str) -> re.Pattern[str]:
+    return re.compile(
+        rf"^[ \t]*{name} \(([num]sec)\): *min= *({_NUMBER})([kM]?), *max= *({_NUMBER})([kM]?), *"
+        rf"avg= *({_NUMBER}), *stdev= *({_NUMBER})",
+        re.M,
+    )
+
+
+def _text_job(text: str) -> _Job:
+    sync = _text_times(text, "sync")
+    assert sync is not None
+    start = next(_summary("sync").finditer(text)).start()
+    before, after = text[:start].rpartition("(groupid=")[2], text[start:]  # other jobs may write without syncing
+    threads = re.match(r"\d+, jobs=(\d{1,9})\)", before)
+    issued = re.search(r"issued rwts: total=\d+,(\d{1,18}),\d+,([1-9]\d{0,17})", after)
+    if not (section := _WRITE_SECTION.search(before)):
+        return _Job(sync, None, 0, 0, 1)
+    return _Job(
+        sync,
+        _whole_write(_text_times(section[3], "lat"), _text_times(section[3], "clat")),
+        writes_per_s=float(section[1]) * _PREFIXES[section[2]],
+        writes_per_sync=int(issued[1]) / int(issued[2]) if issued else 0,
+        threads=int(threads[1]) if threads else 1,
+    )
+
+
+def _text_times(text: str, name: str) -> _Times | None:
+    if not (summary := _summary(name).search(text)):
+        return None
+    unit, low, low_prefix, high, high_prefix, mean, deviation = summary.groups()
+    percentiles = {}
+    if table := re.search(rf"^[ \t]*{name} percentiles \(([num]sec)\):((?:\s*\|.*)+)", text, re.M):
+        for percentile, time in re.findall(rf"({_NUMBER})th=\[ *(\d+)\]", table[2]):
+            percentiles[float(percentile)] = float(time) * _MS_PER_UNIT[table[1]]
+    scale = _MS_PER_UNIT[unit]
+    return _Times(
+        float(low) * _PREFIXES[low_prefix] * scale,
+        float(high) * _PREFIXES[high_prefix] * scale,
+        float(mean) * scale,
+        float(deviation) * scale,
+        percentiles,
+    )
+
+
+def _json_job(text: str) -> _Job:
+    try:
+        report, _ = json.JSONDecoder().raw_decode(text, text.find("{"))
+        jobs = report.get("client_stats") or report["jobs"]
+        synced = [(job, times) for job in jobs if (times := _json_times(job.get("sync", {}).get("lat_ns", {})))]
+        _require_one(len(synced))
+        job, sync = synced[0]
+        write, syncs = job.get("write", {}), job["sync"]["lat_ns"].get("N") or job["sync"].get("total_ios")
+        return _Job(
+            sync,
+            _whole_write(_json_times(write.get("lat_ns", {})), _json_times(write.get("clat_ns", {}))),
+            writes_per_s=float(write.get("iops", 0)),
+            writes_per_sync=write.get("total_ios", 0) / syncs if syncs else 0,
+            threads=int((report.get("global options", {}) | job.get("job options", {})).get("numjobs", 1)),
+        )
+    except ConfigError:
+        raise
+    except (ValueError, KeyError, TypeError, AttributeError, OverflowError, RecursionError) as error:
+        raise ConfigError("is not the complete output of fio --output-format=json") from error
+
+
+def _json_times(times: dict[str, Any]) -> _Times | None:
+    if not times.get("mean"):
+        return None
+    percentiles = {float(percentile): ns / 1e6 for percentile, ns in times.get("percentile", {}).items() if ns}
+    return _Times(times["min"] / 1e6, times["max"] / 1e6, times["mean"] / 1e6, times["stddev"] / 1e6, percentiles)
