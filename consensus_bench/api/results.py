@@ -25,6 +25,7 @@ from consensus_bench.experiments.runs.tables import ALL, read_csv
 from consensus_bench.experiments.study.store import RESULTS
 from consensus_bench.report import write_report
 from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.formatting import plural
 from consensus_bench.report.elections import ElectionTimes, write_election_report
 from consensus_bench.report.failover.sections import write_failover_report
 from consensus_bench.report.player.stored import read_scenes
@@ -76,12 +77,16 @@ class BenchmarkResult(ComparisonResult, frozen=True, dict=True):
 
     def to_dict(self) -> dict[str, Any]:
         """Return the data that ``--json`` prints."""
-        data = {
+        manifest = self.run.recorded
+        data: dict[str, Any] = {
             "folder": str(self.folder),
             "report": self.report and str(self.report),
             "ok": self.ok,
-            "command": self.manifest["command"],
-            **{key: self.manifest.get(key) for key in ("seeds", "leaders") if "seeds" in self.manifest},
+            "command": manifest.command,
+        }
+        if manifest.seeds:
+            data |= {"seeds": manifest.seeds, "leaders": manifest.leaders or None}
+        data |= {
             "runs": self.runs,
             "violations": msgspec.to_builtins(self.violations),
             "not_decided": self.undecided,
@@ -140,7 +145,7 @@ class Comparison(BenchmarkResult, ComparisonTables, frozen=True):
         return self._write_report_with(jobs=1)
 
     def _write_report_with(self, jobs: int) -> Path:
-        if "live" in self.manifest or read_scenes(self.folder) is not None:
+        if self.run.recorded.live or read_scenes(self.folder) is not None:
             return write_report(self.folder)
         from consensus_bench.reruns.selection import store_report_scenes
 
@@ -222,7 +227,7 @@ class ElectionsResult(BenchmarkResult, frozen=True, metaclass=WithElectionTimes)
         return write_election_report(self.folder)
 
     def to_dict(self) -> dict[str, Any]:
-        return super().to_dict() | {"scenario": self.manifest["scenario"], "summary": self.summary}
+        return super().to_dict() | {"scenario": self.run.recorded.settings, "summary": self.summary}
 
 
 election_runs.ElectionsResult.register(ElectionsResult)
@@ -255,6 +260,8 @@ class StudyResult(BenchmarkResult, frozen=True):
 
     def _output(self, quiet: bool) -> str:
         results = self.folder / RESULTS
-        runs = f"{self.runs:,} {'run' if self.runs == 1 else 'runs'}{' (cached)' * self.reused}"
+        runs = plural(self.runs, "run")
+        if self.reused:
+            runs += " (cached)"
         report = f"report: {self.report}\n" if self.report else ""
         return str(results) if quiet else f'{report}{runs}: pandas.read_parquet("{results}")'

@@ -12,6 +12,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
 from consensus_bench.experiments.elections.tables import read_elections, summary
 from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.experiments.runs.typed_manifest import RecordedScenario
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import display_name
@@ -62,12 +63,12 @@ class ElectionTimes(Folder):
     @property
     def label(self) -> str:
         """A short description of the cluster, for titles and legends."""
-        scenario = self.manifest["scenario"]
-        return f"{self._protocol}, {scenario['servers']} servers, {scenario['down']} down"
+        scenario = self.recorded.scenario
+        return f"{self._protocol}, {scenario.servers} servers, {scenario.down} down"
 
     @property
     def _protocol(self) -> str:
-        return display_name(self.manifest["scenario"]["protocol"].rpartition(":")[2])
+        return display_name(self.recorded.scenario.protocol.rpartition(":")[2])
 
     @property
     def results(self) -> DataFrame:
@@ -86,29 +87,29 @@ class ElectionTimes(Folder):
 
     def summary_section(self) -> Section:
         """Build the report's only section: summary, quantiles and settings."""
-        scenario = self.manifest["scenario"]
+        scenario = self.recorded.scenario
         numbers = summary(self.elect_ms)
         rows = [[label(name), _format_statistic(value)] for name, value in numbers.items()]
-        shown = scenario | {"protocol": self._protocol, "sites": _cities(scenario)}
+        shown = self.recorded.settings | {"protocol": self._protocol, "sites": _cities(scenario)}
         settings = [[label(name), _setting(value)] for name, value in shown.items() if value not in (None, [], {}, "")]
         return Section(
             "elections",
             "Election time",
             [
                 summary_sentence(numbers),
-                f"{_START_OF_TIMING[scenario['since']]} until a candidate has a majority.",
+                f"{_START_OF_TIMING[scenario.since]} until a candidate has a majority.",
             ],
             [
                 Table("Times in ms.", ["statistic", "value"], rows),
-                Table(f"Command: {self.manifest['command']}", ["setting", "value"], settings, 2, collapsed="Settings"),
+                Table(f"Command: {self.recorded.command}", ["setting", "value"], settings, 2, collapsed="Settings"),
             ],
             [("elections", "Cumulative distribution of election time.")],
         )
 
 
-def _cities(scenario: Mapping[str, Any]) -> list[str]:
+def _cities(scenario: RecordedScenario) -> list[str]:
     """Name the sites. The folder stores no topology, so only the cities of a built-in one are known."""
-    name, sites = scenario.get("topology") or DEFAULT_TOPOLOGY, list(scenario.get("sites") or ())
+    name, sites = scenario.topology or DEFAULT_TOPOLOGY, scenario.sites or []
     if not sites or name not in topology_names():
         return sites
     topology = load_topology(name)
@@ -144,7 +145,9 @@ def summary_sentence(numbers: Mapping[str, float | int | None]) -> str:
 
 
 def _format_statistic(value: float | None) -> str:
-    return "no leader" if value is None else f"{value:,.1f}" if isinstance(value, float) else f"{value:,}"
+    if value is None:
+        return "no leader"
+    return f"{value:,.1f}" if isinstance(value, float) else f"{value:,}"
 
 
 def draw_elections(
@@ -197,5 +200,7 @@ def print_elections(folder: Path, console: Console) -> None:
     numbers = summary(ElectionTimes(folder).elect_ms)
     print_lines([summary_sentence(numbers)], console)
     for name, value in numbers.items():
-        shown = "none" if value is None else _format_statistic(value) + " ms" * isinstance(value, float)
+        shown = "none" if value is None else _format_statistic(value)
+        if isinstance(value, float):
+            shown += " ms"
         print_lines([f"{label(name):<15}{shown:>14}"], console)

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from consensus_bench.experiments.runs.tables import ALL, read_csv
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest, RecordedLive
 from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import MISSING, Section, Table, number
 
@@ -16,56 +17,57 @@ MIN_TRIALS: Final = 20
 _QUANTITIES: Final = {"detect": "time to detect", "elect": "time to first commit", "unavailable": "downtime"}
 
 
-def live_sections(folder: Path, manifest: Mapping[str, Any]) -> list[Section]:
+def live_sections(folder: Path, manifest: AnyManifest) -> list[Section]:
     """Return the section of a live run, or nothing for a simulated one."""
-    if "live" not in manifest:
+    manifest = Manifest.of(manifest)
+    if manifest.live is None:
         return []
     rows, places = read_csv(folder / DEVIATION_FILE), Places(manifest)
     tables = [
         _table(fault, [row for row in rows if row["fault"] == fault], places)
         for fault in dict.fromkeys(row["fault"] for row in rows)
     ]
-    if errors := _errors(manifest):
+    if errors := _errors(manifest.live):
         cells = [[protocol, message, f"{count:,}"] for (protocol, message), count in errors.most_common()]
         tables.append(Table("Requests that failed, in all runs.", ["protocol", "error", "count"], cells, texts=2))
     notes = [
         "The deviation is (simulated − measured) / measured. The folder simulated/ holds the simulation "
         "of the same scenario. All other sections show measurements."
     ]
-    return [Section("live", "Simulated and measured", _text(manifest), tables, notes=notes)]
+    return [Section("live", "Simulated and measured", _text(manifest, manifest.live), tables, notes=notes)]
 
 
-def _errors(manifest: Mapping[str, Any]) -> Counter[tuple[str, str]]:
+def _errors(live: RecordedLive) -> Counter[tuple[str, str]]:
     """Count the failed requests by protocol and error message."""
     found: Counter[tuple[str, str]] = Counter()
-    for run in manifest["live"]["load"].values():
-        found.update({(run["protocol"], message): count for message, count in run.get("errors", {}).items()})
+    for run in live.load.values():
+        found.update({(run.protocol, message): count for message, count in run.errors.items()})
     return found
 
 
-def busy_warning(manifest: Mapping[str, Any]) -> str:
+def busy_warning(manifest: AnyManifest) -> str:
     """Return a warning if the host was overloaded during any run."""
-    runs = manifest["live"]["load"].values()
-    busy = [run for run in runs if run["busy"]]
+    live = Manifest.of(manifest).live
+    runs = list(live.load.values()) if live else []
+    busy = [run for run in runs if run.busy]
     if not busy:
         return ""
-    lag, cpu = (max(run[name] for run in busy) for name in ("timer_lag_ms", "cpu_share"))
+    lag, cpu = max(run.timer_lag_ms for run in busy), max(run.cpu_share for run in busy)
     return (
         f"the host was too busy in {len(busy)} of {len(runs)} runs (CPU up to {cpu:.0%}, p90 timer lag up to "
         f"{lag:.1f} ms), so measured times may be too high. Stop other programs, or reduce --clients, --rate or --jobs"
     )
 
 
-def _text(manifest: Mapping[str, Any]) -> list[str]:
-    live = manifest["live"]
-    violated = dict.fromkeys(f"{v['property']} ({display_name(v['protocol'])})" for v in manifest["violations"])
+def _text(manifest: Manifest, live: RecordedLive) -> list[str]:
+    violated = dict.fromkeys(f"{each.property} ({display_name(each.protocol)})" for each in manifest.violations)
     text = [f"VIOLATED: {', '.join(violated)}."] if violated else []
     if warning := busy_warning(manifest):
         text.append(f"Warning: {warning}.")
-    text.append(f"Measured on loopback ({live['host']}). Simulated with the profile {manifest['profile']['name']}.")
-    if live["etcd"]:
-        text.append(f"etcd {live['etcd']} is simulated as Raft (etcd). Its commit latency includes execution.")
-    if manifest.get("kind") == "failover" and len(manifest["seeds"]) < MIN_TRIALS:
+    text.append(f"Measured on loopback ({live.host}). Simulated with the profile {manifest.profile.name}.")
+    if live.etcd:
+        text.append(f"etcd {live.etcd} is simulated as Raft (etcd). Its commit latency includes execution.")
+    if manifest.kind == "failover" and len(manifest.seeds) < MIN_TRIALS:
         text.append(f"Election timeouts are random: use --runs {MIN_TRIALS} or more to compare medians.")
     return text
 

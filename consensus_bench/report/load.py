@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 from itertools import product
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.breakdown import Breakdown, breakdown
@@ -22,14 +22,13 @@ from consensus_bench.experiments.metrics.latency import (
     survival_curve,
 )
 from consensus_bench.experiments.runs import tables
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.frames import Frame as Frame
+from consensus_bench.report.frames import Row, Series, indexed_rows, split_by
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
-
-Frame: TypeAlias = Any
-"""A pandas data frame or series. It is untyped because pandas' stubs give each cell an impractically wide union."""
-
 
 NEEDED: Final = ("name", "command", "protocols", "sites", "client_sites", "topology", "leaders", "scenario")
 """The manifest keys that a report requires."""
@@ -47,7 +46,7 @@ def read_table(path: Path, columns: Sequence[str]) -> Frame:
     return frame.reindex(columns=[*columns, *(name for name in frame if name not in columns)])
 
 
-def csv_table(name: str, columns: Sequence[str]) -> Any:
+def csv_table(name: str, columns: Sequence[str]) -> cached_property[Frame]:
     """Return a cached property that reads the CSV file ``name`` from the run's folder."""
     return cached_property(lambda run: run._csv(name, columns))
 
@@ -64,6 +63,11 @@ class Run:
     def __init__(self, folder: Path, manifest: dict[str, Any]) -> None:
         self.folder = folder
         self.manifest = manifest
+
+    @cached_property
+    def recorded(self) -> Manifest:
+        """The manifest as typed values."""
+        return Manifest.of(self.manifest)
 
     def _csv(self, name: str, columns: Sequence[str]) -> Frame:
         """Read a table, or return an empty frame if the file does not exist."""
@@ -82,22 +86,23 @@ class Run:
     @property
     def name(self) -> str:
         """The comparison's name."""
-        return str(self.manifest["name"])
+        return self.recorded.name
 
     @property
     def protocols(self) -> list[str]:
         """The protocols' labels in command-line order."""
-        return list(self.manifest["protocols"])
+        return list(self.recorded.protocols)
 
     @property
     def client_sites(self) -> list[str]:
         """The names of the sites that have clients."""
-        return list(self.manifest["client_sites"])
+        return list(self.recorded.client_sites)
 
     @property
     def shares(self) -> dict[str, float]:
         """The weight of each client site in means over sites."""
-        return {site: float(self.manifest.get("shares", {}).get(site, 1)) for site in self.client_sites}
+        shares = self.recorded.shares or {}
+        return {site: shares.get(site, 1.0) for site in self.client_sites}
 
     @cached_property
     def summary(self) -> Frame:
@@ -122,12 +127,13 @@ class Run:
     def _summary_of_operations(self) -> Frame:
         import pandas as pd
 
-        rate, window = self.manifest["workload"]["rate"], self._window()
+        rate, window = self.recorded.workload.rate, self._window()
         rows: list[tables.Row] = []
         for protocol in self.protocols:
             operations = self.operations[self.operations["protocol"] == protocol]
             runs = [(seed, window, self._as_numbers(found)) for seed, found in operations.groupby("seed")]
-            rows += tables.summary_rows(protocol, runs, self.client_sites, open_loop=rate > 0) if runs else ()
+            if runs:
+                rows += tables.summary_rows(protocol, runs, self.client_sites, open_loop=rate > 0)
         frame = pd.DataFrame(rows, columns=list(tables.SUMMARY))
         return frame.astype({"seed": str} | dict.fromkeys(frame.columns[frame.isna().all()], float))
 
@@ -168,7 +174,7 @@ class Run:
         import pandas as pd
 
         path = self.folder / "metrics.csv"
-        if not (self.manifest["scenario"].get("processes") and path.is_file()):
+        if not (self.recorded.scenario.processes and path.is_file()):
             return pd.DataFrame(columns=list(tables.RECORDED))
         types = dict.fromkeys(tables.RECORDED, "str") | {"time_s": "float64", "value": "float64"}
         return pd.read_csv(path, dtype=types, keep_default_na=False)
@@ -200,8 +206,9 @@ class Run:
 
         ``by_kind["write"].summary["p99_ms"]`` is ``summary["write_p99_ms"]``, and likewise for the other latencies.
         """
-        is_mixed = not self.operation_kind and 0 < self.manifest.get("workload", {}).get("reads", 0) < 1
-        return {kind: _OneKind(self, kind) for kind in OPERATION_KINDS if is_mixed}
+        if self.operation_kind or not 0 < self.recorded.workload.reads < 1:
+            return {}
+        return {kind: _OneKind(self, kind) for kind in OPERATION_KINDS}
 
     def by_protocol(self, table: Frame) -> Frame:
         """Index a table that has one row per protocol by that protocol, in command-line order."""
@@ -239,42 +246,34 @@ class Run:
         rows = []
         if len(self.operations) and len(self.bounds):
             keys = ["site", "protocol"]
-            pooled_rows = self.summary.query("seed == 'ALL' and metric == 'execute'").set_index(keys)
+            totals = indexed_rows(self.summary.query("seed == 'ALL' and metric == 'execute'").set_index(keys))
             bounds = self.bounds.query("metric == 'execute'").set_index(keys)
-            minimum = bounds["bound_ms"].fillna(bounds["floor_ms"])
-            groups = dict(list(self.operations.query("measured").groupby(keys, observed=True)))
+            minimum_ms = bounds["bound_ms"].fillna(bounds["floor_ms"]).to_dict()
+            measured = split_by(self.operations.query("measured"), keys)
             for key in product(self.client_sites, self.protocols):
-                if key not in groups or key not in pooled_rows.index:
+                if key not in measured or key not in totals:
                     continue
-                o, row = groups[key], pooled_rows.loc[key]
-                execute = (o["answered_ns"] - o["due_ns"]).to_numpy("float64") / 1e6
-                commit = execute - (o["executed_ns"] - o["committed_ns"]).to_numpy("float64") / 1e6
-                slow = o["path"].eq("slow").to_numpy()
-                network_ms = self._read_path_ms(*key) if o["kind"].eq("get").all() else math.inf
-                network_ms = min(minimum[key], network_ms)
-                rows += [
-                    (*key, name, len(o), slow.mean(), ms, *breakdown(ms, network_ms, commit, execute, slow))
-                    for name in ("p50", "p99")
-                    if math.isfinite(ms := row[f"{name}_ms"])
-                ]
+                network_ms = minimum_ms[key]
+                if measured[key]["kind"].eq("get").all():
+                    network_ms = min(network_ms, self._read_path_ms(*key))
+                rows += [(*key, *cells) for cells in _causes(measured[key], totals[key], network_ms)]
         columns = ["site", "protocol", "percentile", "count", "slow_share", "total_ms", *Breakdown._fields]
         return pd.DataFrame(rows, columns=columns)
 
     def _read_path_ms(self, site: str, protocol: str) -> float:
         """Return the RTT to the nearest replica that can answer a read alone, or infinity if reads need a quorum."""
-        witnesses = self.manifest.get("roles", {}).get("witnesses", {}).get("sites", ())
-        servers = {
-            "local": [each for each in self.manifest["sites"] if each not in witnesses],
-            "lease": [self.manifest["leaders"].get(protocol)],
-        }.get(self.manifest.get("options", {}).get(protocol, {}).get("reads"), [])
+        manifest, topology = self.recorded, self.recorded.topology
+        mode, leader = manifest.options_of(protocol).get("reads"), manifest.leaders.get(protocol)
+        if mode == "local":
+            servers = manifest.serving_sites
+        elif mode == "lease" and leader:
+            servers = [leader]
+        else:
+            return math.inf
         if site in servers:
             return 0.0
-        rtt = self.manifest["topology"]["rtt_ms"]
-        ms = {
-            name: dict(zip(rtt["sites"], row, strict=True))
-            for name, row in zip(rtt["sites"], rtt["matrix"], strict=True)
-        }
-        return min(((ms[site][to] + ms[to][site]) / 2 for to in servers if {site, to} <= ms.keys()), default=math.inf)
+        known = [server for server in servers if {site, server} <= set(topology.rtt_ms.sites)]
+        return min(((topology.rtt(site, to) + topology.rtt(to, site)) / 2 for to in known), default=math.inf)
 
     def latency_survival(self, protocol: str) -> tuple[Any, Any]:
         """Return the latency survival function of ``protocol``: sorted latencies in ms, and the share above each.
@@ -294,15 +293,15 @@ class Run:
         return latency_ns / 1e6, share
 
     def _window(self) -> Window:
-        scenario = self.manifest["scenario"]
-        return Window(round(scenario["warmup"] * NS_PER_S), round(scenario["duration"] * NS_PER_S), self.replayed)
+        scenario = self.recorded.scenario
+        return Window(round(scenario.warmup * NS_PER_S), round(scenario.duration * NS_PER_S), self.replayed)
 
     @property
     def replayed(self) -> bool:
         """Whether latency was measured by replaying a workload trace with arrival times taken from its timestamps."""
-        return bool(self.manifest.get("workload", {}).get("keys") == "trace")
+        return self.recorded.workload.keys == "trace"
 
-    def latencies_ms(self, protocol: str, metric: str = "execute") -> Any:
+    def latencies_ms(self, protocol: str, metric: str = "execute") -> Series:
         """Return the latency in ms of each measured, completed operation of ``protocol``, over all seeds and sites."""
         o = self.operations
         o = o[(o["protocol"] == protocol) & o["measured"] & o["answered_ns"].notna()]
@@ -312,15 +311,27 @@ class Run:
         return latency.astype("float64") / 1e6
 
 
-def _latencies_of_kind(table: str) -> Any:
+def _causes(operations: Frame, total: Row, network_ms: float) -> Iterator[tuple[Any, ...]]:
+    """Yield the cells of ``Run.breakdown`` for each finite percentile in ``total``, the summary of ``operations``."""
+    execute = (operations["answered_ns"] - operations["due_ns"]).to_numpy("float64") / 1e6
+    commit = execute - (operations["executed_ns"] - operations["committed_ns"]).to_numpy("float64") / 1e6
+    slow = operations["path"].eq("slow").to_numpy()
+    for name in ("p50", "p99"):
+        ms = total[f"{name}_ms"]
+        if math.isfinite(ms):
+            yield (name, len(operations), slow.mean(), ms, *breakdown(ms, network_ms, commit, execute, slow))
+
+
+def _latencies_of_kind(table: str) -> cached_property[Frame]:
     """Return a cached property in which the columns of one kind replace those of all operations in ``table``.
 
     The table is empty if it lacks them, as the sweeps of an earlier release do.
     """
 
     def narrowed(run: _OneKind) -> Frame:
-        frame, prefix = getattr(run.whole, table), prefixed(run.operation_kind, "")
-        own = {name.removeprefix(prefix): frame[name] for name in frame if name.startswith(prefix)}
+        frame: Frame = getattr(run.whole, table)
+        prefix = prefixed(run.operation_kind, "")
+        own = {name.removeprefix(prefix): frame[name] for name in frame.columns if name.startswith(prefix)}
         return frame.assign(**own) if any(values.count() for values in own.values()) else frame.iloc[:0]
 
     return cached_property(narrowed)
@@ -331,7 +342,7 @@ class _OneKind(Run):
 
     def __init__(self, whole: Run, kind: str) -> None:
         super().__init__(whole.folder, whole.manifest)
-        self.whole, self.operation_kind = whole, kind
+        self.whole, self.operation_kind, self.recorded = whole, kind, whole.recorded
 
     summary = _latencies_of_kind("summary")
     load = _latencies_of_kind("load")

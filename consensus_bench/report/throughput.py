@@ -20,7 +20,7 @@ from consensus_bench.report.compare.figures import RunWithFigures
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_note
 from consensus_bench.report.compare.summary import kinds_of
 from consensus_bench.report.compare.write import draw_panels
-from consensus_bench.report.load import Frame
+from consensus_bench.report.frames import Frame, Row, records
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -40,24 +40,23 @@ class Throughput(RunWithFigures):
     """
 
     def __init__(self, folder: Path) -> None:
-        manifest = read_manifest(folder) or {}
-        if manifest.get("kind") != KIND or not (folder / "throughput.csv").is_file():
+        super().__init__(folder, read_manifest(folder) or {})
+        if self.recorded.kind != KIND or not (folder / "throughput.csv").is_file():
             raise ConfigError(f"{folder}: holds no finished run of `consensus-bench throughput`")
-        super().__init__(folder, manifest)
 
     def summary_section(self) -> Section:
         """Build the summary, with each protocol's maximum throughput and bottleneck."""
-        found, slo = self.by_protocol(self.throughput), self.manifest["scenario"].get("slo")
-        rows = {"Max throughput (ops/s)": [_maximum(row, bool(slo)) for _, row in found.iterrows()]}
+        found, slo = self.by_protocol(self.throughput), self.recorded.scenario.slo
+        rows = {"Max throughput (ops/s)": [_maximum(row, bool(slo)) for row in records(found)]}
         text = alerts(self)
         if slo:
             rows["  without the latency target (ops/s)"] = [number(ops, 0) for ops in found["saturation_ops"]]
             text.append(f"Latency target: {', '.join(f'{name} ≤ {ms:g}' for name, ms in slo.items())}.")
         rows |= {
-            "Bottleneck": [Places(self.manifest).named(bottleneck(cell)) for cell in found["bottleneck"]],
+            "Bottleneck": [Places(self.recorded).named(bottleneck(cell)) for cell in found["bottleneck"]],
             "CPU per operation, all replicas (µs)": [*map(number, found["cpu_us_per_op"])],
             "  at the busiest replica (µs)": [*map(number, found["busiest_cpu_us_per_op"])],
-            "Batch size": [str(self.manifest["options"][name].get("batch_size", "")) for name in self.protocols],
+            "Batch size": [str(self.recorded.options_of(name).get("batch_size", "")) for name in self.protocols],
             "Safety checks": [safety(self, name) for name in self.protocols],
         }
         cells = [[name, *(cell or MISSING for cell in row)] for name, row in rows.items()]
@@ -71,12 +70,14 @@ class Throughput(RunWithFigures):
         winner = highest(found["max_throughput_ops"], _TIE, unsaturated) if is_comparable(self) else None
         best = frozenset([(0, 1 + self.protocols.index(winner), 0)] if winner else [])
         table = Table("", ["", *map(display_name, self.protocols)], cells, footnote=footnote, best=best)
-        text += [*stale_note(self), *(_ranking(found) if is_comparable(self) and not slo else [])]
-        text += [*role_lines(self.manifest), *hosted_libraries(self.manifest)]
+        text += stale_note(self)
+        if is_comparable(self) and not slo:
+            text += _ranking(found)
+        text += [*role_lines(self.recorded), *hosted_libraries(self.recorded)]
         return Section("answer", "Scorecard", text, figures=figures, headline=[table])
 
 
-def _maximum(row: Frame, has_target: bool) -> str:
+def _maximum(row: Row, has_target: bool) -> str:
     if has_target and row["max_throughput_ops"] == 0:
         return "target not met"
     return ("≥ " if row["bottleneck"] == NOT_SATURATED else "") + number(row["max_throughput_ops"], 0)
@@ -100,14 +101,21 @@ def _load_tables(run: Throughput) -> list[Table]:
     return [*map(load_table, [run, *kinds_of(run, "load")])] if len(run.load) else []
 
 
+def _probe_cells(probe: Row) -> list[str]:
+    return [
+        probe["protocol"],
+        number(probe["offered_ops"], 0),
+        number(probe["throughput_ops"], 0),
+        f"{probe['utilisation']:.0%}",
+        "yes" if probe["saturated"] else "no",
+        f"{probe['slowdown']:.3g}",
+    ]
+
+
 def _load_section(run: Throughput) -> Section:
     section = Section("load", "Throughput", tables=_load_tables(run), notes=[OPEN_LOOP])
     if len(run.probes):
-        rows = [
-            [r.protocol, number(r.offered_ops, 0), number(r.throughput_ops, 0), f"{r.utilisation:.0%}"]
-            + ["yes" if r.saturated else "no", f"{r.slowdown:.3g}"]
-            for r in run.in_order(run.probes).itertuples()
-        ]
+        rows = [_probe_cells(probe) for probe in records(run.in_order(run.probes))]
         columns = ["protocol", "offered ops/s", "achieved ops/s", "utilization", "saturated", "slowdown"]
         caption = (
             "Runs of the search. Utilization: that of the busiest resource, above 100 % if work arrives faster than it "

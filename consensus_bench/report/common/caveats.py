@@ -6,8 +6,10 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import display_name, joined
-from consensus_bench.report.load import Frame, Run
+from consensus_bench.report.frames import Frame, Series
+from consensus_bench.report.load import Run
 
 FULL_UTILISATION: Final = 0.985
 """The utilisation at which a resource is saturated."""
@@ -41,13 +43,13 @@ def peak(run: Run, protocol: str) -> Peak:
     return Peak(float(levels["throughput_ops"].max()), bool(saturated(levels).any()))
 
 
-def saturated(levels: Frame) -> Frame:
+def saturated(levels: Frame) -> Series:
     """For each row of ``load.csv``: whether a resource is fully used or the backlog grows."""
     grows = (levels["p50_ms"].eq(math.inf) & ~_median_censored(levels)) | (levels.get("saturated") == 1)
     return (levels["utilisation"] >= FULL_UTILISATION) | grows | _falls_behind(levels, levels["offered_ops"])
 
 
-def _falls_behind(rows: Frame, offered_ops: Frame | float) -> Frame:
+def _falls_behind(rows: Frame, offered_ops: Series | float) -> Series:
     """Whether throughput is below the offered load by over 3 % and over four standard deviations (Poisson)."""
     sampling_error = 4 / rows["count"].clip(lower=1) ** 0.5
     return (
@@ -56,12 +58,12 @@ def _falls_behind(rows: Frame, offered_ops: Frame | float) -> Frame:
     )
 
 
-def _median_censored(rows: Frame) -> Frame:
+def _median_censored(rows: Frame) -> Series:
     """Whether the median is censored: most operations are estimated not to complete within a run of this length."""
     return rows["stuck_share"] > 0.5
 
 
-def too_short(rows: Frame, measured_s: Frame | float) -> Frame:
+def too_short(rows: Frame, measured_s: Series | float) -> Series:
     """For each single-seed summary row, whether latency is infinite only because the run was too short.
 
     This is the case if the run ended too early to measure the latency of most operations, there was no outage, every
@@ -73,9 +75,9 @@ def too_short(rows: Frame, measured_s: Frame | float) -> Frame:
 
 def too_short_for(run: Run) -> list[str]:
     """Return the protocols that lack a mean latency only because the run was too short."""
-    s, scenario = run.summary, run.manifest["scenario"]
+    s, scenario = run.summary, run.recorded.scenario
     rows = s[(s["seed"] != "ALL") & (s["site"] != "ALL") & s["mean_ms"].eq(math.inf)]
-    short = too_short(rows, scenario["duration"] - scenario["warmup"]).groupby(rows["protocol"]).all()
+    short = too_short(rows, scenario.duration - scenario.warmup).groupby(rows["protocol"]).all()
     return [protocol for protocol in run.protocols if short.get(protocol, False)]
 
 
@@ -109,10 +111,12 @@ def coordinated_omission(scenario: Mapping[str, Any], *, injected: bool = False)
     return [COORDINATED_OMISSION] if (faults or injected) and not all(rates) else []
 
 
-def with_local_reads(manifest: Mapping[str, Any], protocols: Sequence[str]) -> list[str]:
+def with_local_reads(manifest: AnyManifest, protocols: Sequence[str]) -> list[str]:
     """Return those of ``protocols`` that served reads from local state."""
-    options = manifest.get("options", {}) if manifest.get("workload", {}).get("reads") else {}
-    return [name for name in protocols if options.get(name, {}).get("reads") == "local"]
+    manifest = Manifest.of(manifest)
+    if not manifest.workload.reads:
+        return []
+    return [name for name in protocols if manifest.options_of(name).get("reads") == "local"]
 
 
 def local_reads_note(stale: Sequence[str], protocols: Sequence[str]) -> list[str]:
@@ -125,10 +129,10 @@ def local_reads_note(stale: Sequence[str], protocols: Sequence[str]) -> list[str
     return [f"{text}, not linearizable."]
 
 
-def hosted_libraries(manifest: Mapping[str, Any]) -> list[str]:
+def hosted_libraries(manifest: AnyManifest) -> list[str]:
     """Return a note that names the libraries that ran in hosts, and says what their results mean."""
-    hosts = manifest.get("code", {}).get("hosts", {})
-    named = [f"{label} runs {host['library']} {host['version']}".strip() for label, host in hosts.items()]
+    hosts = Manifest.of(manifest).code.hosts
+    named = [f"{label} runs {host.library} {host.version}".strip() for label, host in hosts.items()]
     if not named:
         return []
     return [
@@ -139,13 +143,13 @@ def hosted_libraries(manifest: Mapping[str, Any]) -> list[str]:
 
 def offered_load(run: Run) -> list[str]:
     """Return a note that names the protocols that were not saturated in the runs that measure latency."""
-    s, used, workload = run.summary, run.resources, run.manifest["workload"]
-    backlog = s["p50_ms"].eq(math.inf) | _falls_behind(s, workload["rate"])
+    s, used, workload = run.summary, run.resources, run.recorded.workload
+    backlog = s["p50_ms"].eq(math.inf) | _falls_behind(s, workload.rate)
     at_capacity = {*s.loc[(s["site"] == "ALL") & backlog, "protocol"]}
     if len(used):
         at_capacity |= {*used.loc[used[["cpu", "network_card"]].max(axis=1) >= FULL_UTILISATION, "protocol"]}
     capped = [display_name(protocol) for protocol in s["protocol"].unique() if protocol not in at_capacity]
     if not capped:
         return []
-    load = f"{workload['rate']:,g} ops/s" if workload["rate"] else f"closed loop, --clients {workload['clients']}"
+    load = f"{workload.rate:,g} ops/s" if workload.rate else f"closed loop, --clients {workload.clients}"
     return [f"Throughput of {joined(capped)} is measured at the offered load ({load}), not at saturation."]

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any, Final
+from typing import Final
 
 from consensus_bench.experiments.runs.measure import ANSWERED, NO_ERROR
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import display_name, plural
 from consensus_bench.report.common.page import MISSING, Section, Table
+from consensus_bench.report.frames import records, split_by
 from consensus_bench.report.load import Run
 
 VERDICTS: Final = {"violated": "VIOLATED", "not decided": "inconclusive", "holds": "passed"}
@@ -37,14 +38,15 @@ def alerts(run: Run) -> list[str]:
     """Return warnings about violations and unfinished runs."""
     violated = _count(run, "violated")
     text = [f"VIOLATED: {plural(violated, 'check')} failed; the affected runs are excluded."] if violated else []
-    return text + interrupted(run.manifest)
+    return text + interrupted(run.recorded)
 
 
-def interrupted(manifest: Mapping[str, Any]) -> list[str]:
+def interrupted(manifest: AnyManifest) -> list[str]:
     """Return a warning if some runs did not finish."""
-    if manifest.get("complete", True):
+    manifest = Manifest.of(manifest)
+    if manifest.complete:
         return []
-    done, planned = manifest.get("runs"), manifest.get("planned_runs")
+    done, planned = manifest.runs, manifest.planned_runs
     return [f"Interrupted: the results cover {done} of {planned} runs. Run the same command to resume."]
 
 
@@ -64,8 +66,8 @@ def verification(run: Run) -> Section:
         return section
     verdicts: dict[str, dict[str, str]] = {}
     details = []
-    for (protocol, name), group in run.in_order(run.checks).groupby(["protocol", "property"], sort=False):
-        worst = group.loc[group["verdict"].map(list(VERDICTS).index).idxmin()]
+    for (protocol, name), group in split_by(run.in_order(run.checks), ["protocol", "property"]).items():
+        worst = min(records(group), key=lambda check: list(VERDICTS).index(check["verdict"]))
         verdicts.setdefault(check_label(name), {})[protocol] = VERDICTS[worst["verdict"]]
         checked = f"{int(group['checked'].sum()):,}"
         details.append([protocol, check_label(name), str(worst["detail"]), str(len(group)), checked])

@@ -6,7 +6,7 @@ import math
 from typing import Final
 
 from consensus_bench.experiments.metrics.intervals import Interval
-from consensus_bench.report.load import Frame
+from consensus_bench.report.frames import Frame, Series
 
 NOT_SIGNIFICANT: Final = "not significantly different"
 
@@ -19,7 +19,7 @@ def plus_minus(found: Interval, digits: int = 1) -> str:
     return f"{found.mean:,.{digits}f} ± {max(1, math.ceil(found.half / unit - 1e-9)) * unit:,.{digits}f}"
 
 
-def mean_by_share(rows: Frame, measure: str, share: Frame, by: list[str], sort: bool = False) -> Frame:
+def mean_by_share(rows: Frame, measure: str, share: Series | float, by: list[str], sort: bool = False) -> Series:
     """Return each group's mean of ``measure``, weighted by ``share``, or NaN if a value is missing."""
     groups = rows.assign(share=share, weighted=rows[measure] * share).groupby(by, sort=sort)
     return (groups["weighted"].sum() / groups["share"].sum()).where(groups["weighted"].count() == groups.size())

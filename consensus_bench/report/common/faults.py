@@ -5,8 +5,10 @@ from __future__ import annotations
 from typing import Any, Final
 
 from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import Places, display_name
-from consensus_bench.report.load import Frame, Run
+from consensus_bench.report.frames import Frame, records, split_by
+from consensus_bench.report.load import Run
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
 from consensus_bench.simulation.faults.kinds import KINDS, AdminCommand, Fault
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
@@ -26,8 +28,8 @@ def occurrences(faults: Frame) -> Frame:
     columns = ["kind", "target", "start_ms", "end_ms"]
     if not len(faults):
         return faults
-    groups = faults.assign(effective=faults.get("outcome") == TOOK_EFFECT).groupby(columns, sort=False)["effective"]
-    return groups.agg(runs="size", effective="sum").reset_index().sort_values(["start_ms", "kind"])
+    same = faults.assign(effective=faults.get("outcome") == TOOK_EFFECT).groupby(columns, sort=False)["effective"]
+    return same.agg(runs="size", effective="sum").reset_index().sort_values(["start_ms", "kind"])
 
 
 def with_cities(faults: Frame, places: Places) -> Frame:
@@ -39,8 +41,8 @@ def shade(axes: Any, faults: Frame) -> None:
     """Shade each fault's interval, with opacity proportional to the number of runs that had it."""
     rows = occurrences(faults)
     runs = max(1, len(faults[["protocol", "seed"]].drop_duplicates())) if len(rows) else 1
-    for row in rows.itertuples():
-        axes.axvspan(row.start_ms / 1e3, row.end_ms / 1e3, color=FAULT, alpha=0.12 * row.runs / runs, lw=0)
+    for row in records(rows):
+        axes.axvspan(row["start_ms"] / 1e3, row["end_ms"] / 1e3, color=FAULT, alpha=0.12 * row["runs"] / runs, lw=0)
 
 
 def lanes(axes: Any, faults: Frame) -> None:
@@ -49,15 +51,16 @@ def lanes(axes: Any, faults: Frame) -> None:
     kinds = list(dict.fromkeys(rows["kind"]))
     low, high = axes.get_xlim()
     runs = max(1, len(faults[["protocol", "seed"]].drop_duplicates()))
-    for row in rows.itertuples():
-        width = max((row.end_ms - row.start_ms) / 1e3, SHORTEST_SHARE * (high - low))
-        lane = kinds.index(row.kind)
-        label = f"_: {row.target}" if width == (row.end_ms - row.start_ms) / 1e3 else "_guide"
-        alpha = 0.15 + 0.3 * row.runs / runs
-        axes.barh(lane, width, left=row.start_ms / 1e3, height=0.6, color=FAULT, alpha=alpha, label=label)
+    for row in records(rows):
+        width = max((row["end_ms"] - row["start_ms"]) / 1e3, SHORTEST_SHARE * (high - low))
+        lane = kinds.index(row["kind"])
+        label = f"_: {row['target']}" if width == (row["end_ms"] - row["start_ms"]) / 1e3 else "_guide"
+        alpha = 0.15 + 0.3 * row["runs"] / runs
+        axes.barh(lane, width, left=row["start_ms"] / 1e3, height=0.6, color=FAULT, alpha=alpha, label=label)
     inches = axes.figure.get_figwidth() - 0.4 - CHARACTER_INCHES * max([6, *map(len, kinds)])
-    for lane, kind in enumerate(kinds if len(rows) <= MAX_LABELS else ()):
-        _label_lane(axes, lane, rows[rows["kind"] == kind], inches)
+    if len(rows) <= MAX_LABELS:
+        for lane, kind in enumerate(kinds):
+            _label_lane(axes, lane, rows[rows["kind"] == kind], inches)
     axes.set_yticks(range(len(kinds)), kinds)
     axes.set_ylim(len(kinds) - 0.4, -0.6)
     axes.grid(axis="y", visible=False)
@@ -91,14 +94,14 @@ def outcomes(faults: Frame) -> list[str]:
     lines = []
     is_admin = faults["kind"].map(lambda kind: issubclass(KINDS.get(kind, Fault), AdminCommand))
     notable = faults[faults["outcome"].notna() & (is_admin | (faults["outcome"] == NO_EFFECT))]
-    for (kind, outcome, protocol), rows in notable.groupby(["kind", "outcome", "protocol"], sort=False):
+    for (kind, outcome, protocol), rows in split_by(notable, ["kind", "outcome", "protocol"]).items():
         first, times = rows.iloc[0], (rows["end_ms"] - rows["start_ms"]).sort_values()
         runs = "" if len(rows) == 1 else f" ({len(rows)} occurrences)"
         took_effect = outcome == TOOK_EFFECT and times.iloc[-1] > 0
         after = f" after {rounded(times.iloc[len(times) // 2])} ms" if took_effect else ""
         result, _, reason = str(outcome).replace(NO_EFFECT, f"had {NO_EFFECT}").partition(": ")
         because = f": {reason}" if reason else ""
-        preposition = "by" if is_admin[first.name] else "on"  # an admin command is executed by its target
+        preposition = "by" if is_admin[rows.index[0]] else "on"  # an admin command is executed by its target
         at = f"{first['start_ms'] / 1e3:.3f} s"
         what = f"{kind} {preposition} {first['target']} at {at}"
         lines.append(f"{display_name(protocol)}: {what} {result}{after}{runs}{because}")
@@ -113,7 +116,7 @@ def without_target(run: Run) -> list[str]:
     """
     lines, rows = [], run.faults
     older = len(rows) > 0 and rows["fault"].isna().any()
-    for fault in run.manifest["scenario"].get("faults", []):
+    for fault in run.recorded.scenario.faults:
         key, value = ("kind", fault["kind"]) if older else ("fault", fault_line(parse_fault(fault)))
         injected = set(rows[rows[key] == value]["protocol"]) if len(rows) else set()
         not_injected = [display_name(protocol) for protocol in run.protocols if protocol not in injected]
@@ -124,23 +127,23 @@ def without_target(run: Run) -> list[str]:
 
 def effects(run: Run) -> list[str]:
     """Summarize which faults had an effect, and the outcomes of admin commands."""
-    notable, not_injected = outcomes(with_cities(run.faults, Places(run.manifest))), without_target(run)
+    notable, not_injected = outcomes(with_cities(run.faults, Places(run.recorded))), without_target(run)
     if len(run.faults) and not not_injected and (run.faults["outcome"] == TOOK_EFFECT).all():
         notable.insert(0, "every fault had an effect under every protocol")
     return notable + not_injected
 
 
-def kind_descriptions(faults: Frame, manifest: dict[str, Any]) -> list[str]:
+def kind_descriptions(faults: Frame, manifest: AnyManifest) -> list[str]:
     """Return the manifest's description of each injected fault kind. Older manifests have none."""
-    known = manifest.get("fault_kinds", {})
+    known = Manifest.of(manifest).fault_kinds
     return [f"{kind}: {known[kind]}" for kind in dict.fromkeys(faults["kind"]) if kind in known]
 
 
 def rows_of(faults: Frame) -> list[list[str]]:
     """Format ``occurrences`` as table rows. The last column is empty for older runs, which lack outcomes."""
     known = "outcome" in faults and faults["outcome"].notna().all()
-    return [
-        [row.kind, row.target, f"{row.start_ms / 1e3:.3f}", f"{row.end_ms / 1e3:.3f}", str(row.runs)]
-        + [str(row.effective) if known else ""]
-        for row in occurrences(faults).itertuples()
-    ]
+    rows = []
+    for row in records(occurrences(faults)):
+        start, end = f"{row['start_ms'] / 1e3:.3f}", f"{row['end_ms'] / 1e3:.3f}"
+        rows.append([row["kind"], row["target"], start, end, str(row["runs"]), str(row["effective"]) if known else ""])
+    return rows

@@ -5,10 +5,11 @@ from __future__ import annotations
 import math
 import re
 import textwrap
-from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from collections.abc import Iterable
+from typing import Final
 
 from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.topology.matrix import names_in, split_zone
 
 NAMES: Final = {
@@ -61,13 +62,12 @@ def _has_several_names(site: str) -> bool:
 class Places:
     """Maps the sites in a run's manifest to city names."""
 
-    def __init__(self, manifest: Mapping[str, Any]) -> None:
-        sites = manifest["topology"]["sites"]
-        # An availability zone is stored under its region: us-east-1a under us-east-1.
-        cities = {
-            site if info["place"] == site else split_zone(site)[0]: re.sub(r" \(.*\)$", "", info["place"])
-            for site, info in sites.items()
-        }
+    def __init__(self, manifest: AnyManifest) -> None:
+        cities = {}
+        for site, location in Manifest.of(manifest).topology.sites.items():
+            # An availability zone is stored under its region: us-east-1a under us-east-1.
+            name = site if location.place == site else split_zone(site)[0]
+            cities[name] = re.sub(r" \(.*\)$", "", location.place)
         cities |= {site: names_in(site)[0] for site in cities if _has_several_names(site)}
         known = list(cities.values())
         self.cities = {site: city if known.count(city) == 1 else site for site, city in cities.items()}

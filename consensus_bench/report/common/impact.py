@@ -13,7 +13,7 @@ from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.caveats import TOO_SHORT
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import MISSING, Table
-from consensus_bench.report.load import Frame
+from consensus_bench.report.frames import Frame, Series, split_by
 
 DOWNTIME: Final = (
     "Downtime is a site's longest gap between responses. It is 0 if that gap is an ordinary one: less than 0.1 s above "
@@ -47,24 +47,31 @@ def overview(caption: str, trials: Frame, sites: Sequence[str], footnote: str = 
 
     For a crash, the column ``crashed`` marks the sites that lost their nearest replica.
     """
-    columns, kinds = {}, mixed_kinds(trials)
-    for protocol, rows in trials.groupby("protocol", sort=False):
-        all_sites, by_site = rows[rows["site"] == "ALL"], rows[rows["site"].isin(sites)]
-        groups = {"  clients at the worst-hit site": by_site}
-        if "crashed" in rows:
-            groups = {OTHER_SITES: by_site[~by_site["crashed"]], CRASHED_SITE: by_site[by_site["crashed"]]}
-        columns[protocol] = {
-            "Downtime, median / worst trial (s)": "",
-            **{name: _downtime(_worst_per_trial(group)) if len(group) else MISSING for name, group in groups.items()},
-            "  all sites at once": _downtime(all_sites),
-            **({"  writes of all sites": _downtime(_of_writes(all_sites))} if kinds else {}),
-            "Mean latency before the fault (ms)": _mean(all_sites["before_ms"]),
-            **{f"  {kind}s before": _mean(all_sites[f"{kind}_before_ms"]) for kind in kinds},
-            "Mean latency after recovery (ms)": after_fault(all_sites, "after_ms"),
-            **{f"  {kind}s after": after_fault(all_sites, f"{kind}_after_ms") for kind in kinds},
-        }
+    kinds = mixed_kinds(trials)
+    columns = {protocol: _overview_cells(rows, sites, kinds) for protocol, rows in split_by(trials, "protocol").items()}
     table = [[name, *(cells[name] for cells in columns.values())] for name in next(iter(columns.values()), ())]
     return Table(caption, ["", *map(display_name, columns)], table, footnote=footnote)
+
+
+def _overview_cells(trials: Frame, sites: Sequence[str], kinds: Sequence[str]) -> dict[str, str]:
+    """Return one protocol's cells by the name of their row."""
+    all_sites, by_site = trials[trials["site"] == "ALL"], trials[trials["site"].isin(sites)]
+    clients = {"  clients at the worst-hit site": by_site}
+    if "crashed" in trials:
+        clients = {OTHER_SITES: by_site[~by_site["crashed"]], CRASHED_SITE: by_site[by_site["crashed"]]}
+    cells = {"Downtime, median / worst trial (s)": ""}
+    for name, rows in clients.items():
+        cells[name] = _downtime(_worst_per_trial(rows)) if len(rows) else MISSING
+    cells["  all sites at once"] = _downtime(all_sites)
+    if kinds:
+        cells["  writes of all sites"] = _downtime(_of_writes(all_sites))
+    cells["Mean latency before the fault (ms)"] = _mean(all_sites["before_ms"])
+    for kind in kinds:
+        cells[f"  {kind}s before"] = _mean(all_sites[f"{kind}_before_ms"])
+    cells["Mean latency after recovery (ms)"] = after_fault(all_sites, "after_ms")
+    for kind in kinds:
+        cells[f"  {kind}s after"] = after_fault(all_sites, f"{kind}_after_ms")
+    return cells
 
 
 def _of_writes(trials: Frame) -> Frame:
@@ -88,12 +95,12 @@ def downtime(ms: float) -> str:
 
 def crash_table(trials: Frame, sites: Mapping[str, str]) -> Table:
     """Tabulate the impact of a comparison's leader crash from the rows of ``crash.csv``."""
-    rows = [
-        [protocol, sites[site], downtime(median_trial(at_site["downtime_ms"])), _mean(at_site["before_ms"])]
-        + [_mean(at_site["after_ms"]) if at_site["after_ms"].notna().mean() >= 0.5 else MISSING]
-        for (protocol, site), at_site in trials.groupby(["protocol", "site"], sort=False)
-        if site in sites
-    ]
+    rows = []
+    for (protocol, site), at_site in split_by(trials, ["protocol", "site"]).items():
+        if site in sites:
+            gap = downtime(median_trial(at_site["downtime_ms"]))
+            after = _mean(at_site["after_ms"]) if at_site["after_ms"].notna().mean() >= 0.5 else MISSING
+            rows.append([protocol, sites[site], gap, _mean(at_site["before_ms"]), after])
     caption = (
         f"Leader crash with closed-loop clients: median gap and mean latency of {trials['seed'].nunique()} trials."
     )
@@ -110,20 +117,20 @@ def after_fault(trials: Frame, column: str, write: Callable[[float], str] = roun
     return write(trials[column].mean())
 
 
-def median_trial(values: Frame) -> float:
+def median_trial(values: Series) -> float:
     """Return the nearest-rank median, as in a failover run's ``summary.csv``: the lower of two middle values."""
     return float(values.quantile(0.5, interpolation="lower"))
 
 
-def _mean(values: Frame) -> str:
+def _mean(values: Series) -> str:
     return rounded(values.mean()) if values.notna().any() else "no response"
 
 
-def _down_ms(trials: Frame) -> Frame:
+def _down_ms(trials: Frame) -> Series:
     import pandas as pd
 
     times = map(downtime_ms, trials["unavailable_ms"], trials["usual_ms"], trials["after_ms"])
-    return pd.Series(times, index=trials.index, dtype=float)
+    return pd.Series(list(times), index=trials.index, dtype=float)
 
 
 def _downtime(trials: Frame) -> str:

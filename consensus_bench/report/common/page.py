@@ -48,7 +48,7 @@ class Table(msgspec.Struct, frozen=True):
     @property
     def marked_footnote(self) -> str:
         """The footnote for an output that shows bold text."""
-        legend = "bold: the best of a row, unless it is a tie" * bool(self.best)
+        legend = "bold: the best of a row, unless it is a tie" if self.best else ""
         return (". " if self.footnote.endswith(".") else "; ").join(filter(None, [legend, self.footnote]))
 
     @property
@@ -96,7 +96,7 @@ def print_table(table: Table, console: Console) -> None:
         grid.add_column(Text(name), justify="left" if index < table.texts else "right", overflow="fold")
     for number, row in enumerate(table.shown_rows):
         cells = (table.marked(number, column, cell) for column, cell in enumerate(row))
-        grid.add_row(*(Text.assemble(*((text, "bold" * is_best) for text, is_best in cell)) for cell in cells))
+        grid.add_row(*(Text.assemble(*((text, "bold" if is_best else "") for text, is_best in cell)) for cell in cells))
     print_lines([table.caption], console)
     if not console.is_terminal:  # in a pipe or a file, each row is one line
         grid.width = console.measure(grid, options=console.options.update_width(10 * WIDTH)).maximum

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from consensus_bench.experiments.runs.tables import ALL
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.common.impact import after_fault
 from consensus_bench.report.common.page import MISSING, Table
-from consensus_bench.report.load import Frame
+from consensus_bench.report.frames import Frame, split_by
 
 
 class _Wording(NamedTuple):
@@ -46,14 +46,14 @@ _REASONS: Final = {
 _MIN_SHARE: Final = 0.005
 
 
-def role_lines(manifest: Mapping[str, Any]) -> list[str]:
+def role_lines(manifest: AnyManifest) -> list[str]:
     """Return a paragraph per role: its sites, and why it is n/a for some protocols and what they ran instead."""
-    lines = []
-    for role, found in manifest.get("roles", {}).items():
-        wording, sites = _ROLES[role], [*map(_city_of(manifest), found["sites"])]
-        where = (", then ".join(sites) if role == "preferred_leaders" else joined(sites)) if sites else "varied"
-        sentences = [f"{wording.one if len(sites) == 1 else wording.several}: {where}."]
-        for label, reason in found["missing"].items():
+    manifest = Manifest.of(manifest)
+    lines, places = [], Places(manifest)
+    for role, found in manifest.roles.items():
+        wording, sites = _ROLES[role], [places.city(site) for site in found.sites]
+        sentences = [f"{wording.one if len(sites) == 1 else wording.several}: {_where(role, sites)}."]
+        for label, reason in found.missing.items():
             why = wording.without_leader if reason == "leaderless" else _REASONS[reason].format(role=role)
             has_no_substitute = reason == "leaderless" and role == "preferred_leaders"
             instead = "" if has_no_substitute else f"; {wording.instead}"
@@ -62,39 +62,41 @@ def role_lines(manifest: Mapping[str, Any]) -> list[str]:
     return lines
 
 
-def leadership_lines(manifest: Mapping[str, Any]) -> list[str]:
+def _where(role: str, sites: list[str]) -> str:
+    if not sites:
+        return "varied"
+    return ", then ".join(sites) if role == "preferred_leaders" else joined(sites)
+
+
+def leadership_lines(manifest: AnyManifest) -> list[str]:
     """Name the replicas that led, for each protocol in which the initial leader was not the only one."""
-    city = _city_of(manifest)
+    manifest = Manifest.of(manifest)
+    city = Places(manifest).city
     by_text: dict[str, list[str]] = {}
-    for label, shares in manifest.get("leader_shares", {}).items():
+    for label, shares in manifest.leader_shares.items():
         parts = [f"{city(site)} ({share:.0%})" for site, share in shares.items() if share >= _MIN_SHARE]
         by_text.setdefault(joined(parts or ["no replica"]), []).append(display_name(label))
     return [f"Leader of {joined(labels)}, by share of the measured time: {text}." for text, labels in by_text.items()]
 
 
-def leader_notes(manifest: Mapping[str, Any]) -> list[str]:
+def leader_notes(manifest: AnyManifest) -> list[str]:
     """Say how the initial leader was chosen."""
-    choice = manifest.get("leader_choice")
+    choice = Manifest.of(manifest).leader_choice
     return [f"Leader: {Places(manifest).with_cities(choice, capitalize=False)}"] if choice else []
 
 
-def new_leader_tables(manifest: Mapping[str, Any], trials: Frame) -> list[Table]:
+def new_leader_tables(manifest: AnyManifest, trials: Frame) -> list[Table]:
     """Tabulate who led at the end of one fault's ``trials``, and the latency then. Empty if no leader was elected."""
-    city = _city_of(manifest)
-    leaderless: Collection[str] = manifest.get("leaderless", ())
-    trials = trials[(trials["site"] == ALL) & ~trials["protocol"].isin(leaderless)]
+    manifest = Manifest.of(manifest)
+    city = Places(manifest).city
+    trials = trials[(trials["site"] == ALL) & ~trials["protocol"].isin(manifest.leaderless)]
     if trials["new_leader"].isna().all():
         return []
     rows = []
-    for protocol, own in trials.groupby("protocol", sort=False):
+    for protocol, own in split_by(trials, "protocol").items():
         for leader, count in own["new_leader"].fillna("").value_counts().items():
             led = own[own["new_leader"].fillna("") == leader]
             name = city(str(leader)) if leader else "no election"
             rows.append([protocol, name, f"{count:,} of {len(own):,}", after_fault(led, "after_ms")])
     columns = ["protocol", "leader at the end", "trials", "latency after ms"]
     return [Table("The last leader of each trial, and the mean latency of all clients.", columns, rows, texts=2)]
-
-
-def _city_of(manifest: Mapping[str, Any]) -> Callable[[str], str]:
-    """A study has no single topology, and keeps the names as the user wrote them."""
-    return Places(manifest).city if "topology" in manifest else str

@@ -2,12 +2,23 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
-from typing import Any, Final
+from itertools import permutations
+from typing import Final
 
+import msgspec
+
+from consensus_bench.experiments.runs.typed_manifest import (
+    AnyManifest,
+    Manifest,
+    RecordedScenario,
+    RecordedTopology,
+    RecordedWorkload,
+)
 from consensus_bench.report.common.caveats import hosted_libraries
 from consensus_bench.report.common.formatting import Places, display_name, plural
-from consensus_bench.report.common.page import Section, Table
+from consensus_bench.report.common.page import MISSING, Section, Table
 from consensus_bench.report.common.roles import leader_notes
 from consensus_bench.report.common.variants import variants
 from consensus_bench.report.load import Run
@@ -28,31 +39,8 @@ KEYS: Final = {
 
 def settings(run: Run) -> Section:
     """Build the Configuration section from the run's manifest."""
-    manifest = run.manifest
-    t, code = manifest["topology"], manifest["code"]
-    rows = [
-        ["command", manifest["command"]],
-        ["workload", _workload(manifest["workload"], manifest.get("kind") == "throughput")],
-        *([["trace", _key_values(manifest["trace"])]] if "trace" in manifest else []),
-        *(["process", spec] for spec in manifest["scenario"].get("processes", ())),
-        ["time", _time(manifest["scenario"])],
-        ["seeds", ", ".join(map(str, manifest["seeds"]))],
-        ["topology", f"{t['name']}: {t['statistic']}; {t['date']}; {t['source']}; licence {t['licence']}"],
-        ["replicas at", _sites(manifest, "sites") + _between_zones(t["rtt_ms"])],
-        ["clients at", _sites(manifest, "client_sites")],
-        ["route", manifest["scenario"].get("route", "direct")],
-        ["jitter", manifest["jitter"]],
-        ["machines", _machines(manifest["profile"])],
-        ["sweeps", _sweeps(manifest["scenario"])],
-        *[
-            [f"options of {display_name(name)}", _key_values(options)]
-            for name, options in manifest.get("options", {}).items()
-        ],
-        ["code", f"version {code['version']}, sha256 {code['sha256'][:16]}"],
-        ["versions", _key_values(manifest["versions"])],
-    ]
-    if manifest.get("kind") == "throughput":  # the search for the maximum chooses its own loads and durations
-        rows = [row for row in rows if row[0] not in ("time", "sweeps")]
+    manifest = run.recorded
+    rows = _rows(manifest)
     notes = leader_notes(manifest)
     notes.append(
         "manifest.json holds the full configuration. The command 'consensus-bench list' describes each option."
@@ -62,73 +50,115 @@ def settings(run: Run) -> Section:
     return Section("settings", "Configuration", preamble(manifest), tables, figures, notes=notes)
 
 
-def preamble(manifest: Mapping[str, Any]) -> list[str]:
+def _rows(manifest: Manifest) -> list[list[str]]:
+    scenario, topology, code = manifest.scenario, manifest.topology, manifest.code
+    is_search = manifest.kind == "throughput"  # the search for the maximum chooses its own loads and durations
+    rows = [["command", manifest.command], ["workload", _workload(manifest.workload, is_search)]]
+    if manifest.trace:
+        rows.append(["trace", _key_values(manifest.trace)])
+    rows += [["process", spec] for spec in scenario.processes]
+    if not is_search:
+        rows.append(["time", _time(scenario)])
+    origin = f"{topology.statistic}; {topology.date}; {topology.source}; licence {topology.licence}"
+    rows += [
+        ["seeds", ", ".join(map(str, manifest.seeds))],
+        ["topology", f"{topology.name}: {origin}"],
+        ["replicas at", _sites(manifest, manifest.sites) + _between_zones(topology)],
+        ["clients at", _sites(manifest, manifest.client_sites)],
+        ["route", scenario.route or "direct"],
+        ["jitter", manifest.jitter],
+        ["machines", _machines(manifest)],
+    ]
+    if not is_search:
+        rows.append(["sweeps", _sweeps(scenario)])
+    for protocol, options in manifest.options.items():
+        rows.append([f"options of {display_name(protocol)}", _key_values(options)])
+    rows.append(["code", f"version {code.version}, sha256 {code.sha256[:16]}"])
+    rows.append(["versions", _key_values(manifest.versions)])
+    return rows
+
+
+def preamble(manifest: AnyManifest) -> list[str]:
     """The paragraphs that open a Configuration section."""
     return [*hosted_libraries(manifest), *workload_reading(manifest)]
 
 
-def workload_reading(manifest: Mapping[str, Any]) -> list[str]:
+def workload_reading(manifest: AnyManifest) -> list[str]:
     """Paragraphs that say how the workload file was read. Presets and folders of earlier releases have none."""
-    return [f"{line}." for line in manifest.get("workload_reading", ())]
+    return [f"{line}." for line in Manifest.of(manifest).workload_reading]
 
 
-def _sites(manifest: Mapping[str, Any], key: str) -> str:
-    return Places(manifest).with_cities(", ".join(manifest[key]), capitalize=False)
+def _sites(manifest: Manifest, sites: list[str]) -> str:
+    return Places(manifest).with_cities(", ".join(sites), capitalize=False)
 
 
-def _between_zones(rtt_ms: dict[str, Any]) -> str:
+def _between_zones(topology: RecordedTopology) -> str:
     """Describe the RTT between zones of the same region, or return "" if no region has several zones."""
-    regions = [split_zone(site)[0] for site in rtt_ms["sites"]]
-    rtts = {
-        rtt_ms["matrix"][a][b]
-        for a, here in enumerate(regions)
-        for b, there in enumerate(regions)
-        if a != b and here == there and rtt_ms["matrix"][a][b] is not None
+    rtts = []
+    for here, there in permutations(topology.rtt_ms.sites, 2):
+        if split_zone(here)[0] == split_zone(there)[0] and not math.isnan(topology.rtt(here, there)):
+            rtts.append(topology.rtt(here, there))
+    if not rtts:
+        return ""
+    span = " to ".join(f"{ms:g}" for ms in sorted({min(rtts), max(rtts)}))
+    return f"; {span} ms between zones"
+
+
+def _workload(workload: RecordedWorkload, is_throughput_search: bool) -> str:
+    load = "open loop (Poisson)" if is_throughput_search else _load(workload)
+    keys = KEYS.get(workload.keys, MISSING).format(**msgspec.structs.asdict(workload))
+    return f"{workload.name}: {load}; keys: {keys}; {_mix(workload)}; {workload.size:,} bytes per value"
+
+
+def _load(workload: RecordedWorkload) -> str:
+    if workload.keys == "trace":
+        return f"open loop at the trace's arrival times, {workload.rate:,g} operations/s on average"
+    if workload.rate:
+        return f"open loop, {workload.rate:,g} operations/s in total (Poisson)"
+    think = f"think time {workload.think_ms:g} ms" if workload.think_ms else "no think time"
+    return f"closed loop, {plural(workload.clients, 'client')} per site, {think}"
+
+
+def _mix(workload: RecordedWorkload) -> str:
+    shares = {
+        "reads": workload.reads,
+        "atomic read-modify-writes (swaps)": workload.swaps,
+        "writes": 1 - workload.reads - workload.swaps,
     }
-    return f"; {' to '.join(f'{ms:g}' for ms in sorted({min(rtts), max(rtts)}))} ms between zones" if rtts else ""
+    percents = {kind: round(100 * share, 6) for kind, share in shares.items()}
+    mix = ", ".join(f"{percent:.3g} % {kind}" for kind, percent in percents.items() if percent)
+    return f"{mix} (inserts)" if workload.inserts else mix
 
 
-def _workload(w: dict[str, Any], is_throughput_search: bool) -> str:
-    if is_throughput_search:
-        load = "open loop (Poisson)"
-    elif w["keys"] == "trace":
-        load = f"open loop at the trace's arrival times, {w['rate']:,g} operations/s on average"
-    elif w["rate"]:
-        load = f"open loop, {w['rate']:,g} operations/s in total (Poisson)"
-    else:
-        think = f"think time {w['think_ms']:g} ms" if w["think_ms"] else "no think time"
-        load = f"closed loop, {plural(w['clients'], 'client')} per site, {think}"
-    writes = 1 - w["reads"] - w["swaps"]
-    kinds = (("reads", w["reads"]), ("atomic read-modify-writes (swaps)", w["swaps"]), ("writes", writes))
-    mix = ", ".join(f"{share:.3g} % {kind}" for kind, part in kinds if (share := round(100 * part, 6)))
-    inserts = " (inserts)" if w["inserts"] else ""
-    return f"{w['name']}: {load}; keys: {KEYS[w['keys']].format(**w)}; {mix}{inserts}; {w['size']:,} bytes per value"
-
-
-def _time(scenario: dict[str, Any]) -> str:
-    local = scenario["local_rtt_ms"]
+def _time(scenario: RecordedScenario) -> str:
     return (
-        f"{scenario['duration']:g} s per run, including {scenario['warmup']:g} s of warm-up; "
-        f"client timeout {scenario['client_timeout_ms']:g} ms; RTT within a site {local:g} ms"
+        f"{scenario.duration:g} s per run, including {scenario.warmup:g} s of warm-up; "
+        f"client timeout {scenario.client_timeout_ms:g} ms; RTT within a site {scenario.local_rtt_ms:g} ms"
     )
 
 
-def _machines(profile: dict[str, Any]) -> str:
-    costs = {key: f"{value:g}" for key, value in profile.items() if value and isinstance(value, int | float)}
-    return f"{profile['name']}: {_key_values(costs) or 'no overhead'}. Source: {profile['source']}"
+def _machines(manifest: Manifest) -> str:
+    profile = manifest.profile
+    costs = {key: f"{value:g}" for key, value in profile.costs.items() if value}
+    return f"{profile.name}: {_key_values(costs) or 'no overhead'}. Source: {profile.source}"
 
 
-def _sweeps(scenario: dict[str, Any]) -> str:
-    parts = []
-    for what, levels, duration in (("load", "load_rates", "load"), ("conflicts", "conflict_levels", "conflict")):
-        chosen = scenario[levels]
-        shown = chosen if isinstance(chosen, str) else ", ".join(f"{level:,g}" for level in chosen)
-        length = f"{'nominally ' * (chosen == 'auto')}{scenario[f'{duration}_duration']:g} s each"
-        parts.append(f"{what}: {shown}, {length}" if chosen else f"{what}: none")
-    seeds = scenario["sweep_seeds"]
-    parts.append(f"warm-up {scenario['sweep_warmup']:g} s, {seeds} seed{'s' if seeds > 1 else ''}")
-    return "; ".join(parts)
+def _sweeps(scenario: RecordedScenario) -> str:
+    return (
+        f"load: {_sweep(scenario.load_rates, scenario.load_duration)}; "
+        f"conflicts: {_sweep(scenario.conflict_levels, scenario.conflict_duration)}; "
+        f"warm-up {scenario.sweep_warmup:g} s, {plural(scenario.sweep_seeds, 'seed')}"
+    )
 
 
-def _key_values(values: dict[str, Any]) -> str:
+def _sweep(levels: str | list[float], duration: float) -> str:
+    if not levels:
+        return "none"
+    if levels == "auto":
+        return f"auto, nominally {duration:g} s each"
+    shown = levels if isinstance(levels, str) else ", ".join(f"{level:,g}" for level in levels)
+    return f"{shown}, {duration:g} s each"
+
+
+def _key_values(values: Mapping[str, object]) -> str:
     return ", ".join(f"{name} {value}" for name, value in values.items())

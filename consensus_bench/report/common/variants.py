@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import MISSING, Table
 
@@ -39,17 +40,17 @@ OPTIMIZATIONS: Final[dict[str, tuple[str, Callable[[Any], str]]]] = {
 """Option -> row heading and value formatter."""
 
 
-def variants(manifest: Mapping[str, Any]) -> Table:
+def variants(manifest: AnyManifest) -> Table:
     """Build the table with a column per protocol. An option that a protocol lacks is shown as n/a."""
-    labels = manifest["protocols"]
-    options = [manifest.get("options", {}).get(label, {}) for label in labels]
-    specs = dict(spec.split("=", 1) for spec in manifest["scenario"].get("protocols", []) if "=" in spec)
+    manifest = Manifest.of(manifest)
+    labels = manifest.protocols
+    options = [manifest.options_of(label) for label in labels]
+    specs = dict(spec.split("=", 1) for spec in manifest.scenario.protocols if "=" in spec)
     names = [_variant(specs.get(label, label), values) for label, values in zip(labels, options, strict=True)]
-    rows = [
-        [heading, *(format_value(values[key]) if key in values else MISSING for values in options)]
-        for key, (heading, format_value) in OPTIMIZATIONS.items()
-        if any(key in values for values in options)
-    ]
+    rows = []
+    for key, (heading, format_value) in OPTIMIZATIONS.items():
+        if any(key in values for values in options):
+            rows.append([heading, *(format_value(values[key]) if key in values else MISSING for values in options)])
     caption = "Variants and optimizations as configured."
     if {*names} & {*RULES.values()}:
         caption += " docs/epaxos.md lists where EPaxos deviates from its paper."

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Protocol
 
 import msgspec
 
 from consensus_bench.contract.output import REPORT, check_output, writing
 from consensus_bench.contract.phases import phase
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.limits import limit_sections
 from consensus_bench.report.common.markdown import page_markdown
@@ -20,7 +21,9 @@ class _FinishedRun(Protocol):
     """A run folder and its parsed manifest."""
 
     folder: Path
-    manifest: dict[str, Any]
+
+    @property
+    def recorded(self) -> Manifest: ...
 
 
 def write_run_report(
@@ -32,7 +35,7 @@ def write_run_report(
     """
     check_output(run.folder, *REPORT)
     with phase("writing the report"), writing(run.folder) as stage:
-        write_page(stage, title, [*limit_sections(run.manifest), *parts], draw(stage))
+        write_page(stage, title, [*limit_sections(run.recorded), *parts], draw(stage))
     return run.folder / "report.html"
 
 

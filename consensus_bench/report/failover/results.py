@@ -13,8 +13,10 @@ from consensus_bench.experiments.failover.downtime import crashed_sites
 from consensus_bench.experiments.failover.tables import FAILOVER, FAULTS, OUTAGES, SUMMARY, TIMELINE
 from consensus_bench.experiments.failover.trial import fault_names
 from consensus_bench.experiments.metrics.latency import NS_PER_MS
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.formatting import Places
-from consensus_bench.report.load import Frame, csv_table, read_table
+from consensus_bench.report.frames import Frame
+from consensus_bench.report.load import csv_table, read_table
 from consensus_bench.simulation.faults.effects import NO_EFFECT
 from consensus_bench.simulation.faults.kinds import AdminCommand, Fault
 from consensus_bench.simulation.faults.parsing import parse_fault, parse_faults
@@ -32,7 +34,8 @@ class FailoverResults:
         except (OSError, ValueError) as error:
             raise ConfigError(f"{folder}: holds no finished failover experiment") from error
         self.folder, self.manifest = folder, manifest
-        if self.manifest.get("kind") != "failover":
+        self.recorded = Manifest.of(manifest)
+        if self.recorded.kind != "failover":
             raise ConfigError(f"{folder}: holds no failover experiment")
 
     def _csv(self, name: str, columns: Sequence[str]) -> Frame:

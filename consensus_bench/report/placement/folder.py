@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.page import MISSING, Section, Table, number
 
@@ -33,6 +34,7 @@ class PlanFolder(Folder):
             self._rows = msgspec.convert(self.manifest["plans"], list[_Row])
         except (OSError, LookupError, TypeError, ValueError, RecursionError, msgspec.MsgspecError) as error:
             raise ConfigError(f"{folder}: plan.json is missing or damaged; open plan.html, or repeat `plan`") from error
+        self.recorded = Manifest(kind="plan")  # the keys of plan.json have other meanings
 
     @property
     def deployments(self) -> DataFrame:

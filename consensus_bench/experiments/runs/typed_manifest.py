@@ -1,0 +1,244 @@
+"""A run folder's ``manifest.json`` as typed values, which is what the reports read.
+
+One type covers all kinds of run and all releases. A field that a manifest lacks, because its kind has no such thing or
+its release did not record it, has the default given here. Unknown keys are ignored.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import Any, Final, TypeAlias
+
+import msgspec
+
+from consensus_bench.contract import ConfigError, readable_error
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.runs.limits import LimitVerdict
+
+_DEFAULT: Final = Scenario()
+_RESOLVED_KINDS: Final = ("compare", "throughput", "failover", "elections")
+"""The kinds that record resolved settings. A study records them as the user wrote them, in any accepted form."""
+_ALWAYS_TYPED: Final = ("kind", "protocol", "duration", "warmup", "vary")
+
+
+class RecordedScenario(msgspec.Struct, frozen=True):
+    """The settings on which a report depends. A study or a soak has only those in ``_ALWAYS_TYPED``."""
+
+    kind: str | None = None
+    """In a study, the kind of its runs. Comparisons have None or "study"."""
+    vary: dict[str, Any] = {}
+    protocols: list[str] = []
+    """As on the command line, such as "mine=raft"."""
+    duration: float = _DEFAULT.duration
+    warmup: float = _DEFAULT.warmup
+    route: str | None = None
+    """None before 0.3.0, when responses always went directly to the client."""
+    client_timeout_ms: float = _DEFAULT.client_timeout_ms
+    local_rtt_ms: float = 0.0
+    faults: list[dict[str, Any]] = []
+    processes: list[str] = []
+    load_rates: str | list[float] = []
+    load_duration: float = 0.0
+    conflict_levels: str | list[float] = []
+    conflict_duration: float = 0.0
+    sweep_warmup: float = 0.0
+    sweep_seeds: int = 1
+    slo: dict[str, float] = {}
+    # The settings of ``elections``. A soak also has a ``protocol``.
+    protocol: str = ""
+    servers: int = 0
+    down: int = 0
+    since: str = "crash"
+    topology: str | None = None
+    sites: list[str] | None = None
+
+
+class RecordedWorkload(msgspec.Struct, frozen=True):
+    """See ``Workload``."""
+
+    name: str = ""
+    clients: int = 0
+    think_ms: float = 0.0
+    rate: float = 0.0
+    keys: str = ""
+    conflict: float = 0.0
+    records: int = 0
+    hot_keys: int = 0
+    hot_move_every: int = 0
+    reads: float = 0.0
+    swaps: float = 0.0
+    inserts: bool = False
+    size: int = 0
+
+
+class _Site(msgspec.Struct, frozen=True):
+    place: str
+    latitude: float | None = None
+    longitude: float | None = None
+
+
+class _Matrix(msgspec.Struct, frozen=True):
+    sites: list[str] = []
+    matrix: list[list[float | None]] = []
+
+
+class RecordedTopology(msgspec.Struct, frozen=True):
+    """The sites in use and the RTTs between them. It is empty in a study, which has no single topology."""
+
+    name: str = ""
+    source: str = ""
+    date: str = ""
+    licence: str = ""
+    statistic: str = ""
+    sites: dict[str, _Site] = {}
+    rtt_ms: _Matrix = msgspec.field(default_factory=_Matrix)
+
+    def rtt(self, source: str, destination: str) -> float:
+        """Return the RTT in ms, or NaN if it was not measured."""
+        sites = self.rtt_ms.sites
+        ms = self.rtt_ms.matrix[sites.index(source)][sites.index(destination)]
+        return math.nan if ms is None else ms
+
+
+class _Profile(msgspec.Struct, frozen=True):
+    name: str = ""
+    source: str = ""
+    costs: dict[str, float] = {}
+
+
+class _Host(msgspec.Struct, frozen=True):
+    library: str = ""
+    version: str = ""
+
+
+class _Code(msgspec.Struct, frozen=True):
+    version: str = "0.1.0"
+    sha256: str = ""
+    hosts: dict[str, _Host] = {}
+
+
+class _Role(msgspec.Struct, frozen=True):
+    sites: list[str] = []
+    missing: dict[str, str] = {}
+    """Why a protocol ran without the role, by its label."""
+
+
+class _Crash(msgspec.Struct, frozen=True):
+    clients: int = 0
+    client_timeout_ms: float = 0.0
+
+
+class _Violation(msgspec.Struct, frozen=True):
+    protocol: str = ""
+    seed: int = 0
+    property: str = ""
+    detail: str = ""
+    replay: str = ""
+    file: str | None = None
+    """The failure that a soak saved."""
+
+
+class _HostLoad(msgspec.Struct, frozen=True):
+    protocol: str = ""
+    busy: bool = False
+    timer_lag_ms: float = 0.0
+    cpu_share: float = 0.0
+    errors: dict[str, int] = {}
+
+
+class RecordedLive(msgspec.Struct, frozen=True):
+    """The machine of a live run, the version of etcd if it took part, and the machine's load during each run."""
+
+    host: str = ""
+    etcd: str | None = None
+    load: dict[str, _HostLoad] = {}
+
+
+class Manifest(msgspec.Struct, frozen=True):
+    """The settings and the outcome of a run. docs/output.md describes the fields."""
+
+    kind: str = "compare"
+    name: str = ""
+    command: str = ""
+    code: _Code = msgspec.field(default_factory=_Code)
+    versions: dict[str, str] = {}
+
+    complete: bool = True
+    runs: int = 0
+    planned_runs: int = 0
+    violations: list[_Violation] = []
+    undecided: list[str] = []
+    limits: list[LimitVerdict] = []
+
+    scenario: RecordedScenario = msgspec.field(default_factory=RecordedScenario)
+    settings: dict[str, Any] = {}
+    """The whole scenario as it was saved, for code that lists or reloads it."""
+    seeds: list[int] = []
+    protocols: list[str] = []
+    options: dict[str, dict[str, Any]] = {}
+    """By protocol. Each protocol defines its own."""
+    workload: RecordedWorkload = msgspec.field(default_factory=RecordedWorkload)
+    workload_reading: list[str] = []
+    trace: dict[str, str | int] = {}
+    profile: _Profile = msgspec.field(default_factory=_Profile)
+    jitter: str = ""
+
+    topology: RecordedTopology = msgspec.field(default_factory=RecordedTopology)
+    sites: list[str] = []
+    client_sites: list[str] = []
+    shares: dict[str, float] | None = {}
+    """The weight of each client site, which is 1 if it is not listed. None if a study varies the weights."""
+    roles: dict[str, _Role] = {}
+    leader_choice: str = ""
+    leaders: dict[str, str | None] = {}
+    leader_shares: dict[str, dict[str, float]] = {}
+    leaderless: list[str] = []
+
+    crash: _Crash | None = None
+    fault_kinds: dict[str, str] = {}
+    faults_without_effect: list[str] = msgspec.field(default=[], name="struck_nobody")
+    live: RecordedLive | None = None
+
+    @staticmethod
+    def of(manifest: AnyManifest) -> Manifest:
+        """Convert the contents of ``manifest.json``. Raises ``ConfigError`` if a value has the wrong type."""
+        if isinstance(manifest, Manifest):
+            return manifest
+        try:
+            return msgspec.convert(_rearranged(manifest), Manifest)
+        except msgspec.ValidationError as error:
+            raise ConfigError(f"manifest.json: {readable_error(error)}; repeat the run") from error
+
+    def sites_with(self, role: str) -> list[str]:
+        """Return the sites of the "witnesses", "learners" or "preferred_leaders"."""
+        return self.roles[role].sites if role in self.roles else []
+
+    @property
+    def serving_sites(self) -> list[str]:
+        """The sites of the replicas that clients may contact, which witnesses are not."""
+        return [site for site in self.sites if site not in self.sites_with("witnesses")]
+
+    def options_of(self, protocol: str) -> dict[str, Any]:
+        """Return the options of ``protocol``, as far as they were recorded."""
+        return self.options.get(protocol, {})
+
+
+AnyManifest: TypeAlias = Manifest | Mapping[str, Any]
+"""What a released function accepts. It calls ``Manifest.of`` first."""
+
+
+def _rearranged(manifest: Mapping[str, Any]) -> dict[str, Any]:
+    """Give the saved data the shape of ``Manifest``. A malformed part is left for the conversion to reject."""
+    data = dict(manifest)
+    scenario, profile, code = data.get("scenario"), data.get("profile"), data.get("code")
+    if isinstance(scenario, Mapping):
+        data["settings"] = scenario
+        if data.get("kind", "compare") not in _RESOLVED_KINDS:
+            data["scenario"] = {key: scenario[key] for key in _ALWAYS_TYPED if key in scenario}
+    if isinstance(profile, Mapping):
+        costs = {key: value for key, value in profile.items() if isinstance(value, int | float)}
+        data["profile"] = {**profile, "costs": costs}
+    if isinstance(code, str):  # ``elections`` of the first release recorded only the hash
+        data["code"] = {"sha256": code}
+    return data

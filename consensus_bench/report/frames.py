@@ -1,0 +1,28 @@
+"""The types of pandas' tables, and access to their rows. pandas is imported only when a table is read."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, TypeAlias, cast
+
+if TYPE_CHECKING:
+    Frame: TypeAlias = Any
+    Series: TypeAlias = Any
+    Row: TypeAlias = Series | Mapping[str, Any]
+else:
+    Frame = Series = Row = Any
+
+
+def records(frame: Frame) -> list[dict[str, Any]]:
+    """Return each row as its cells by column."""
+    return cast("list[dict[str, Any]]", frame.to_dict("records"))
+
+
+def indexed_rows(frame: Frame) -> dict[Any, dict[str, Any]]:
+    """Return the rows by their index, which must be unique."""
+    return dict(zip(frame.index, records(frame), strict=True))
+
+
+def split_by(frame: Frame, by: str | list[str]) -> dict[Any, Frame]:
+    """Split the rows by their value or tuple of values in ``by``, in order of appearance."""
+    return dict(iter(frame.groupby(by, sort=False, observed=True)))
