@@ -28,6 +28,7 @@ from consensus_bench.experiments.metrics.latency import (
     pooled,
     summarise,
     weighted_percentile_ms,
+    with_stalls,
 )
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import ANSWERED, NO_ERROR, Result, window_of
@@ -114,7 +115,8 @@ def _weighted_latencies(tables: Sequence[tuple[Run, Table]], shares: Sequence[fl
         by_seed: dict[int | str, list[dict[str, LatencySamples]]] = {}
         for run, table in tables:
             groups = [*(table[column(table, "site") == site] for site in range(len(shares))), table]
-            by_seed[run.seed] = [samples_by_kind(rows, window_of(run.settings), metric, kinds) for rows in groups]
+            window = with_stalls(window_of(run.settings), table)
+            by_seed[run.seed] = [samples_by_kind(rows, window, metric, kinds) for rows in groups]
         by_seed[ALL] = [
             {kind: pooled([run[kind] for run in runs]) for kind in runs[0]}
             for runs in zip(*by_seed.values(), strict=True)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from consensus_bench.experiments.metrics.latency import NS_PER_S, Window, column, latencies_ns
+from consensus_bench.experiments.metrics.latency import NS_PER_S, Window, column, latencies_ns, with_stalls
 from consensus_bench.simulation.operations import NEVER
 
 if TYPE_CHECKING:
@@ -55,7 +55,8 @@ def backlog(table: Table, window: Window) -> Backlog:
     fluctuation = 2 * float((queued - growth * seconds).std())
     significant = growth > max(TOLERANCE * inflow, max(MIN_GROWTH, fluctuation) / float(seconds[-1]))
     levels_off = growth < TRANSIENT * inflow and _slope(seconds[half:], queued[half:]) < growth / 4
-    return Backlog(inflow, _slope(seconds, completed), significant and not levels_off)
+    grows = significant and not levels_off and not with_stalls(window, table).stalled
+    return Backlog(inflow, _slope(seconds, completed), grows)
 
 
 def _slope(seconds: NDArray[np.float64], counts: Table) -> float:

@@ -21,6 +21,7 @@ from consensus_bench.experiments.metrics.latency import (
     latency_samples,
     pooled,
     summarise,
+    with_stalls,
 )
 from consensus_bench.simulation.operations import KIND_CODES
 
@@ -95,6 +96,7 @@ def samples_by_kind(
     table: Table, window: Window, metric: latency.Metric, kinds: Collection[str]
 ) -> dict[str, LatencySamples]:
     """Return the samples of all operations and of each of ``kinds``, which must include every kind in ``table``."""
+    window = with_stalls(window, table)
     found = for_each_kind(
         kinds, lambda kind: latency_samples(table[is_of_kind(table, kind)] if kind else table, window, metric)
     )

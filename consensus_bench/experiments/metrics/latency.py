@@ -6,7 +6,8 @@ never averaged over runs.
 An operation that starves under load completes only when the load stops, so its latency reflects the length of the run.
 If operations are stuck in this way, their latencies are right-censored at the end of the load and the distribution is
 estimated as in Kaplan and Meier, "Nonparametric estimation from incomplete observations" (1958). A statistic that grows
-with the length of the run is infinite here and "unbounded" in reports.
+with the length of the run is infinite here and "unbounded" in reports. Operations that only wait for a stall to end
+are not censored (stalls.py).
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
 
 import msgspec
 
+from consensus_bench.experiments.metrics.stalls import only_stalled
 from consensus_bench.simulation.operations import COLUMNS, NEVER
 
 if TYPE_CHECKING:
@@ -60,6 +62,8 @@ class Window(msgspec.Struct, frozen=True):
     end_ns: int
     replayed: bool = False
     """Whether the workload is a recorded trace. A trace has a fixed end, so its latencies are not censored."""
+    stalled: bool | None = None
+    """Whether stalls account for the run's high latencies, which are then not censored. None if not yet determined."""
 
     @property
     def seconds(self) -> float:
@@ -141,9 +145,16 @@ def throughput(table: Table, window: Window) -> float:
     return int(((response_ns >= window.start_ns) & (response_ns < window.end_ns)).sum()) / window.seconds
 
 
+def with_stalls(window: Window, table: Table) -> Window:
+    """Determine ``stalled``. Do so before selecting a site, whose operations may wait for another site's stall."""
+    if window.stalled is not None:
+        return window
+    return msgspec.structs.replace(window, stalled=only_stalled(table[due_within(table, window)], window.end_ns))
+
+
 def latency_samples(table: Table, window: Window, metric: Metric) -> LatencySamples:
     """Return the latency samples of the operations that arrived within ``window``, which ends when the load does."""
-    if window.replayed:
+    if window.replayed or with_stalls(window, table).stalled:
         drained_ns = int(column(table, "answered_ns").max(initial=window.end_ns)) + 1
         return _censored_samples(table, Window(window.start_ns, drained_ns), metric, None)
     middle = Window(window.start_ns, (window.start_ns + window.end_ns) // 2)

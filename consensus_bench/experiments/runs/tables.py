@@ -40,6 +40,7 @@ from consensus_bench.experiments.metrics.latency import (
     column,
     measured,
     throughput,
+    with_stalls,
 )
 from consensus_bench.experiments.metrics.staleness import STALENESS_COLUMNS, staleness_cells, staleness_samples
 from consensus_bench.experiments.notices import warn_once
@@ -187,7 +188,8 @@ def summary_rows(
     rates: dict[str, list[float]] = {}
     availability: dict[str, list[Values]] = {}
     staleness: dict[str, list[Table]] = {}
-    for seed, window, table in runs:
+    for seed, given, table in runs:
+        window = with_stalls(given, table)
         kinds, has_local_reads = kinds_in(table), len(staleness_samples(table)) > 0
         by_site = [(site, table[column(table, "site") == number]) for number, site in enumerate(sites)]
         for site, rows in (*by_site, (ALL, table)):

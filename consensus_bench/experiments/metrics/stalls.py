@@ -1,0 +1,88 @@
+"""Tells a stall from latency that grows with the length of the run.
+
+At the end of the load, the two look alike: some operations have waited far longer than the others. A saturated or
+starving system keeps committing meanwhile. During a stall, such as a long fsync or an election, a site's operations
+wait and none of them commits. A stall that ends is an ordinary sample of the latency distribution.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
+
+if TYPE_CHECKING:
+    import numpy as np
+    from numpy.typing import NDArray
+
+_STALL: Final = 5
+"""A stall is a wait without any commit that exceeds this multiple of the site's lowest commit latency."""
+_ORDINARY: Final = 3
+"""Without stalls and queueing, an operation takes at most this multiple of its site's lowest commit latency."""
+_FSYNCS: Final = 4
+"""An operation can wait for this many fsyncs: the one in progress and the next, before and after it is chosen."""
+_CATCHING_UP: Final = 0.25
+"""Working off the operations that arrived during a stall may take this fraction of its length."""
+
+
+class _Commits(NamedTuple):
+    """When a site's reads, or its writes, arrived and committed, in order of arrival."""
+
+    due_ns: NDArray[np.int64]
+    commit_ns: NDArray[np.int64]
+
+    @property
+    def lowest_latency_ns(self) -> int:
+        return int((self.commit_ns - self.due_ns).min())
+
+    def has_stall_within(self, begin_ns: int, end_ns: int) -> bool:
+        import numpy as np
+
+        order = np.argsort(self.commit_ns, kind="stable")
+        until_ns = self.commit_ns[order]
+        since_ns = np.maximum(self.due_ns[order], np.append(0, until_ns[:-1]))
+        is_stall = until_ns - since_ns > _STALL * self.lowest_latency_ns
+        return bool((is_stall & (until_ns > begin_ns) & (since_ns < end_ns)).any())
+
+    def blocked_within(self, begin_ns: int, end_ns: int) -> int:
+        """Sum the longest periods in which one operation was the oldest uncommitted one.
+
+        Such a period can outlast a stall: after a stalled leader is replaced, its own requests still wait for its disk.
+        """
+        import numpy as np
+
+        since_ns = np.maximum(self.due_ns, np.append(0, np.maximum.accumulate(self.commit_ns)[:-1]))
+        overlaps = (self.commit_ns.clip(max=end_ns) - since_ns.clip(min=begin_ns)).clip(min=0)
+        return int(np.sort(overlaps)[-_FSYNCS:].sum())
+
+
+def only_stalled(operations: NDArray[np.int64], load_end_ns: int) -> bool:
+    """Whether stalls account for the high latencies of ``operations``, and every operation outlasted them.
+
+    Two operations are examined: the slowest, and the oldest that was in flight when the load ended.
+    """
+    import numpy as np
+
+    operations = operations[operations[:, COLUMNS.index("given_up_ns")] == NEVER]
+    operations = operations[np.argsort(operations[:, COLUMNS.index("due_ns")], kind="stable")]
+    site, kind, due, committed, executed, answered = (
+        operations[:, COLUMNS.index(name)]
+        for name in ("site", "kind", "due_ns", "committed_ns", "executed_ns", "answered_ns")
+    )
+    if not len(operations) or (answered == NEVER).any():
+        return False
+    is_read = kind == KIND_CODES["get"]
+    commit_ns = answered - (executed - committed)  # as the client would see it
+    groups = 2 * site + is_read  # reads that bypass the log continue during a stall
+    commits = {int(group): _Commits(due[groups == group], commit_ns[groups == group]) for group in np.unique(groups)}
+
+    def is_explained(row: int) -> bool:
+        blocked_ns = max(each.blocked_within(due[row], answered[row]) for each in commits.values())
+        own = commits.get(2 * int(site[row])) or commits[int(groups[row])]
+        return bool(answered[row] - due[row] <= (1 + _CATCHING_UP) * blocked_ns + _ORDINARY * own.lowest_latency_ns)
+
+    slowest = int((answered - due).argmax())
+    if not any(each.has_stall_within(due[slowest], answered[slowest]) for each in commits.values()):
+        return False
+    in_flight = np.flatnonzero(answered >= load_end_ns)
+    return is_explained(slowest) and (not len(in_flight) or is_explained(int(in_flight[0])))

@@ -1,0 +1,70 @@
+"""A stall that ends gives finite latencies, wherever it falls. Saturation and starvation remain unbounded."""
+
+import math
+
+import numpy as np
+import pytest
+
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.metrics.backlog import backlog
+from consensus_bench.experiments.metrics.latency import Window, latency_samples, summarise, with_stalls
+from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.experiments.runs.tables import SUMMARY, rows_of_run
+from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
+
+MS = 1_000_000
+WINDOW = Window(0, 10_000 * MS)
+DUE = np.arange(0, 10_000, 5) * MS
+
+
+def writes(committed, answered=None):
+    answered = committed if answered is None else answered
+    values = {"due_ns": DUE, "committed_ns": committed, "executed_ns": answered, "answered_ns": answered}
+    values |= {"kind": KIND_CODES["put"], "given_up_ns": NEVER}
+    return np.stack([np.broadcast_to(values.get(name, 0), DUE.shape) for name in COLUMNS], axis=1).astype(np.int64)
+
+
+def stalled(committed, begin_ms, end_ms):
+    return np.where((committed > begin_ms * MS) & (committed < end_ms * MS), end_ms * MS, committed)
+
+
+def summary(table):
+    return summarise(latency_samples(table, WINDOW, "execute"))
+
+
+@pytest.mark.parametrize("stalls", [[(8000, 10_500)], [(7000, 9500)], [(1000, 12_000)], [(7000, 9000), (8999, 10_100)]])
+def test_a_stall_gives_the_observed_latencies(stalls):
+    committed = DUE + 2 * MS
+    for stall in stalls:
+        committed = stalled(committed, *stall)
+    found = summary(writes(committed))
+    assert found.mean_ms == pytest.approx((committed - DUE).mean() / MS)
+    assert (found.max_ms, found.stuck_share) == ((committed - DUE).max() / MS, 0)
+    assert not backlog(writes(committed), WINDOW).grows
+
+
+@pytest.mark.parametrize("stall", [(0, 0), (3000, 6000), (9000, 10_200)])
+def test_saturation_is_recognized_with_or_without_a_stall(stall):
+    table = writes(stalled(2 * MS + DUE * 5 // 4, *stall))
+    assert backlog(table, WINDOW).grows and not with_stalls(WINDOW, table).stalled
+
+
+def test_committed_operations_that_starve_are_unbounded():
+    committed = DUE + 2 * MS
+    assert summary(writes(committed, stalled(committed, 6000, 10_005))).mean_ms == math.inf
+
+
+def test_an_outage_that_never_ends_is_unbounded():
+    assert summary(writes(np.where(DUE < 8000 * MS, DUE + 2 * MS, NEVER))).mean_ms == math.inf
+
+
+@pytest.mark.parametrize(("protocol", "seed"), [("raft", 3), ("raft", 7), ("multi-paxos", 4), ("epaxos", 1)])
+def test_a_disk_with_rare_stalls_has_finite_latencies(protocol, seed):
+    disk = {"min": 0.5, "p80": 1, "p95": 16, "p99": 600, "p99.9": 3500, "max": 9000}
+    given = {"sites": "Virginia:3", "protocols": protocol, "seed": seed, "rate": 20, "no_sweeps": True}
+    [run] = plan(prepare(make_scenario({**given, "profile": {"fsync_percentiles_ms": disk}})))
+    result, table = measure(run)
+    slowest_ms = [row[SUMMARY.index("max_ms")] for row in rows_of_run(run, table)]
+    assert 500 < max(slowest_ms) < 4 * disk["max"] and not result.numbers.backlog.grows
