@@ -11,18 +11,13 @@ from typing import Any, Final
 from consensus_bench.contract import Command, Entry, View
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.player.scene import DOWN, Arrow, Cell, Leg, Mark, Panel, State, Step
-from consensus_bench.report.player.wording import NO_VOTE, listed, role_of, sends, transitions
+from consensus_bench.report.player.wording import NO_VOTE, dotted, listed, role_of, sends, transitions
 from consensus_bench.reruns.critical_path import Path, name_of, timer_name
 from consensus_bench.reruns.stored_run import Subject
 from consensus_bench.simulation.calls import CLIENT, Call, RecordedWorld, Sent
 
 _ENTRIES: Final = 8
 """The number of log entries in a replica's state."""
-
-
-def _text(value: Any) -> str:
-    """Format a position or a ballot."""
-    return ".".join(map(str, value)) if isinstance(value, tuple) else str(value)
 
 
 def _view(world: RecordedWorld, me: int) -> View | None:
@@ -145,12 +140,12 @@ class PanelBuilder:
         is_graph = self._world.protocol.decides == "graph"
         if self._focus is not None:
             positions = [at for at, entry in view.entries.items() if entry.command == self._focus]
+        elif is_graph:
+            positions = [at for at in self._instances if at in view.entries]
         else:
-            positions = (
-                [at for at in self._instances if at in view.entries] if is_graph else [*view.entries][-_ENTRIES:]
-            )
+            positions = list(view.entries)[-_ENTRIES:]
         if self._panel.disputed:
-            positions += [at for at in view.entries if _text(at) == self._panel.disputed]
+            positions += [at for at in view.entries if dotted(at) == self._panel.disputed]
         cells = [self._cell(at, view.entries[at]) for at in positions]
         role = role_of(me, view.leader, self._lanes, bool(self._world.elections))
         return State(role, "" if is_graph else self._ballot(view.ballot), {cell.at: cell for cell in cells})
@@ -159,12 +154,12 @@ class PanelBuilder:
         command = entry.command
         tone = 0 if command is None or command.kind == "noop" else self._subject.tone
         text = NO_VOTE if command is None else self._name(command)
-        return Cell(_text(position), text, entry.status, self._ballot(entry.promised or entry.ballot), tone)
+        return Cell(dotted(position), text, entry.status, self._ballot(entry.promised or entry.ballot), tone)
 
     def _ballot(self, ballot: Any) -> str:
         if not isinstance(ballot, tuple) or not ballot or not ballot[0]:
             return ""
-        return f"term {ballot[0]}" if self._world.protocol.adopts == "log" else f"ballot {_text(ballot)}"
+        return f"term {ballot[0]}" if self._world.protocol.adopts == "log" else f"ballot {dotted(ballot)}"
 
     # Steps and arrows.
 
@@ -173,7 +168,8 @@ class PanelBuilder:
         me, (before, after) = call.replica, self._states[call.number]
         cause, mark, tag = self._input(call)
         said = [] if call.kind == "crash" else transitions(before, after)
-        said += ["suspects a failure"] * ("suspected" in call.notes)
+        if "suspected" in call.notes:
+            said.append("suspects a failure")
         committed = [command for command in call.committed if self._focus in (None, command)]
         said += listed("commits", [*map(self._name, committed)])
         if self._focus in call.executed:
@@ -184,7 +180,8 @@ class PanelBuilder:
             mark, tag = "elected", "elected"
         sent = [each for each in call.sent if each in drawn and each.to != me]
         said += sends(((s.kind, s.to) for s in sent if s.to != CLIENT), self._lanes, len(self._subject.replicas))
-        said += ["responds to the client"] * any(each.is_response for each in sent)
+        if any(each.is_response for each in sent):
+            said.append("responds to the client")
         is_local = call.kind == "timer" or (isinstance(call.cause, Sent) and call.cause.source == me)
         if is_local and not said:
             return None
@@ -193,9 +190,11 @@ class PanelBuilder:
     def _input(self, call: Call) -> tuple[str, Mark, str]:
         """Return the verb phrase, mark and tag of a call's input."""
         if call.kind == "request":
-            return f"receives {self._name(call.given)} from a client", "request", "request" * (call in self._path.calls)
+            tag = "request" if call in self._path.calls else ""
+            return f"receives {self._name(call.given)} from a client", "request", tag
         if call.kind == "timer":
-            return f"times out ({timer_name(call.given)})", "timer", "timeout" * ("suspected" in call.notes)
+            tag = "timeout" if "suspected" in call.notes else ""
+            return f"times out ({timer_name(call.given)})", "timer", tag
         if call.kind == "crash":
             return "crashes", "crash", "crash"
         if call.kind != "deliver":
@@ -218,7 +217,7 @@ class PanelBuilder:
         for sent in responses:
             lane = self._client_lane(sent.message)
             caption = f"The client at {self._lanes[lane]} receives the response to {self._name(sent.message)}."
-            tag = "response" * bool(self._path.parts)
+            tag = "response" if self._path.parts else ""
             self._panel.steps.append(Step(self.ms(sent.arrive_ns), lane, caption, mark="answer", tag=tag))
 
     def _arrow(self, sent: Sent, hot: bool) -> Arrow | None:

@@ -6,6 +6,7 @@ import pytest
 from checking_helpers import raft_trace
 from released import SNAPSHOTS, files, invoke, unpack
 
+import consensus_bench
 from consensus_bench.checking.harness.replay import rerun
 from consensus_bench.checking.harness.trace import read_trace, write_trace
 from consensus_bench.contract import ConfigError, PropertyViolated
@@ -48,11 +49,23 @@ def test_every_step_of_a_livelock_still_happens(release, name, tmp_path):
     assert (found.missed, found.execution.violation) == (0, None)
 
 
+@pytest.mark.parametrize(("release", "name"), TRACES)
+def test_the_player_shows_every_step_and_the_final_disks(release, name, tmp_path):
+    trace = read_trace(unpack(release, name, tmp_path))
+    [panel] = consensus_bench.view(trace).scenes[0].panels
+    assert (len(panel.steps), bool(panel.violation)) == (trace.length, trace.violation is not None)
+    shown = {}
+    for change in [*panel.initial, *(change for step in panel.steps for change in step.changes)]:
+        shown |= {(change.lane, key): label for key, label in change.disk}
+    disks = {step.replica: step.disk for step in trace.steps}
+    assert {key for key, label in shown.items() if label} == {(me, key) for me, disk in disks.items() for key in disk}
+
+
 def test_a_new_trace_records_its_version_and_every_option(tmp_path):
     old = replayed(unpack("e1476ae", "traces/new-leader-own-value.json", tmp_path))
     write_trace(path := tmp_path / "new.json", old.execution.trace(old.trace.protocol, {}, old.execution.violation))
     data = json.loads(path.read_bytes())
-    assert (data["version"], data["options"]["pre_vote"], data["options"]["retry_ms"]) == (2, False, 800)
+    assert (data["version"], data["options"]["pre_vote"], data["options"]["retry_ms"]) == (4, False, 800)
     assert {*data["options"]} == {*find_protocol("multi-paxos").options_type.__struct_fields__}
     assert replayed(path).divergence == ""
 
@@ -104,7 +117,7 @@ BAD = {
     "empty": " \n",
     "nested": "[" * 5000 + "]" * 5000,
     "64 levels": '{"options": {"a": ' + "[" * 300 + "]" * 300 + "}}",
-    "version=4": '{"version": 4, "new": 1}',
+    "version=5": '{"version": 5, "new": 1}',
     "not a trace": "[]",
 }
 

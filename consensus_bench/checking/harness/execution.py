@@ -13,6 +13,7 @@ from typing import Any, TypeAlias
 
 import msgspec
 
+from consensus_bench.checking.harness.declarations import StateReader, typed_position, typed_struct
 from consensus_bench.checking.harness.events import NO_EXCEPTION, OWN_INVARIANTS, Event, NotEnabled
 from consensus_bench.checking.harness.formatting import describe_step, show, show_view
 from consensus_bench.checking.harness.invariants import InvariantChecker
@@ -42,6 +43,7 @@ from consensus_bench.contract import (
     Replica,
 )
 from consensus_bench.contract.context import COMMIT, EXECUTE, FORGET, NOTE, PERSIST
+from consensus_bench.contract.errors import position_of
 from consensus_bench.experiments.upgrades.releases import storable
 from consensus_bench.verification.linearizability import LINEARIZABILITY, History
 from consensus_bench.verification.online import VALIDITY
@@ -72,6 +74,7 @@ class Execution(Observer):
         self._options = options
         self._own_at_once = own_at_once
         self._record_trace = record_trace
+        self._reader = StateReader(protocol)
         self.steps: list[TraceStep] = []
         self.envelopes: list[Envelope] = []
         self.messages: list[Message] = []
@@ -140,6 +143,7 @@ class Execution(Observer):
         return Trace(
             protocol=spec,
             options=settings | storable(msgspec.structs.asdict(self._options)),
+            decides=self.protocol.decides,
             replicas=len(self.servers),
             first_leader=self.world.cluster.first_leader,
             delay_ns=self.world.cluster.delay_ns,
@@ -185,9 +189,9 @@ class Execution(Observer):
         except (NotEnabled, ConfigError):
             raise
         except AssertionError as error:
-            self._note_violation(OWN_INVARIANTS, str(error) or "an assertion of the protocol fails")
+            self._note_violation(OWN_INVARIANTS, str(error) or "an assertion of the protocol fails", position_of(error))
         except PropertyViolated as violated:
-            self._note_violation(violated.name, violated.detail)
+            self._note_violation(violated.name, violated.detail, violated.position)
         except Exception as error:  # any exception in protocol code is a violation
             self._note_violation(NO_EXCEPTION, f"{type(error).__name__}: {error}")
         self._number_packets()
@@ -199,15 +203,25 @@ class Execution(Observer):
             own=own,
             durable=durable,
             clock_ns=clock_ns,
-            disk={show(key): show(value) for key, value in server.disk.items()} if self._record_trace else {},
-            timers=tuple(sorted(map(show, server.timers))) if self._record_trace else (),
-            holds="" if server.replica is None or not self._record_trace else show_view(server.replica.view()),
             **(_argument_field(kind, argument) | {field: tuple(found) for field, found in self._effects.items()}),
         )
         if self._record_trace:
-            step = msgspec.structs.replace(step, text=describe_step(step, self.envelopes, duplicate))
+            step = self._with_state(step, duplicate)
         self.steps.append(step)
         return step
+
+    def _with_state(self, step: TraceStep, duplicate: bool) -> TraceStep:
+        """Add the description of ``step``, and the state in which it leaves its replica."""
+        server = self.servers[step.replica]
+        view = None if server.replica is None else server.replica.view()
+        return msgspec.structs.replace(
+            step,
+            text=describe_step(step, self.envelopes, duplicate),
+            disk={show(key): show(value) for key, value in server.disk.items()},
+            timers=tuple(sorted(map(show, server.timers))),
+            holds="" if view is None else show_view(view),
+            state=self._reader.state(view, server.disk),
+        )
 
     def _dispatch(self, kind: StepKind, replica: int, argument: Any) -> None:
         world, server, invariants = self.world, self.servers[replica], self._invariants
@@ -245,13 +259,16 @@ class Execution(Observer):
         tag, a, b = effect
         if tag == NOTE:
             self._effects["notes"].append(a)
-        elif tag in (PERSIST, FORGET):
-            if self._record_trace:
-                self._effects["written"].append(f"{show(a)} = {show(b)}" if tag == PERSIST else f"{show(a)} forgotten")
+        elif tag == PERSIST and self._record_trace:
+            self._effects["written"].append(f"{show(a)} = {show(b)}")
+            self._effects["writes"].append(self._reader.record(a, b))
+        elif tag == FORGET and self._record_trace:
+            self._effects["written"].append(f"{show(a)} forgotten")
+            self._effects["writes"].append(self._reader.deletion(a))
         elif tag == COMMIT:
             self._effects["committed"].append(Committed(position=as_data(a), command=b))
             if b not in self._commands and b.kind != "noop":
-                raise PropertyViolated(VALIDITY, f"{b} is committed at position {a}, but no client submitted it")
+                raise PropertyViolated(VALIDITY, f"{b} is committed at position {a}, but no client submitted it", a)
         elif tag == EXECUTE:
             self._effects["executed"].append(a)
 
@@ -277,6 +294,7 @@ class Execution(Observer):
                     kind=type(message).__name__,
                     fields=_fields(message) if self._record_trace else {},
                     text=show(message) if self._record_trace else "",
+                    typed=typed_struct(message) if self._record_trace else None,
                 )
             )
             self.messages.append(message)
@@ -285,9 +303,9 @@ class Execution(Observer):
                 self._self_addressed.append(number)
         self.world.in_flight.clear()
 
-    def _note_violation(self, name: str, detail: str) -> None:
+    def _note_violation(self, name: str, detail: str, position: Any = None) -> None:
         if self.violation is None:
-            self.violation = Violation(property=name, detail=detail)
+            self.violation = Violation(property=name, detail=detail, position=typed_position(position))
 
 
 def linearizability_violation(

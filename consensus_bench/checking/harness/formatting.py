@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -12,6 +12,18 @@ from consensus_bench.checking.harness.trace import Envelope, TraceStep
 from consensus_bench.contract import CORRUPT, LOST, Command, View
 from consensus_bench.contract.state import freeze
 
+INFINITY: Final = 1 << 62
+"""Protocols use this as the ballot round of a chosen value, and as an index that is never reached."""
+FENCE: Final = 1 << 32
+"""After a disk repair, EPaxos continues with ballot rounds that start at a multiple of this."""
+
+_SENTINELS: Final = (
+    (rf"\({INFINITY}, 0\)", "chosen"),
+    (rf"\b{INFINITY}\b", "none"),
+    (r"\b(accepted_ballot=|waives=|promised = )\(0, 0\)", r"\1none"),
+    (r"\bterm=-1\b", "term=unknown"),
+    (r"(\(|, )-1(?=[,)])", r"\1none"),
+)
 _COMMAND: Final = re.compile(
     r"Command\(client=(-?\d+), sequence=(\d+), kind='(\w+)', key='?(\w*)'?, value=(-?\d+), size=\d+\)"
 )
@@ -41,7 +53,9 @@ def show_command(command: Command) -> str:
     """Format a command as ``swap x=1``, ``get x`` or ``noop``, followed by a no-op's payload if it has one."""
     if command.kind == "noop":
         return f"noop: {command.key}" if command.key else "noop"
-    return f"{command.kind} {command.key}" + ("" if command.kind == "get" else f"={command.value}")
+    if command.kind == "get":
+        return f"get {command.key}"
+    return f"{command.kind} {command.key}={command.value}"
 
 
 def show_detail(detail: str) -> str:
@@ -61,6 +75,31 @@ def show_detail(detail: str) -> str:
     return _COMMAND.sub(distinct, detail)
 
 
+def show_violation(detail: str) -> str:
+    """Shorten the Python values in a violation's message. It is free text, so no diagram takes any data from it."""
+
+    def instances(found: re.Match[str]) -> str:
+        return f"{found[1]}={{{show_instances(map(int, found[2].split(',')))}}}"
+
+    def fenced_round(found: re.Match[str]) -> str:
+        return show_round(*divmod(int(found[0]), FENCE))
+
+    text = re.sub(r"(deps|upto)=\((-?\d+(?:, -?\d+)*)\)", instances, show_detail(detail))
+    for pattern, meaning in _SENTINELS:
+        text = re.sub(pattern, meaning, text)
+    return re.sub(r"(?<=\()\d{10,}(?=, \d+\))", fenced_round, text)
+
+
+def show_round(fence: int, number: int) -> str:
+    """Format the round of a ballot, which counts from ``fence``."""
+    return f"fence{fence}+{number}" if fence else str(number)
+
+
+def show_instances(last: Iterable[int]) -> str:
+    """List the instances in an EPaxos vector, which holds the last instance number of each replica or -1."""
+    return ", ".join(f"{row}.{number}" for row, number in enumerate(last) if number >= 0)
+
+
 def show_view(view: View) -> str:
     """Format a replica's observable state (ballot, leader and log entries) on one line."""
     parts = [f"ballot {show(view.ballot)}"]
@@ -72,8 +111,11 @@ def show_view(view: View) -> str:
     return "; ".join(parts)
 
 
-def describe_step(step: TraceStep, envelopes: Sequence[Envelope], duplicate: bool) -> str:
-    """Describe a step's input in one sentence. ``duplicate`` marks a message that has been delivered before."""
+def describe_step(step: TraceStep, envelopes: Sequence[Envelope], duplicate: bool, message: str = "") -> str:
+    """Describe a step's input in one sentence.
+
+    ``duplicate`` marks a message that has been delivered before, and ``message`` replaces its recorded text.
+    """
     replica = f"replica {step.replica}"
     if step.kind == "request" and step.command is not None:
         return f"{replica} receives request {show_command(step.command)} from client {step.command.client}"
@@ -85,7 +127,7 @@ def describe_step(step: TraceStep, envelopes: Sequence[Envelope], duplicate: boo
     if step.message is not None:
         envelope = envelopes[step.message - 1]
         sender = "itself" if envelope.source == step.replica else f"replica {envelope.source}"
-        return f"{replica} receives {'a duplicate of ' if duplicate else ''}{envelope.text} from {sender}"
+        return f"{replica} receives {'a duplicate of ' if duplicate else ''}{message or envelope.text} from {sender}"
     if step.kind != "restart":
         return f"{replica} {'starts' if step.kind == 'start' else 'crashes'}"
     if step.damage == "lost":

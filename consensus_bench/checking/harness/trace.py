@@ -20,8 +20,9 @@ is always 0 in the model checker. The kinds of step are:
 them, along with any messages, commits and responses that were waiting for them. Messages sent with ``send_unsynced`` do
 not wait, so they still leave. ``disk`` always shows the durable state.
 
-A message is stored as its class name (``kind``) and ``fields``. Fields named ``text`` are for display and are not
-compared on replay.
+A message is stored as its class name (``kind``) and ``fields``. Diagrams read the typed values of trace_state.py: a
+message's ``typed``, and a step's ``state`` and ``writes``. ``text``, ``holds``, ``disk`` and ``written`` have the same
+as text, for readers of the file.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ from typing import Any, Final, Literal, TypeAlias
 
 import msgspec
 
+from consensus_bench.checking.harness.trace_state import DiskRecord, Record, ReplicaState, Value
 from consensus_bench.compat import PREFIX, current_modules
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.contract import LOST, ChangeMembers, Cluster, Command, ConfigError, HandOver, Message, Replica
@@ -47,10 +49,10 @@ from consensus_bench.experiments.upgrades.releases import (
     inherited,
 )
 
-VERSION: Final = 2
-"""Version 1 records only the options that were set, so its meaning depends on the release that wrote it."""
+VERSION: Final = 4
+"""Version 1 records only the options that were set, so its meaning depends on the release that wrote it. Version 3 adds
+``cycle``, and version 4 the typed values, which older_traces.py infers for the others."""
 _CYCLE_VERSION: Final = 3
-"""Version 3 adds ``cycle``. Only livelocks are written in it, so that earlier releases can read all other traces."""
 MAX_BYTES: Final = 256_000_000
 MAX_REPLICAS: Final = 1000
 
@@ -77,7 +79,7 @@ Damage: TypeAlias = Lost | tuple[Any, ...] | None
 """Disk damage at a restart: ``LOST`` for the whole disk, or the keys of unreadable records."""
 
 
-class Envelope(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class Envelope(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
     """A message from ``source`` to ``to``, sent in ``step``.
 
     Envelopes are numbered from 1 in send order. A broadcast has one envelope per receiver.
@@ -90,6 +92,7 @@ class Envelope(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     kind: str
     fields: dict[str, Any]
     text: str
+    typed: Record | None = None
 
     def decode(self, protocol: type[Replica]) -> Message:
         """Rebuild the message. Raises ``ConfigError`` if the protocol has no matching message type."""
@@ -171,6 +174,10 @@ class TraceStep(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     """The names of the timers that are armed after the step."""
     holds: str = ""
     """The formatted ``Replica.view()`` after the step; empty while the replica is down."""
+    writes: tuple[DiskRecord, ...] = ()
+    """``written`` as typed values."""
+    state: ReplicaState = ReplicaState()
+    """``holds`` and ``disk`` as typed values. The other replicas keep the state of their last step."""
 
     def given(self, protocol: type[Replica]) -> Any:
         """Return the step's input: a command, envelope number, timer name, admin command or disk damage."""
@@ -184,11 +191,12 @@ class TraceStep(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         return self.command if self.kind == "request" else self.message
 
 
-class Violation(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The ``property`` that fails after the last step, with an explanation."""
+class Violation(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
+    """The ``property`` that fails after the last step, with an explanation and the ``position`` in dispute, if any."""
 
     property: str
     detail: str
+    position: Value = None
 
 
 class Cycle(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -209,6 +217,8 @@ class Trace(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     """A registered name, ``package.module:ClassName`` or ``path/to/file.py:ClassName``."""
     options: dict[str, Any] = {}
     """The value of every option of the protocol. A version 1 trace omits the options that were not set."""
+    decides: str | msgspec.UnsetType = msgspec.UNSET
+    """The protocol's ``Replica.decides``. Traces before version 4 lack it."""
     replicas: int
     first_leader: int | None = None
     delay_ns: tuple[tuple[int, ...], ...] = ()
@@ -231,10 +241,15 @@ class Trace(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
         """The cluster description given to the replicas."""
         return Cluster(self.replicas, self.delay_ns, self.first_leader, self.write_ns or 0)
 
+    @property
+    def is_typed(self) -> bool:
+        """Whether the messages, steps and violation have their typed values."""
+        return self.decides is not msgspec.UNSET
+
     def with_cycle(self, first: int, last: int, changed: str) -> Trace:
         """Return this trace as a livelock."""
         cycle = Cycle(first=first, last=last, changed=changed)
-        return msgspec.structs.replace(self, version=_CYCLE_VERSION, cycle=cycle)
+        return msgspec.structs.replace(self, version=max(self.version, _CYCLE_VERSION), cycle=cycle)
 
     def with_defaults_of(self, release: str, protocol: type[Replica]) -> Trace:
         """Return this version 1 trace with the defaults of ``release`` made explicit where they have since changed."""
@@ -270,10 +285,21 @@ def damage_of(step: TraceStep) -> Damage:
 
 
 def write_trace(path: Path, trace: Trace) -> None:
-    """Write ``trace`` as indented JSON."""
+    """Write ``trace`` as JSON, with a line for each field, message and step."""
     check_trace_output(path)
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_bytes(msgspec.json.format(msgspec.json.encode(trace), indent=1) + b"\n")
+    fields = []
+    for name, value in msgspec.to_builtins(trace).items():
+        if name in ("messages", "steps"):
+            text = b"[\n  " + b",\n  ".join(map(_json_line, value)) + b"\n ]"
+        else:
+            text = _json_line(value)
+        fields.append(b' "%s": %s' % (name.encode(), text))
+    path.write_bytes(b"{\n" + b",\n".join(fields) + b"\n}\n")
+
+
+def _json_line(value: Any) -> bytes:
+    return msgspec.json.format(msgspec.json.encode(value), indent=0)
 
 
 def read_trace(path: Path) -> Trace:
@@ -284,8 +310,8 @@ def read_trace(path: Path) -> Trace:
     try:
         check_nesting(path, data := msgspec.json.decode(text))
         version = data.get("version", 1) if isinstance(data, dict) else VERSION
-        if version not in range(1, _CYCLE_VERSION + 1):
-            raise ConfigError(f"{path}: not a trace of a supported version (1 to {_CYCLE_VERSION}): {version=}")
+        if version not in range(1, VERSION + 1):
+            raise ConfigError(f"{path}: not a trace of a supported version (1 to {VERSION}): {version=}")
         trace = _from_version_1(data) if version == 1 else msgspec.convert(data, Trace)
     except msgspec.DecodeError as error:
         raise ConfigError(f"{path}: not a trace: {error}") from error

@@ -12,7 +12,9 @@ from msgspec.structs import replace
 
 from consensus_bench.checking.attacks.attack import HOLDS, LIVENESS, SAFETY, UNDECIDED
 from consensus_bench.checking.harness.events import OWN_INVARIANTS
-from consensus_bench.checking.report.labels import readable
+from consensus_bench.checking.harness.formatting import show_violation
+from consensus_bench.checking.harness.older_traces import upgraded
+from consensus_bench.checking.report.labels import record_text
 from consensus_bench.checking.report.model_check import counted, numbered_steps
 from consensus_bench.checking.report.spacetime import write_space_time
 from consensus_bench.checking.report.trace_views import attack_scene
@@ -83,12 +85,13 @@ def step_descriptions(trace: Trace) -> list[str]:
 
     The delivery of a replica's message to itself is mentioned only if it causes a commit.
     """
+    trace = upgraded(trace)
     lines: dict[int, list[str]] = {}
     steps = (step for step in trace.steps if step.kind != "start")
     for step, (number, text) in zip(steps, numbered_steps(trace), strict=True):
         if step.kind == "restart":
-            disk = ", ".join(f"{key} = {value}" for key, value in step.disk.items())
-            lines[number].append(f"{text} (disk: {readable(disk) or 'empty'})")
+            disk = ", ".join(map(record_text, step.state.disk))
+            lines[number].append(f"{text} (disk: {disk or 'empty'})")
         elif number and (step.committed or not step.own):
             lines.setdefault(number, []).append(text)
     return ["; ".join(parts) for parts in lines.values()]
@@ -209,5 +212,5 @@ def _section(outcome: AttackResult) -> Section:
 
 
 def _sentence(detail: str) -> str:
-    text = readable(detail)
+    text = show_violation(detail)
     return f"{text[0].upper()}{text[1:]}." if text else ""

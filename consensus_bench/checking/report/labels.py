@@ -1,17 +1,32 @@
-"""Formats the messages, disk records and replica states of a trace as short labels.
-
-Sentinel values, such as -1 or the infinite ballot of a chosen value, are replaced by their meaning.
-"""
+"""Formats the typed values of a trace: in full for the list of steps, and as short labels for diagrams."""
 
 from __future__ import annotations
 
-import re
 import textwrap
-from collections.abc import Iterable
+from collections.abc import Sequence
 from typing import Any, Final
 
-from consensus_bench.checking.harness.formatting import show_detail
-from consensus_bench.checking.harness.trace import AdminCommand, Envelope
+from consensus_bench.checking.harness.declarations import typed, typed_position
+from consensus_bench.checking.harness.formatting import describe_step, show, show_command, show_instances, show_round
+from consensus_bench.checking.harness.older_traces import older_message
+from consensus_bench.checking.harness.trace import AdminCommand, Envelope, Trace, TraceStep, from_data
+from consensus_bench.checking.harness.trace_state import (
+    CHOSEN_BALLOT,
+    UNKNOWN_TERM,
+    BallotValue,
+    CommandValue,
+    DependenciesValue,
+    DiskRecord,
+    InstanceValue,
+    InstanceVote,
+    Items,
+    Record,
+    ReplicaState,
+    TermVote,
+    Value,
+    Worded,
+)
+from consensus_bench.contract import Command
 
 MAX_LINE: Final = 22
 """The maximum number of characters per line of a label."""
@@ -23,85 +38,168 @@ OMITTED_FIELDS: Final = (
     "last_log_index", "last_log_term", "previous_index", "previous_term", "prev_log_index", "prev_log_term",
     "quorum", "open_after_ns", "first_leader", "initial_deps", "committed", "first", "members", "process",
 )  # fmt: skip
-"""Message fields that diagrams omit to save space."""
-
-INFINITY: Final = 1 << 62
-"""Protocols use this as the ballot round of a chosen value, and as an index that is never reached."""
-FENCE: Final = 1 << 32
-"""After a disk repair, EPaxos continues with ballot rounds that start at a multiple of this."""
-PHASES: Final = ("no vote", "pre-accepted", "accepted")
-"""The phases of an uncommitted EPaxos instance, by number."""
-
-_SENTINELS: Final = (
-    (rf"\({INFINITY}, 0\)", "chosen"),
-    (rf"\b{INFINITY}\b", "none"),
-    (r"\b(accepted_ballot=|waives=|promised = )\(0, 0\)", r"\1none"),
-    (r"\bterm=-1\b", "term=unknown"),
-    (r"(\(|, )-1(?=[,)])", r"\1none"),
-)
-SHORT: Final = (
-    (r"\bPreAccept\(", "(pre-accepted "),
-    (r"\bCommit\(", "(committed "),
-    (r"\b[A-Z]\w+\(", "("),
-    (r"\bcommand=|\binstance=\(\d+, \d+\), |, seq=0\b|, deps=\{\}", ""),
-    (r"\bballot=\(0, \d+\), |, (?:quorum|open_after_ns)=\d+", ""),
-    (r", deps=\{(.*?)\}", r" after \1"),
-    (r"\b(term|ballot|seq)=", r"\1 "),
-    (r"\b(?:swap|put) (\w+=)", r"\1"),
-    (r"\bnoop\b", "no-op"),
-    (r"\(chosen, ", "(chosen: "),
-    (r"\bvote = \((\d+), none\)", r"term \1, no vote"),
-    (r"\bvote = \((\d+), (\d+)\)", r"term \1, voted for \2"),
-    (r" forgotten$", " deleted"),
-    (r"^(\d+) (?==|deleted)", r"log[\1] "),
-    (r"^lost(?: = \w+$|(?= deleted))", "damage marker"),
-    (r"\((\d+|fence[\d+]+), (\d+)\)", r"\1.\2"),
-)
-"""The substitutions that shorten a disk record, in order."""
-_INSTANCE: Final = re.compile(
-    r"\((?P<phase>[012]), (?P<promised>\(\d+, \d+\)), \(\d+, \d+\), (?P<command>[^,]+), (?P<noop>True|False), "
-    r"(?P<deps>\([-\d, ]+\)), \d+, (?:none|\([-\d, ]+\)), \d+\)"
-)
-"""Matches the disk record of an uncommitted EPaxos instance."""
+"""The fields of shipped messages that diagrams omit to save space, unless the message has no other."""
+_UNTITLED: Final = ("ballot", "command", "commands", "entries", "instance")
+"""The fields whose values need no name."""
+_DEPENDENCY_TITLES: Final = {"deps": "after", "upto": "up to"}
+_STORED_MESSAGES: Final = {"PreAccept": "pre-accepted ", "Commit": "committed "}
+"""What it means that EPaxos has one of its messages on disk."""
 
 
-def position_in(detail: str) -> str:
-    """Return the first position that the text of a violation names, as the player writes it, or ""."""
-    found = re.search(r"\b(?:position|instance|committed entry) (\d+|\(\d+, \d+\))", detail)
-    return found[1].strip("()").replace(", ", ".") if found else ""
+# --- full text --------------------------------------------------------------------------------------------------------
 
 
-def readable(text: str) -> str:
-    """Replace the sentinel values in the text of a step, record or violation with their meanings."""
-    text = _INSTANCE.sub(_instance_record, show_detail(text))
-    text = re.sub(
-        r"(deps|upto)=\((-?\d+(?:, -?\d+)*)\)", lambda m: f"{m[1]}={{{_instances(map(int, m[2].split(',')))}}}", text
-    )
-    for pattern, meaning in _SENTINELS:
-        text = re.sub(pattern, meaning, text)
-    return re.sub(r"(?<=\()\d{10,}(?=, \d+\))", lambda match: _round(int(match[0])), text)
+def full_text(value: Value) -> str:
+    """Format a value with all its parts."""
+    match value:
+        case BallotValue():
+            return f"({show_round(value.fence, value.round)}, {value.replica})"
+        case InstanceValue():
+            return f"({value.row}, {value.number})"
+        case DependenciesValue():
+            return f"{{{show_instances(value.last)}}}"
+        case CommandValue():
+            return show_command(value.command)
+        case Items():
+            return _bracketed(value, [full_text(item) for item in value.items])
+        case Record():
+            return value.older_text or _struct_text(value)
+        case TermVote():
+            return f"({full_text(value.term)}, {full_text(value.candidate)})"
+        case InstanceVote():
+            return _vote_text(value)
+        case Worded():
+            return value.text
+    return show(value)
 
 
-def _instance_record(match: re.Match[str]) -> str:
-    vote = PHASES[int(match["phase"])]
-    if match["phase"] != "0":
-        vote += f" {'noop' if match['noop'] == 'True' else match['command']}, deps={match['deps']}"
-    return f"({vote})" if match["promised"].startswith("(0,") else f"({vote}, promised {match['promised']})"
+def _bracketed(container: Items, items: Sequence[str]) -> str:
+    text = ", ".join(items)
+    return f"{{{text}}}" if container.is_set else f"({text})"
 
 
-def _round(number: int) -> str:
-    fence, offset = divmod(number, FENCE)
-    return f"fence{fence}+{offset}" if fence > 0 else str(number)
+def _struct_text(record: Record) -> str:
+    fields = []
+    for name, value in record.fields.items():
+        is_unset = record.shipped and name in ("accepted_ballot", "waives") and _is_initial(value)
+        fields.append(f"{name}={full_text(None if is_unset else value)}")
+    return f"{record.kind}({', '.join(fields)})"
 
 
-def _instances(last: Iterable[int]) -> str:
-    """List the instances in an EPaxos vector, which holds the last instance number of each replica or -1."""
-    return ", ".join(f"{row}.{number}" for row, number in enumerate(last) if number >= 0)
+def _vote_text(vote: InstanceVote) -> str:
+    text = vote.phase
+    if vote.command is not None:
+        text += f" {full_text(vote.command)}, deps={full_text(vote.deps)}"
+    if not _is_initial(vote.promised):
+        text += f", promised {full_text(vote.promised)}"
+    return f"({text})"
+
+
+def _is_initial(value: Value) -> bool:
+    return isinstance(value, BallotValue) and value.is_initial
+
+
+def record_text(record: DiskRecord) -> str:
+    """Format a disk record with all its parts."""
+    return f"{full_text(record.key)} = {full_text(record.value)}"
+
+
+def step_text(step: TraceStep, envelopes: Sequence[Envelope], duplicate: bool) -> str:
+    """Describe a step's input in one sentence, with all fields of its message."""
+    if step.message is None:
+        return describe_step(step, envelopes, duplicate)
+    return describe_step(step, envelopes, duplicate, full_text(message_of(envelopes[step.message - 1])))
+
+
+# --- messages and other inputs ----------------------------------------------------------------------------------------
+
+
+def message_of(envelope: Envelope) -> Record:
+    """Return the typed message, also of an envelope that does not come from an upgraded trace."""
+    return envelope.typed or older_message(envelope, shipped=True)
 
 
 def label_of(envelope: Envelope) -> str:
     """Return the label of a message: its type, its ballot or term, and its payload."""
-    return textwrap.shorten(f"{envelope.kind} {_fields(envelope.fields)}", MAX_LABEL, placeholder=" ...")
+    return _clipped(f"{envelope.kind} {_fields_label(message_of(envelope))}")
+
+
+def payload_label(envelope: Envelope) -> str:
+    """Return the label of a message without its type."""
+    return _clipped(_fields_label(message_of(envelope)), MAX_LABEL - len(envelope.kind) - 1)
+
+
+def _clipped(label: str, width: int = MAX_LABEL) -> str:
+    return textwrap.shorten(label, max(width, MAX_LINE), placeholder=" ...")
+
+
+def _fields_label(record: Record) -> str:
+    shown = []
+    for name, value in record.fields.items():
+        if not (record.shipped and _is_omitted(record, name, value)):
+            shown.append(_field_label(name, value, record.shipped))
+    return " ".join(shown)
+
+
+def _is_omitted(record: Record, name: str, value: Value) -> bool:
+    """Whether a field of a shipped message is unset, or of no interest in a diagram."""
+    if name == "granted" or isinstance(value, InstanceValue):
+        return False
+    if name in OMITTED_FIELDS and len(record.fields) > 1:
+        return True
+    if isinstance(value, DependenciesValue):
+        return not show_instances(value.last)
+    return _is_initial(value) or value in (None, 0, -1, "", UNKNOWN_TERM, Items(()))
+
+
+def _field_label(name: str, value: Value, shipped: bool) -> str:
+    title = name.replace("_", " ")
+    if value is True:
+        return title
+    if value is False:
+        return "rejected" if name == "granted" else f"not {title}"
+    if isinstance(value, DependenciesValue):
+        return f"{_DEPENDENCY_TITLES.get(name, title)} {show_instances(value.last) or 'none'}"
+    is_evident = name in _UNTITLED or (shipped and isinstance(value, InstanceValue))
+    if is_evident and value is not None:
+        return field_value(value, shipped)
+    return f"{title} {field_value(value, shipped)}"
+
+
+def field_value(value: Value, shipped: bool) -> str:
+    """Format the value of a message's field. Unlike in a disk record, tuples are in square brackets."""
+    match value:
+        case CommandValue():
+            return command_label(value.command)
+        case Record(fields={"term": _, "command": command}, shipped=True) if len(value.fields) == 2:  # of a Raft log
+            return field_value(command, shipped)
+        case Record():
+            return _fields_label(value)
+        case Items((int(slot), ballot, CommandValue(command))) if shipped:  # an entry of a Multi-Paxos promise
+            when = CHOSEN_BALLOT if ballot == CHOSEN_BALLOT else f"at {value_label(ballot)}"
+            return f"slot {slot}: {command_label(command)} {when}"
+        case Items():
+            return f"[{', '.join(field_value(item, shipped) for item in value.items)}]"
+    return value_label(value)
+
+
+def command_label(command: Command) -> str:
+    """Format a command as ``x=1``, ``get x`` or ``no-op``."""
+    if command.kind == "noop":
+        return "no-op"
+    if command.kind == "get":
+        return f"get {command.key}"
+    return f"{command.key}={command.value}"
+
+
+def timer_label(name: Any) -> str:
+    """Format the name of a timer, which is given as JSON."""
+    return field_value(typed(name), shipped=False)
+
+
+def position_label(position: Any) -> str:
+    """Format the position of a commit, which is given as JSON, like that of a log entry."""
+    return value_label(typed_position(from_data(position)))
 
 
 def admin_command_label(order: AdminCommand) -> list[str]:
@@ -109,89 +207,125 @@ def admin_command_label(order: AdminCommand) -> list[str]:
     return wrapped(" ".join([order.kind, *(f"{name} {value}" for name, value in order.fields.items())]))
 
 
-def unreadable(damage: Any) -> list[str]:
-    """Describe the disk damage that a replica finds when it restarts."""
+def unreadable(damage: Any, has_instances: bool = True) -> list[str]:
+    """Describe the disk damage that a replica finds when it restarts. With ``has_instances``, a pair is an instance."""
     if damage is None:
         return []
     if damage == "lost":
         return ["disk lost"]
-    return [f"unreadable: {value_of(key)}" for key in damage]
+    key_label = position_label if has_instances else timer_label
+    return [f"unreadable: {key_label(key)}" for key in damage]
 
 
-def _fields(fields: dict[str, Any]) -> str:
-    return " ".join(filter(None, (_field(name, value) for name, value in fields.items())))
+# --- disk records and states ------------------------------------------------------------------------------------------
 
 
-def _field(name: str, value: Any) -> str:
-    """Format a message field, or return "" if it is unset or omitted."""
-    title = name.replace("_", " ")
-    if name == "granted":
-        return title if value else "rejected"
-    if value is True:
-        return title
-    if name in ("instance", "start"):
-        return value_of(value)
-    if name in ("deps", "upto") and isinstance(value, list) and all(isinstance(last, int) for last in value):
-        instances = _instances(value)
-        return instances and f"{'after' if name == 'deps' else 'up to'} {instances}"
-    if name in OMITTED_FIELDS or not value or value in (-1, INFINITY) or (_is_pair(value) and value[0] == 0):
+def value_label(value: Value) -> str:
+    """Format a value briefly: a ballot as ``round.replica``, an instance as ``row.number`` and a write as ``x=1``."""
+    match value:
+        case BallotValue():
+            return f"{show_round(value.fence, value.round)}.{value.replica}"
+        case InstanceValue():
+            return f"{value.row}.{value.number}"
+        case CommandValue(Command(kind="noop", key=payload)) if payload:
+            return f"no-op: {payload}"
+        case CommandValue():
+            return command_label(value.command)
+        case Items((ballot, CommandValue() as command)) if ballot == CHOSEN_BALLOT:
+            return f"({CHOSEN_BALLOT}: {value_label(command)})"
+        case Items():
+            return _bracketed(value, [value_label(item) for item in value.items])
+        case Record():
+            return _stored_struct_label(value)
+        case TermVote(term, None):
+            return f"term {value_label(term)}, no vote"
+        case TermVote(term, candidate):
+            return f"term {value_label(term)}, voted for {value_label(candidate)}"
+        case InstanceVote():
+            return _vote_label(value)
+        case Worded():
+            return value.label
+    return full_text(value)
+
+
+def _stored_struct_label(record: Record) -> str:
+    parts: list[str] = []
+    for name, value in record.fields.items():
+        if record.shipped and _is_implied(name, value):
+            continue
+        if record.shipped and name == "deps" and parts:
+            parts[-1] += _after(value)
+        elif name == "command":
+            parts.append(value_label(value))
+        elif name in ("term", "ballot", "seq"):
+            parts.append(f"{name} {value_label(value)}")
+        else:
+            parts.append(f"{name}={value_label(value)}")
+    meaning = _STORED_MESSAGES.get(record.kind, "") if record.shipped else ""
+    return f"({meaning}{', '.join(parts)})"
+
+
+def _is_implied(name: str, value: Value) -> bool:
+    """Whether a field of a message that EPaxos stores repeats the record's key, or is unset or of no interest."""
+    return name in ("instance", "quorum", "open_after_ns") or (name, value) == ("seq", 0) or _is_initial(value)
+
+
+def _after(deps: Value) -> str:
+    if isinstance(deps, DependenciesValue) and (instances := show_instances(deps.last)):
+        return f" after {instances}"
+    return ""
+
+
+def _vote_label(vote: InstanceVote) -> str:
+    label = vote.phase
+    if vote.command is not None:
+        label += f" {value_label(vote.command)}{_after(vote.deps)}"
+    if not _is_initial(vote.promised):
+        label += f", promised {value_label(vote.promised)}"
+    return f"({label})"
+
+
+def record_label(record: DiskRecord, brief: bool = False) -> str:
+    """Return the label of a disk record or write. With ``brief``, a long one is shown by its key only."""
+    key = f"log[{record.key}]" if type(record.key) is int else value_label(record.key)
+    value = value_label(record.value)
+    if record.deleted:
+        return _clipped(f"{key} deleted")
+    if isinstance(record.value, TermVote):
+        return value
+    if isinstance(record.value, Worded) and not value:
+        return _clipped(key)
+    label = _clipped(f"{key} = {value}")
+    return f"{key} written" if brief and len(label) > MAX_RECORD else label
+
+
+def has_terms(trace: Trace) -> bool:
+    """Whether the ballots of a typed trace are terms: its messages have terms, and no ballot belongs to a replica."""
+    if not any("term" in envelope.fields for envelope in trace.messages):
+        return False
+    return not any(isinstance(step.state.ballot, BallotValue) and step.state.ballot.replica for step in trace.steps)
+
+
+def ballot_label(ballot: Value, terms: bool, title: str = "ballot") -> str:
+    """Format a ballot as ``term 2`` or after its ``title``. Round 0 is no promise, and has no label."""
+    if ballot is None or _is_initial(ballot):
         return ""
-    if name in ("ballot", "command", "commands", "entries"):
-        return value_of(value)
-    return f"{title} {value_of(value)}"
+    if terms and isinstance(ballot, BallotValue):
+        return f"term {ballot.round}"
+    return f"{title} {value_label(ballot)}"
 
 
-def _is_pair(value: Any) -> bool:
-    """Whether ``value`` has the form of a ballot or an instance ID."""
-    return isinstance(value, list) and len(value) == 2 and all(isinstance(part, int) and part >= 0 for part in value)
-
-
-def value_of(value: Any) -> str:
-    """Format a JSON value from a trace: a ballot as ``round.replica``, and a write as ``key=value``."""
-    if isinstance(value, dict):
-        if "kind" in value and "key" in value:
-            if value["kind"] == "noop":
-                return "no-op"
-            return f"{value['key']}={value['value']}" if value["kind"] != "get" else f"get {value['key']}"
-        return value_of(value["command"]) if value.keys() == {"term", "command"} else _fields(value)
-    if isinstance(value, list):
-        if _is_pair(value) and value[1] != INFINITY:
-            return "chosen" if value[0] == INFINITY else f"{_round(value[0])}.{value[1]}"
-        if len(value) == 3 and _is_pair(value[1]) and isinstance(value[2], dict):  # an entry of a Multi-Paxos promise
-            slot, ballot, command = map(value_of, value)
-            return f"slot {slot}: {command} {ballot if ballot == 'chosen' else f'at {ballot}'}"
-        return "[" + ", ".join(map(value_of, value)) + "]"
-    return "none" if value in (None, -1, INFINITY) else str(value)
-
-
-def compact(text: str) -> str:
-    """Shorten text from a trace, using the notation of message labels for ballots and commands."""
-    text = readable(text)
-    for pattern, short in SHORT:
-        text = re.sub(pattern, short, text)
-    return textwrap.shorten(text, MAX_LABEL, placeholder=" ...")
-
-
-def record_of(text: str) -> str:
-    """Return the label of a disk write, which is given as ``key = value``."""
-    label = compact(text)
-    key, equals, _ = label.partition(" = ")
-    return label if len(label) <= MAX_RECORD or not equals else f"{key} written"
-
-
-def state_changes(before: str, after: str, terms: bool) -> list[str]:
-    """List the promise and the accepted values that are in ``after`` but not in ``before``.
-
-    Both are replica states as formatted by ``show_view``. With ``terms``, ballots are shown as Raft terms.
-    """
-    known = before.split("; ")
+def gained(before: ReplicaState, after: ReplicaState, terms: bool) -> list[str]:
+    """List the promise and the accepted values that are in ``after`` but not in ``before``."""
     changes = []
-    for part in after.split("; "):
-        position, accepted, value = part.partition(": accepted ")
-        if part not in known and (accepted or re.match(r"ballot \(?[1-9]", part)):  # round 0 is not a promise
-            label = f"accepted {value}" if accepted else part.replace("ballot", "promised", 1)
-            label = compact(label if position == "0" or not accepted else f"{position}: {label}")
-            changes.append(re.sub(r"(promised|at) (\d+)\.0", r"term \2", label) if terms else label)
+    if after.ballot != before.ballot and (promise := ballot_label(after.ballot, terms, "promised")):
+        changes.append(promise)
+    for entry in after.log:
+        if entry.status == "accepted" and entry not in before.log:
+            label = f"accepted {value_label(entry.command)} {ballot_label(entry.ballot, terms, 'at')}"
+            if entry.position != 0:  # the only position of a single value
+                label = f"{value_label(entry.position)}: {label}"
+            changes.append(_clipped(label))
     return changes
 
 

@@ -9,9 +9,10 @@ from html import escape
 from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.explorer.campaign import EXTENT_LABELS, Report
 from consensus_bench.checking.explorer.properties import property_label
-from consensus_bench.checking.harness.formatting import describe_step, show, show_command
+from consensus_bench.checking.harness.formatting import show, show_command, show_violation
+from consensus_bench.checking.harness.older_traces import upgraded
 from consensus_bench.checking.harness.trace import Trace
-from consensus_bench.checking.report.labels import readable
+from consensus_bench.checking.report.labels import step_text
 from consensus_bench.report.common.formatting import display_name
 
 _STOPPED = {
@@ -97,18 +98,21 @@ def numbered_steps(trace: Trace) -> Iterator[tuple[int, str]]:
     A restart or a replica's message to itself has the number of the previous step. The stored ``text`` of a step is not
     used, so that traces of all releases are shown in the same wording.
     """
-    number = 0
+    trace, number = upgraded(trace), 0
     delivered: set[int | None] = set()
     for step in trace.steps:
         if step.kind == "start":
             continue
-        number += step.kind != "restart" and not step.own
+        if step.kind != "restart" and not step.own:
+            number += 1
         effects = [f"commits {show_command(each.command)} at position {show(each.position)}" for each in step.committed]
-        if step.written and not step.durable:
+        if step.writes and not step.durable:
             effects.append("its disk write is not synced")
-        text = describe_step(step, trace.messages, step.message in delivered)
+        text = step_text(step, trace.messages, step.message in delivered)
         delivered.add(step.message)
-        yield number, readable(text) + (f": {'; '.join(effects)}" if effects else "")
+        if effects:
+            text += f": {'; '.join(effects)}"
+        yield number, text
 
 
 def step_lines(trace: Trace) -> Iterator[str]:
@@ -126,7 +130,7 @@ def as_html(verdict: str, details: Sequence[str], trace: Trace | None) -> str:
     from consensus_bench.report.common.style import svg
     from consensus_bench.report.player.page import notebook_player
 
-    html = f"<p><strong>{escape(readable(verdict))}</strong></p><p>{'<br>'.join(map(escape, details))}</p>"
+    html = f"<p><strong>{escape(show_violation(verdict))}</strong></p><p>{'<br>'.join(map(escape, details))}</p>"
     if trace is None:
         return html
     # An <img> survives the sanitizer of an untrusted notebook, and prevents SVG id clashes between diagrams.

@@ -8,9 +8,9 @@ from __future__ import annotations
 from math import ceil
 from typing import TYPE_CHECKING, Final
 
-import msgspec
+from msgspec.structs import replace
 
-from consensus_bench.checking.report.labels import label_of
+from consensus_bench.checking.report.labels import label_of, message_of
 from consensus_bench.checking.report.model_check import numbered_steps
 from consensus_bench.checking.report.spacetime import LEFT, MARGIN, Picture, columns_of, stacked
 from consensus_bench.report.common.style import RC, save
@@ -81,9 +81,12 @@ class _Row(Picture):
     marks_undelivered = False
 
     def message_label(self, envelope: Envelope) -> str:
-        shown = ("instance", "deps") if "instance" in envelope.fields else LABEL_FIELDS
-        fields = {name: value for name, value in envelope.fields.items() if name in shown}
-        return label_of(msgspec.structs.replace(envelope, fields=fields))
+        message = message_of(envelope)
+        if not message.shipped:
+            return label_of(envelope)
+        shown = ("instance", "deps") if "instance" in message.fields else LABEL_FIELDS
+        fields = {name: value for name, value in message.fields.items() if name in shown}
+        return label_of(replace(envelope, typed=replace(message, fields=fields)))
 
 
 class _CycleRow(_Row):

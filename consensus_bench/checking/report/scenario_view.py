@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from consensus_bench.checking.report.labels import position_in, readable
+from consensus_bench.checking.harness.formatting import show_violation
 from consensus_bench.checking.soak.run import DRAIN_S, Recording, record
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.resolve import prepare
@@ -19,6 +19,7 @@ from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.player.scene import Panel, Scene, Step
+from consensus_bench.report.player.wording import dotted
 from consensus_bench.reruns.selection import Selection
 from consensus_bench.reruns.stored_run import subject_of
 from consensus_bench.reruns.windows import Window, chrome_trace, window_scene
@@ -79,7 +80,7 @@ def _rerun(path: Path, selection: Selection) -> tuple[Window, Recording]:
 
 def _worded(detail: str, replicas: Sequence[str]) -> str:
     """Name the commands and replicas in the text of a violation as the cards do."""
-    detail = readable(re.sub(r"Command\(client=(\d+), sequence=(\d+),[^()]*\)", r"\1:\2 (\g<0>)", detail))
+    detail = show_violation(re.sub(r"Command\(client=(\d+), sequence=(\d+),[^()]*\)", r"\1:\2 (\g<0>)", detail))
     names = {f"replica {me}": name for me, name in enumerate(replicas)} | {"noop": "no-op"}
     return re.sub(r"\b(?:replica \d+|noop)\b", lambda found: names.get(found[0], found[0]), detail)
 
@@ -99,7 +100,7 @@ def scenario_scene(path: Path, selection: Selection) -> Scene:
     """Show the last events of the run and its violation, or the selected window."""
     window, found = _rerun(path, selection)
     run, verdict = window.subject.run, found.verdict
-    scene = window_scene(window, position_in(verdict.detail))
+    scene = window_scene(window, "" if found.disputed is None else dotted(found.disputed))
     [panel] = scene.panels
     violation = f"Violation of {verdict.property}: {_worded(verdict.detail, window.subject.replicas)}."
     faults = "; ".join(map(fault_line, run.settings.faults)) or "none"

@@ -11,9 +11,9 @@ from itertools import accumulate, pairwise
 from math import dist, inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-import msgspec
-
-from consensus_bench.checking.report.labels import label_of, readable, value_of
+from consensus_bench.checking.harness.formatting import show_violation
+from consensus_bench.checking.harness.older_traces import upgraded
+from consensus_bench.checking.report.labels import command_label, label_of
 from consensus_bench.checking.report.step_notes import (
     CHOSEN,
     FAINT,
@@ -111,14 +111,15 @@ class Picture:
     def __init__(
         self, trace: Trace, story: Sequence[str] = (), first: int = 0, last: int | None = None, title: str = ""
     ) -> None:
-        self.trace = trace
+        self.trace = upgraded(trace)
         self.columns = columns_of(trace)
         self.first, self.last = first, max(self.columns.values(), default=0) if last is None else last
         self.clients = any(step.kind == "request" for step in self.shown())
         self._notes = self._collect_notes()
         heading = Line(title, INK, bold=True)
         if trace.violation is not None and not title:
-            heading = Line(f"Violation of {trace.violation.property}: {readable(trace.violation.detail)}", LOST, True)
+            detail = show_violation(trace.violation.detail)
+            heading = Line(f"Violation of {trace.violation.property}: {detail}", LOST, bold=True)
         footer = [*(Line(paragraph, INK) for paragraph in story), Line(self.legend, FAINT)]
         with literal_text():
             for scale in SCALES:
@@ -194,8 +195,8 @@ class Picture:
     def _route_arrows(self) -> Iterator[_Arrow]:
         """Yield an arrow for each request and delivery, clipped to the columns shown."""
         for step in self.shown():
-            if step.kind == "request":
-                x, label = self.x(step.number), lines_of([value_of(msgspec.to_builtins(step.command))], INK)
+            if step.command is not None:
+                x, label = self.x(step.number), lines_of([command_label(step.command)], INK)
                 yield _Arrow(((x - 0.35, self.y(CLIENT)), (x, self.y(step.replica))), FAINT, label)
         delivered = set()
         for step in self.trace.steps:

@@ -5,15 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-import msgspec
-
+from consensus_bench.checking.harness.older_traces import upgraded
 from consensus_bench.checking.harness.trace import Committed, Trace, TraceStep
+from consensus_bench.checking.harness.trace_state import DiskRecord, ReplicaState
 from consensus_bench.checking.report.labels import (
     admin_command_label,
-    record_of,
-    state_changes,
+    command_label,
+    full_text,
+    gained,
+    has_terms,
+    record_label,
+    timer_label,
     unreadable,
-    value_of,
     wrapped,
 )
 from consensus_bench.checking.report.text_layout import Line
@@ -35,13 +38,13 @@ def event_notes(trace: Trace, step: TraceStep) -> list[Line]:
     if step.kind == "crash":
         lines = lines_of(["crash"], LOST)
     elif step.kind == "restart":
-        lines = lines_of(["restart"], INK) + lines_of(unreadable(step.damage), LOST)
+        lines = lines_of(["restart"], INK) + lines_of(unreadable(step.damage, upgraded(trace).decides == "graph"), LOST)
     elif step.kind == "timer":
-        lines = lines_of([f"{value_of(step.timer)} timeout"], INK)
+        lines = lines_of([f"{timer_label(step.timer)} timeout"], INK)
     elif step.order is not None:
         lines = lines_of(["admin:", *admin_command_label(step.order)], INK)
     for commit in step.committed:
-        value = value_of(msgspec.to_builtins(commit.command))
+        value = command_label(commit.command)
         if conflicts(trace, step, commit):
             lines += lines_of([f"{value} also chosen"], LOST)
         else:
@@ -57,37 +60,40 @@ def conflicts(trace: Trace, step: TraceStep, commit: Committed) -> bool:
 
 def state_notes(trace: Trace, step: TraceStep) -> list[Line]:
     """Describe the state that a step writes to disk, keeps only in memory, loses or recovers."""
+    if not trace.is_typed:
+        trace = upgraded(trace)
+        step = trace.steps[step.number - 1]
     history = [other for other in trace.steps[: step.number - 1] if other.replica == step.replica]
-    before = next((other.holds for other in reversed(history) if other.holds), "")
-    terms = any("term" in envelope.fields for envelope in trace.messages)
+    before = next((other.state for other in reversed(history) if other.kind != "crash"), ReplicaState())
+    terms = has_terms(trace)
     lines = []
     if step.kind == "crash":
         lines = lines_of((f"lost: {record}" for record in _records(_unsynced(history))), LOST)
     elif step.kind == "restart":
-        disk = _records(f"{key} = {value}" for key, value in step.disk.items())
+        disk = _records(step.state.disk)
         lines = lines_of(["disk:", *disk] if disk else ["disk: empty"], DISK)
         if not _unsynced(history[:-1]):
-            lines += lines_of((f"lost: {text}" for text in state_changes(step.holds, before, terms)), LOST)
-    elif step.kind != "start" and not step.written and (changes := state_changes(before, step.holds, terms)):
+            lines += lines_of((f"lost: {text}" for text in gained(step.state, before, terms)), LOST)
+    elif step.kind != "start" and not step.writes and (changes := gained(before, step.state, terms)):
         crashes = any(later.kind == "crash" and later.replica == step.replica for later in trace.steps[step.number :])
         lines = lines_of([*changes, "(in memory)"], LOST if crashes else INK)
-    if written := _records(step.written):
+    if written := _records(step.writes):
         lines += lines_of(written, DISK) if step.durable else lines_of([*written, "(not synced)"], LOST)
     return lines
 
 
-def _records(writes: Iterable[str]) -> list[str]:
-    """Return the label of the last write to each key."""
-    labels = list({text.partition(" = ")[0]: record_of(text) for text in writes}.values())
+def _records(writes: Iterable[DiskRecord]) -> list[str]:
+    """Return the label of the last write and the last deletion of each key."""
+    labels = list({(full_text(write.key), write.deleted): record_label(write, brief=True) for write in writes}.values())
     return labels if len(labels) <= MAX_RECORDS else [*labels[:MAX_RECORDS], f"and {len(labels) - MAX_RECORDS} more"]
 
 
-def _unsynced(history: list[TraceStep]) -> list[str]:
+def _unsynced(history: list[TraceStep]) -> list[DiskRecord]:
     """Return the writes that a replica loses if it crashes after the steps in ``history``."""
-    writes: list[str] = []
+    writes: list[DiskRecord] = []
     for step in history:
         if step.kind in ("crash", "restart"):
             writes = []
         if not step.durable:
-            writes += step.written
+            writes += step.writes
     return writes

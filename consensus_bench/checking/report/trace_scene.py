@@ -6,14 +6,27 @@ import re
 import textwrap
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from functools import cache
-from typing import Any, Final
+from itertools import chain
+from typing import Final
 
-import msgspec
-
-from consensus_bench.checking.harness.formatting import describe_step, show_command
-from consensus_bench.checking.harness.trace import Trace, TraceStep
-from consensus_bench.checking.report.labels import compact, label_of, position_in, readable, unreadable, value_of
+from consensus_bench.checking.harness.formatting import show_violation
+from consensus_bench.checking.harness.older_traces import upgraded
+from consensus_bench.checking.harness.trace import Trace, TraceStep, Violation
+from consensus_bench.checking.harness.trace_state import CommandValue, Items, LogPosition, Record, ReplicaState, Value
+from consensus_bench.checking.report.labels import (
+    ballot_label,
+    command_label,
+    full_text,
+    has_terms,
+    message_of,
+    payload_label,
+    position_label,
+    record_label,
+    step_text,
+    timer_label,
+    unreadable,
+    value_label,
+)
 from consensus_bench.contract import Command
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.player.scene import DOWN, Arrow, Cell, Mark, Panel, Passage, Scene, State, Step, tone_of
@@ -21,9 +34,6 @@ from consensus_bench.report.player.wording import NO_VOTE, listed, role_of, send
 
 _MAX_DETAIL: Final = 240
 _MAX_UNSYNCED: Final = 4
-_ENTRY: Final = re.compile(r"(?P<at>.+?): (?P<status>\w+) (?P<command>.*?)(?: at (?P<ballot>\([^()]*\)))?", re.DOTALL)
-_PARTS: Final = re.compile(r"; (?=follows \d+(?:;|$)|[^;]+?: (?:promised|preaccepted|accepted|committed|executed) )")
-"""Together, these parse the output of ``show_view``."""
 _PASSAGE: Final = re.compile(r"(\d+)(?:-(\d+))?: (.*)", re.DOTALL)
 
 
@@ -32,23 +42,30 @@ def trace_scene(trace: Trace, title: str = "", subtitle: str = "", story: Sequen
 
     Steps are numbered as in the text of a trace: a restart or a self-addressed message joins the preceding step.
     """
-    panel = _Narrator(trace).panel()
+    panel = _Narrator(upgraded(trace)).panel()
     passages = filter(None, map(_PASSAGE.fullmatch, story))
     panel.story = [Passage(int(found[1]), int(found[2] or found[1]), found[3]) for found in passages]
     return Scene(title or display_name(trace.protocol.rpartition(":")[2]), "step", [panel], subtitle)
 
 
-def _text(value: Any) -> str:
-    return value_of(msgspec.json.decode(msgspec.json.encode(value)))
+def _commands(value: Value) -> Iterator[Command]:
+    """Yield the commands in a message."""
+    if isinstance(value, CommandValue):
+        yield value.command
+    elif isinstance(value, Items):
+        for item in value.items:
+            yield from _commands(item)
+    elif isinstance(value, Record):
+        for field in value.fields.values():
+            yield from _commands(field)
 
 
-def _commands(value: Any) -> Iterator[str]:
-    """Yield the text of each command in the fields of a message."""
-    if isinstance(value, dict) and {"kind", "key", "value"} <= value.keys():
-        yield value_of(value)
-    elif isinstance(value, dict | list):
-        for part in value.values() if isinstance(value, dict) else value:
-            yield from _commands(part)
+def _sentence(violation: Violation) -> str:
+    """Name replicas and commands in the violation's message as the cards do."""
+    detail = re.sub(r"\breplica (\d+)", r"R\1", show_violation(violation.detail))
+    detail = re.sub(r"\b(?:swap|put) (?=\w+=)", "", detail)
+    detail = re.sub(r"\bnoop\b", "no-op", detail)
+    return f"Violation of {violation.property}: {textwrap.shorten(detail, 600)}."
 
 
 class _Narrator:
@@ -66,16 +83,14 @@ class _Narrator:
         self._arrivals: dict[int | None, list[int]] = defaultdict(list)
         for step in trace.steps:
             self._arrivals[step.message].append(step.number)
-        self._tones = {_text(command): tone_of(number) for number, command in enumerate(trace.commands)}
-        self._names = {show_command(command): _text(command) for command in trace.commands} | {"none": NO_VOTE}
-        self._has_terms = any("term" in envelope.fields for envelope in trace.messages)
-        self._has_leaders = any("; follows " in step.holds for step in trace.steps)
-        self._has_instances = any("instance" in envelope.fields for envelope in trace.messages)
+        self._tones = {command_label(command): tone_of(number) for number, command in enumerate(trace.commands)}
+        self._has_terms = has_terms(trace)
+        self._has_leaders = any(step.state.leader is not None for step in trace.steps)
+        self._has_instances = trace.decides == "graph"
+        self._recorded = [ReplicaState() for _ in self._lanes]
         self._states = [State() for _ in self._lanes]
         self._chosen: dict[str, tuple[Command, int]] = {}
         self._panel = Panel(self._lanes)
-        self._compact = cache(compact)
-        self._cell = cache(self._parse_cell)
 
     def panel(self) -> Panel:
         trace, panel = self._trace, self._panel
@@ -89,12 +104,11 @@ class _Narrator:
             text = f"Livelock: steps {first} to {last} repeat forever, each time with {trace.cycle.changed}."
             panel.cycle = Passage(first, last, text)
         if trace.violation is not None:
-            detail = re.sub(r"\breplica (\d+)", r"R\1", readable(trace.violation.detail))
-            detail = re.sub(r"\bnoop\b", "no-op", re.sub(r"\b(?:swap|put) (?=\w+=)", "", detail))
-            panel.violation = f"Violation of {trace.violation.property}: {textwrap.shorten(detail, 600)}."
+            panel.violation = _sentence(trace.violation)
             if panel.steps and not panel.disputed:
                 panel.steps[-1].mark, panel.steps[-1].tag = "conflict", "violation"
-                panel.disputed = position_in(trace.violation.detail)
+                if trace.violation.position is not None:
+                    panel.disputed = value_label(trace.violation.position)
         return panel
 
     # States.
@@ -102,34 +116,34 @@ class _Narrator:
     def _apply(self, group: list[TraceStep]) -> None:
         for step in group:
             self._states[step.replica] = self._state(step)
+            self._recorded[step.replica] = step.state
 
     def _state(self, step: TraceStep) -> State:
-        disk = {key: self._compact(f"{key} = {value}") for key, value in step.disk.items()}
+        state, disk = step.state, self._disk(step)
         if step.kind == "crash":
             return State(DOWN, disk=disk)
-        ballot, *parts = _PARTS.split(step.holds)
-        leader = next((int(part[8:]) for part in parts if re.fullmatch(r"follows \d{1,4}", part)), None)
-        role = role_of(
-            step.replica, leader if leader in range(len(self._lanes)) else None, self._lanes, self._has_leaders
-        )
-        log = {cell.at: cell for cell in map(self._cell, parts) if cell}
-        unsynced = [] if step.durable else [*self._states[step.replica].unsynced, *map(self._compact, step.written)]
-        ballot = "" if self._has_instances else self._ballot(ballot.removeprefix("ballot "))
+        leader = state.leader if state.leader in range(len(self._lanes)) else None
+        role = role_of(step.replica, leader, self._lanes, self._has_leaders)
+        ballot = "" if self._has_instances else ballot_label(state.ballot, self._has_terms)
+        log = {cell.at: cell for cell in map(self._cell, state.log)}
+        unsynced = []
+        if not step.durable:
+            unsynced = [*self._states[step.replica].unsynced, *map(record_label, step.writes)]
         return State(role, ballot, log, disk, unsynced[-_MAX_UNSYNCED:])
 
-    def _parse_cell(self, part: str) -> Cell | None:
-        if not (found := _ENTRY.fullmatch(part)):
-            return None
-        text = self._names.get(found["command"]) or self._compact(found["command"])
-        note = self._ballot(found["ballot"] or "")
-        return Cell(self._compact(found["at"]), text, found["status"], note, self._tones.get(text, 0))
+    def _disk(self, step: TraceStep) -> dict[str, str]:
+        """Label the records by key. A step changes few of them, so the others keep their labels."""
+        before = {full_text(record.key): record for record in self._recorded[step.replica].disk}
+        labels = {}
+        for record in step.state.disk:
+            key = full_text(record.key)
+            labels[key] = self._states[step.replica].disk[key] if before.get(key) == record else record_label(record)
+        return labels
 
-    def _ballot(self, text: str) -> str:
-        """Word a ballot such as "(2, 1)". Round 0 is no promise."""
-        if not text or text.startswith("(0,"):
-            return ""
-        short = self._compact(text)
-        return f"term {short.removesuffix('.0')}" if self._has_terms else f"ballot {short}"
+    def _cell(self, entry: LogPosition) -> Cell:
+        text = NO_VOTE if entry.command is None else value_label(entry.command)
+        note = ballot_label(entry.ballot, self._has_terms)
+        return Cell(value_label(entry.position), text, entry.status, note, self._tones.get(text, 0))
 
     # Steps.
 
@@ -145,28 +159,27 @@ class _Narrator:
             step.mark, step.tag = "elected", "elected"
         said += listed("commits", self._commits(step, group))
         if self._has_instances:  # in a log, execution follows from the commits
-            said += listed("executes", [_text(command) for each in group for command in each.executed])
+            said += listed("executes", [command_label(command) for each in group for command in each.executed])
         sent = (self._trace.messages[number - 1] for each in group for number in each.sent)
         said += sends(((each.kind, each.to) for each in sent if each.to != me), self._lanes, len(self._lanes))
         if any(each.answered for each in group):
             said.append("responds to the client")
         step.caption = f"{self._lanes[me]} {joined(said)}."
         step.changes = [now.since(before[lane], lane) for lane, now in enumerate(self._states) if now != before[lane]]
-        detail = "\n".join(readable(describe_step(each, self._trace.messages, False)) for each in group)
+        detail = "\n".join(step_text(each, self._trace.messages, False) for each in group)
         step.detail = detail if len(detail) <= _MAX_DETAIL else f"{detail[:_MAX_DETAIL]} ..."
         return step
 
     def _input(self, group: list[TraceStep]) -> tuple[str, Mark, str]:
         """Return the verb phrase, mark and tag of a step's input."""
         step = group[0]
-        if step.kind == "request":
-            return f"receives the request {_text(step.command)}", "request", f"request {_text(step.command)}"
+        if step.command is not None:
+            request = f"request {command_label(step.command)}"
+            return f"receives the {request}", "request", request
         if step.kind == "timer":
-            return f"times out ({value_of(step.timer)})", "timer", "timeout"
+            return f"times out ({timer_label(step.timer)})", "timer", "timeout"
         if step.kind == "crash":
-            restarts = any(each.kind == "restart" and each.replica == step.replica for each in group)
-            damage = ", ".join(text for each in group for text in unreadable(each.damage))
-            return f"crashes{restarts * ' and restarts from its disk'}{damage and f' ({damage})'}", "crash", "crash"
+            return self._crash(group), "crash", "crash"
         if step.order is not None:
             return f"receives the admin command {step.order.kind}", "request", step.order.kind
         envelope = self._trace.messages[(step.message or 0) - 1]
@@ -174,11 +187,19 @@ class _Narrator:
         sender = "itself" if envelope.source == step.replica else self._lanes[envelope.source]
         return f"receives {duplicate}{envelope.kind} from {sender}", "", ""
 
+    def _crash(self, group: list[TraceStep]) -> str:
+        phrase, damage = "crashes", []
+        if any(step.kind == "restart" and step.replica == group[0].replica for step in group):
+            phrase += " and restarts from its disk"
+        for step in group:
+            damage += unreadable(step.damage, self._has_instances)
+        return f"{phrase} ({', '.join(damage)})" if damage else phrase
+
     def _commits(self, step: Step, group: list[TraceStep]) -> list[str]:
         """Name the commits of ``step``, and mark it if it is the first to choose a value or contradicts that one."""
         names = []
-        for commit in (commit for each in group for commit in each.committed):
-            at, text = value_of(commit.position), _text(commit.command)
+        for commit in chain.from_iterable(each.committed for each in group):
+            at, text = position_label(commit.position), command_label(commit.command)
             names.append(f"{text} at {at}" if self._has_leaders or self._has_instances else text)
             winner, since = self._chosen.setdefault(at, (commit.command, int(step.t)))
             if winner != commit.command:
@@ -191,11 +212,11 @@ class _Narrator:
 
     def _arrows(self) -> Iterator[Arrow]:
         for envelope in self._trace.messages:
-            if envelope.source != envelope.to and envelope.step in self._number:
-                tone = max((self._tones.get(text, 0) for text in _commands(envelope.fields)), default=0)
-                fields = label_of(envelope).removeprefix(envelope.kind).strip()
-                ends: list[int | None] = [self._number[number] for number in self._arrivals[envelope.number]]
-                for t1 in ends or [None]:
-                    yield Arrow(
-                        envelope.source, envelope.to, self._number[envelope.step], t1, envelope.kind, fields, tone
-                    )
+            if envelope.source == envelope.to or envelope.step not in self._number:
+                continue
+            tones = [self._tones.get(command_label(command), 0) for command in _commands(message_of(envelope))]
+            tone, payload = max(tones, default=0), payload_label(envelope)
+            t0 = self._number[envelope.step]
+            ends: list[int | None] = [self._number[number] for number in self._arrivals[envelope.number]]
+            for t1 in ends or [None]:
+                yield Arrow(envelope.source, envelope.to, t0, t1, envelope.kind, payload, tone)

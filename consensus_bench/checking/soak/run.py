@@ -19,6 +19,7 @@ from consensus_bench.checking.soak.checks import (
 from consensus_bench.checking.soak.healthy_sites import check_healthy_sites, patience_ns
 from consensus_bench.checking.soak.pairs import Combination, combination
 from consensus_bench.checking.soak.world import SoakWorld
+from consensus_bench.contract import Position
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import Scenario
@@ -93,6 +94,8 @@ class Recording(msgspec.Struct, frozen=True):
     end_ns: int
     verdict: Verdict
     stop_ns: int = 0
+    disputed: Position = None
+    """The position that the violation is about, if any."""
 
 
 def record(scenario: Scenario) -> Recording:
@@ -104,7 +107,9 @@ def record(scenario: Scenario) -> Recording:
     result, table = run_and_check(run.key, world, lambda: False)
     verdict = _verdict(scenario, world, result, table)
     faults = [(fault.start_ns, fault.end_ns, fault.kind, fault.target) for fault in world.fault_log]
-    return Recording(setup.sites, recorder.messages, faults, world.elections, world.env.now, verdict, world.stop_ns)
+    return Recording(
+        setup.sites, recorder.messages, faults, world.elections, world.env.now, verdict, world.stop_ns, world.disputed
+    )
 
 
 def _world(scenario: Scenario, settings: Settings) -> SoakWorld:

@@ -7,7 +7,8 @@ from functools import partial
 from typing import Final
 
 from consensus_bench.checking.soak.roles import ROLES, wrong_leader
-from consensus_bench.contract import CORRUPT, LOST, Message, ns
+from consensus_bench.contract import CORRUPT, LOST, Message, Position, PropertyViolated, ns
+from consensus_bench.contract.errors import position_of
 from consensus_bench.contract.registry import replicas_in
 from consensus_bench.simulation.events import NORMAL, Alarm
 from consensus_bench.simulation.faults.kinds import Partition
@@ -42,6 +43,8 @@ class SoakWorld(World):
         """Replicas whose repair missed its deadline."""
         self.wrong_leader = ""
         """How the leadership still contradicted the roles at its deadline, if it did."""
+        self.disputed: Position = None
+        """The position of the violation that ended the run, if it has one."""
         self._damaged: set[int] = set()
         self.listeners.append(self._on_note)
 
@@ -88,7 +91,14 @@ class SoakWorld(World):
 
     def run(self, progress: Callable[[float], None] | None = None) -> None:
         self.schedule(Alarm(self._extend_load), NORMAL, self.stop_ns - 1)
-        super().run(progress)
+        try:
+            super().run(progress)
+            self._await_convergence()
+        except (PropertyViolated, AssertionError) as error:
+            self.disputed = position_of(error)
+            raise
+
+    def _await_convergence(self) -> None:
         if self.population.in_flight() or self.unrepaired or self.is_partitioned():
             return  # liveness is violated already, or convergence is not required
         self._await_leader()

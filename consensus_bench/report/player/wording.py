@@ -14,6 +14,11 @@ _MAX_LISTED: Final = 3
 _VOTES: Final = {"preaccepted": "pre-accepts", "accepted": "accepts"}
 
 
+def dotted(value: Any) -> str:
+    """Format a position or a ballot."""
+    return ".".join(map(str, value)) if isinstance(value, tuple) else str(value)
+
+
 def with_roles(lanes: Sequence[str], options: Mapping[str, Any]) -> list[str]:
     """Mark the replicas that the protocol's ``options`` make witnesses or learners."""
     roles = {

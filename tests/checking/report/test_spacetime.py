@@ -11,13 +11,15 @@ import msgspec
 import pytest
 from matplotlib.backends.backend_agg import FigureCanvasAgg
 
+from consensus_bench.api.former_labels import compact, record_of, state_changes
 from consensus_bench.checking.explorer.chain import draw_chain
 from consensus_bench.checking.explorer.repetition import Repetition
 from consensus_bench.checking.harness.formatting import show
+from consensus_bench.checking.harness.older_traces import readable
 from consensus_bench.checking.harness.trace import Committed, Envelope, Trace, TraceStep, Violation, read_trace
 from consensus_bench.checking.report import soak
 from consensus_bench.checking.report.attacks import step_descriptions
-from consensus_bench.checking.report.labels import compact, label_of, readable, record_of, state_changes
+from consensus_bench.checking.report.labels import label_of
 from consensus_bench.checking.report.model_check import step_lines
 from consensus_bench.checking.report.repetition import repetition_figure
 from consensus_bench.checking.report.spacetime import space_time, write_space_time

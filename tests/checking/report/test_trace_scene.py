@@ -70,8 +70,9 @@ def test_figure_8_marks_both_commits_of_the_disputed_position():
     [("x is decided at position 11, but", "11"), ("is chosen at position (2, 40)", "2.40"),
      ("committed entry 10 is overwritten (commit index 12)", "10"), ("two leaders in term 3", "")],
 )  # fmt: skip
-def test_the_position_that_a_violation_names_is_disputed(detail, position):
-    trace = msgspec.structs.replace(correct_run("raft"), violation=Violation(property="durability", detail=detail))
+def test_the_position_that_the_violation_of_an_older_trace_names_is_disputed(detail, position):
+    older = msgspec.structs.replace(correct_run("raft"), version=2, decides=msgspec.UNSET)
+    trace = msgspec.structs.replace(older, violation=Violation(property="durability", detail=detail))
     assert trace_scene(trace).panels[0].disputed == position
 
 

@@ -8,12 +8,13 @@ from pathlib import Path
 import msgspec
 import pytest
 from blank_figures import skip_rendering
-from browser import BROWSER, inspected
+from browser import BROWSER, browse, inspected
 
 import consensus_bench
 from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.checking.harness.trace import Violation, read_trace
 from consensus_bench.contract import Command
+from consensus_bench.report.player import page
 
 HERE = Path(__file__).parent
 TRACES = sorted((HERE.parents[2] / "results/break/traces").glob("*.json"))
@@ -34,6 +35,22 @@ def test_every_attack_trace_plays_to_its_end(tmp_path):
         trace, [scene] = read_trace(file), shown[file.stem]
         assert (scene["steps"], scene["violation"]) == (trace.length, trace.violation is not None), file.stem
     assert shown["raft-figure-8"][0]["marks"] == [4, 8, 15, 20, 24, 31]  # on a phone, the election at 27 has no room
+
+
+def test_a_scene_can_be_drawn_without_the_element(tmp_path):
+    scene = msgspec.json.encode(consensus_bench.view("raft").scenes[0]).decode()
+    scripts = "\n".join(Path(page.__file__).with_name(name).read_text(encoding="utf-8") for name in page._DRAWING)
+    (file := tmp_path / "own.html").write_text(
+        f"""<meta charset="utf-8"><body><script>{scripts}
+        const scene = readScene({scene}), [panel] = scene.panels;
+        const layout = {{ ...stepAxis(scene, 200, false), gutter: 30, width: 200, pitch: 60 }};
+        const diagram = new Diagram(scene, panel, layout).draw(scene.last, scene.last, 17);
+        const cards = panel.lanes.map((_, lane) => drawCard(scene, panel, lane, scene.last));
+        fill(document.body, html`<svg>${{diagram}}</svg>${{cards}}${{drawLegend(scene)}}`);</script>""",
+        encoding="utf-8",
+    )
+    dom = browse(file.as_uri())
+    assert ("<script" in dom, dom.count('class="card '), "translate(-17)" in dom) == (False, 3, True)
 
 
 def test_benchmark_views_play_and_site_names_stay_text(tmp_path, monkeypatch):
