@@ -100,8 +100,9 @@ def test_removed_option_in_a_trace_is_reported(tmp_path):
 def test_a_search_continues_an_old_trace(tmp_path):
     path = unpack("e1476ae", "traces/new-leader-own-value.json", tmp_path)
     trace = read_trace(path)
+    after, out = f"{path}:{trace.length - 1}", tmp_path / "found.json"
     with pytest.raises(PropertyViolated, match="agreement"):
-        invoke("explore", trace.protocol, "--after", f"{path}:{trace.length - 1}", "--depth", 1, "--trace", path)
+        invoke("explore", trace.protocol, "--after", after, "--depth", 1, "--trace", out)
 
 
 def test_replay_warns_before_importing_a_python_file(tmp_path):
