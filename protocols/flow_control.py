@@ -51,8 +51,13 @@ def urgent_chunk_bytes(ctx: Context, peers: int) -> int:
     return max(chunk_bytes(ctx), _within(size, ctx.link_rate, _BLOCKING_MS))
 
 
-def _within(size: int, rate: int, milliseconds: int) -> int:
-    return max(1, min(size, rate * milliseconds // 1000)) if rate else size
+def resend_bytes(ctx: Context, peers: int, interval_ms: float) -> int:
+    """Return how much may be retransmitted per ``interval_ms``, counting the copies for all ``peers``."""
+    return _within(_within(CHUNK_BYTES, ctx.nic_rate, interval_ms), ctx.link_rate * peers, interval_ms)
+
+
+def _within(size: int, rate: int, milliseconds: float) -> int:
+    return max(1, min(size, int(rate * milliseconds // 1000))) if rate else size
 
 
 def count_fitting(commands: Iterable[Command], budget: int = CHUNK_BYTES) -> int:

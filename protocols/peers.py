@@ -70,7 +70,8 @@ class PeerRanking(State):
             self.penalty_ns[r] = min(
                 MAX_PENALTY_NS, max(excess_ns[r] - shared, self.penalty_ns[r] * DECAY_PERCENT // 100)
             )
-        ctx.broadcast_unsynced(self.ring, Probe(now))
+        probe = Probe(now)
+        ctx.broadcast_unsynced(ctx.keeping_up(self.ring, probe), probe)  # a lagging peer must not look fast
 
     def on_reply(self, ctx: Context, source: int, message: ProbeReply) -> None:
         """Record one round trip."""

@@ -102,6 +102,18 @@ class Context:
         else:
             self.send_unsynced(to, message)
 
+    def keeping_up(self, targets: tuple[ReplicaId, ...], message: Message) -> tuple[ReplicaId, ...]:
+        """Return the peers among ``targets`` that should be sent ``message``, which proposes or commits new commands.
+
+        A peer is left out while it cannot keep up with these messages and ``Replica.can_commit_with`` does not need it.
+        It must then catch up as if they were lost. Do not filter heartbeats, replies or retransmissions.
+        """
+        return targets
+
+    def send_delay_ns(self) -> int:
+        """Return how long a message sent now would queue at the NIC or on its way to a quorum, or 0 if unknown."""
+        return 0
+
     def throttle(self, requests: list[Command]) -> list[Command]:
         """Return the leading ``requests`` that can be handled at once. Call it before working off a queue.
 

@@ -205,6 +205,14 @@ class Replica(State, metaclass=ABCMeta):
     def on_timer(self, ctx: Context, name: TimerName) -> None:
         """Handle the expiry of the one-shot timer ``name``."""
 
+    def can_commit_with(self, peers: int) -> bool:
+        """Return whether the votes of the bit mask ``peers`` would commit this replica's new commands.
+
+        Backpressure then ignores the other peers, and ``ctx.keeping_up`` may leave them out. Otherwise every link can
+        hold back clients. Only the simulator asks, possibly during a handler. Safety must not depend on the answer.
+        """
+        return False
+
     @abstractmethod
     def view(self) -> View:
         """Return the replica's state for the checkers, without modifying it."""

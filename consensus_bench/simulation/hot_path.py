@@ -18,12 +18,13 @@ from typing import Any, Final, NamedTuple
 from consensus_bench.contract import Command, Context, Message, Snapshot, apply, image
 from consensus_bench.contract.context import FORGET, PERSIST, Effect
 from consensus_bench.contract.values import FRAME_BYTES, sizer
-from consensus_bench.simulation.clock import Clock
+from consensus_bench.simulation.clock import FOREVER_NS, Clock
 from consensus_bench.simulation.contents import commands_in, conflicts, dependency_entries
 from consensus_bench.simulation.events import Delivery, Response
 from consensus_bench.simulation.hardware import Hardware, LocalClock, ps_per_byte
 from consensus_bench.simulation.network import Link
 from consensus_bench.simulation.routes import KnownLeader, Relayed, relayed_bytes
+from consensus_bench.simulation.send_queues import UNACKNOWLEDGED_BYTES, SendQueues
 from consensus_bench.simulation.transfers import snapshot_fields
 from consensus_bench.verification.local_reads import check_permitted
 
@@ -37,8 +38,8 @@ MAX_SLACK_NS: Final = 200_000_000
 It is well below an election timeout, so that heartbeats delayed by this backlog do not cause an election.
 """
 _MAX_CATCH_UP_NS: Final = 500_000_000
-"""The send buffer for catch-up: more is dropped while it lengthens a link's queue by more than this time."""
-_UNLIMITED_BYTES: Final = 1 << 60
+"""The send buffer for catch-up: more is dropped while it lengthens the queue of a link, or of the receiver's slower
+disk, by more than this time."""
 ADMIT: Final = object()
 """Name of the machine's internal timer that admits queued client requests."""
 
@@ -60,9 +61,9 @@ class SimulatorContext(Context):
     and ``execution_ns`` the total spent on executing commands and processing their dependencies. ``clock`` is the
     replica's local clock, if faults can skew it.
 
-    The *backlog* is the time needed to finish the work queued at the busiest resource (CPU, NIC, a link or the disk).
-    While it exceeds the limit ``_backlog_ns``, client requests are queued instead of handled. A limit of 0 disables
-    this backpressure. No quorum waits for catch-up traffic, so the backlog of a link excludes it.
+    The *backlog* is the time needed to finish the work queued at the busiest resource (CPU, NIC, disk or a peer of the
+    quorum; see send_queues.py). While it exceeds the limit ``_backlog_ns``, client requests are queued instead of
+    handled. A limit of 0 disables this backpressure. No quorum waits for catch-up traffic, so the backlog excludes it.
     """
 
     __slots__ = (
@@ -133,11 +134,11 @@ class SimulatorContext(Context):
         "_visible_stores",
         "_waiting",
         "_window_bytes",
-        "_window_ps",
         "_writes",
         "execution_ns",
         "machine",
         "message_ns",
+        "send_queues",
     )  # fmt: skip
 
     def __init__(self, machine: Hardware, clock: LocalClock | None = None) -> None:
@@ -163,14 +164,15 @@ class SimulatorContext(Context):
         self._link_ps = machine.link_ps
         self.nic_rate, self.link_rate = round(profile.bandwidth_mbps * 125_000), round(profile.link_mbps * 125_000)
         self._window_bytes = machine.window_bytes
-        self._window_ps = 0  # the time per byte that the TCP window allows on the longest link
         delays = machine.world.settings.geography.replica_delays()
         longest_rtt_ns = max([delays[self._me][to] + delays[to][self._me] for to in range(len(delays))])
         if self._window_bytes and longest_rtt_ns:
-            self._window_ps = longest_rtt_ns * 1000 // self._window_bytes
             window_rate = max(1, self._window_bytes * 1_000_000_000 // longest_rtt_ns)
             self.link_rate = min(self.link_rate or window_rate, window_rate)
         self._transfers = machine.world.transfers
+        self.send_queues = SendQueues(machine)
+        if disk_rate := self.send_queues.slowest_disk_rate():
+            self.link_rate = min(self.link_rate or disk_rate, disk_rate)
         self._snapshot_fields: dict[type, list[str]] = {Snapshot: []}  # for the message types that can hold one
         self._disk_ps = ps_per_byte(profile.disk_mbps)
         if self._value_bytes * self._disk_ps // 1000 < machine.receive_ns // 100:
@@ -200,10 +202,11 @@ class SimulatorContext(Context):
     def boot(self, at_ns: int) -> None:
         """Reset the volatile state for a start or restart."""
         self._now = self._cpu_free = self._nic_free = self._durable = at_ns
-        self._drained = at_ns  # when all link and disk transfers are done; at least _reserved
+        self._drained = at_ns  # the later of _disk_free and _reserved
         self._disk_free = at_ns  # when all disk transfers are done
         self._reserved = at_ns  # when the admitted writes would finish executing, back to back
         self._queued_requests: deque[Delivery] = deque()  # client requests delayed by backpressure
+        self.send_queues.reset()
         self._logged: dict[Any, list[Command]] = {}  # by key, the commands last written
         self._conflicts: list[Any] = []  # the dependencies that _charge_conflicts last charged CPU time for
         self._conflicts_at = -1
@@ -237,6 +240,14 @@ class SimulatorContext(Context):
     def counters(self) -> Counters:
         """Return the machine's cumulative counters."""
         return Counters(self._received, self._sent, self._sent_bytes, self._executions)
+
+    def disk_free_ns(self) -> int:
+        """Return when the disk will have transferred the payloads written so far."""
+        return self._disk_free
+
+    def responds_ns(self) -> int:
+        """Return the earliest time at which a vote could leave this machine."""
+        return FOREVER_NS if self._transfers.machines[self._me].is_paused() else self._visible_ns()
 
     # Inputs.
 
@@ -332,14 +343,15 @@ class SimulatorContext(Context):
 
     def _replicate_ps(self) -> int:
         """Return the time for which replicating one byte occupies the slowest resource."""
-        return max((len(self._links) - 1) * self._ps_per_byte, self._link_ps, self._window_ps, self._disk_ps)
+        return max((len(self._links) - 1) * self._ps_per_byte, self.send_queues.replicate_ps(), self._disk_ps)
 
     def throttle(self, requests: list[Command]) -> list[Command]:
         if not self._backlog_ns:
             return requests
         count, left_ns, now = 0, self._backlog_ns, self._now
+        replicate_ps = self._replicate_ps() if requests else 0
         while count < len(requests) and left_ns > 0:
-            left_ns -= (REQUEST_BYTES + requests[count].size) * self._replicate_ps() // 1000
+            left_ns -= (REQUEST_BYTES + requests[count].size) * replicate_ps // 1000
             count += 1
         if count < len(requests) and not self._queued_requests:
             self._admit_later(now)
@@ -368,7 +380,11 @@ class SimulatorContext(Context):
         The first ``_slack_ns`` of the work queued at the CPU and the NIC are not counted.
         """
         latest = (self._cpu_free if self._cpu_free > self._nic_free else self._nic_free) - self._slack_ns
-        return latest if latest > self._drained else self._drained
+        if self._drained > latest:
+            latest = self._drained
+        if self.send_queues.busy_ns > latest:
+            return max(latest, self.send_queues.drained_ns(self._env.now))
+        return latest
 
     def _handle_request(self, now: int, command: Command) -> None:
         self.enter(now)
@@ -456,6 +472,7 @@ class SimulatorContext(Context):
         link = self._links[to]
         if self._link_ps:
             leave = self._occupy(link, leave, size)
+            self.send_queues.note_queued(to, link.foreground_ns, self._now)
         link.credit -= size
         if link.credit < 0:
             leave = max(leave, self._await_window(to, self._nic_free, 0))
@@ -472,19 +489,20 @@ class SimulatorContext(Context):
         end = link.occupy(start, duration)
         if not catch_up:
             link.foreground_ns = max(link.foreground_ns, start) + duration
-        self._drained = max(self._drained, link.foreground_ns)
         return max(sent_ns, end)
 
     def _await_window(self, to: int, sent_ns: int, catch_up_bytes: int) -> int:
         """Return when the TCP window to replica ``to`` has room for a message that leaves the NIC at ``sent_ns``."""
         link = self._links[to]
+        if self._disk.keep:  # otherwise the run has no faults
+            self.send_queues.note_sent(to, link.taken_bytes(), self._now)
         if not self._window_bytes:
-            link.credit = _UNLIMITED_BYTES
+            link.grant(UNACKNOWLEDGED_BYTES)
             return sent_ns
         rtt_ns = self._transfers.round_trip_ns(self._me, to)
         open_ns = link.await_window(sent_ns, self._window_bytes, rtt_ns, catch_up_bytes)
         if link.foreground_drained_ns() > sent_ns:
-            self._drained = max(self._drained, link.foreground_drained_ns())
+            self.send_queues.note_queued(to, link.foreground_drained_ns(), self._now)
         return open_ns
 
     def broadcast(self, targets: Sequence[int], message: Any) -> None:
@@ -498,8 +516,18 @@ class SimulatorContext(Context):
 
     def send_catch_up(self, to: int, message: Any, synced: bool = False) -> None:
         link = self._links[to]
-        if link.drained_ns() - max(link.foreground_drained_ns(), self._nic_free, self._now) <= _MAX_CATCH_UP_NS:
+        link_ns = link.drained_ns() - max(link.foreground_drained_ns(), self._nic_free, self._now)
+        if max(link_ns, self.send_queues.disk_free_ns(to) - self._now) <= _MAX_CATCH_UP_NS:
             self._transmit((to,), message, self._durable if synced else 0, synced, True)
+
+    def send_delay_ns(self) -> int:
+        drained_ns = self.send_queues.drained_ns(self._now) if self.send_queues.busy_ns > self._now else 0
+        return max(0, max(self._nic_free, drained_ns) - self._cpu_free)
+
+    def keeping_up(self, targets: tuple[int, ...], message: Any) -> tuple[int, ...]:
+        if self.send_queues.busy_ns <= self._now or not targets:
+            return targets
+        return self.send_queues.offer(targets, message, self._size_of(message), self._now)
 
     def _transmit(
         self, targets: Sequence[int], message: Any, durable_ns: int, synced: bool, catch_up: bool = False
@@ -531,6 +559,7 @@ class SimulatorContext(Context):
             link = links[to]
             if self._link_ps:
                 leave = self._occupy(link, leave, size, catch_up)
+                self.send_queues.note_queued(to, link.foreground_ns, self._now)
             link.credit -= size
             if link.credit < 0:
                 leave = max(leave, self._await_window(to, nic_free, size if catch_up else 0))

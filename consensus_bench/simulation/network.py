@@ -43,6 +43,8 @@ class _Impairments(Protocol):
 
     def is_cut(self) -> bool: ...
 
+    def has_cut(self) -> bool: ...
+
     def extra_delay_ns(self) -> int: ...
 
 
@@ -219,6 +221,10 @@ class Link:
         """Return whether the link is partitioned."""
         return self.impairments is not None and self.impairments.is_cut()
 
+    def is_open(self) -> bool:
+        """Return whether the link is not partitioned. Unlike ``is_cut``, this does not count as a lost message."""
+        return self.impairments is None or not self.impairments.has_cut()
+
     def one_way_ns(self) -> int:
         """Return the current delay, including that of faults."""
         delay_ns = self.delays[self._clock.now >> TICK_BITS & LAST_TICK]
@@ -230,14 +236,22 @@ class Link:
         self.free_ns = max(self.free_ns, at_ns) + duration_ns
         return self.free_ns
 
+    def taken_bytes(self) -> int:
+        """Return the bytes taken from ``credit`` since it was last granted."""
+        return self._granted - self.credit
+
+    def grant(self, credit: int) -> None:
+        """Let the sender send ``credit`` bytes before it asks again."""
+        self.credit = self._granted = credit
+
     def await_window(self, at_ns: int, window: int, rtt_ns: int, catch_up_bytes: int) -> int:
         """Pass the bytes taken from ``credit`` through the TCP window, and return when the last one may leave."""
-        size = self._granted - self.credit
+        size = self.taken_bytes()
         self.window_ns += size * rtt_ns // window
         self._foreground_window.send(at_ns, size - catch_up_bytes, window, rtt_ns)
         open_ns = self._window.send(at_ns, size, window, rtt_ns)
         room = 0 if open_ns > at_ns else window - self._window.in_flight_bytes
-        self.credit = self._granted = min(room, window // _CREDITS_PER_WINDOW)
+        self.grant(min(room, window // _CREDITS_PER_WINDOW))
         return open_ns
 
     def drained_ns(self) -> int:

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, State
 from consensus_bench.protocols.epaxos.messages import Committed, Fetch
-from consensus_bench.protocols.flow_control import CHUNK_BYTES, HEADER_BYTES, chunk_bytes, count_fitting
+from consensus_bench.protocols.epaxos.recovery_queue import largest_recent_bytes
+from consensus_bench.protocols.flow_control import CHUNK_BYTES, HEADER_BYTES, chunk_bytes, command_bytes, count_fitting
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.core import EPaxosCore
@@ -25,6 +26,8 @@ _CHUNK_INSTANCES: Final = CHUNK_BYTES // HEADER_BYTES
 """The most instances that fit into a chunk."""
 _MAX_HELD: Final = 1024
 """The most numbers that a ``Fetch`` lists as held."""
+_LARGE_POLL_SWEEPS: Final = 8
+"""The age from which a replica polls for the decision of a large command. Recovery starts soon afterwards."""
 
 
 def first_missing(epaxos: EPaxosCore, row: int, number: int) -> int:
@@ -99,6 +102,16 @@ class CatchUp(State):
         self.in_flight[row] = (number, 0)
         self.send_fetch(epaxos, ctx, source, row, number)
 
+    def poll(self, epaxos: EPaxosCore, ctx: Context, row: int, number: int) -> None:
+        """Ask a leader for the decision of a late instance, in case its Commit was lost.
+
+        The reply repeats the payload. If commands exceed a chunk, the Commit is given longer to arrive.
+        """
+        instance = epaxos._ensure_instance((row, number))
+        is_large = largest_recent_bytes(epaxos) > chunk_bytes(ctx)
+        if row not in self.in_flight and (not is_large or instance.age >= _LARGE_POLL_SWEEPS):
+            self.send_fetch(epaxos, ctx, row, row, number)
+
     def send_fetch(self, epaxos: EPaxosCore, ctx: Context, source: int, row: int, number: int) -> None:
         """Request the missing decisions starting at ``number``. A peer that has none of them does not reply."""
         stop = min(max(epaxos._highest_reported(row) + 1, number + MAX_FETCHED), number + _CHUNK_INSTANCES)
@@ -112,7 +125,8 @@ class CatchUp(State):
         end = message.stop or min(max(epaxos.graph.known_upto[row] + 1, start + MAX_FETCHED), start + _CHUNK_INSTANCES)
         log, held = epaxos.log[row], set(message.held)
         found = [log[number] for number in range(start, end) if number in log and number not in held]
-        if found:
+        # If ``start`` is undecided, the peer is only polling, and the later decisions are probably on their way to it.
+        if found and (epaxos._is_committed(message.start) or command_bytes(found[0].command) <= chunk_bytes(ctx)):
             count = count_fitting([commit.command for commit in found], chunk_bytes(ctx))
             ctx.send_catch_up(source, Committed(tuple(found[:count]), count < len(found) or end in log), synced=True)
 

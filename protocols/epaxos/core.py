@@ -331,7 +331,11 @@ class EPaxosCore(Replica):
         return 0 if self.rules.counts_sequence or not self.graph.pairwise else ctx.clock_ns
 
     def _send_pre_accept(self, ctx: Context, proposal: PreAccept) -> None:
-        ctx.broadcast(self.targets, proposal)
+        ctx.broadcast(ctx.keeping_up(self.targets, proposal), proposal)
+
+    def can_commit_with(self, peers: int) -> bool:
+        """The slow path needs only a majority."""
+        return (peers & ~self.suspected).bit_count() + 1 >= self.majority
 
     def on_pre_accept_ok(self, ctx: Context, source: int, message: PreAcceptOk) -> None:
         """Count a vote for the initial attributes (Figure 3, lines 19-25)."""
@@ -513,7 +517,7 @@ class EPaxosCore(Replica):
         return self.targets[: self.majority - 1] if self.options.thrifty else self.others
 
     def _send_accept(self, ctx: Context, proposal: Accept) -> None:
-        ctx.broadcast(self._acceptors(), proposal)
+        ctx.broadcast(ctx.keeping_up(self._acceptors(), proposal), proposal)
 
     def on_accept(self, ctx: Context, source: int, message: Accept) -> None:
         """Accept the value unless this replica has joined a higher ballot (Figure 3, lines 26-33)."""
@@ -556,10 +560,11 @@ class EPaxosCore(Replica):
         self._send_commit(ctx, decision, synced)
 
     def _send_commit(self, ctx: Context, decision: Commit, synced: bool) -> None:
+        targets = ctx.keeping_up(self.others, decision)
         if synced:
-            ctx.broadcast(self.others, decision)
+            ctx.broadcast(targets, decision)
         else:
-            ctx.broadcast_unsynced(self.others, decision)
+            ctx.broadcast_unsynced(targets, decision)
 
     def _is_recoverable_from_votes(self, leading: Leading) -> bool:
         """Whether any majority can recover this decision without the leader's record of it.
@@ -836,8 +841,7 @@ class EPaxosCore(Replica):
             elif alive and leader != self.me and instance.age >= TIMEOUT_SWEEPS:
                 late.setdefault(leader, number)
         for row, number in late.items():
-            if row not in self.catch_up.in_flight:
-                self.catch_up.send_fetch(self, ctx, row, row, number)
+            self.catch_up.poll(self, ctx, row, number)
         self.recovery_queue.start(self, ctx, due)
 
     def _keeps_up(self) -> bool:

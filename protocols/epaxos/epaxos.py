@@ -329,8 +329,9 @@ class EPaxos(EPaxosCore):
         targets = self._acceptors()
         if self._omits_payload(proposal.instance, proposal.command):
             have_payload, targets = split(self, targets)
-            ctx.broadcast(have_payload, AcceptShort(proposal.instance, proposal.ballot, proposal.deps, proposal.seq))
-        ctx.broadcast(targets, proposal)
+            short = AcceptShort(proposal.instance, proposal.ballot, proposal.deps, proposal.seq)
+            ctx.broadcast(ctx.keeping_up(have_payload, short), short)
+        ctx.broadcast(ctx.keeping_up(targets, proposal), proposal)
 
     def _send_commit(self, ctx: Context, decision: Commit, synced: bool) -> None:
         batching = self.batching
@@ -342,8 +343,9 @@ class EPaxos(EPaxosCore):
         elif self._omits_payload(decision.instance, decision.command):
             broadcast = ctx.broadcast if synced else ctx.broadcast_unsynced
             have_payload, others = split(self, self.others)
-            broadcast(have_payload, CommitShort(decision.instance, decision.deps, decision.seq))
-            broadcast(others, decision)
+            short = CommitShort(decision.instance, decision.deps, decision.seq)
+            broadcast(ctx.keeping_up(have_payload, short), short)
+            broadcast(ctx.keeping_up(others, decision), decision)
         else:
             EPaxosCore._send_commit(self, ctx, decision, synced)
 

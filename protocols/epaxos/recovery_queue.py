@@ -9,13 +9,18 @@ from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, State
 from consensus_bench.protocols.epaxos.attributes import InstanceId
-from consensus_bench.protocols.flow_control import CHUNK_BYTES, command_bytes
+from consensus_bench.protocols.epaxos.messages import Instance
+from consensus_bench.protocols.flow_control import CHUNK_BYTES, command_bytes, urgent_chunk_bytes
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.core import EPaxosCore
 
 RECOVERY_BYTES: Final = 2 * CHUNK_BYTES
-"""The byte budget: no further recovery starts once the commands in ``RecoveryQueue.in_flight`` total this size."""
+"""The byte budget: no further recovery starts once the commands in ``RecoveryQueue.in_flight`` total this size.
+On a slow network it is smaller."""
+_QUEUED_AGE: Final = 3
+"""The most sweeps that count against an instance while it waits in its leader's backlog. They suffice to preempt a slow
+leader that holds up other clients (``BLOCKING_SWEEPS`` in core.py), but not to reach the long timeout."""
 
 
 class RecoveryQueue(State):
@@ -37,11 +42,10 @@ class RecoveryQueue(State):
         recent one.
         """
         self.waiting, self.in_flight = [], {}
+        _excuse_backlogs(epaxos, ctx)
         if not due:
             return
-        recent = [log[next(reversed(log))].command for log in epaxos.log if log]
-        recent += [stored.command for stored in epaxos.live.values() if stored.command is not None]
-        estimated_bytes = max([command_bytes(command) for command in recent], default=0)
+        estimated_bytes = largest_recent_bytes(epaxos)
         for instance_id in sorted(due, key=lambda i: -epaxos._ensure_instance(i).age):
             command = epaxos.live[instance_id].command
             self.waiting.append((instance_id, estimated_bytes if command is None else command_bytes(command)))
@@ -56,7 +60,8 @@ class RecoveryQueue(State):
     def fill(self, epaxos: EPaxosCore, ctx: Context) -> None:
         """Start recoveries until the budget is used up."""
         used = sum(self.in_flight.values())
-        while self.waiting and used < RECOVERY_BYTES:
+        budget = _budget(epaxos, ctx)
+        while self.waiting and used < budget:
             instance_id, size = self.waiting.pop()
             if instance_id in epaxos.live:
                 epaxos.start_recovery(ctx, instance_id)
@@ -64,3 +69,35 @@ class RecoveryQueue(State):
                 used += size
         if not self.waiting:
             self.in_flight.clear()
+
+
+def _budget(epaxos: EPaxosCore, ctx: Context) -> int:
+    return min(RECOVERY_BYTES, urgent_chunk_bytes(ctx, len(epaxos.others)))
+
+
+def largest_recent_bytes(epaxos: EPaxosCore) -> int:
+    """Return the size of the largest command that is uncommitted, or the last in its row."""
+    recent = [log[next(reversed(log))].command for log in epaxos.log if log]
+    recent += [stored.command for stored in epaxos.live.values() if stored.command is not None]
+    return max([command_bytes(command) for command in recent], default=0)
+
+
+def _excuse_backlogs(epaxos: EPaxosCore, ctx: Context) -> None:
+    """If the backlog of a live leader exceeds the budget, let only its oldest instance reach the long timeout.
+
+    The leader retransmits its proposals oldest first, at the speed of its network. Recovering them would send each
+    payload several times more, and so delay the others until they time out too.
+    """
+    waiting: dict[int, list[Instance]] = {}
+    for instance_id in sorted(epaxos.live):
+        row, stored = instance_id[0], epaxos.live[instance_id]
+        if isinstance(stored, Instance) and stored.age and not epaxos.suspected >> row & 1:
+            waiting.setdefault(row, []).append(stored)
+    if not waiting:
+        return
+    fitting = max(1, _budget(epaxos, ctx) // max(1, largest_recent_bytes(epaxos)))
+    for instances in waiting.values():
+        if len(instances) > fitting:
+            for instance in instances[1:]:
+                if not instance.attempts:
+                    instance.age = min(instance.age, _QUEUED_AGE)

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
-from consensus_bench.contract import NOOP, Command, Context, State
+from consensus_bench.contract import NOOP, Command, Context, State, ns
 from consensus_bench.protocols.epaxos.attributes import InstanceId
 from consensus_bench.protocols.epaxos.messages import Leading, Recovery
-from consensus_bench.protocols.flow_control import CHUNK_BYTES, PROBE_BYTES, command_bytes
+from consensus_bench.protocols.flow_control import CHUNK_BYTES, PROBE_BYTES, command_bytes, resend_bytes
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.core import EPaxosCore
@@ -23,13 +23,15 @@ it committed. Other proposals are limited only by the byte budget.
 Replicas reply in order, so the newer proposals are more likely queued than lost, and more copies would only slow a busy
 replica further.
 """
+_CONGESTED_NS: Final = 100_000_000
+"""A shorter network queue never postpones retransmission, because backpressure allows it to persist."""
 
 
 class Retransmission(State):
     """Tracks the retransmission budget.
 
     Small commands (up to ``PROBE_BYTES``) and large commands each get ``CHUNK_BYTES`` per tick, so that large commands
-    cannot starve small ones.
+    cannot starve small ones. On a slow network, each gets what it carries in a tick.
     """
 
     __slots__ = ("spent",)
@@ -39,7 +41,13 @@ class Retransmission(State):
         """The bytes charged to this tick, for small and large commands. Any excess carries over to the next tick."""
 
     def tick(self, epaxos: EPaxosCore, ctx: Context) -> None:
-        """Retransmit timed-out messages. A proposal with a majority but no fast quorum takes the slow path instead."""
+        """Retransmit timed-out messages. A proposal with a majority but no fast quorum takes the slow path instead.
+
+        A tick does not count while the network has more than a tick of work queued. The unanswered messages may not
+        have left yet, and more copies would delay them further.
+        """
+        if ctx.send_delay_ns() > max(_CONGESTED_NS, ns(epaxos.options.heartbeat_ms)):
+            return
         last_committed = next(reversed(epaxos.log[epaxos.me]), -1)
         queued = 0
         for instance_id in _timed_out(epaxos):
@@ -55,7 +63,7 @@ class Retransmission(State):
             if epaxos.leading.get(instance_id) is not leading or (probably_queued and queued >= MAX_REPEATED):
                 continue
             targets = tuple(r for r in epaxos.others if not leading.voters >> r & 1)
-            if self.charge(leading.proposal.command, len(targets)):
+            if self.charge(leading.proposal.command, len(targets), _budget(epaxos, ctx)):
                 queued += probably_queued
                 leading.age = 0
                 ctx.broadcast(targets, leading.proposal)
@@ -65,17 +73,22 @@ class Retransmission(State):
         """Resend the requests of a recovery's current stage. Only validation requests include the command's payload."""
         recovery = epaxos.recovering[instance_id]
         command = epaxos.live[instance_id].command if recovery.stage == Recovery.VALIDATING else None
-        if self.charge(command or NOOP, len(recovery.members) - len(recovery.reported_conflicts)):
+        copies = len(recovery.members) - len(recovery.reported_conflicts)
+        if self.charge(command or NOOP, copies, _budget(epaxos, ctx)):
             recovery.age = 0
             epaxos.rules.send_requests(epaxos, ctx, instance_id, recovery)
 
-    def charge(self, command: Command, copies: int) -> bool:
+    def charge(self, command: Command, copies: int, budget: int = CHUNK_BYTES) -> bool:
         """Charge ``copies`` copies of ``command`` to the budget and return True, or return False if it is used up."""
         large = int(command.size > PROBE_BYTES)
-        if self.spent[large] >= CHUNK_BYTES:
+        if self.spent[large] >= budget:
             return False
         self.spent[large] += copies * command_bytes(command)
         return True
+
+
+def _budget(epaxos: EPaxosCore, ctx: Context) -> int:
+    return resend_bytes(ctx, len(epaxos.others), epaxos.options.heartbeat_ms)
 
 
 def _timed_out(epaxos: EPaxosCore) -> list[InstanceId]:

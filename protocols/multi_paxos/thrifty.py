@@ -47,13 +47,14 @@ class Thrifty(State):
     def propose(self, ctx: Context, accept: Accept) -> None:
         """Send ``accept`` to the quorum."""
         self.recipients[accept.slot] = self.quorum
-        ctx.broadcast_unsynced(self.quorum, accept)
+        ctx.broadcast_unsynced(ctx.keeping_up(self.quorum, accept), accept)
 
     def announce(self, paxos: MultiPaxos, ctx: Context, accept: Accept) -> None:
         """Send a chosen proposal to the replicas that did not receive its Accept."""
         recipients = self.recipients.pop(accept.slot, ())
         learners = tuple([r for r in paxos.others if r not in recipients])
-        ctx.broadcast_unsynced(learners, Commit(accept.ballot, accept.slot, accept.commands))
+        commit = Commit(accept.ballot, accept.slot, accept.commands)
+        ctx.broadcast_unsynced(ctx.keeping_up(learners, commit), commit)
 
     def on_heartbeat(self, paxos: MultiPaxos, ctx: Context) -> None:
         """Measure round-trip times and choose the next quorum.

@@ -457,13 +457,17 @@ class RaftCore(Replica):
         self._store(ctx, prev_log_index + 1, entries)
         if last - min(self.match_index) > self.options.window:
             self._pause(prev_log_index, last)
+        message = AppendEntries(self.current_term, prev_log_index, prev_log_term, entries, self.commit_index)
+        keeping_up = ctx.keeping_up(self.others, message)
+        if len(keeping_up) < len(self.others):
+            self._pause_lagging(keeping_up, prev_log_index)
         if self.replicating:
-            message = AppendEntries(self.current_term, prev_log_index, prev_log_term, entries, self.commit_index)
             self._replicate(ctx, message)
         if len(self.replicating) < len(self.others):
             for follower, progress in self.progress.items():
                 if progress.state == PAUSED:
-                    progress.credit += log.size(prev_log_index + 1, len(entries))
+                    if follower in keeping_up:
+                        progress.credit += log.size(prev_log_index + 1, len(entries))
                     self._send_missing(ctx, follower)
         self._acknowledge_own(ctx, last)
 
@@ -552,7 +556,7 @@ class RaftCore(Replica):
 
         The budget per round trip is one chunk plus the bytes appended in the meantime. The follower's backlog therefore
         shrinks by one chunk per round trip at any load, and the leader sends it only one chunk more than it sends an
-        up-to-date follower.
+        up-to-date follower. One that cannot keep up with the load (``ctx.keeping_up``) is sent only the chunk.
         """
         progress, match, last = self.progress[follower], self.match_index[follower], self.log.last_index
         next_index, end = max(progress.next_index, match + 1), match + self.options.window
@@ -596,6 +600,23 @@ class RaftCore(Replica):
         for follower in self.replicating:
             if last - self.match_index[follower] > self.options.window:
                 self._set_progress(follower, PAUSED, prev_log_index + 1)
+
+    def _pause_lagging(self, keeping_up: tuple[int, ...], prev_log_index: int) -> None:
+        """Pause the followers that cannot keep up. They catch up once they have acknowledged what they were sent."""
+        for follower in self.replicating:
+            if follower not in keeping_up:
+                self._set_progress(follower, PAUSED, prev_log_index + 1)
+                self.progress[follower].chunk_end = prev_log_index
+
+    def can_commit_with(self, peers: int) -> bool:
+        """A leader needs a majority. A follower that is catching up cannot acknowledge new entries yet."""
+        servers = 1 << self.me
+        for follower in self.others:
+            if peers >> follower & 1 and (
+                follower in self.replicating or self.match_index[follower] >= self.commit_index
+            ):
+                servers |= 1 << follower
+        return self.role == LEADER and self._is_quorum(servers)
 
     def _send_heartbeats(self, ctx: Context) -> None:
         """Send an empty AppendEntries to each follower, at its match index so that the consistency check passes.

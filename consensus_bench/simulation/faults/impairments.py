@@ -53,6 +53,10 @@ class Impairments(list[Impairment]):
         """Return whether the link is partitioned. A true result counts as a hit of the partition."""
         return self._any_applies(lambda impairment: impairment.cut)
 
+    def has_cut(self) -> bool:
+        """Return what ``is_cut`` does, without counting a hit."""
+        return any(impairment.cut for impairment in self)
+
     def loses_packet(self) -> bool:
         """Draw whether the next packet is lost."""
         return self._any_applies(

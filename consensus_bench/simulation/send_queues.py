@@ -1,0 +1,247 @@
+"""Decides which peers hold back a replica's clients, and which are left to lag.
+
+The *backlog* of a peer is the time that it needs for what it has been sent: on the link, in the TCP window, on its disk
+if that is slower than the sender's, and for its replies. The *quorum* consists of the reachable peers with the shortest
+backlogs, as many as ``Replica.can_commit_with`` requires. Only their backlogs cause backpressure.
+
+Any other peer *lags* once its backlog exceeds the quorum's by the queue limit. It is then sent no new commands, which
+leaves its link to heartbeats and catch-up. The withheld commands still count as *offered*, and the peer stops lagging
+when it would have worked off those too. It therefore lags for as long as the load exceeds its capacity.
+
+None of this runs while all queues are empty (``busy_ns``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+from consensus_bench.simulation.clock import FOREVER_NS
+from consensus_bench.simulation.contents import commands_in
+from consensus_bench.simulation.hardware import Hardware, ps_per_byte
+
+_LIMIT_NS: Final = 400_000_000
+"""The queue limit. It is well below an election timeout, because heartbeats wait in the same queue."""
+_LIMIT_MESSAGES: Final = 3
+"""The queue limit is at least the time for this many of the largest messages."""
+UNACKNOWLEDGED_BYTES: Final = 4 << 20
+"""How much is sent to an unreachable peer before the sender notices, if there is no TCP window."""
+
+
+class _Peer:
+    """The queues toward one peer. Each time is when that queue will be empty."""
+
+    __slots__ = ("disk_ps", "lags", "link_ns", "number", "offered_ns", "replies_ns", "unacknowledged")
+
+    def __init__(self, number: int, disk_ps: int) -> None:
+        self.number = number
+        self.disk_ps = disk_ps  # 0 unless its disk is slower than the sender's
+        self.reset()
+
+    def reset(self) -> None:
+        """Empty the queues."""
+        self.link_ns = 0  # the link and the TCP window, without catch-up traffic
+        self.offered_ns = 0  # the same, had no command been withheld
+        self.replies_ns = 0  # the peer's link back, if it is far over its limit
+        self.unacknowledged = 0  # the bytes sent since the peer became unreachable
+        self.lags = False
+
+
+class _Intake:
+    """The writes that all senders together have sent, or offered, to a replica's disk.
+
+    They count from their departure. The disk's own queue would tell a sender one network delay too late.
+    """
+
+    __slots__ = ("_counted", "offered_ns", "sent_ns")
+
+    def __init__(self) -> None:
+        self.sent_ns = self.offered_ns = 0
+        self._counted: dict[int, int] = {}  # the highest sequence number, by client
+
+    def new_bytes(self, message: Any) -> int:
+        """Return the size of the payloads in ``message`` that no earlier message had."""
+        size = 0
+        for command in commands_in(message):
+            if command.sequence > self._counted.get(command.client, 0):
+                self._counted[command.client] = command.sequence
+                size += command.size
+        return size
+
+
+class SendQueues:
+    """The queues from one machine to its peers. After ``busy_ns``, all are empty and no peer lags."""
+
+    __slots__ = ("_largest_bytes", "_machine", "_machines", "_peers", "busy_ns", "intake")
+
+    def __init__(self, machine: Hardware) -> None:
+        world = machine.world
+        self._machine = machine
+        self._machines = world.transfers.machines
+        self._largest_bytes = world.workload.size
+        disks_ps = [ps_per_byte(world.profile_of(r).disk_mbps) for r in range(world.cluster.size)]
+        own_ps = disks_ps[machine.me]
+        self._peers = {r: _Peer(r, ps if ps > own_ps else 0) for r, ps in enumerate(disks_ps) if r != machine.me}
+        self.reset()
+
+    def reset(self) -> None:
+        """Empty the queues, for a start or restart."""
+        self.intake = _Intake()
+        self.busy_ns = 0
+        for peer in self._peers.values():
+            peer.reset()
+            if peer.disk_ps:
+                self.busy_ns = FOREVER_NS
+
+    # What the links report.
+
+    def note_queued(self, to: int, drained_ns: int, now: int) -> None:
+        """Record when the link to ``to`` will be empty.
+
+        Replies cannot be withheld. If they pile up, ``to`` must send fewer commands.
+        """
+        peer = self._peers.get(to)
+        if peer is None or drained_ns <= peer.link_ns:
+            return
+        peer.link_ns = drained_ns
+        self.busy_ns = max(self.busy_ns, drained_ns)
+        if drained_ns - now > 2 * _LIMIT_NS and drained_ns - now > 2 * self._limit_ns(peer):
+            other = self._queues_of(peer)
+            other._peers[self._machine.me].replies_ns = drained_ns - self._limit_ns(peer)
+            other.busy_ns = max(other.busy_ns, drained_ns)
+
+    def note_sent(self, to: int, size: int, now: int) -> None:
+        """Count ``size`` bytes sent to ``to``. A window's worth without an acknowledgement shows that it is gone."""
+        peer = self._peers.get(to)
+        if peer is not None:
+            peer.unacknowledged = 0 if self._is_reachable(peer) else peer.unacknowledged + size
+            if peer.unacknowledged >= (self._machine.window_bytes or UNACKNOWLEDGED_BYTES):
+                self.busy_ns = max(self.busy_ns, now + _LIMIT_NS)
+
+    # Backpressure.
+
+    def drained_ns(self, now: int) -> int:
+        """Return when the quorum will have no backlog or, without a quorum, when all links will be empty."""
+        quorum = self._quorum(self._by_backlog(now))
+        if quorum is None:
+            return max([peer.link_ns for peer in self._peers.values()], default=0)
+        return max([self._sent_ns(peer) for peer in quorum], default=0)
+
+    def replicate_ps(self) -> int:
+        """Return the time per byte at the slowest member of the fastest quorum, or else on the slowest link."""
+        speeds = sorted([(self._peer_ps(peer), r) for r, peer in self._peers.items() if self._is_reachable(peer)])
+        quorum = self._quorum([self._peers[r] for _, r in speeds])
+        if quorum is None:
+            return max([self._link_ps(peer) for peer in self._peers.values()], default=0)
+        return max([self._peer_ps(peer) for peer in quorum], default=0)
+
+    def slowest_disk_rate(self) -> int:
+        """Return the bytes per second of the slowest disk of any peer, or 0 if none is slower than this machine's."""
+        disk_ps = max([peer.disk_ps for peer in self._peers.values()], default=0)
+        return max(1, 10**12 // disk_ps) if disk_ps else 0
+
+    def disk_free_ns(self, to: int) -> int:
+        """Return when the disk of ``to`` will have written what it has received, if it is slower than this one."""
+        peer = self._peers.get(to)
+        if peer is None or not peer.disk_ps:
+            return 0
+        free_ns: int = self._machines[to].context.disk_free_ns()
+        return free_ns
+
+    # Lagging peers.
+
+    def offer(self, targets: Sequence[int], message: Any, size: int, now: int) -> tuple[int, ...]:
+        """Offer a message of ``size`` bytes to ``targets``, and return those that do not lag."""
+        self._largest_bytes = max(self._largest_bytes, size)
+        reachable = self._by_backlog(now)
+        quorum = self._quorum(reachable)
+        if quorum is None:
+            quorum = list(self._peers.values())
+        quorum_ns = max([now, *[self._sent_ns(peer) for peer in quorum]])
+        recipients = []
+        for to in targets:
+            peer = self._peers[to]
+            if peer in quorum:
+                peer.lags, peer.offered_ns = False, 0
+            elif peer in reachable:
+                self._offer_to_link(peer, size, now, quorum_ns)
+            else:
+                self.busy_ns = max(self.busy_ns, now + _LIMIT_NS)
+                continue
+            if peer.disk_ps:
+                self._offer_to_disk(peer, message, now, quorum_ns)
+            if not peer.lags:
+                recipients.append(to)
+        return tuple(recipients)
+
+    def _offer_to_link(self, peer: _Peer, size: int, now: int, quorum_ns: int) -> None:
+        """Decide whether a peer outside the quorum lags, and add ``size`` bytes to what its link was offered."""
+        full_ns = quorum_ns + self._limit_ns(peer)
+        peer.lags = self._offered_ns(peer) > (quorum_ns if peer.lags else full_ns)
+        peer.offered_ns = min(max(peer.offered_ns, now), full_ns) + size * self._link_ps(peer) // 1000
+        if peer.lags:
+            self.busy_ns = max(self.busy_ns, self._offered_ns(peer))
+
+    def _offer_to_disk(self, peer: _Peer, message: Any, now: int, quorum_ns: int) -> None:
+        intake = self._queues_of(peer).intake
+        duration_ns = intake.new_bytes(message) * peer.disk_ps // 1000
+        intake.offered_ns = min(max(intake.offered_ns, now), quorum_ns + self._limit_ns(peer)) + duration_ns
+        if not peer.lags:
+            intake.sent_ns = max(intake.sent_ns, now) + duration_ns
+
+    # The state of a peer.
+
+    def _by_backlog(self, now: int) -> list[_Peer]:
+        """Return the reachable peers, starting with those that can vote soonest."""
+        ranks = []
+        for r, peer in self._peers.items():
+            if self._is_reachable(peer):
+                is_stalled = self._machines[r].context.responds_ns() - now > _LIMIT_NS
+                ranks.append((is_stalled, max(now, self._offered_ns(peer)), self._peer_ps(peer), r))
+        return [self._peers[rank[3]] for rank in sorted(ranks)]
+
+    def _quorum(self, ranked: list[_Peer]) -> list[_Peer] | None:
+        """Return the shortest prefix of ``ranked`` with which the replica can commit, or None."""
+        replica, mask, count = self._machine.replica, 0, 0
+        while not replica.can_commit_with(mask):
+            if count == len(ranked):
+                return None
+            mask |= 1 << ranked[count].number
+            count += 1
+        return ranked[:count]
+
+    def _is_reachable(self, peer: _Peer) -> bool:
+        other = self._machines[peer.number]
+        return bool(other.alive and other.links[self._machine.me].is_open() and self._machine.links[other.me].is_open())
+
+    def _sent_ns(self, peer: _Peer) -> int:
+        """Return when the backlog of ``peer`` ends."""
+        end_ns = max(peer.link_ns, peer.replies_ns)
+        if peer.disk_ps:
+            return max(end_ns, self._queues_of(peer).intake.sent_ns)
+        return end_ns
+
+    def _offered_ns(self, peer: _Peer) -> int:
+        """Return when the backlog of ``peer`` would end had no command been withheld."""
+        end_ns = max(self._sent_ns(peer), peer.offered_ns)
+        if peer.disk_ps:
+            return max(end_ns, self._queues_of(peer).intake.offered_ns)
+        return end_ns
+
+    def _limit_ns(self, peer: _Peer) -> int:
+        return max(_LIMIT_NS, _LIMIT_MESSAGES * self._largest_bytes * self._peer_ps(peer) // 1000)
+
+    def _link_ps(self, peer: _Peer) -> int:
+        """Return the time per byte that the link's bandwidth and the TCP window allow."""
+        machine = self._machine
+        if not machine.window_bytes:
+            return machine.link_ps
+        rtt_ns = machine.world.transfers.round_trip_ns(machine.me, peer.number)
+        return max(machine.link_ps, rtt_ns * 1000 // machine.window_bytes)
+
+    def _peer_ps(self, peer: _Peer) -> int:
+        return max(self._link_ps(peer), peer.disk_ps)
+
+    def _queues_of(self, peer: _Peer) -> SendQueues:
+        queues: SendQueues = self._machines[peer.number].context.send_queues
+        return queues
