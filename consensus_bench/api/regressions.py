@@ -9,7 +9,7 @@ import msgspec
 
 from consensus_bench.experiments.config.flag_values import percent
 from consensus_bench.experiments.runs.saved_settings import differences
-from consensus_bench.report.diff import Change, changes
+from consensus_bench.report.diff import Change, compare_folders
 
 if TYPE_CHECKING:
     from pandas import DataFrame
@@ -24,6 +24,8 @@ class DiffResult(msgspec.Struct, frozen=True):
     """Each setting that differs, with its values before and after."""
     threshold: float
     """The tolerated regression, in percent."""
+    redefined: list[str] = []
+    """The metrics that are not compared, because the two runs define them differently."""
 
     @property
     def regressions(self) -> list[Change]:
@@ -67,4 +69,5 @@ def diff(before: str | Path, after: str | Path, *, threshold: float | str = 1) -
     (False, ['profile.fsync_ms'])
     """
     tolerated = percent("--threshold", str(threshold))
-    return DiffResult(changes(before, after)[0], differences(Path(before), Path(after)), tolerated)
+    found, redefined = compare_folders(Path(before), Path(after))
+    return DiffResult(found, differences(Path(before), Path(after)), tolerated, redefined)

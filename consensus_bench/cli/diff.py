@@ -24,8 +24,7 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
     """Compare two finished runs seed by seed, and report regressions.
 
     BEFORE and AFTER are output folders of `compare`, `throughput`, `failover`, `elections` or `study`. A regression
-    is a statistically significant increase in latency or downtime, or decrease in throughput or availability, that
-    exceeds the threshold.
+    is a statistically significant change for the worse that exceeds the threshold, in any metric that --limit accepts.
 
     \b
     consensus-bench diff results/runs/main results/runs/branch --threshold 2%
@@ -51,11 +50,8 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
             }
             for each in compared
         ]
-        click.echo(
-            json.dumps(
-                {"ok": not regressions, "settings_that_differ": settings, "settings": values, "changes": rows}, indent=1
-            )
-        )
+        outcome = {"ok": not regressions, "settings_that_differ": settings, "settings": values, "changes": rows}
+        click.echo(json.dumps(outcome | {"redefined": result.redefined}, indent=1))
     else:
         if settings:
             click.echo(f"the settings differ in {', '.join(settings)}")
@@ -63,6 +59,8 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
             click.echo(
                 f"  {name}: {' -> '.join(shorten(json.dumps(value, ensure_ascii=False), 100) for value in pair)}"
             )
+        if result.redefined:
+            click.echo(f"not compared, because the runs define them differently: {', '.join(result.redefined)}")
         significant = [change for change in compared if change.significant]
         table = Table(box=None, pad_edge=False)
         for name in (*compared[0].where, "measure", "before", "after", "change", ""):

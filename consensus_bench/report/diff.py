@@ -3,46 +3,35 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from statistics import fmean, stdev
+from statistics import fmean, median, stdev
 from typing import Any, Final
 
 import msgspec
 
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, DOWNTIMES, MAXIMA, OF_FAILOVER, OF_THROUGHPUT
-from consensus_bench.experiments.metrics.by_kind import split_kind, variants
-from consensus_bench.experiments.metrics.definition import RATE
+from consensus_bench.experiments.comparison.limits import DOWNTIMES, MAXIMA, OF_THROUGHPUT
+from consensus_bench.experiments.elections.tables import TIMES, summary
+from consensus_bench.experiments.metrics.by_kind import split_kind
+from consensus_bench.experiments.metrics.definition import samples_needed
 from consensus_bench.experiments.metrics.intervals import CONFIDENCE, Interval, ratio
-from consensus_bench.experiments.metrics.staleness import STALENESS_METRICS
-from consensus_bench.experiments.runs.limits import metrics_of
 from consensus_bench.experiments.runs.saved_settings import differences
-from consensus_bench.experiments.study.store import MEASUREMENTS as STUDY_MEASUREMENTS
-from consensus_bench.experiments.study.store import read_results
-from consensus_bench.report.elections import ElectionTimes
-from consensus_bench.report.failover.results import FailoverResults
-from consensus_bench.report.load import Frame, load, read_table
-from consensus_bench.report.readers import kind_of
+from consensus_bench.report.diff_tables import METRICS, OF_KIND, Compared, read_compared
+from consensus_bench.report.load import Frame
 
-_METRICS: Final = {"throughput_ops": RATE} | metrics_of((BY_PROTOCOL, STUDY_MEASUREMENTS))
-LESS_IS_WORSE: Final = tuple(name for name, metric in _METRICS.items() if metric.better == "higher")
-_LATENCIES: Final = ("mean_ms", "p50_ms", "p99_ms")
-COMPARISON_METRICS: Final[tuple[str, ...]] = (
-    *_LATENCIES,
-    "throughput_ops",
-    "in_time_share",
-    *variants(_LATENCIES),
-    *STALENESS_METRICS,
-)
+LESS_IS_WORSE: Final = tuple(name for name, metric in METRICS.items() if metric.better == "higher")
+COMPARISON_METRICS: Final[tuple[str, ...]] = tuple(OF_KIND["compare"])
 """Columns of ``summary.csv``."""
-FAILOVER_METRICS: Final[tuple[str, ...]] = OF_FAILOVER
-"""Columns of ``failover.csv``. Each trial contributes its worst site."""
-ELECTION_METRICS: Final[tuple[str, ...]] = ("elect_ms", "mean_ms", "p50_ms", "p99_ms")
-"""``elect_ms`` is one trial's time in an ``elections`` folder. The others summarize a run in a study of elections."""
+FAILOVER_METRICS: Final[tuple[str, ...]] = tuple(OF_KIND["failover"])
+"""Columns of ``failover.csv`` and ``outages.csv``. Each trial contributes its worst site."""
+ELECTION_METRICS: Final[tuple[str, ...]] = tuple(OF_KIND["elections"])
+"""``elect_ms`` is one trial's time in an ``elections`` folder. The others summarize the trials of a run."""
 SEARCH_ERROR: Final = 0.05
 """The resolution of one search for the maximum throughput. With one seed, a smaller relative change is noise."""
+_ROUNDING: Final = 1e-6
+"""Tables store six decimals, whereas a column that an older folder lacks is computed to full precision."""
 
 
 class Change(msgspec.Struct, frozen=True, metaclass=RenamedFields):
@@ -69,112 +58,109 @@ class Change(msgspec.Struct, frozen=True, metaclass=RenamedFields):
 
 def changes(before: str | Path, after: str | Path) -> tuple[list[Change], list[str]]:
     """Return the change in every metric between two run folders, and the names of the settings that differ."""
-    tables = [_table(Path(folder)) for folder in (before, after)]
-    names = [list(table.index.names) for table in tables]
-    if names[0] != names[1] or not {*tables[0]} & {*tables[1]}:
+    found, _ = compare_folders(Path(before), Path(after))
+    return found, sorted({name.partition(".")[0] for name in differences(Path(before), Path(after))})
+
+
+def compare_folders(before: Path, after: Path) -> tuple[list[Change], list[str]]:
+    """Return the change in each metric that both runs define alike, and the names of those that they do not."""
+    old, new = read_compared(before), read_compared(after)
+    keys, shared = list(old.table.index.names), [column for column in old.table if column in new.table]
+    if keys != list(new.table.index.names) or old.kind != new.kind or not shared:
         raise ConfigError(f"diff: {before} and {after} are of different kinds, or different settings vary in them")
-    both = tables[0].join(tables[1].add_suffix(" after"), how="inner")
+    both = old.table.join(new.table.add_suffix(" after"), how="inner")
     if not len(both):
         raise ConfigError(f"diff: {before} and {after} have no protocol with the same seed in common")
-    found: list[Change] = []
-    p_values: list[float] = []
-    for key, rows in both.groupby(names[0][:-1], sort=False, observed=True):
-        where = dict(zip(names[0], key, strict=False))
-        for column in tables[0].columns.intersection(tables[1].columns):  # an older release may lack some metrics
-            if all(_repeats_all_operations(table, column) for table in tables):
-                continue
+    shared = [column for column in shared if not _is_redundant(column, old, new)]
+    redefined = [column for column in shared if old.definitions.get(column) != new.definitions.get(column)]
+    tested: list[tuple[Change, float]] = []
+    for key, rows in both.groupby(keys[:-1], sort=False, observed=True):
+        where = dict(zip(keys, key, strict=False))
+        for column in (column for column in shared if column not in redefined):
             pairs = rows[[column, f"{column} after"]].dropna().astype(float)
-            for measure, old, new in _finite(column, *(pairs[name].tolist() for name in pairs)):
-                means = sum(old) / len(old), sum(new) / len(new)
-                factor = ratio(new, old)
-                # Failover times are too skewed for a confidence interval from Student's t-distribution.
-                if "unavailable_ms" in tables[0] or column in DOWNTIMES:
-                    factor = Interval(factor.mean, 0.0, math.inf)
-                found.append(Change(where, measure, *means, factor))
-                is_noise = column in (*MAXIMA, *OF_THROUGHPUT) and len(old) == 1 and abs(factor.mean - 1) < SEARCH_ERROR
-                p_values.append(1.0 if is_noise else _p_value(old, new))
-    return _mark_significant(found, p_values), sorted(
-        {name.partition(".")[0] for name in differences(Path(before), Path(after))}
-    )
+            values = [pairs[name].tolist() for name in pairs]
+            # Failover times are too skewed for a confidence interval from Student's t-distribution.
+            tested += _means(where, column, *values, is_skewed=old.kind == "failover" or column in DOWNTIMES)
+            if old.kind == "elections" and column == "elect_ms":
+                tested += _election_statistics(where, *values)
+    at_sites = _agreed_directions(old, new)
+    p_values = [1.0 if _is_due_to_mix(change, at_sites) else p_value for change, p_value in tested]
+    return _mark_significant([change for change, _ in tested], p_values), redefined
+
+
+def _agreed_directions(old: Compared, new: Compared) -> dict[tuple[Any, ...], int]:
+    """Map (*where, percentile) to 1 if that percentile rose at every client site, and to -1 if it fell at every one."""
+    if old.by_site is None or new.by_site is None:
+        return {}
+    percentiles = [column for column in old.by_site if column in new.by_site and samples_needed(column)]
+    *where, _seed, site = old.by_site.index.names
+    shifts = (new.by_site[percentiles] - old.by_site[percentiles]).groupby([*where, site], observed=True).mean()
+    found = {}
+    for key, sites in shifts.groupby(where, observed=True):
+        for direction in (1, -1):
+            agreed = (direction * sites > 0).all()
+            found |= {(*key, column): direction for column in agreed.index[agreed]}
+    return found
+
+
+def _is_due_to_mix(change: Change, at_sites: dict[tuple[Any, ...], int]) -> bool:
+    """Whether a percentile over all sites moved against that of every site, because their shares of operations did."""
+    direction = at_sites.get((*change.where.values(), change.measure), 0)
+    return direction * (change.after - change.before) < 0
+
+
+def _is_redundant(column: str, *runs: Compared) -> bool:
+    """Whether no run has a value in ``column``, or it only repeats another column."""
+    return all(run.table[column].isna().all() or _repeats_all_operations(run.table, column) for run in runs)
 
 
 def _repeats_all_operations(table: Frame, column: str) -> bool:
     """Whether ``column`` is the variant of a metric for the workload's only kind of operation."""
     kind, plain = split_kind(column)
-    return bool(kind) and table[column].equals(table[plain])
+    return bool(kind) and plain != "unavailable_ms" and table[column].equals(table[plain])
 
 
-def _elections(folder: Path) -> Frame:
-    times = ElectionTimes(folder)
-    frame = times.results.rename(columns={"trial": "seed"}).fillna(math.inf)
-    frame.insert(0, "protocol", times.manifest["scenario"]["protocol"])
-    return frame
+def _means(
+    where: dict[str, Any], column: str, before: list[float], after: list[float], *, is_skewed: bool
+) -> Iterator[tuple[Change, float]]:
+    """Yield the change in the mean over the seeds, with its p-value."""
+    for measure, old, new in _finite(column, before, after):
+        factor = ratio(new, old)
+        if is_skewed:
+            factor = Interval(factor.mean, 0.0, math.inf)
+        is_noise = column in (*MAXIMA, *OF_THROUGHPUT) and len(old) == 1 and abs(factor.mean - 1) < SEARCH_ERROR
+        yield Change(where, measure, fmean(old), fmean(new), factor), 1.0 if is_noise else _p_value(old, new)
 
 
-_RUNS: Final[dict[str, Callable[[Path], Frame]]] = {
-    "compare": lambda folder: load(folder).summary,
-    "throughput": lambda folder: read_table(folder / "capacity.csv", ()),
-    "failover": lambda folder: FailoverResults(folder).failover,
-    "elections": _elections,
-    "study": read_results,
-}
-"""Reads the table with a row per seed, for each kind that can be compared."""
+def _election_statistics(where: dict[str, Any], old: list[float], new: list[float]) -> Iterator[tuple[Change, float]]:
+    """Yield the change in each statistic of the trials' times, with its p-value.
+
+    A quantile has changed if more trials cross it in one direction than in the other. An unbounded one is omitted,
+    because ``without_leader`` covers it.
+    """
+    names, middle = ("trials", "without_leader", *TIMES), median([*old, *new])
+    for name, before, after in zip(names, summary(old).values(), summary(new).values(), strict=True):
+        if name == "trials" or before is None or after is None:
+            continue
+        low, high = sorted((before, after))
+        if low == high:
+            p_value = 1.0
+        elif name == "mean_ms":
+            p_value = _p_value(old, new)
+        elif name == "without_leader":
+            p_value = _crossing_p_value(old, new, math.inf)
+        else:  # the value that is nearer to the median has more trials beyond it
+            p_value = _crossing_p_value(old, new, math.nextafter(low, high) if low >= middle else high)
+        yield Change(where, name, before, after, ratio([after], [before])), p_value
 
 
-def _table(folder: Path) -> Frame:
-    """Return a row per run, indexed by the varied settings, protocol and seed, with a column per metric."""
-    import pandas as pd
+def _crossing_p_value(old: Sequence[float], new: Sequence[float], threshold: float) -> float:
+    """Return the p-value of a sign test on the pairs of which only one value reaches ``threshold``."""
+    from scipy.stats import binomtest
 
-    if (kind := kind_of(folder)) not in _RUNS:
-        raise ConfigError(f"diff: {folder}: give folders of compare, throughput, failover, elections or study")
-    frame = _RUNS[kind](folder)
-    columns = list(frame)
-    keys, measures = columns[: columns.index("protocol") + 1], ELECTION_METRICS
-    if "metric" in frame:
-        frame = frame[(frame["metric"] == "execute") & (frame["site"] == "ALL") & (frame["seed"].astype(str) != "ALL")]
-        measures = COMPARISON_METRICS
-    elif "max_throughput_ops" in frame:
-        measures = OF_THROUGHPUT
-    elif "fault" in frame:
-        keys, measures = [*keys, "fault"], FAILOVER_METRICS
-        if "recovered90_ms" in frame and not frame["recovered90_ms"].equals(frame["recovered_ms"]):
-            frame = frame.drop(columns="recovered_ms")  # the first release defined it differently: not comparable
-        frame = frame.fillna({"recovered_ms": math.inf})  # never recovered
-    if "profile" in keys:
-        frame = frame.assign(profile=_without_versions(frame["profile"].tolist()))
-    names = [name for name in measures if name in frame]
-    table = frame.astype({"seed": int}).groupby([*keys, "seed"], sort=False, observed=True)[names].max()
-    return pd.concat([table, *_scorecard(folder)], axis=1)
-
-
-def _without_versions(profiles: list[str]) -> list[str]:
-    """Rename ``NAME@1`` to ``NAME``, as an earlier release's study calls it, unless both are among ``profiles``."""
-    present = set(profiles)
-    return [name if (plain := name.removesuffix("@1")) in present else plain for name in profiles]
-
-
-def _scorecard(folder: Path) -> Iterator[Frame]:
-    """Yield each metric of the scorecard (the summary table of ``compare``), indexed by protocol and seed."""
-
-    def by_seed(rows: Frame, column: str, name: str) -> Frame:
-        return rows.astype({"seed": int}).groupby(["protocol", "seed"], sort=False)[column].max().rename(name)
-
-    if not (folder / "scorecard.csv").exists():
-        return
-    run = load(folder)
-    samples = (
-        dict(list(run.scorecard_samples.query("seed != 'ALL'").groupby("metric"))) if len(run.scorecard_samples) else {}
-    )
-    yield from (by_seed(rows, "value", name) for name, rows in samples.items())
-    for metric, rows in run.summary.query("site == 'ALL' and seed != 'ALL'").groupby("metric"):
-        unweighted = [column for column in ("p50_ms", "p99_ms") if f"{metric}_{column}" not in samples]
-        yield from (by_seed(rows, column, f"{metric}_{column}") for column in unweighted)
-    if len(run.capacity):
-        for variant, rows in run.capacity.query("variant != 'forwarded'").groupby("variant", sort=False):
-            yield by_seed(rows, "max_throughput_ops", MAXIMA[variant == "batched"])
-    if len(run.crash):
-        yield by_seed(run.crash.query("site == 'ALL'"), "downtime_ms", "failover_ms")
-        yield by_seed(run.crash.query("site != 'ALL'"), "downtime_ms", "failover_worst_site_ms")
+    rose = sum(one < threshold <= other for one, other in zip(old, new, strict=True))
+    fell = sum(other < threshold <= one for one, other in zip(old, new, strict=True))
+    return float(binomtest(rose, rose + fell).pvalue) if rose + fell else 1.0
 
 
 def _finite(measure: str, old: list[float], new: list[float]) -> Iterator[tuple[str, list[float], list[float]]]:
@@ -196,8 +182,10 @@ def _p_value(old: Sequence[float], new: Sequence[float]) -> float:
     from scipy.special import stdtr
 
     deltas = [one - other for one, other in zip(new, old, strict=True)]
+    if max(map(abs, deltas)) <= _ROUNDING:
+        return 1.0
     if min(deltas) == max(deltas):
-        return float(deltas[0] == 0)
+        return 0.0
     error = stdev(deltas) / math.sqrt(len(deltas))
     return 2 * float(stdtr(len(deltas) - 1, -abs(fmean(deltas)) / error))
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 from pathlib import Path
 from typing import Any, Final
 
@@ -11,13 +12,18 @@ import pandas as pd
 import pytest
 import run_folder
 from click.testing import CliRunner
+from released import unpack
 from scipy.stats import ttest_rel
 from text_checks import mentions, numbers
 
+import consensus_bench
+from consensus_bench.api.kinds import experiment
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.comparison.limits import OF_COMPARISON, exceeded, parse_limits
+from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, BY_SITE, OF_COMPARISON, exceeded, parse_limits
 from consensus_bench.experiments.elections.run import Elections, prepare, run_elections
+from consensus_bench.experiments.elections.tables import write_elections
+from consensus_bench.experiments.metrics.by_kind import split_kind
 
 REFERENCE: Final = Path(__file__).resolve().parents[2] / "results"
 
@@ -133,7 +139,106 @@ def test_slower_elections_are_a_regression(tmp_path: Path) -> None:
         run_elections(prepare(settings), tmp_path / name, jobs=1)
     status, output = diff(str(tmp_path / "a"), str(tmp_path / "b"), "--threshold", "2%")
     assert status == 1
-    assert totals(output) == {"compared": 1, "changed": 1, "worse": 1, "threshold": 2}
+    assert (totals(output)["compared"], totals(output)["threshold"]) == (10, 2)
+    assert {"elect_ms", "mean_ms"} <= worse(tmp_path / "a", tmp_path / "b")
+
+
+def worse(before: Path | str, after: Path | str) -> set[str]:
+    return {change.measure for change in consensus_bench.diff(before, after).regressions}
+
+
+def elections(folder: Path, times: Any) -> Path:
+    run_elections(prepare(Elections(trials=1)), folder, jobs=1)
+    write_elections(folder, [each and float(each) for each in times])
+    return folder
+
+
+def test_the_tail_of_elections_is_compared(tmp_path: Path) -> None:
+    times, others = np.random.default_rng(1).uniform(150, 300, (2, 2000))
+    before = elections(tmp_path / "before", times)
+    assert worse(before, elections(tmp_path / "noise", others)) == set()
+    slow_tail = elections(tmp_path / "tail", np.where(times > 295, times + 20, times))
+    assert worse(before, slow_tail) == {"p99_ms", "p999_ms", "max_ms"}
+    late_start = elections(tmp_path / "start", np.maximum(times, 160))
+    assert worse(before, late_start) == {"min_ms"}
+    stuck = elections(tmp_path / "stuck", [None] * 10 + list(times[10:]))
+    assert worse(before, stuck) == {"without_leader", "elect_ms unbounded"}
+
+
+DECLARED: Final = {
+    "compare": ("summary.csv", BY_SITE),
+    "throughput": ("capacity.csv", experiment("throughput").measurements[0]),
+    "failover": ("failover.csv", experiment("failover").measurements[0]),
+    "failover of writes": ("outages.csv", experiment("failover").measurements[1]),
+}
+
+
+@pytest.mark.parametrize("table", DECLARED)
+def test_every_declared_metric_can_regress(tmp_path: Path, table: str) -> None:
+    (file, declared), folders = DECLARED[table], []
+    for factor in (1, 2):
+        folders.append(unpack("0.3.0", table.split()[0], tmp_path / str(factor)))
+        rows = pd.read_csv(folders[-1] / file, dtype={"seed": str})
+        for number, (name, metric) in enumerate(declared.metrics.items(), 1):
+            rows[name] = number * factor if metric.better == "lower" else number / factor
+        rows.to_csv(folders[-1] / file, index=False)
+    assert worse(*folders) >= {*declared.metrics}
+    assert worse(*reversed(folders)) == set()
+
+
+def test_every_declared_metric_of_a_study_of_elections_can_regress(tmp_path: Path) -> None:
+    names, common = experiment("elections").measurements[0].metrics, {"down": [1], "protocol": "raft", "seed": 1}
+    before, after = (study(tmp_path / str(value), common | dict.fromkeys(names, value)) for value in (1.0, 2.0))
+    assert worse(before, after) == {*names}
+    never = study(tmp_path / "never", common | dict.fromkeys(names, 1.0) | {"max_ms": np.nan})
+    assert worse(before, never) == {"max_ms unbounded"}
+
+
+@pytest.mark.slow
+def test_a_column_is_not_judged_across_its_two_definitions(tmp_path: Path) -> None:
+    """The methods simulate the same operations. Weighting the sites doubles the median."""
+    settings: dict[str, Any] = {"sites": ["Virginia", "Dublin", "Tokyo"], "protocols": ["raft"], "runs": 1, "jobs": 1}
+    settings |= {"clients": 2, "duration": 3, "workload": "ycsb-a", "no_sweeps": True}
+    one, two = (consensus_bench.compare(**settings, method=n, out=tmp_path / str(n)).folder for n in (1, 2))
+    medians = [pd.read_csv(folder / "scorecard.csv")["commit_p50_ms"][0] for folder in (one, two)]
+    assert medians[1] > 1.5 * medians[0]
+    latencies = {name for name in BY_PROTOCOL.metrics if "_p50_" in name or "_p99_" in name}
+    status, output = diff(str(one), str(two), "--json")
+    assert (status, {*json.loads(output)["redefined"]}, len(latencies)) == (0, latencies, 12)
+    assert not any(each["changed"] or each["measure"] in latencies for each in json.loads(output)["changes"])
+    for folder in (one, two):
+        same = consensus_bench.diff(folder, folder)
+        assert same.redefined == [] and {change.measure for change in same.changes} >= {
+            "commit_p99_ms",
+            "read_commit_p50_ms",
+        }
+
+
+def test_downtime_and_batched_throughput_depend_on_the_method(tmp_path: Path) -> None:
+    reference = REFERENCE / "reference"
+    shutil.copytree(reference, tmp_path / "old", ignore=shutil.ignore_patterns("figures", "report.*", "*.parquet"))
+    manifest = json.loads((reference / "manifest.json").read_bytes())
+    manifest["scenario"]["method"] = 1
+    (tmp_path / "old/manifest.json").write_text(json.dumps(manifest))
+    result = consensus_bench.diff(tmp_path / "old", reference)
+    assert {*result.redefined} == {"max_throughput_batched_ops", "failover_ms", "failover_worst_site_ms"}
+    compared = {change.measure for change in result.changes}
+    assert compared >= {name for name in BY_PROTOCOL.metrics if not split_kind(name)[0]} - {*result.redefined}
+
+
+@pytest.mark.parametrize(("far_ms", "regressed"), [(280.0, set()), (300.0, {"p90_ms"})])
+def test_a_percentile_that_fell_at_every_site_did_not_regress(
+    tmp_path: Path, far_ms: float, regressed: set[str]
+) -> None:
+    common = {"clients": 1, "protocol": "raft", "seed": 1, "site": ["near", "far", "ALL"], "metric": "execute"}
+    before = study(tmp_path / "a", common | {"p90_ms": [100.0, 290.0, 100.0]})
+    assert worse(before, study(tmp_path / "b", common | {"p90_ms": [90.0, far_ms, far_ms]})) == regressed
+
+
+def test_rounding_is_no_change(tmp_path: Path) -> None:
+    common = {"clients": [1], "protocol": "raft", "seed": 1, "site": "ALL", "metric": "execute"}
+    folders = [study(tmp_path / str(ms), common | {"mean_ms": ms}) for ms in (100 / 3, 33.333333)]
+    assert totals(diff(*folders)[1])["changed"] == 0
 
 
 def test_runs_that_have_nothing_in_common_are_rejected(before: Path, tmp_path: Path) -> None:

@@ -1,0 +1,148 @@
+"""Reads every declared metric of a finished run, seed by seed, for ``diff``."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, BY_SITE, MAXIMA, SCORECARD_LATENCIES
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.elections import tables as elections
+from consensus_bench.experiments.failover import tables as failover
+from consensus_bench.experiments.metrics.by_kind import prefixed, split_kind, variants
+from consensus_bench.experiments.metrics.definition import RATE, TIME_UNTIL, Metric
+from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.runs.limits import metrics_of
+from consensus_bench.experiments.study.store import read_results
+from consensus_bench.experiments.throughput import tables as throughput
+from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
+from consensus_bench.report.elections import ElectionTimes
+from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.load import Frame, Run, load, read_table
+from consensus_bench.report.readers import kind_of
+
+OF_KIND: Final[dict[str, dict[str, Metric]]] = {
+    "compare": {**BY_SITE.metrics, "throughput_ops": RATE},
+    "throughput": {**throughput.MEASUREMENTS.metrics},
+    "failover": {**metrics_of((failover.MEASUREMENTS, failover.OF_WRITES))},
+    "elections": {"elect_ms": TIME_UNTIL, **elections.MEASUREMENTS.metrics},
+}
+"""The metrics in the table of each kind of run, or of a study of that kind."""
+METRICS: Final = {name: each for table in (*OF_KIND.values(), BY_PROTOCOL.metrics) for name, each in table.items()}
+
+_WEIGHTED: Final = (*SCORECARD_LATENCIES, *variants(SCORECARD_LATENCIES))
+_BY_METHOD: Final = ("max_throughput_batched_ops", "failover_ms", "failover_worst_site_ms")
+"""The scorecard's other columns that the two versions of the method define differently (docs/measures.md)."""
+
+
+class Compared(NamedTuple):
+    """The values of one folder. ``kind`` is a key of ``OF_KIND``."""
+
+    kind: str
+    table: Frame
+    """A row per run, indexed by the varied settings, protocol and seed, with a column per metric."""
+    by_site: Frame | None
+    """In a comparison, the same for each client site, which is the last level of the index."""
+    definitions: dict[str, str]
+    """The definition of each column that has had several. A new definition now gets a new name instead."""
+
+
+def read_compared(folder: Path) -> Compared:
+    """Read the run in ``folder``. Raises ``ConfigError`` if its kind cannot be compared."""
+    import pandas as pd
+
+    if (command := kind_of(folder)) not in _READERS:
+        raise ConfigError(f"diff: {folder}: give folders of compare, throughput, failover, elections or study")
+    frame = _READERS[command](folder)
+    columns = list(frame)
+    kind, keys, definitions = "elections", columns[: columns.index("protocol") + 1], {}
+    if "metric" in frame:
+        kind = "compare"
+        frame = frame[(frame["metric"] == "execute") & (frame["seed"].astype(str) != "ALL")]
+    elif "max_throughput_ops" in frame:
+        kind = "throughput"
+    elif "fault" in frame:
+        kind, keys = "failover", list(dict.fromkeys([*keys, "fault"]))
+        if "recovered90_ms" in frame and not frame["recovered90_ms"].equals(frame["recovered_ms"]):
+            definitions["recovered_ms"] = "that of the first release"
+    if "profile" in keys:
+        frame = frame.assign(profile=_without_versions(frame["profile"].tolist()))
+    metrics = {name: metric for name, metric in OF_KIND[kind].items() if name in frame}
+    frame = frame.fillna({name: math.inf for name, metric in metrics.items() if metric.empty_is_unbounded})
+    worst = {name: "max" if metric.better == "lower" else "min" for name, metric in metrics.items()}
+    frame, by_site = frame.astype({"seed": int}), None
+    if kind == "compare":
+        by_site = frame[frame["site"] != "ALL"].set_index([*keys, "seed", "site"])[list(metrics)]
+        frame = frame[frame["site"] == "ALL"]
+    table = frame.groupby([*keys, "seed"], sort=False, observed=True).agg(worst)
+    if (folder / "scorecard.csv").exists():
+        run = load(folder)
+        table = pd.concat([table, *_scorecard(run)], axis=1)
+        definitions |= _scorecard_definitions(run)
+    return Compared(kind, table, by_site, definitions)
+
+
+def _elections(folder: Path) -> Frame:
+    frame = ElectionTimes(folder).results.rename(columns={"trial": "seed"})
+    frame.insert(0, "protocol", recorded_scenario(read_manifest(folder) or {})["protocol"])
+    return frame
+
+
+def _failover(folder: Path) -> Frame:
+    results, keys = FailoverResults(folder), ["protocol", "seed", "fault", "site"]
+    if not (folder / "outages.csv").exists():
+        return results.failover
+    return results.failover.merge(results.outages[[*keys, *failover.OF_WRITES.metrics]], "left", keys)
+
+
+_READERS: Final[dict[str, Callable[[Path], Frame]]] = {
+    "compare": lambda folder: load(folder).summary,
+    "throughput": lambda folder: read_table(folder / "capacity.csv", ()),
+    "failover": _failover,
+    "elections": _elections,
+    "study": read_results,
+}
+"""Reads the table with a row per seed, for each command whose runs can be compared."""
+
+
+def _without_versions(profiles: list[str]) -> list[str]:
+    """Rename ``NAME@1`` to ``NAME``, as an earlier release's study calls it, unless both are among ``profiles``."""
+    present = set(profiles)
+    return [name if (plain := name.removesuffix("@1")) in present else plain for name in profiles]
+
+
+def _samples(run: Run) -> dict[str, Frame]:
+    """Return the rows of ``scorecard_samples.csv`` for single seeds, by metric."""
+    if not len(run.scorecard_samples):
+        return {}
+    return dict(list(run.scorecard_samples.query("seed != 'ALL'").groupby("metric")))
+
+
+def _scorecard(run: Run) -> Iterator[Frame]:
+    """Yield each metric of the scorecard (the summary table of ``compare``), indexed by protocol and seed."""
+
+    def by_seed(rows: Frame, column: str, name: str) -> Frame:
+        return rows.astype({"seed": int}).groupby(["protocol", "seed"], sort=False)[column].max().rename(name)
+
+    samples, pooled = _samples(run), run.summary.query("site == 'ALL' and seed != 'ALL'")
+    yield from (by_seed(rows, "value", name) for name, rows in samples.items())
+    for name in (name for name in _WEIGHTED if name not in samples):
+        kind, plain = split_kind(name)
+        metric, _, percentile = plain.partition("_")
+        yield by_seed(pooled[pooled["metric"] == metric], prefixed(kind, percentile), name)
+    if len(run.capacity):
+        for variant, rows in run.capacity.query("variant != 'forwarded'").groupby("variant", sort=False):
+            yield by_seed(rows, "max_throughput_ops", MAXIMA[variant == "batched"])
+    if len(run.crash):
+        yield by_seed(run.crash.query("site == 'ALL'"), "downtime_ms", "failover_ms")
+        yield by_seed(run.crash.query("site != 'ALL'"), "downtime_ms", "failover_worst_site_ms")
+
+
+def _scorecard_definitions(run: Run) -> dict[str, str]:
+    method = recorded_scenario(read_manifest(run.folder) or {}).get("method", Scenario().method)
+    is_weighted = SCORECARD_LATENCIES[0] in _samples(run)  # neither method weights the sites of a replayed trace
+    latency = "sites weighted by share" if is_weighted else "over all operations"
+    return dict.fromkeys(_WEIGHTED, latency) | dict.fromkeys(_BY_METHOD, f"method {method}")
