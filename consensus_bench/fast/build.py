@@ -29,7 +29,7 @@ MODULES: Final = tuple(
         "protocols.raft": "core elections inflights log membership raft reads snapshots thrifty transfer",
         "simulation": (
             "arrivals clients clock contents disk events fault_free_world hardware hot_path machine network operations"
-            " read_results routes workload world_state"
+            " read_results routes send_queues workload world_state"
         ),
         "verification": "graph_order log_order online order single_order",
     }.items()

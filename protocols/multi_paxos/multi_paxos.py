@@ -325,7 +325,7 @@ class MultiPaxos(MultiPaxosCore):
 
     def _send_accept(self, ctx: Context, accept: Accept) -> None:
         if self.thrifty is None:
-            ctx.broadcast_unsynced(self.acceptors, accept)
+            ctx.broadcast_unsynced(ctx.keeping_up(self.acceptors, accept), accept)
         else:
             self.thrifty.propose(ctx, accept)
 
@@ -333,9 +333,11 @@ class MultiPaxos(MultiPaxosCore):
         if self.thrifty is not None:
             self.thrifty.announce(self, ctx, accept)
         elif self.learners:
-            ctx.broadcast_unsynced(self.learners, Commit(accept.ballot, accept.slot, accept.commands))
+            commit = Commit(accept.ballot, accept.slot, accept.commands)
+            ctx.broadcast_unsynced(ctx.keeping_up(self.learners, commit), commit)
         if self.broadcasts_commit and accept.slot < self.slot_out:
-            ctx.broadcast_unsynced(self.others, Heartbeat(self.promised, self.slot_out))
+            heartbeat = Heartbeat(self.promised, self.slot_out)
+            ctx.broadcast_unsynced(ctx.keeping_up(self.others, heartbeat), heartbeat)
 
     def on_commit(self, ctx: Context, source: int, message: Commit) -> None:
         """Learn commands chosen without this replica. Like an Accept, the message resets the election timer."""
