@@ -15,6 +15,7 @@ import msgspec
 from consensus_bench.contract import ConfigError, readable_error
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.limits import LimitVerdict
+from consensus_bench.topology.matrix import Location
 
 _DEFAULT: Final = Scenario()
 _RESOLVED_KINDS: Final = ("compare", "throughput", "failover", "elections")
@@ -93,6 +94,13 @@ class RecordedTopology(msgspec.Struct, frozen=True):
     statistic: str = ""
     sites: dict[str, _Site] = {}
     rtt_ms: _Matrix = msgspec.field(default_factory=_Matrix)
+
+    def location(self, site: str) -> Location | None:
+        """Return where ``site`` is, or None if that is unknown."""
+        found = self.sites[site]
+        if found.latitude is None or found.longitude is None:
+            return None
+        return Location(found.place, found.latitude, found.longitude)
 
     def rtt(self, source: str, destination: str) -> float:
         """Return the RTT in ms, or NaN if it was not measured."""

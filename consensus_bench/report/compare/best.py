@@ -8,10 +8,11 @@ from collections.abc import Collection
 from consensus_bench.experiments.metrics.intervals import difference
 from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, MIN_SAMPLES
 from consensus_bench.report.compare.summary import TIE_TOLERANCE, overall
-from consensus_bench.report.load import Frame, Run
+from consensus_bench.report.frames import Frame, Series
+from consensus_bench.report.load import Run
 
 
-def lowest(values: Frame, tolerance: float = 0.0, resolution: float = 0.0) -> str | None:
+def lowest(values: Series, tolerance: float = 0.0, resolution: float = 0.0) -> str | None:
     """Return the protocol with the lowest of ``values``, which are indexed by protocol.
 
     Its lead must exceed both the fraction ``tolerance`` and the amount ``resolution``.
@@ -22,7 +23,7 @@ def lowest(values: Frame, tolerance: float = 0.0, resolution: float = 0.0) -> st
     return str(ranked.index[0]) if ranked.iloc[1] - first > max(tolerance * abs(first), resolution) else None
 
 
-def highest(values: Frame, tolerance: float, at_least: Collection[str] = ()) -> str | None:
+def highest(values: Series, tolerance: float, at_least: Collection[str] = ()) -> str | None:
     """Like ``lowest``. The values of the protocols ``at_least`` are lower bounds, which no other value beats."""
     ranked = values.dropna().sort_values(ascending=False)
     if len(ranked) < 2 or any(name in at_least for name in ranked.index[1:]):
@@ -30,7 +31,7 @@ def highest(values: Frame, tolerance: float, at_least: Collection[str] = ()) -> 
     return str(ranked.index[0]) if ranked.iloc[0] > (1 + tolerance) * ranked.iloc[1] else None
 
 
-def fastest(run: Run, values: Frame, metric: str, name: str) -> str | None:
+def fastest(run: Run, values: Series, metric: str, name: str) -> str | None:
     """Return the protocol with the lowest of ``values``, which are the percentile ``name`` of the latency ``metric``.
 
     The percentile needs enough samples, the protocol must not be less available than another, and with several seeds
@@ -40,7 +41,7 @@ def fastest(run: Run, values: Frame, metric: str, name: str) -> str | None:
     best = lowest(values, TIE_TOLERANCE, resolution=0.1)
     if best is None or (table["count"] < MIN_SAMPLES.get(name, 0)).any():
         return None
-    if table.loc[best, "in_time_share"] < table["in_time_share"].max() - MAX_AVAILABILITY_GAP:
+    if table["in_time_share"][best] < table["in_time_share"].max() - MAX_AVAILABILITY_GAP:
         return None
     by_seed = _by_seed(run, metric, name)
     for other in by_seed.columns.drop(best):
@@ -53,6 +54,8 @@ def fastest(run: Run, values: Frame, metric: str, name: str) -> str | None:
 def _by_seed(run: Run, metric: str, name: str) -> Frame:
     """Return the percentile with a row per seed and a column per protocol."""
     rows, column = run.scorecard_samples, "value"
-    if not len(rows) or not len(rows := rows[rows["metric"] == f"{metric}_{name}"]):
+    if len(rows):
+        rows = rows[rows["metric"] == f"{metric}_{name}"]
+    if not len(rows):
         rows, column = run.summary[(run.summary["metric"] == metric) & (run.summary["site"] == "ALL")], name
     return rows[rows["seed"] != "ALL"].pivot(index="seed", columns="protocol", values=column)

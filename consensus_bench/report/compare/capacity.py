@@ -12,7 +12,8 @@ from consensus_bench.report.common.page import MISSING, Section, Table, number
 from consensus_bench.report.compare.significance import percentile
 from consensus_bench.report.compare.stale_reads import stale_protocols
 from consensus_bench.report.compare.summary import kinds_of, latency_name
-from consensus_bench.report.load import Frame, Run
+from consensus_bench.report.frames import Row, records
+from consensus_bench.report.load import Run
 
 RESOURCES: Final = {"cpu": "CPU", "network_card": "network", "disk": "disk"}
 OPEN_LOOP: Final = (
@@ -53,7 +54,7 @@ def sweep_bottleneck(run: Run, protocol: str) -> str:
     return _busiest(full.iloc[0]) if full.iloc[0]["utilisation"] >= FULL_UTILISATION else "growing backlog"
 
 
-def _busiest(level: Frame) -> str:
+def _busiest(level: Row) -> str:
     if not level["utilisation"] > 0:  # the machine profile has no CPU, network or disk costs
         return "none"
     resource = level["busiest_resource"]
@@ -62,13 +63,17 @@ def _busiest(level: Frame) -> str:
 
 def sensitivity(run: Run) -> list[str]:
     """Describe the increase in CPU time per message that would end a protocol's lead in unbatched throughput."""
-    factors = run.by_protocol(run.scorecard)["flip_factor"].dropna() if len(run.scorecard) else {}
-    return [
-        f"{display_name(name)} would lose its lead in unbatched throughput if its messages cost "
-        f"{factor:.{1 + (factor < 1.1)}f}× as much CPU."
-        for name, factor in factors.items()
-        if math.isfinite(factor)
-    ]
+    if not len(run.scorecard):
+        return []
+    sentences = []
+    for name, factor in zip(run.protocols, run.by_protocol(run.scorecard)["flip_factor"], strict=True):
+        if math.isfinite(factor):
+            digits = 2 if factor < 1.1 else 1
+            sentences.append(
+                f"{display_name(name)} would lose its lead in unbatched throughput if its messages cost "
+                f"{factor:.{digits}f}× as much CPU."
+            )
+    return sentences
 
 
 def forwarded_note(run: Run) -> list[str]:
@@ -103,17 +108,14 @@ def _estimates(run: Run) -> Table:
     sizes = run.by_protocol(run.scorecard)["batch_size"]
     to_leader = bool(forwarded_note(run))
     routes = {"batched": ", clients send to the leader" if to_leader else "", "forwarded": ", followers batch too"}
-    rows = [
-        [
-            r.protocol,
-            r.variant if r.variant == "unbatched" else f"batches ≤ {number(sizes[r.protocol], 0)}{routes[r.variant]}",
-            estimate(r.max_throughput_ops, r.bottleneck),
-            Places(run.manifest).named(bottleneck(r.bottleneck)),
-            number(r.cpu_us_per_op, 0),
-            number(r.busiest_cpu_us_per_op, 0),
-        ]
-        for r in run.in_order(run.capacity).itertuples()
-    ]
+    places, rows = Places(run.recorded), []
+    for search in records(run.in_order(run.capacity)):
+        protocol, mode = search["protocol"], search["variant"]
+        if mode != "unbatched":
+            mode = f"batches ≤ {number(sizes[protocol], 0)}{routes[mode]}"
+        ops = estimate(search["max_throughput_ops"], search["bottleneck"])
+        cpu = [number(search["cpu_us_per_op"], 0), number(search["busiest_cpu_us_per_op"], 0)]
+        rows.append([protocol, mode, ops, places.named(bottleneck(search["bottleneck"])), *cpu])
     columns = ["protocol", "mode", "max ops/s", "bottleneck", "CPU µs/op, all replicas", "CPU µs/op, busiest"]
     return Table("Estimated maximum throughput.", columns, rows, texts=2, grouped=True)
 
@@ -121,12 +123,13 @@ def _estimates(run: Run) -> Table:
 def load_table(run: Run) -> Table:
     """Tabulate the load sweep. Each seed has its own rows, because percentiles cannot be averaged."""
     seed = ["seed"] if run.load["seed"].nunique() > 1 else []
-    rows = [
-        [r["protocol"], *r[seed], f"{round(r['offered_ops'], 1):,.9g}", number(r["throughput_ops"], 0)]
-        + ["unbounded" if r.get("saturated") == 1 else percentile(r, name) for name in ("p50_ms", "p99_ms")]
-        + [Places(run.manifest).named(_busiest(r)), f"{r['utilisation']:.0%}"]
-        for _, r in run.in_order(run.load).iterrows()
-    ]
+    places, rows = Places(run.recorded), []
+    for level in records(run.in_order(run.load)):
+        row = [level[name] for name in ("protocol", *seed)]
+        row += [f"{round(level['offered_ops'], 1):,.9g}", number(level["throughput_ops"], 0)]
+        for name in ("p50_ms", "p99_ms"):
+            row.append("unbounded" if level.get("saturated") == 1 else percentile(level, name))
+        rows.append([*row, places.named(_busiest(level)), f"{level['utilisation']:.0%}"])
     columns = ["protocol", *seed, "offered ops/s", "achieved ops/s", "p50 ms", "p99 ms"]
     columns += ["busiest resource", "utilization"]
     caption = f"{latency_name(run)} by offered load. Batching is off unless batch_size is set."

@@ -15,6 +15,7 @@ from consensus_bench.report.compare.latency import CAUSES, breakdown_at
 from consensus_bench.report.compare.significance import MIN_SAMPLES
 from consensus_bench.report.compare.stale_reads import labelled
 from consensus_bench.report.compare.summary import availability_label, latency_name, lower_bounds, overall, sites_of
+from consensus_bench.report.frames import indexed_rows, records
 from consensus_bench.report.load import Run
 
 CAUSE_COLOURS: Final = ("#c9d1d8", "#333333", "#E69F00", "#CC79A7")
@@ -35,7 +36,7 @@ def _row_y(run: Run, site: str, protocol: str) -> float:
 
 
 def _site_axis(axes: Any, run: Run) -> None:
-    places = Places(run.manifest)
+    places = Places(run.recorded)
     axes.set_yticks(range(len(run.client_sites)), [textwrap.fill(places.city(site), 14) for site in run.client_sites])
     axes.set_ylim(len(run.client_sites) - 0.5, -0.5)
     axes.set_xlim(left=0)
@@ -70,9 +71,10 @@ def latency_by_site(axes: Any, run: Run) -> None:
             clip_on=False,
             **looks.marks(protocol) | {"ms": 5.5},
         )
-        for (_, r), end, at in zip(rows.iterrows(), ends, y, strict=True):
+        for r, end, at in zip(records(rows), ends, y, strict=True):
             notes = [availability_label(r)] if r["in_time_share"] < FULL_AVAILABILITY else []
-            notes += [f"{'p50' if math.isinf(r['p50_ms']) else 'p99'} {labels[protocol]}"] if math.isinf(end) else []
+            if math.isinf(end):
+                notes.append(f"{'p50' if math.isinf(r['p50_ms']) else 'p99'} {labels[protocol]}")
             if notes:
                 _annotate(axes, ", ".join(notes), max(filter(math.isfinite, (0, r["p50_ms"], end))), at)
                 axes.set_xmargin(0.5)
@@ -87,13 +89,13 @@ def latency_by_site(axes: Any, run: Run) -> None:
 def breakdown(axes: Any, run: Run, name: str) -> None:
     """Draw the percentile ``name`` as a stacked bar for each site and protocol."""
     rows = breakdown_at(run, name)
-    y = [_row_y(run, row.site, row.protocol) for row in rows.itertuples()]
+    y = [_row_y(run, row["site"], row["protocol"]) for row in records(rows)]
     left = 0 * rows["total_ms"]
     for (column, label), colour in zip(CAUSES.items(), CAUSE_COLOURS, strict=True):
         axes.hlines(y, left, left + rows[column], color=colour, lw=9, capstyle="butt", label=label)
         left = left + rows[column]
-    for row, at in zip(rows.itertuples(), y, strict=True):
-        _annotate(axes, display_name(row.protocol), row.total_ms, at)
+    for row, at in zip(records(rows), y, strict=True):
+        _annotate(axes, display_name(row["protocol"]), row["total_ms"], at)
     for y_at, site in enumerate(run.client_sites):
         if site not in {*rows["site"]}:
             _annotate(axes, "too few operations, or unbounded", 0, y_at)
@@ -109,7 +111,7 @@ def distribution(axes: Any, run: Run, tail: bool = False) -> None:
     """
     import numpy as np
 
-    table = overall(run)
+    totals = indexed_rows(overall(run))
     looks = Looks(run.protocols)
     for protocol in run.protocols:
         values, slower = run.latency_survival(protocol)
@@ -118,10 +120,9 @@ def distribution(axes: Any, run: Run, tail: bool = False) -> None:
         body_indexes = np.linspace(0, len(values) - 1, 400)
         tail_indexes = len(values) - np.geomspace(1, len(values), 200)
         keep = np.unique(np.concatenate([body_indexes, tail_indexes]).astype(int))
-        row = table.loc[protocol]
-        label = _name(run, protocol) + (
-            f", {availability_label(row)}" if row["in_time_share"] < FULL_AVAILABILITY else ""
-        )
+        label = _name(run, protocol)
+        if totals[protocol]["in_time_share"] < FULL_AVAILABILITY:
+            label += f", {availability_label(totals[protocol])}"
         shares = np.append(1.0, slower) if tail else 1 - slower
         axes.step(values[keep], shares[keep], where="post", label=label, **looks.line(protocol))
     if tail:
@@ -232,7 +233,7 @@ def fast_path(axes: Any, run: Run) -> None:
 
 def timeline(axes: Any, run: Run) -> None:
     """Draw total throughput for each full second under load, averaged over seeds."""
-    data = run.timeline[run.timeline["second"] < max(1, int(run.manifest["scenario"].get("duration", 86_400)))]
+    data = run.timeline[run.timeline["second"] < max(1, int(run.recorded.scenario.duration))]
     looks = Looks(run.protocols)
     for protocol in run.protocols:
         rows = data[data["protocol"] == protocol]

@@ -12,6 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.runs.typed_manifest import RecordedTopology
 from consensus_bench.report.common.faults import lanes, shade, with_cities
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import Places, display_name, joined
@@ -22,6 +23,7 @@ from consensus_bench.report.compare.metrics import metrics_figure
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of
 from consensus_bench.report.load import Run
+from consensus_bench.topology.matrix import Topology
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -91,7 +93,9 @@ def _figure(name: str, run: Run, alone: bool = False) -> Figure:
     first = CHARTS[name]
     shown = _drawings(first, run) + (_drawings(CHARTS[first.beside], run) if first.beside and not alone else [])
     height = max(HEIGHT, 1.1 + first.bar_inches * len(run.client_sites) * max(2, len(run.protocols)))
-    columns = 1 if _width() < NARROW_INCHES else 2 if len(shown) > 3 else len(shown)
+    columns = 2 if len(shown) > 3 else len(shown)
+    if _width() < NARROW_INCHES:
+        columns = 1
     rows = len(shown) // columns
     if rows > 1 and not first.bar_inches:
         height *= 0.64
@@ -115,42 +119,39 @@ def timeline(run: Run) -> Figure:
     charts.timeline(figure.axes[0], run)
     if len(run.faults):
         shade(figure.axes[0], run.faults)
-        lanes(figure.axes[1], with_cities(run.faults, Places(run.manifest)))
+        lanes(figure.axes[1], with_cities(run.faults, Places(run.recorded)))
     figure.axes[-1].set_xlabel("time, s")
     legend_above(figure)
     return figure
 
 
+def _topology(recorded: RecordedTopology) -> Topology:
+    sites = tuple(recorded.rtt_ms.sites)
+    rtt_ms = tuple(tuple(recorded.rtt(source, destination) for destination in sites) for source in sites)
+    return Topology(
+        name=recorded.name, sites=sites, columns=("rtt",), values=(rtt_ms,), source=recorded.source, date=recorded.date,
+        licence=recorded.licence, statistic=recorded.statistic, locations=tuple(map(recorded.location, sites)),
+    )  # fmt: skip
+
+
 def world(run: Run) -> Figure:
     """Draw a world map of the replicas and clients, with the RTTs between the replicas."""
-    from consensus_bench.report.common.maps import world_map
-    from consensus_bench.topology import Location, Topology
-
-    t = run.manifest["topology"]
-    names = tuple(t["rtt_ms"]["sites"])
-    places = tuple(
-        Location(p["place"], p["latitude"], p["longitude"]) if p["latitude"] is not None else None
-        for p in (t["sites"][name] for name in names)
-    )
-    topology = Topology(
-        name=t["name"], sites=names, columns=("rtt",), values=(tuple(map(tuple, t["rtt_ms"]["matrix"])),),
-        source=t["source"], date=t["date"], licence=t["licence"], statistic=t["statistic"], locations=places,
-    )  # fmt: skip
     import matplotlib.pyplot as plt
+
+    from consensus_bench.report.common.maps import world_map
 
     figure, axes = plt.subplots(figsize=(_width(), 0.41 * _width()))
     figure.subplots_adjust(left=0.01, right=0.99, top=0.99, bottom=0.01)
-    leader = next((site for site in run.manifest["leaders"].values() if site), None)
-    witnesses, learners = (
-        run.manifest.get("roles", {}).get(role, {}).get("sites", ()) for role in ("witnesses", "learners")
-    )
-    world_map(axes, topology, run.manifest["sites"], run.client_sites, leader, witnesses=witnesses, learners=learners)
+    manifest = run.recorded
+    topology, leader = _topology(manifest.topology), next(filter(None, manifest.leaders.values()), None)
+    witnesses, learners = manifest.sites_with("witnesses"), manifest.sites_with("learners")
+    world_map(axes, topology, manifest.sites, run.client_sites, leader, witnesses=witnesses, learners=learners)
     return figure
 
 
 def has_places(run: Run) -> bool:
     """Whether the sites of ``run`` can be put on a map."""
-    return any(place["latitude"] is not None for place in run.manifest["topology"]["sites"].values())
+    return any(map(run.recorded.topology.location, run.recorded.topology.sites))
 
 
 FIGURES: Final[dict[str, tuple[Callable[[Run], Figure], Callable[[Run], bool]]]] = {

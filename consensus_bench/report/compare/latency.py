@@ -15,8 +15,16 @@ from consensus_bench.report.common.formatting import Places, display_name, joine
 from consensus_bench.report.common.page import Section, Table, number
 from consensus_bench.report.compare.significance import MIN_SAMPLES, differences, percentile, speedup_summaries
 from consensus_bench.report.compare.stale_reads import labelled, stale_note, staleness_tables
-from consensus_bench.report.compare.summary import kinds_of, latency_name, overall, sites_of, with_kind
-from consensus_bench.report.load import Frame, Run
+from consensus_bench.report.compare.summary import (
+    by_site_and_protocol,
+    kinds_of,
+    latency_name,
+    overall,
+    sites_of,
+    with_kind,
+)
+from consensus_bench.report.frames import Frame, Row, indexed_rows, records
+from consensus_bench.report.load import Run
 
 CAUSES: Final = {
     "network_ms": "network minimum",
@@ -55,7 +63,7 @@ def latency_section(run: Run) -> Section:
         *significance.tables,
     ]
     text = [f"{ranking}." for ranking in speedup_summaries(run)] + stale_note(run)
-    text += coordinated_omission(run.manifest["scenario"], injected=len(run.faults) > 0)
+    text += coordinated_omission(run.recorded.settings, injected=len(run.faults) > 0)
     return Section(
         "sites",
         "Latency",
@@ -69,7 +77,7 @@ def latency_section(run: Run) -> Section:
 def _breakdown_caveats(run: Run) -> list[str]:
     """Return notes on where this run's breakdown is inexact, such as downtime that it counts as queueing."""
     text = ["The latency breakdown counts downtime, retries and rerouting as queueing."] if len(run.faults) else []
-    if run.manifest["scenario"].get("processes"):
+    if run.recorded.scenario.processes:
         text.append("The network minimum and the lower bound ignore any link latency that a user process changed.")
     if len(unknown := run.bounds.loc[run.bounds["bound_ms"].isna(), "protocol"].unique()):
         names = joined(map(display_name, unknown))
@@ -84,37 +92,33 @@ def breakdown_at(run: Run, name: str) -> Frame:
 
 
 def _breakdowns(run: Run) -> list[Table]:
-    places, tables = Places(run.manifest), []
+    places, tables = Places(run.recorded), []
     for name in ("p50", "p99"):
-        rows = [
-            [places.both(r["site"]), r["protocol"], *map(number, r[["total_ms", *CAUSES]]), f"{r['slow_share']:.2%}"]
-            for _, r in breakdown_at(run, name).iterrows()
-        ]
+        rows = []
+        for r in records(breakdown_at(run, name)):
+            parts = [number(r[column]) for column in ("total_ms", *CAUSES)]
+            rows.append([places.both(r["site"]), r["protocol"], *parts, f"{r['slow_share']:.2%}"])
         columns = ["site", "protocol", name, *CAUSES.values(), "slow ops"]
         caption = (
             f"Breakdown of {name} {latency_name(run).lower()}, ms. Slow ops: the share of operations on the slow path."
         )
         label = with_kind(run, f"Breakdown of {name}")
-        tables += [Table(caption, columns, rows, 2, grouped=True, collapsed=label)] if rows else []
+        if rows:
+            tables.append(Table(caption, columns, rows, 2, grouped=True, collapsed=label))
     return tables
 
 
 def _of_kind(run: Run) -> Table:
     """Tabulate the latency of the reads or the writes, by site and for all sites."""
-    s = run.summary.query("seed == 'ALL' and metric == 'execute'").set_index(["site", "protocol"])
-    places, labels = Places(run.manifest), infinite_labels(run)
+    found = by_site_and_protocol(run.summary.query("seed == 'ALL' and metric == 'execute'"))
+    places, labels = Places(run.recorded), infinite_labels(run)
     names = {"mean_ms": "mean ms", "p50_ms": "p50 ms", "p99_ms": "p99 ms", "p999_ms": "p99.9 ms"}
-    rows = [
-        [
-            "All sites, unweighted" if site == "ALL" else places.both(site),
-            labelled(run, protocol),
-            number(r["count"], 0),
-        ]
-        + [percentile(r, name, labels[protocol]) for name in names]
-        for site, protocol in product(("ALL", *run.client_sites), run.protocols)
-        if (site, protocol) in s.index
-        for r in [s.loc[site, protocol]]
-    ]
+    rows = []
+    for site, protocol in product(("ALL", *run.client_sites), run.protocols):
+        if r := found.get((site, protocol)):
+            where = "All sites, unweighted" if site == "ALL" else places.both(site)
+            latencies = [percentile(r, name, labels[protocol]) for name in names]
+            rows.append([where, labelled(run, protocol), number(r["count"], 0), *latencies])
     columns = ["site", "protocol", f"{run.operation_kind}s", *names.values()]
     caption = f"{latency_name(run)} by site. Each mean is taken over operations."
     footnote = "Blank: too few operations for that percentile." if any("" in row for row in rows) else ""
@@ -122,23 +126,23 @@ def _of_kind(run: Run) -> Table:
 
 
 def _by_site(run: Run) -> Table:
-    s = sites_of(run).set_index(["site", "protocol"])
-    bounds = run.bounds[run.bounds["metric"] == "execute"].set_index(["site", "protocol"])
-    places, labels, rows = Places(run.manifest), infinite_labels(run), []
+    found = by_site_and_protocol(sites_of(run))
+    bounds = by_site_and_protocol(run.bounds[run.bounds["metric"] == "execute"])
+    places, labels, rows = Places(run.recorded), infinite_labels(run), []
     for site, protocol in product(run.client_sites, run.protocols):
-        if (site, protocol) in s.index:
-            r, b = s.loc[site, protocol], bounds.loc[site, protocol]
+        if r := found.get((site, protocol)):
+            latencies = [percentile(r, name, labels[protocol]) for name in ("mean_ms", "p50_ms", "p99_ms")]
+            least = [number(bounds[site, protocol][name]) for name in ("bound_ms", "floor_ms")]
             rows.append(
-                [places.both(site), protocol, *_site_metrics(r)]
-                + [percentile(r, name, labels[protocol]) for name in ("mean_ms", "p50_ms", "p99_ms")]
-                + [*map(number, (b["bound_ms"], b["floor_ms"], r["throughput_ops"]))]
+                [places.both(site), protocol, *_site_metrics(r), *latencies, *least, number(r["throughput_ops"])]
             )
     columns = ["site", "protocol", *_headings(), "mean ms", "p50 ms", "p99 ms", "closed form ms", "lower bound ms"]
     caption = "Execution latency by site. Each mean is taken over operations."
-    modes = {options.get("reads") for options in run.manifest.get("options", {}).values()}
-    skips_quorum = bool(run.manifest.get("workload", {}).get("reads") and modes & {"local", "lease"})
-    footnote = "The closed form and the lower bound apply to writes; local and lease reads need no quorum."
-    return Table(caption, [*columns, "ops/s"], rows, texts=2, grouped=True, footnote=footnote * skips_quorum)
+    modes = {options.get("reads") for options in run.recorded.options.values()}
+    footnote = ""
+    if run.recorded.workload.reads and modes & {"local", "lease"}:
+        footnote = "The closed form and the lower bound apply to writes; local and lease reads need no quorum."
+    return Table(caption, [*columns, "ops/s"], rows, texts=2, grouped=True, footnote=footnote)
 
 
 def _all_sites(run: Run) -> Table:
@@ -149,7 +153,7 @@ def _all_sites(run: Run) -> Table:
     labels = infinite_labels(run)
     rows = [
         [p, *_site_metrics(r), *(percentile(r, name, labels[p]) for name in names), number(r["throughput_ops"], 0)]
-        for p, r in overall(run).iterrows()
+        for p, r in indexed_rows(overall(run)).items()
     ]
     caption = "Execution latency of all sites. Statistics are over operations, except for the mean over sites."
     if len(run.scorecard_samples):
@@ -161,6 +165,6 @@ def _headings() -> list[str]:
     return [metric.heading for metric in SITE_METRICS.values() if metric.heading]
 
 
-def _site_metrics(row: Frame) -> list[str]:
+def _site_metrics(row: Row) -> list[str]:
     shown = [name for name, metric in SITE_METRICS.items() if metric.heading]
     return [percent(row[name]) if name.endswith("_share") else number(row[name], 0) for name in shown]

@@ -36,9 +36,13 @@ def metrics_section(run: Run) -> Section:
     text = ["Recorded by user processes. The charts show the first seed, and metrics.csv has every sample."]
     if len(charted) < (total := len(run.metrics[["metric", "site"]].drop_duplicates())):
         text.append(f"Only {len(charted)} of {total:,} series are charted.")
-    caption = "Over all samples and seeds." + f" First {len(rows)} rows." * (values.ngroups > len(rows))
+    caption = "Over all samples and seeds."
+    if values.ngroups > len(rows):
+        caption += f" First {len(rows)} rows."
     columns = ["metric", "protocol", "samples", "mean", "min", "max"]
-    table = Table(caption, columns, rows, texts=2, grouped=True, collapsed="Summary statistics" * (len(charted) > 2))
+    table = Table(
+        caption, columns, rows, texts=2, grouped=True, collapsed="Summary statistics" if len(charted) > 2 else ""
+    )
     shading = " Shaded: injected faults." if len(run.faults) else ""
     figures = [(f"metric-{number}", f"{_title(*series)}.{shading}") for number, series in enumerate(charted, 1)]
     return Section("metrics", "Recorded metrics", text, [table], figures)
@@ -87,7 +91,7 @@ def _chart(axes: Any, run: Run, metric: str, site: str) -> None:
         style = points if len(rows) <= FEW_SAMPLES else looks.line(protocol) | {"lw": 1.2}
         axes.plot(rows["time_s"], rows["value"], label=display_name(protocol), **style)
     # All sites of a metric share one scale.
-    axes.update_datalim([(0, samples["value"].min()), (run.manifest["scenario"]["duration"], samples["value"].max())])
+    axes.update_datalim([(0, samples["value"].min()), (run.recorded.scenario.duration, samples["value"].max())])
     if len(run.faults):
         shade(axes, run.faults[run.faults["seed"] == seed])
     axes.set_title(textwrap.shorten(site, 40), loc="left", fontsize="medium")

@@ -12,7 +12,8 @@ from consensus_bench.report.common.impact import CRASHED_SITE, OTHER_SITES, down
 from consensus_bench.report.compare.best import lowest
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.stale_reads import is_comparable
-from consensus_bench.report.load import Frame, Run
+from consensus_bench.report.frames import Series
+from consensus_bench.report.load import Run
 
 HEADING: Final = "Recovery after a leader crash, median (s)"
 _ROWS: Final = dict(zip(RECOVERIES, (OTHER_SITES, CRASHED_SITE, "  writes to a contended key"), strict=True))
@@ -28,7 +29,7 @@ def has_recoveries(run: Run) -> bool:
 
 def recovery_rows(run: Run) -> dict[str, list[str]]:
     """Return the rows by name, or none if the run had no crash trials."""
-    if not len(run.scorecard) or not (run.manifest.get("crash") or has_estimates(run)):
+    if not len(run.scorecard) or not (run.recorded.crash or has_estimates(run)):
         return {}
     card = run.by_protocol(run.scorecard)
     if not has_recoveries(run):
@@ -45,7 +46,8 @@ def recovery_winners(run: Run) -> dict[str, str | None]:
     if not has_recoveries(run):
         return {}
     first = {column: lowest(run.by_protocol(run.scorecard)[column]) for column in _ROWS}
-    first |= {} if is_comparable(run) else {RECOVERIES[1]: None}  # the crashed site's clients also read
+    if not is_comparable(run):
+        first[RECOVERIES[1]] = None  # the crashed site's clients also read
     return {
         name: None if any(first[column] in group for group in _ties(run, column)) else first[column]
         for column, name in _ROWS.items()
@@ -54,13 +56,14 @@ def recovery_winners(run: Run) -> dict[str, str | None]:
 
 def recovery_notes(run: Run) -> list[str]:
     """Name the settings that the rows follow, and the protocols that tie."""
-    if not has_recoveries(run):
+    crash = run.recorded.crash
+    if crash is None or not has_recoveries(run):
         return []
-    ranges = {tuple(options["election_timeout_ms"]) for options in run.manifest["options"].values()}
+    ranges = {tuple(options["election_timeout_ms"]) for options in run.recorded.options.values()}
     timeouts = joined(f"{low / 1000:g} to {high / 1000:g} s" for low, high in sorted(ranges))
     notes = [
         f"recovery follows the election timeout ({timeouts}), and at the crashed site also the client timeout "
-        f"({run.manifest['crash']['client_timeout_ms'] / 1000:g} s) and the route"
+        f"({crash.client_timeout_ms / 1000:g} s) and the route"
     ]
     rows_by_tie: dict[str, list[str]] = {}
     for column, row in _SHORT_NAMES.items():
@@ -75,9 +78,11 @@ def _ties(run: Run, column: str) -> list[list[str]]:
     """Group the protocols whose times do not differ significantly from those of their group's fastest."""
     samples = run.scorecard_samples
     times = samples[samples["metric"] == column].pivot(index="seed", columns="protocol", values="value").dropna()
-    medians = run.by_protocol(run.scorecard)[column]
+    medians = run.by_protocol(run.scorecard)[column].to_dict()
     groups: list[list[str]] = []
-    for protocol in sorted((name for name in times if math.isfinite(medians[name])), key=medians.get):
+    for protocol in sorted(
+        (name for name in times.columns if math.isfinite(medians[name])), key=lambda name: medians[name]
+    ):
         first = groups[-1][0] if groups else None
         if first and (medians[protocol] - medians[first] < _RESOLUTION_MS or _overlap(times[protocol], times[first])):
             groups[-1].append(protocol)
@@ -86,7 +91,7 @@ def _ties(run: Run, column: str) -> list[list[str]]:
     return [[name for name in run.protocols if name in group] for group in groups if len(group) > 1]
 
 
-def _overlap(slower: Frame, faster: Frame) -> bool:
+def _overlap(slower: Series, faster: Series) -> bool:
     """Whether the confidence intervals of two medians overlap or, with too few trials for those, their ranges."""
     low = max(median_interval(slower.tolist()).low, slower.min())
     return bool(low <= min(median_interval(faster.tolist()).high, faster.max()))

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.experiments.runs.typed_manifest import RecordedWorkload
 from consensus_bench.report.common.caveats import (
     FULL_AVAILABILITY,
     NOT_SATURATED,
@@ -41,7 +42,8 @@ from consensus_bench.report.compare.stale_reads import (
     staleness_rows,
 )
 from consensus_bench.report.compare.summary import kinds_of, latency_name, overall, rank_with_ties, sites_of
-from consensus_bench.report.load import Frame, Run
+from consensus_bench.report.frames import Frame, Row, Series, indexed_rows, split_by
+from consensus_bench.report.load import Run
 
 MAX_SENTENCES: Final = 3
 _MAX_LISTED: Final = 7
@@ -66,7 +68,7 @@ def summary(run: Run) -> Section:
     ]
     if len(run.faults):
         figures.insert(0, ("timeline", "Throughput over time. Shaded: injected faults."))
-    text = [*sentences(run), *role_lines(run.manifest), *leadership_lines(run.manifest)]
+    text = [*sentences(run), *role_lines(run.recorded), *leadership_lines(run.recorded)]
     return Section("answer", "Scorecard", text, figures=figures, headline=[scorecard(run)])
 
 
@@ -77,31 +79,33 @@ def scorecard(run: Run) -> Table:
     winners = recovery_winners(run)
     rows |= {name: _Row(cells, [winners.get(name)]) for name, cells in recovery_rows(run).items()}
     rows["Safety checks"] = _Row([safety(run, name) for name in run.protocols])
+    cells, best = [], set()
+    for row_number, (name, row) in enumerate(rows.items()):
+        blank = "" if name == HEADING else MISSING
+        cells.append([name, *(cell or blank for cell in row.cells)])
+        for position, protocol in enumerate(row.best):
+            if protocol:
+                best.add((row_number, 1 + run.protocols.index(protocol), position))
+    columns = ["", *map(display_name, run.protocols)]
+    return Table(_conditions(run), columns, cells, footnote="; ".join(_footnotes(run)), best=frozenset(best))
+
+
+def _footnotes(run: Run) -> list[str]:
     footnotes = ["~ marks an estimate"] if has_estimates(run) else []
     footnotes += [*_seed_note(run), *_library_note(run), *forwarded_note(run), *recovery_notes(run), *_few_samples(run)]
-    if stale_protocols(run) and (
-        len(run.faults) or (len(run.crash) and run.manifest["workload"]["keys"].startswith("trace"))
-    ):
-        footnotes.append("local reads need no quorum, so they count as responses while writes are down")
-    elif stale_protocols(run) and len(run.crash):
-        footnotes.append("the leader crash has only writes")
+    if stale_protocols(run):
+        crash_has_reads = len(run.crash) and run.recorded.workload.keys.startswith("trace")
+        if len(run.faults) or crash_has_reads:
+            footnotes.append("local reads need no quorum, so they count as responses while writes are down")
+        elif len(run.crash):
+            footnotes.append("the leader crash has only writes")
     if not is_comparable(run):
         footnotes.append("stale and linearizable reads are not comparable, so rows that include reads have no best")
     if run.replayed and (has_estimates(run) or len(run.crash)):
         footnotes.append("throughput and failover use the trace's operations, not its timing")
-    if coordinated_omission(run.manifest["scenario"], injected=len(run.faults) > 0):
+    if coordinated_omission(run.recorded.settings, injected=len(run.faults) > 0):
         footnotes.append("closed-loop latency understates outages")
-    cells = [
-        [name, *(cell or ("" if name == HEADING else MISSING) for cell in row.cells)] for name, row in rows.items()
-    ]
-    best = frozenset(
-        (number, 1 + run.protocols.index(protocol), position)
-        for number, row in enumerate(rows.values())
-        for position, protocol in enumerate(row.best)
-        if protocol
-    )
-    columns = ["", *map(display_name, run.protocols)]
-    return Table(_conditions(run), columns, cells, footnote="; ".join(footnotes), best=best)
+    return footnotes
 
 
 def _few_samples(run: Run) -> list[str]:
@@ -113,7 +117,7 @@ def _few_samples(run: Run) -> list[str]:
 
 
 def _libraries(run: Run) -> list[str]:
-    return [name for name in run.protocols if name in run.manifest.get("code", {}).get("hosts", {})]
+    return [name for name in run.protocols if name in run.recorded.code.hosts]
 
 
 def _library_note(run: Run) -> list[str]:
@@ -127,27 +131,27 @@ def _library_note(run: Run) -> list[str]:
 
 def _conditions(run: Run) -> str:
     """State the sites, leader, load, conflict rate and hardware in one line."""
-    manifest, places = run.manifest, Places(run.manifest)
-    workload, sites = manifest["workload"], manifest["sites"]
-    leaders = dict.fromkeys(places.city(site) for site in manifest["leaders"].values() if site)
-    where = f"Replicas in {_listed(sites, places)}"
-    if set(run.client_sites) != set(sites):
-        where += f"; clients in {_listed(run.client_sites, places)}"
-    load = f"{workload['rate']:,g} ops/s" if workload["rate"] else f"{plural(workload['clients'], 'client')} per site"
-    if not workload["rate"] and workload.get("think_ms"):
-        load += f" with a think time of {workload['think_ms']:g} ms"
-    keys = f"{workload['conflict']:g} % conflicts" if workload["keys"] == "conflict" else f"workload {workload['name']}"
-    route = manifest["scenario"].get("route")
-    parts = [
-        where,
-        f"leader in {joined(leaders)}" if leaders else "no fixed leader",
-        "a replayed trace" if run.replayed else load,
-        keys,
-        *([f"{100 * workload['reads']:.4g} % reads"] if workload.get("reads") else []),
-        *([f"route {route}"] if route else []),
-        f"hardware {manifest['profile']['name']}",
-    ]
+    manifest, workload, places = run.recorded, run.recorded.workload, Places(run.recorded)
+    parts = [f"Replicas in {_listed(manifest.sites, places)}"]
+    if set(run.client_sites) != set(manifest.sites):
+        parts.append(f"clients in {_listed(run.client_sites, places)}")
+    leaders = dict.fromkeys(places.city(site) for site in manifest.leaders.values() if site)
+    parts.append(f"leader in {joined(leaders)}" if leaders else "no fixed leader")
+    parts.append("a replayed trace" if run.replayed else _load(workload))
+    parts.append(f"{workload.conflict:g} % conflicts" if workload.keys == "conflict" else f"workload {workload.name}")
+    if workload.reads:
+        parts.append(f"{100 * workload.reads:.4g} % reads")
+    if manifest.scenario.route:
+        parts.append(f"route {manifest.scenario.route}")
+    parts.append(f"hardware {manifest.profile.name}")
     return "; ".join(parts)
+
+
+def _load(workload: RecordedWorkload) -> str:
+    if workload.rate:
+        return f"{workload.rate:,g} ops/s"
+    clients = f"{plural(workload.clients, 'client')} per site"
+    return f"{clients} with a think time of {workload.think_ms:g} ms" if workload.think_ms else clients
 
 
 def _listed(sites: Sequence[str], places: Places) -> str:
@@ -160,7 +164,7 @@ def degraded(run: Run) -> bool:
     affected = (
         (sites["in_time_share"] < FULL_AVAILABILITY) | (sites["silence_ms"] >= OUTAGE_MS) | (sites["unanswered"] > 0)
     )
-    return bool(len(run.faults) or run.manifest["scenario"].get("faults") or affected.any())
+    return bool(len(run.faults) or run.recorded.scenario.faults or affected.any())
 
 
 def _availability(run: Run) -> dict[str, _Row]:
@@ -169,7 +173,7 @@ def _availability(run: Run) -> dict[str, _Row]:
     table, worst = overall(run), sites_of(run).groupby("protocol")["silence_ms"].max().reindex(run.protocols)
     shares = table["in_time_share"]
 
-    def gaps(ms: Frame) -> _Row:
+    def gaps(ms: Series) -> _Row:
         return _Row([*map(downtime, ms)], _if_comparable(run, lowest(ms, SIMILAR, _GAP_RESOLUTION_MS)))
 
     rows = {
@@ -196,12 +200,12 @@ def _latency(run: Run) -> dict[str, _Row]:
 def _latency_row(run: Run, metric: str) -> _Row:
     labels, table, names = infinite_labels(run), _percentiles(run, metric), ("p50_ms", "p99_ms")
 
-    def cell(protocol: str, row: Frame) -> str:
+    def cell(protocol: str, row: Row) -> str:
         p50, p99 = (milliseconds(row[name], labels[protocol]) for name in names)
         return f"{p50} / {p99}" if math.isfinite(row["p50_ms"]) else p50
 
     best = _if_comparable(run, *(fastest(run, table[name], metric, name) for name in names))
-    return _Row([cell(*pair) for pair in table.iterrows()], best)
+    return _Row([cell(protocol, row) for protocol, row in indexed_rows(table).items()], best)
 
 
 def _percentiles(run: Run, metric: str) -> Frame:
@@ -216,17 +220,16 @@ def _seed_note(run: Run) -> list[str]:
     samples = run.scorecard_samples
     if not len(samples):
         return []
-    by_seed = samples.query("metric == 'execute_p99_ms' and seed != 'ALL'").groupby("protocol", sort=False)["value"]
-    ranges = [
-        f"{display_name(name)} {rounded(ms.min())} to {rounded(ms.max())} ms"
-        for name, ms in by_seed
-        if (1 + SIMILAR) * ms.min() < ms.max() < math.inf
-    ]
+    ranges = []
+    for name, rows in split_by(samples.query("metric == 'execute_p99_ms' and seed != 'ALL'"), "protocol").items():
+        low, high = rows["value"].min(), rows["value"].max()
+        if (1 + SIMILAR) * low < high < math.inf:
+            ranges.append(f"{display_name(name)} {rounded(low)} to {rounded(high)} ms")
     return [f"execution p99 follows the seed ({', '.join(ranges)})"] if ranges else []
 
 
 def _throughput(run: Run) -> dict[str, _Row]:
-    places = Places(run.manifest)
+    places = Places(run.recorded)
     if has_estimates(run):
         card = run.by_protocol(run.scorecard)
         unbatched = _estimates(run, card["max_throughput_ops"], card["bottleneck"])
@@ -251,7 +254,7 @@ def _throughput(run: Run) -> dict[str, _Row]:
     }
 
 
-def _estimates(run: Run, ops: Frame, limits: Frame) -> _Row:
+def _estimates(run: Run, ops: Series, limits: Series) -> _Row:
     best = highest(ops, SIMILAR, limits.index[limits == NOT_SATURATED])
     return _Row([*map(estimate, ops, limits)], _if_comparable(run, best))
 
@@ -272,7 +275,7 @@ def first_paragraph(run: Run) -> str:
 def _no_mean(run: Run) -> list[str]:
     """Explain why protocols have no finite mean latency, in one sentence per cause."""
     short, by_cause = too_short_for(run), dict[str, list[str]]()
-    for protocol, row in overall(run).iterrows():
+    for protocol, row in indexed_rows(overall(run)).items():
         if math.isnan(row["count"]):
             cause = "no run finished and passed its checks"
         elif math.isnan(row["sites_mean_ms"]):
@@ -299,11 +302,12 @@ def _fastest(run: Run) -> list[str]:
 
 
 def _ranking(run: Run) -> list[str]:
-    means = {labelled(run, name): ms for name, ms in overall(run)["sites_mean_ms"].items() if math.isfinite(ms)}
-    ranking = [
-        f"{joined(names)} {rounded(means[names[0]])} ms{' (a tie)' * (len(names) > 1)}"
-        for names in rank_with_ties(means)
-    ]
+    all_means = zip(run.protocols, overall(run)["sites_mean_ms"], strict=True)
+    means = {labelled(run, name): ms for name, ms in all_means if math.isfinite(ms)}
+    ranking = []
+    for names in rank_with_ties(means):
+        place = f"{joined(names)} {rounded(means[names[0]])} ms"
+        ranking.append(f"{place} (a tie)" if len(names) > 1 else place)
     what = f"{run.operation_kind} latency".strip()
     return [f"Mean {what} over client sites: {', '.join(ranking)}."] if ranking else []
 
@@ -314,8 +318,7 @@ def _highest_throughput(run: Run) -> list[str]:
     for mode, column in (("unbatched", "max_throughput_ops"), (batched, "max_throughput_batched_ops")):
         if has_estimates(run) and len(ops := run.by_protocol(run.scorecard)[column].dropna()) > 1:
             best = ops.index[ops * (1 + SIMILAR) >= ops.max()]
-            modes.setdefault(
-                joined(labelled(run, name) for name in best) if len(best) < len(ops) else "a tie", []
-            ).append(mode)
+            names = joined(labelled(run, name) for name in best) if len(best) < len(ops) else "a tie"
+            modes.setdefault(names, []).append(mode)
     winners = [f"{names} ({joined(where)})" for names, where in modes.items()]
     return [f"Highest throughput: {', '.join(winners)}."] if winners else []

@@ -19,6 +19,7 @@ from consensus_bench.report.compare.scorecard import summary
 from consensus_bench.report.compare.significance import percentile
 from consensus_bench.report.compare.step_by_step import step_by_step
 from consensus_bench.report.compare.summary import conflict_sweeps, kinds_of, with_kind
+from consensus_bench.report.frames import indexed_rows, records
 from consensus_bench.report.live import live_sections
 from consensus_bench.report.load import Run
 
@@ -35,32 +36,31 @@ _OWN_ORDER: Final = (
 
 def sections(run: Run) -> list[Section]:
     """Build the report of one comparison. Runs that failed a check are excluded from the results."""
-    measured = (latency_section, step_by_step, throughput_section, _failover, _conflict, _resources)
-    recorded = (metrics_section,) if len(run.metrics) else ()
-    return live_sections(run.folder, run.manifest) + [
-        section(run)
-        for section in (summary, *recorded, *(measured if len(run.summary) else ()), verification, settings)
-    ]
+    builders = [summary]
+    if len(run.metrics):
+        builders.append(metrics_section)
+    if len(run.summary):
+        builders += [latency_section, step_by_step, throughput_section, _failover, _conflict, _resources]
+    builders += [verification, settings]
+    return live_sections(run.folder, run.recorded) + [build(run) for build in builders]
 
 
 def _failover(run: Run) -> Section:
     section = Section("failover", "Failover", [f"{line}." for line in effects(run)])
-    if len(run.crash):
-        places, setup = Places(run.manifest), run.manifest["crash"]
+    places, setup = Places(run.recorded), run.recorded.crash
+    if len(run.crash) and setup:
         section.tables.append(crash_table(run.in_order(run.crash), {s: places.city(s) for s in run.client_sites}))
         section.notes += [
             "Longest gap: the longest time without a response at the site. Gaps of about one round trip also occur "
             "without a fault. In a leaderless protocol, the replica at the other protocols' leader site crashes.",
             *([_RECOVERY, DOWNTIME] if has_recoveries(run) else []),
-            f"Clients per site: {setup['clients']}. They retry after {setup['client_timeout_ms']:g} ms. "
+            f"Clients per site: {setup.clients}. They retry after {setup.client_timeout_ms:g} ms. "
             "The command 'consensus-bench failover' runs more trials and other faults.",
         ]
     if len(run.faults):
         columns = ["fault", "target", "from s", "to s", "runs", "runs affected"]
-        section.tables.append(
-            Table("Injected faults.", columns, rows_of(with_cities(run.faults, Places(run.manifest))), texts=2)
-        )
-        section.notes += kind_descriptions(run.faults, run.manifest)
+        section.tables.append(Table("Injected faults.", columns, rows_of(with_cities(run.faults, places)), texts=2))
+        section.notes += kind_descriptions(run.faults, run.recorded)
     if not section.tables:
         section.text.append("This run had no leader crash.")
     return section
@@ -76,7 +76,7 @@ def _conflict(run: Run) -> Section:
         "own key. In EPaxos a conflict may cost a second round trip (the slow path), and execution may have to wait "
         "for dependencies."
     )
-    if any(options.get("execution_order") == "pairwise" for options in run.manifest["options"].values()):
+    if any(options.get("execution_order") == "pairwise" for options in run.recorded.options.values()):
         section.text.append(_OWN_ORDER)
     section.tables += map(_conflict_table, (run, *kinds_of(run, "conflict")))
     means = "" if run.conflict["seed"].nunique() == 1 else " Means over seeds."
@@ -89,17 +89,18 @@ def _conflict(run: Run) -> Section:
 
 def _conflict_table(run: Run) -> Table:
     wide: dict[tuple[str, str, float], dict[str, Any]] = {}
-    for _, r in conflict_sweeps(run).iterrows():
+    for r in records(conflict_sweeps(run)):
         cell = wide.setdefault((str(r["protocol"]), str(r["seed"]), float(r["conflict_percent"])), {})
         cell[str(r["metric"])] = r
     seeds = run.conflict["seed"].unique()
     rows = []
     for (protocol, seed, level), cell in wide.items():
         fast = cell["commit"]["fast_share"]
-        rows.append(
-            [protocol, *([seed] if len(seeds) > 1 else []), f"{level:g}", "" if math.isnan(fast) else f"{fast:.1%}"]
-            + [percentile(cell[m], q) for m in ("commit", "execute") for q in ("mean_ms", "p99_ms")]
-        )
+        row = [protocol, seed] if len(seeds) > 1 else [protocol]
+        row += [f"{level:g}", "" if math.isnan(fast) else f"{fast:.1%}"]
+        for metric in ("commit", "execute"):
+            row += [percentile(cell[metric], "mean_ms"), percentile(cell[metric], "p99_ms")]
+        rows.append(row)
     columns = ["protocol", *(["seed"] if len(seeds) > 1 else []), "conflict rate %", "fast path"]
     columns += ["commit mean ms", "commit p99 ms", "execute mean ms", "execute p99 ms"]
     title = with_kind(run, "Latency by conflict rate")
@@ -127,7 +128,9 @@ def _resources(run: Run) -> Section:
     if len(run.costs):
         digits = {"messages": 2, "bytes": 0, "fsyncs": 2, "leader_messages": 2}
         costs = run.costs.groupby("protocol").mean(numeric_only=True).reindex(run.protocols)
-        rows = [[p, *(number(r[f"{name}_per_commit"], n) for name, n in digits.items())] for p, r in costs.iterrows()]
+        rows = []
+        for protocol, r in indexed_rows(costs).items():
+            rows.append([protocol, *(number(r[f"{name}_per_commit"], n) for name, n in digits.items())])
         columns = ["protocol", "messages sent", "bytes sent", "fsyncs", "messages in and out, busiest replica"]
         section.tables.append(Table("Per committed command; means over seeds.", columns, rows))
         section.notes.append(
@@ -136,8 +139,8 @@ def _resources(run: Run) -> Section:
     if len(run.resources):
         used = run.in_order(run.resources).groupby(["protocol", "site"], sort=False).mean(numeric_only=True)
         rows = [
-            [protocol, Places(run.manifest).city(site), *(f"{r[name]:.1%}" for name in RESOURCES)]
-            for (protocol, site), r in used.iterrows()
+            [protocol, Places(run.recorded).city(site), *(f"{r[name]:.1%}" for name in RESOURCES)]
+            for (protocol, site), r in indexed_rows(used).items()
         ]
         caption, columns = "Utilization while measuring latency.", ["protocol", "replica", *RESOURCES.values()]
         section.tables.append(Table(caption, columns, rows, 2, grouped=True, collapsed="Utilization by replica"))

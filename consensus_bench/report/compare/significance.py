@@ -13,7 +13,8 @@ from consensus_bench.report.common.page import Section, Table, number
 from consensus_bench.report.compare.stale_reads import is_comparable, labelled, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of, latency_name, mean_over_sites, overall, with_kind
 from consensus_bench.report.compare.warmup import warm_up
-from consensus_bench.report.load import Frame, Run
+from consensus_bench.report.frames import Frame, Row
+from consensus_bench.report.load import Run
 
 MIN_SAMPLES: Final = {"p99_ms": 1_000, "p999_ms": 10_000}
 """A percentile with fewer samples is left blank, because fewer than ten operations would lie above it."""
@@ -21,7 +22,7 @@ MAX_AVAILABILITY_GAP: Final = 0.01
 """If two protocols' availabilities differ by more than this, neither is reported as faster."""
 
 
-def percentile(row: Frame, name: str, infinite: str = "unbounded") -> str:
+def percentile(row: Row, name: str, infinite: str = "unbounded") -> str:
     """Format the latency column ``name``, or return "" if ``row`` has too few samples for it."""
     return "" if row["count"] < MIN_SAMPLES.get(name, 0) else milliseconds(row[name], infinite)
 
@@ -73,7 +74,8 @@ def speedup_summary(run: Run) -> str:
         for speedup, names in by_speedup.items()
     ]
     tied = [protocol for protocol in run.protocols if protocol in (*tied, slowest)]
-    parts += [f"{_names(run, *tied)} are {NOT_SIGNIFICANT}"] if len(tied) > 1 else []
+    if len(tied) > 1:
+        parts.append(f"{_names(run, *tied)} are {NOT_SIGNIFICANT}")
     return f"{'; '.join(parts)} (mean over sites, 95 % confidence, {len(means)} seeds)" if parts else ""
 
 
@@ -128,7 +130,8 @@ def _pairs(run: Run, means: Frame) -> Table:
                 rows.append([pair, "", "", "", f"{infinite_labels(run)[growing[0]]} under {_names(run, *growing)}"])
                 continue
             mean, low, high = centre((means[a] - means[b]).tolist())
-            verdict = NOT_SIGNIFICANT if low <= 0 <= high else f"{_names(run, b if low > 0 else a)} is faster"
+            faster = b if low > 0 else a
+            verdict = NOT_SIGNIFICANT if low <= 0 <= high else f"{_names(run, faster)} is faster"
             if abs(availability[a] - availability[b]) > MAX_AVAILABILITY_GAP:
                 verdict = f"{_names(run, a if availability[a] > availability[b] else b)} is more available"
             if len({a, b} & {*stale_protocols(run)}) == 1:
@@ -149,8 +152,11 @@ def _percentiles(run: Run, means: Frame) -> Table:
     rows = []
     for protocol in run.protocols:
         runs = s[s["protocol"] == protocol]
-        values = [means[protocol], *(runs[n] if runs["count"].min() >= MIN_SAMPLES.get(n, 0) else [] for n in names)]
-        rows.append([protocol, *(_cell(run, protocol, [float(value) for value in per_seed]) for per_seed in values)])
+        row = [protocol, _cell(run, protocol, means[protocol].tolist())]
+        for name in names:
+            has_samples = runs["count"].min() >= MIN_SAMPLES.get(name, 0)
+            row.append(_cell(run, protocol, runs[name].astype(float).tolist()) if has_samples else "")
+        rows.append(row)
     caption = (
         f"{latency_name(run)}, ms, ± 95 % confidence interval over seeds. Each value is computed per seed and then "
         "combined, so it can differ from the percentile of all operations."

@@ -10,8 +10,9 @@ from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.caveats import local_reads_note, with_local_reads
 from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import Table, number
-from consensus_bench.report.compare.summary import overall
-from consensus_bench.report.load import Frame, Run
+from consensus_bench.report.compare.summary import by_site_and_protocol, overall
+from consensus_bench.report.frames import Row, records
+from consensus_bench.report.load import Run
 
 _TIMES: Final = {"staleness_p50_ms": "p50 ms", "staleness_p99_ms": "p99 ms", "staleness_max_ms": "max ms"}
 _MEANING: Final = (
@@ -22,7 +23,7 @@ _MEANING: Final = (
 
 def stale_protocols(run: Run) -> list[str]:
     """The protocols whose reads may be stale. There are none if the workload, or this part of it, has no reads."""
-    return [] if run.operation_kind == "write" else with_local_reads(run.manifest, run.protocols)
+    return [] if run.operation_kind == "write" else with_local_reads(run.recorded, run.protocols)
 
 
 def is_comparable(run: Run) -> bool:
@@ -33,7 +34,7 @@ def is_comparable(run: Run) -> bool:
 def labelled(run: Run, protocol: str) -> str:
     """Return the protocol's name for a ranking or a legend."""
     is_odd = not is_comparable(run) and protocol in stale_protocols(run)
-    return display_name(protocol) + " (stale reads)" * is_odd
+    return f"{display_name(protocol)} (stale reads)" if is_odd else display_name(protocol)
 
 
 def stale_note(run: Run) -> list[str]:
@@ -47,25 +48,23 @@ def staleness_rows(run: Run) -> dict[str, list[str]]:
         return {}
     return {
         "Reads are": ["possibly stale" if name in stale else "linearizable" for name in run.protocols],
-        "  staleness, p50 / p99 / max (ms)": [" / ".join(filter(None, _times(r))) for _, r in overall(run).iterrows()],
+        "  staleness, p50 / p99 / max (ms)": [" / ".join(filter(None, _times(r))) for r in records(overall(run))],
     }
 
 
 def staleness_tables(run: Run) -> list[Table]:
     """Tabulate the staleness by site, if there are local reads."""
-    s = run.summary.query("seed == 'ALL' and metric == 'execute' and staleness_count > 0")
-    s, places = s.set_index(["site", "protocol"]), Places(run.manifest)
-    rows = [
-        [places.both(site), protocol, number(r["staleness_count"], 0), *_times(r), f"{r['outdated_share']:.2%}"]
-        for site, protocol in product(run.client_sites, run.protocols)
-        if (site, protocol) in s.index
-        for r in [s.loc[site, protocol]]
-    ]
+    found = by_site_and_protocol(run.summary.query("seed == 'ALL' and metric == 'execute' and staleness_count > 0"))
+    places, rows = Places(run.recorded), []
+    for site, protocol in product(run.client_sites, run.protocols):
+        if r := found.get((site, protocol)):
+            reads, outdated = number(r["staleness_count"], 0), f"{r['outdated_share']:.2%}"
+            rows.append([places.both(site), protocol, reads, *_times(r), outdated])
     columns = ["site", "protocol", "reads", *_TIMES.values(), "outdated"]
     return (
         [Table("Staleness of local reads by site.", columns, rows, 2, grouped=True, footnote=_MEANING)] if rows else []
     )
 
 
-def _times(row: Frame) -> list[str]:
+def _times(row: Row) -> list[str]:
     return ["" if math.isnan(row[name]) else rounded(row[name]) for name in _TIMES]

@@ -32,7 +32,7 @@ def add_late_scenes(parts: list[Section], run: Run) -> None:
 
 
 def _fill(section: Section, run: Run) -> None:
-    if "live" in run.manifest:
+    if run.recorded.live:
         section.text.append(f"Not shown: {LIVE}.")
     elif (stored := read_scenes(run.folder)) is None:
         section.text.append("This run has no stored scenes. The command 'consensus-bench view' reruns it to make them.")
@@ -50,7 +50,9 @@ def _fill(section: Section, run: Run) -> None:
 def draw_critical_path(run: Run, folder: Path) -> dict[str, str]:
     """Save the first side-by-side scene as a figure, if there is one, and return its SVG by name."""
     stored = read_scenes(run.folder)
-    for scene in stored.scenes if stored else ():
+    if stored is None:
+        return {}
+    for scene in stored.scenes:
         if scene.compact:
             with drawing():
                 return {_FIGURE: save(operations_figure(scene), folder, _FIGURE)}

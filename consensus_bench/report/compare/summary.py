@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import math
-from typing import Final
+from typing import Any, Final
 
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.formatting import display_name, percent
-from consensus_bench.report.load import Frame, Run
+from consensus_bench.report.frames import Frame, Row, Series, records
+from consensus_bench.report.load import Run
 
 TIE_TOLERANCE: Final = 0.01
 """Latencies within this relative difference count as equal."""
@@ -35,6 +36,11 @@ def sites_of(run: Run) -> Frame:
     return s[(s["seed"] == "ALL") & (s["metric"] == "execute") & (s["site"] != "ALL")]
 
 
+def by_site_and_protocol(rows: Frame) -> dict[tuple[str, str], dict[str, Any]]:
+    """Index a table that has one row per site and protocol."""
+    return {(row["site"], row["protocol"]): row for row in records(rows)}
+
+
 def overall(run: Run, metric: str = "execute") -> Frame:
     """Return one summary row per protocol, pooled over seeds and sites.
 
@@ -54,7 +60,7 @@ def lower_bounds(run: Run) -> dict[str, float]:
     return dict(run.bounds.groupby("site")["floor_ms"].min())
 
 
-def mean_over_sites(run: Run, rows: Frame, by: list[str]) -> Frame:
+def mean_over_sites(run: Run, rows: Frame, by: list[str]) -> Series:
     """Return the mean latency over client sites, weighted by ``run.shares``, or NaN if a site has no value."""
     return mean_by_share(rows, "mean_ms", rows["site"].map(run.shares), by, sort=True)
 
@@ -66,14 +72,9 @@ def conflict_sweeps(run: Run) -> Frame:
     sweep, published = run.in_order(run.conflict), run.conflict_published
     if not len(published):
         return sweep
-    return pd.concat(
-        [
-            sweep,
-            run.in_order(published).assign(
-                protocol=lambda rows: rows["protocol"].map(display_name) + ", published order"
-            ),
-        ]
-    )
+    published = run.in_order(published)
+    labels = published["protocol"].map(display_name) + ", published order"
+    return pd.concat([sweep, published.assign(protocol=labels)])
 
 
 def rank_with_ties(values: dict[str, float]) -> list[list[str]]:
@@ -91,6 +92,6 @@ def rank_with_ties(values: dict[str, float]) -> list[list[str]]:
     return [[protocol for protocol in values if protocol in group] for group in groups]
 
 
-def availability_label(row: Frame) -> str:
+def availability_label(row: Row) -> str:
     """Format a summary row's availability for a legend or an annotation."""
     return f"{percent(row['in_time_share'])} within 1 s"

@@ -15,8 +15,16 @@ from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.scorecard import summary
 from consensus_bench.report.compare.significance import milliseconds, speedup_summaries
 from consensus_bench.report.compare.stale_reads import labelled
-from consensus_bench.report.compare.summary import kinds_of, latency_name, lower_bounds, overall
+from consensus_bench.report.compare.summary import (
+    by_site_and_protocol,
+    kinds_of,
+    latency_name,
+    lower_bounds,
+    overall,
+    sites_of,
+)
 from consensus_bench.report.compare.warmup import warm_up
+from consensus_bench.report.frames import indexed_rows
 from consensus_bench.report.live import live_sections
 from consensus_bench.report.load import Run, load
 
@@ -37,15 +45,15 @@ def print_summary(folder: str | Path, console: Console) -> None:
     for part in kinds_of(run) or [run]:
         console.print(bar_chart(part), markup=False, highlight=False)
         console.print()
-    if not has_estimates(run) or run.manifest["workload"]["rate"]:
+    if not has_estimates(run) or run.recorded.workload.rate:
         print_table(_at_offered_load(run), console)
     print_lines(
-        [f"verification: {tally(run)}", *coordinated_omission(run.manifest["scenario"], injected=len(run.faults) > 0)],
+        [f"verification: {tally(run)}", *coordinated_omission(run.recorded.settings, injected=len(run.faults) > 0)],
         console,
     )
     for line in (*effects(run), *filter(None, [warm_up(run)])):
         console.print(line, markup=False)
-    for section in live_sections(run.folder, run.manifest):
+    for section in live_sections(run.folder, run.recorded):
         print_section(section, console)
 
 
@@ -53,7 +61,7 @@ def _at_offered_load(run: Run) -> Table:
     labels = infinite_labels(run)
     rows = [
         [p, number(r["sites_mean_ms"], infinite=labels[p]), number(r["throughput_ops"], 0), fast_share(run, p)]
-        for p, r in overall(run).iterrows()
+        for p, r in indexed_rows(overall(run)).items()
     ]
     columns = ["protocol", "mean over sites ms", "ops/s (not the maximum)", "fast path"]
     return Table("", columns, rows, footnote=". ".join(speedup_summaries(run)))
@@ -71,21 +79,22 @@ def fast_share(run: Run, protocol: str) -> str:
 
 def bar_chart(run: Run) -> str:
     """Render median execution latency by site and protocol as text bars; ``|`` marks the lower bound."""
-    s = run.summary
-    s = s[(s["seed"] == "ALL") & (s["metric"] == "execute") & (s["site"] != "ALL")].set_index(["site", "protocol"])
+    s = sites_of(run)
+    found = by_site_and_protocol(s)
     floors, names = lower_bounds(run), {protocol: labelled(run, protocol) for protocol in run.protocols}
     max_ms = s["p50_ms"][s["p50_ms"].map(math.isfinite)].max() or 1
-    places = {site: Places(run.manifest).both(site) for site in run.client_sites}
+    places = {site: Places(run.recorded).both(site) for site in run.client_sites}
     site_width = max(map(len, places.values()))
     protocol_width = max(map(len, names.values()))
     note = ", within 1 s 99.9%" if (s["in_time_share"] < FULL_AVAILABILITY).any() else ""
     bar_width = max(MIN_BAR, min(BAR, WIDTH - site_width - protocol_width - len(f"    291.7{note}")))
-    lines = [f"{latency_name(run)} by site, p50 (ms){'; | marks the lower bound' * bool(floors)}"]
+    title = f"{latency_name(run)} by site, p50 (ms)"
+    lines = [f"{title}; | marks the lower bound" if floors else title]
     for site in run.client_sites:
         for i, protocol in enumerate(run.protocols):
-            if (site, protocol) not in s.index:
+            if (site, protocol) not in found:
                 continue
-            row = s.loc[(site, protocol)]
+            row = found[site, protocol]
             value = float(row["p50_ms"])
             label = f"{places[site] if i == 0 else '':{site_width}} {names[protocol]:{protocol_width}}"
             if math.isnan(value):

@@ -26,10 +26,10 @@ def warm_up(run: Run) -> str:
     The note is empty if the run is too short to check. It is also empty if the run has faults, user processes or a
     trace's arrival times, because no steady state is expected then.
     """
-    if len(run.faults) or run.replayed or run.manifest["scenario"].get("processes") or not len(run.operations):
+    scenario = run.recorded.scenario
+    if len(run.faults) or run.replayed or scenario.processes or not len(run.operations):
         return ""
-    scenario = run.manifest["scenario"]
-    from_s, bucket_s = scenario["warmup"], max(MIN_BUCKET_S, scenario["duration"] / BUCKETS)
+    from_s, bucket_s = scenario.warmup, max(MIN_BUCKET_S, scenario.duration / BUCKETS)
     settled, late = [], {}
     for protocol in run.protocols:
         means = _means(run, protocol, bucket_s)

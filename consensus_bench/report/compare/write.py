@@ -20,6 +20,7 @@ from consensus_bench.report.compare.sections import sections
 from consensus_bench.report.compare.stale_reads import labelled
 from consensus_bench.report.compare.step_by_step import add_late_scenes, draw_critical_path
 from consensus_bench.report.compare.summary import overall
+from consensus_bench.report.frames import indexed_rows
 from consensus_bench.report.load import Run, load
 
 
@@ -71,7 +72,7 @@ def _write_side_by_side(runs: list[Run], target: Path) -> None:
             for name in FIGURES
             if f"{label}-{name}" in figures
         ]
-        parts.append(Section(label, label, [f"Command: {run.manifest['command']}"], [scorecard(run)], shown))
+        parts.append(Section(label, label, [f"Command: {run.recorded.command}"], [scorecard(run)], shown))
     write_page(target, "Runs compared: " + ", ".join(labels), parts, drawn)
 
 
@@ -85,16 +86,13 @@ def _side_by_side(runs: list[Run], labels: list[str]) -> Section:
     rows = []
     base = overall(runs[0])["sites_mean_ms"]
     for run, label in zip(runs, labels, strict=True):
-        for protocol, r in overall(run).iterrows():
-            change = r["sites_mean_ms"] / base[protocol] - 1 if protocol in base.index and run is not runs[0] else None
-            rows.append(
-                [label, labelled(run, protocol), percent(r["in_time_share"])]
-                + [number(r[name]) for name in ("sites_mean_ms", "mean_ms", "p50_ms", "p99_ms")]
-                + [
-                    number(r["throughput_ops"], 0),
-                    "" if change is None or not math.isfinite(change) else f"{change:+.1%}",
-                ]
-            )
+        for protocol, r in indexed_rows(overall(run)).items():
+            change = math.nan
+            if protocol in base.index and run is not runs[0]:
+                change = r["sites_mean_ms"] / base[protocol] - 1
+            row = [label, labelled(run, protocol), percent(r["in_time_share"])]
+            row += [number(r[name]) for name in ("sites_mean_ms", "mean_ms", "p50_ms", "p99_ms")]
+            rows.append([*row, number(r["throughput_ops"], 0), f"{change:+.1%}" if math.isfinite(change) else ""])
     columns = [
         "run",
         "protocol",

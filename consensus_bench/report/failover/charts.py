@@ -13,13 +13,13 @@ from consensus_bench.report.common.impact import mixed_kinds
 from consensus_bench.report.common.style import legend_above
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.timeline import timeline_of
-from consensus_bench.report.load import Frame
+from consensus_bench.report.frames import Frame, Series, records
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 
-def _downtimes(run: FailoverResults, fault: str) -> tuple[Frame, Frame]:
+def _downtimes(run: FailoverResults, fault: str) -> tuple[Frame, Series]:
     """Return the all-sites rows and each trial's downtime at its worst-hit site, both indexed by protocol."""
     trials = run.failover[run.failover["fault"] == fault]
     sites = trials[trials["site"].isin(run.surviving_sites(fault))]
@@ -39,7 +39,7 @@ def draw_phases(run: FailoverResults, fault: str) -> Figure:
     return _cdfs(run, {"time to detect": all_sites["detect_ms"], "time to elect": all_sites["elect_ms"]})
 
 
-def _cdfs(run: FailoverResults, shown: dict[str, Frame]) -> Figure:
+def _cdfs(run: FailoverResults, shown: dict[str, Series]) -> Figure:
     """Draw a CDF per entry of ``shown``. A curve stays below 1 if the event did not occur in every trial."""
     import matplotlib.pyplot as plt
 
@@ -85,9 +85,9 @@ def draw_timeline(run: FailoverResults, fault: str) -> Figure:
         axes.set(ylabel=f"{kind or 'latency'}, ms", yscale="log")
         _label_log_axis(axes)
     for axes in charts:
-        for row in faults.itertuples():
-            axes.axvline(row.start_ms / 1000, color=FAULT, lw=1)
-            axes.axvline(row.end_ms / 1000, color=FAULT, lw=1, ls=":")
+        for row in records(faults):
+            axes.axvline(row["start_ms"] / 1000, color=FAULT, lw=1)
+            axes.axvline(row["end_ms"] / 1000, color=FAULT, lw=1, ls=":")
     legend_above(figure)
     below.set_xlim(found.edges[0], found.edges[-1])
     lanes(below, faults.assign(start_ms=faults["start_ms"].clip(lower=1000 * found.edges[0])))
@@ -95,7 +95,9 @@ def draw_timeline(run: FailoverResults, fault: str) -> Figure:
     return figure
 
 
-def _steps(axes: Any, edges: Any, values: Frame, band: tuple[Frame, Frame], name: str, style: dict[str, Any]) -> None:
+def _steps(
+    axes: Any, edges: Any, values: Series, band: tuple[Series, Series], name: str, style: dict[str, Any]
+) -> None:
     """Draw steps, because an interpolated line would start to fall before the fault."""
     low, high = band
     axes.stairs(high, edges, baseline=low, fill=True, color=style["color"], alpha=0.15, lw=0)
@@ -122,5 +124,5 @@ def typical(injected: Frame) -> Frame:
     return rows.reset_index().assign(protocol="", seed=0)
 
 
-def _common_target(targets: Frame) -> str:
+def _common_target(targets: Series) -> str:
     return str(targets.iloc[0]) if targets.nunique() == 1 else "varies"

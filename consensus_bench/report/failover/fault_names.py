@@ -49,7 +49,8 @@ def describe_fault(name: str, sites: Sequence[str] = ()) -> str:
         return name
     times = {"at": "at {}", "when": "when {}", "after": "{} later", "every": "every {}", "duration": "for {}"}
     timing = [template.format(getattr(fault, key)) for key, template in times.items() if getattr(fault, key)]
-    timing += [f"{fault.times} times"] if fault.times else []
+    if fault.times:
+        timing.append(f"{fault.times} times")
     return f"{description or name} ({', '.join(timing)})" if description and timing else description or name
 
 
@@ -87,11 +88,11 @@ def _on_replicas(fault: k.Fault, sites: Sequence[str]) -> str:
         case k.ClockDrift():
             return f"the clock of {target} runs {abs(fault.ppm) / 1e4:g}% {'slow' if fault.ppm < 0 else 'fast'}"
         case k.CorruptRecord():
-            which = "newest " if fault.which == "newest" else ""
-            records = (
-                f"{fault.records:,} {which}records" if fault.records > 1 else f"{which and 'the '}{which or 'a '}record"
-            )
-            return f"{records} on the disk of {target} {'are' if fault.records > 1 else 'is'} corrupted"
+            if fault.records > 1:
+                which = "newest records" if fault.which == "newest" else "records"
+                return f"{fault.records:,} {which} on the disk of {target} are corrupted"
+            which = "the newest record" if fault.which == "newest" else "a record"
+            return f"{which} on the disk of {target} is corrupted"
         case k.MisdirectedWrite():
             return f"the disk of {target} misdirects a write" + ("" if fault.detected else ", undetected")
         case k.HandOver():

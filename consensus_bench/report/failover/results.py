@@ -15,7 +15,7 @@ from consensus_bench.experiments.failover.trial import fault_names
 from consensus_bench.experiments.metrics.latency import NS_PER_MS
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.formatting import Places
-from consensus_bench.report.frames import Frame
+from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.load import csv_table, read_table
 from consensus_bench.simulation.faults.effects import NO_EFFECT
 from consensus_bench.simulation.faults.kinds import AdminCommand, Fault
@@ -65,7 +65,7 @@ class FailoverResults:
     @property
     def protocols(self) -> list[str]:
         """The protocols in command-line order."""
-        return list(self.manifest["protocols"])
+        return list(self.recorded.protocols)
 
     @cached_property
     def faults(self) -> list[str]:
@@ -84,13 +84,13 @@ class FailoverResults:
 
     def definition(self, fault: str) -> Fault:
         """Return the scenario's fault that the tables call ``fault``."""
-        faults = parse_faults(self.manifest["scenario"]["faults"])
+        faults = parse_faults(self.recorded.scenario.faults)
         return dict(zip(fault_names(faults), faults, strict=True)).get(fault) or parse_fault(fault)
 
-    def fault_starts_ms(self, fault: str) -> Frame:
+    def fault_starts_ms(self, fault: str) -> Series:
         """Return when ``fault`` began in each trial in which it had an effect, indexed by protocol and seed."""
         tested, trial = self.definition(fault), ["protocol", "seed"]
-        earliest_ms = max(tested.time_ns("at") / NS_PER_MS, 1000 * self.manifest["scenario"]["warmup"])
+        earliest_ms = max(tested.time_ns("at") / NS_PER_MS, 1000 * self.recorded.scenario.warmup)
         rows = self.injected.merge(self.failover[[*trial, "fault"]].drop_duplicates())
         rows = rows[(rows["fault"] == fault) & (rows["kind"] == tested.kind) & (rows["start_ms"] >= earliest_ms)]
         if "outcome" in rows and not isinstance(tested, AdminCommand):
@@ -100,17 +100,17 @@ class FailoverResults:
     @property
     def no_effect_messages(self) -> list[str]:
         """A message for each fault that had no effect."""
-        return [f"{fault} had no effect in any trial" for fault in self.manifest.get("struck_nobody", [])]
+        return [f"{fault} had no effect in any trial" for fault in self.recorded.faults_without_effect]
 
     @property
     def sites(self) -> list[str]:
         """The client sites."""
-        return list(self.manifest["client_sites"])
+        return list(self.recorded.client_sites)
 
     @cached_property
     def places(self) -> Places:
         """The display names of the sites."""
-        return Places(self.manifest)
+        return Places(self.recorded)
 
     @cached_property
     def trials(self) -> Frame:
@@ -123,8 +123,10 @@ class FailoverResults:
         if not fault.startswith("crash"):
             return trials
         crashes = self.injected[(self.injected["fault"] == fault) & (self.injected["kind"] == "crash")]
-        targets = crashes.dropna(subset="target").groupby(["protocol", "seed"])["target"].agg(",".join)
-        lost = {(*trial, site) for trial, target in targets.items() for site in crashed_sites(self._nearest, target)}
+        lost = set()
+        for (protocol, seed), rows in split_by(crashes.dropna(subset="target"), ["protocol", "seed"]).items():
+            for site in crashed_sites(self._nearest, ",".join(rows["target"])):
+                lost.add((protocol, seed, site))
         return trials.assign(
             crashed=[key in lost for key in zip(trials["protocol"], trials["seed"], trials["site"], strict=True)]
         )
@@ -132,14 +134,8 @@ class FailoverResults:
     @cached_property
     def _nearest(self) -> dict[str, str]:
         """The site of each client site's nearest replica."""
-        witnesses = self.manifest.get("roles", {}).get("witnesses", {}).get("sites", ())  # clients never contact them
-        rtt = self.manifest["topology"]["rtt_ms"]
-        replicas = [site for site in self.manifest["sites"] if site not in witnesses]
-        ms = {
-            site: dict(zip(rtt["sites"], row, strict=True))
-            for site, row in zip(rtt["sites"], rtt["matrix"], strict=True)
-        }
-        return {a: min(replicas, key=lambda b: 0 if a == b else ms[a][b] + ms[b][a]) for a in self.sites}
+        replicas, rtt = self.recorded.serving_sites, self.recorded.topology.rtt
+        return {a: min(replicas, key=lambda b: 0 if a == b else rtt(a, b) + rtt(b, a)) for a in self.sites}
 
     def surviving_sites(self, fault: str) -> list[str]:
         """Return the sites whose clients survive ``fault``."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.runs.tables import ALL
@@ -72,30 +72,30 @@ def write_failover_report(folder: Path) -> Path:
                 (first if len(details) == 1 else section).figures.append((name, caption))
         return drawn
 
-    sections = [*live_sections(folder, run.manifest), first, *details, _checks(run), _settings(run)]
+    sections = [*live_sections(folder, run.recorded), first, *details, _checks(run), _settings(run)]
     return write_run_report(run, _title(run), sections, draw_all)
 
 
 def _title(run: FailoverResults) -> str:
-    name = run.manifest["name"]
+    name = run.recorded.name
     return "Failover" + ("" if name == Failover().name else f": {name}")
 
 
 def summary_text(run: FailoverResults) -> list[str]:
     """Return the verdict and the caveats."""
-    violated = len(run.manifest["violations"])
+    violated = len(run.recorded.violations)
     text = [
         f"VIOLATED: {plural(violated, 'check')} failed; the affected trials are excluded."
         if violated
-        else f"No safety violation found in {plural(run.manifest['runs'], 'trial')}."
+        else f"No safety violation found in {plural(run.recorded.runs, 'trial')}."
     ]
-    text += role_lines(run.manifest)
-    if stale := with_local_reads(run.manifest, run.protocols):
+    text += role_lines(run.recorded)
+    if stale := with_local_reads(run.recorded, run.protocols):
         text += [f"{note} {_HIDDEN_OUTAGE}" for note in local_reads_note(stale, run.protocols)]
     all_sites = run.trials[run.trials["site"] == ALL]
     failed = all_sites.groupby("protocol", sort=False)["failed"].sum()
     if failed.any():
-        counted = (f"{display_name(name)} {count:,}" for name, count in failed.items() if count)
+        counted = (f"{display_name(str(name))} {count:,}" for name, count in failed.items() if count)
         text.append(f"Operations without a response: {', '.join(counted)}.")
     if short := int(all_sites["after_ops"].isna().sum()):
         text.append(
@@ -104,8 +104,8 @@ def summary_text(run: FailoverResults) -> list[str]:
         )
     text += [f"{run.places.with_cities(line, capitalize=False)}." for line in outcomes(run.injected)]
     text += [f"{line}." for line in run.no_effect_messages]
-    text += etcd_caveats(run.manifest["options"], run.injected, run.failover)
-    done, planned = run.manifest["runs"], run.manifest["planned_runs"]
+    text += etcd_caveats(run.recorded.options, run.injected, run.failover)
+    done, planned = run.recorded.runs, run.recorded.planned_runs
     if done < planned:
         text.append(f"Interrupted: the results cover {done} of {planned} trials.")
     return text
@@ -123,7 +123,7 @@ def summary(run: FailoverResults) -> Section:
     """Build the opening section, with a scorecard per fault."""
     tables = [
         overview(
-            run.places.with_cities(describe_fault(fault, run.manifest["sites"])),
+            run.places.with_cities(describe_fault(fault, run.recorded.sites)),
             run.trials_of(fault),
             run.surviving_sites(fault),
             f"0: no gap longer than usual; {_retries(run, fault)}",
@@ -137,19 +137,19 @@ def _retries(run: FailoverResults, fault: str) -> str:
     """Say when clients retry after ``fault``."""
     if getattr(run.definition(fault), "connections", "") == "close":
         return "the crashed replica's clients retry at once (connections=close)"
-    timeout_ms = run.manifest["scenario"].get("client_timeout_ms", Failover().client_timeout_ms)
+    timeout_ms = run.recorded.scenario.client_timeout_ms
     return f"clients retry after {timeout_ms / 1000:g} s (--client-timeout)"
 
 
 def _notes(run: FailoverResults, fault: str) -> list[str]:
-    manifest = run.manifest
+    manifest = run.recorded
     return [
         f"{DOWNTIME} For a group of sites, each trial counts with its worst site.",
         "≥ marks an outage that outlasted the run. Latencies are means that exclude the outage.",
         *(f"{name}: {meaning}." for name, meaning in METRICS.items()),
         f"{AFTER}: throughput after recovery, as a share of throughput before the fault."
-        + ("" if manifest["workload"]["rate"] else " In a closed loop it falls as latency rises."),
-        *coordinated_omission(manifest["scenario"]),
+        + ("" if manifest.workload.rate else " In a closed loop it falls as latency rises."),
+        *coordinated_omission(manifest.settings),
         *kind_descriptions(run.injected[run.injected["fault"] == fault], manifest),
     ]
 
@@ -158,7 +158,7 @@ def _fault(run: FailoverResults, fault: str) -> Section:
     outages = run.outages[run.outages["fault"] == fault]
     tables = [
         *impact_tables(run, fault),
-        *new_leader_tables(run.manifest, run.trials_of(fault)),
+        *new_leader_tables(run.recorded, run.trials_of(fault)),
         phases_table(run, fault),
         sites_table(run, fault),
         delayed_table(run, outages[outages["site"] == ALL]),
@@ -180,12 +180,14 @@ def _checks(run: FailoverResults) -> Section:
 
 
 def _settings(run: FailoverResults) -> Section:
-    rows = [["command", run.manifest["command"]], *scenario_rows(run.manifest["scenario"], places=run.places)]
-    for protocol, options in run.manifest["options"].items():
-        timers = {k: options[k] for k in ("heartbeat_ms", "election_timeout_ms", "retry_ms") if k in options}
+    rows = [["command", run.recorded.command], *scenario_rows(run.recorded.settings, places=run.places)]
+    for protocol, options in run.recorded.options.items():
+        timers: dict[str, Any] = {
+            k: options[k] for k in ("heartbeat_ms", "election_timeout_ms", "retry_ms") if k in options
+        }
         rows += scenario_rows(timers, f"{display_name(protocol)}: ")
-    tables = [variants(run.manifest), Table("", ["setting", "value"], rows, 2, collapsed="All settings")]
-    return Section("settings", "Configuration", preamble(run.manifest), tables, notes=leader_notes(run.manifest))
+    tables = [variants(run.recorded), Table("", ["setting", "value"], rows, 2, collapsed="All settings")]
+    return Section("settings", "Configuration", preamble(run.recorded), tables, notes=leader_notes(run.recorded))
 
 
 def print_failover(folder: Path, console: Console) -> None:
@@ -193,9 +195,9 @@ def print_failover(folder: Path, console: Console) -> None:
     run = FailoverResults(folder)
     print_section(summary(run), console)
     for fault in run.faults:
-        leaders = new_leader_tables(run.manifest, run.trials_of(fault))
+        leaders = new_leader_tables(run.recorded, run.trials_of(fault))
         for table in (*impact_tables(run, fault), *leaders, phases_table(run, fault)):
             print_table(table, console)
-    print_lines([counts(run), *coordinated_omission(run.manifest["scenario"])], console)
-    for section in live_sections(folder, run.manifest):
+    print_lines([counts(run), *coordinated_omission(run.recorded.settings)], console)
+    for section in live_sections(folder, run.recorded):
         print_section(section, console)

@@ -13,7 +13,7 @@ from consensus_bench.report.common.impact import after_fault, impact_table, medi
 from consensus_bench.report.common.page import Table, number
 from consensus_bench.report.failover.fault_names import describe_fault
 from consensus_bench.report.failover.results import FailoverResults
-from consensus_bench.report.load import Frame
+from consensus_bench.report.frames import Frame, records, split_by
 
 METRICS: Final = {
     "detect": "time until a replica reacted to the fault ('none' if no replica did)",
@@ -40,31 +40,37 @@ def rows_of(run: FailoverResults, fault: str, columns: Sequence[str] = COLUMNS) 
     """
     rows = []
     outages = run.outages[(run.outages["fault"] == fault) & (run.outages["site"] == ALL)]
-    leaderless = run.manifest.get("leaderless", [])
     for protocol in run.protocols:
         selected = run.summary[(run.summary["protocol"] == protocol) & (run.summary["fault"] == fault)]
         if not len(selected):
             rows.append([protocol, "no effect", *[""] * len(METRICS)])
             continue
-        all_sites = selected[selected["site"] == ALL].set_index("metric").reindex([*METRICS, "unavailable"])
-        by_site = selected[
-            (selected["metric"] == "unavailable") & selected["site"].isin(run.surviving_sites(fault))
-        ].set_index("site")
-        cells = []
-        for metric in METRICS:
-            if metric == "elect" and protocol in leaderless:
-                cells.append("no leader")
-                continue
-            worst = metric == "longest gap" and len(by_site) > 0
-            found = by_site.loc[by_site["median_ms"].fillna(math.inf).idxmax()] if worst else all_sites.loc[metric]
-            never = "none" if metric in ("detect", "elect") else "never"
-            values = [shown(found[name], never) if found["trials"] > 0 else "" for name in columns]
-            bound = "≥ " if worst and _is_cut_off(run, fault, protocol) and values[0][:1].isdigit() else ""
-            cells.append(bound + (" / ".join(values) if len(set(values)) > 1 else values[0]))
-        o = outages[outages["protocol"] == protocol]
-        active = o[o["before_ops"] > 0]
+        cells = [_phase_cell(run, fault, protocol, selected, metric, columns) for metric in METRICS]
+        active = outages[(outages["protocol"] == protocol) & (outages["before_ops"] > 0)]
         rows.append([protocol, *cells, _relative_throughput(active)])
     return rows
+
+
+def _phase_cell(
+    run: FailoverResults, fault: str, protocol: str, summary: Frame, metric: str, columns: Sequence[str]
+) -> str:
+    """Format the quantiles ``columns`` of one metric. ``summary`` has the rows of this fault and protocol."""
+    if metric == "elect" and protocol in run.recorded.leaderless:
+        return "no leader"
+    gaps = summary[(summary["metric"] == "unavailable") & summary["site"].isin(run.surviving_sites(fault))]
+    is_worst_site = metric == "longest gap" and len(gaps) > 0
+    if is_worst_site:
+        found = records(gaps.loc[[gaps["median_ms"].fillna(math.inf).idxmax()]])
+    else:
+        found = records(summary[(summary["site"] == ALL) & (summary["metric"] == metric)])
+    if not (found and found[0]["trials"] > 0):
+        return ""
+    never = "none" if metric in ("detect", "elect") else "never"
+    values = [shown(found[0][name], never) for name in columns]
+    text = " / ".join(values) if len(set(values)) > 1 else values[0]
+    if is_worst_site and math.isfinite(found[0][columns[0]]) and _is_cut_off(run, fault, protocol):
+        return f"≥ {text}"
+    return text
 
 
 def _is_cut_off(run: FailoverResults, fault: str, protocol: str) -> bool:
@@ -86,8 +92,8 @@ def _relative_throughput(active: Frame) -> str:
 def impact_tables(run: FailoverResults, fault: str) -> list[Table]:
     """A table for each protocol that the fault affected, with a row for each site whose clients survive."""
     sites = {site: run.places.city(site) for site in run.surviving_sites(fault)}
-    description = run.places.with_cities(describe_fault(fault, run.manifest["sites"]))
-    groups = dict(list(run.trials[run.trials["fault"] == fault].groupby("protocol")))
+    description = run.places.with_cities(describe_fault(fault, run.recorded.sites))
+    groups = split_by(run.trials[run.trials["fault"] == fault], "protocol")
     return [
         impact_table(f"{description}: {display_name(name)}", groups[name], sites)
         for name in run.protocols
@@ -106,7 +112,8 @@ def phases_table(run: FailoverResults, fault: str) -> Table:
         f"worst-hit site. '{AFTER}' is throughput after recovery, relative to before the fault."
     )
     rows = rows_of(run, fault, columns)
-    footnote = "never: not before the trial ended" * any("never" in cell for row in rows for cell in row[1:])
+    has_never = any("never" in cell for row in rows for cell in row[1:])
+    footnote = "never: not before the trial ended" if has_never else ""
     return Table(caption, ["protocol", *METRICS, AFTER], rows, footnote=footnote)
 
 

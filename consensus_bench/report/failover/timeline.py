@@ -17,7 +17,7 @@ from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.impact import mixed_kinds
 from consensus_bench.report.failover.results import FailoverResults
-from consensus_bench.report.load import Frame
+from consensus_bench.report.frames import Frame, Series
 
 _USUAL_BIN_S: Final = 0.2
 _WIDEST_BIN_S: Final = 0.5
@@ -41,7 +41,7 @@ class Timeline(NamedTuple):
     def width(self) -> str:
         """The width of the bins, in words."""
         widths = sorted({round(float(width), 6) for width in self.edges[1:] - self.edges[:-1]})
-        return f"{'up to ' * (len(widths) > 1)}{widths[-1]:g} s"
+        return f"up to {widths[-1]:g} s" if len(widths) > 1 else f"{widths[0]:g} s"
 
     def by_trial(self, protocol: str, column: str) -> Frame:
         """Return ``column`` with a row per trial and a column per bin."""
@@ -53,17 +53,17 @@ def timeline_of(run: FailoverResults, fault: str) -> Timeline:
     """Bin the stored operations. A folder without them has only the throughput of each second."""
     import numpy as np
 
-    starts_ms, scenario = run.fault_starts_ms(fault), run.manifest["scenario"]
+    starts_ms, scenario = run.fault_starts_ms(fault), run.recorded.scenario
     faults = run.injected[run.injected["fault"] == fault].join(starts_ms.rename("origin"), on=["protocol", "seed"])
     faults = faults.assign(**{end: faults[end] - faults["origin"] for end in ("start_ms", "end_ms")})
     faults, origin_s = faults.dropna(subset="origin"), starts_ms.median() / 1000
     if not run.has_operations:
         seconds = run.timeline[run.timeline["fault"] == fault].rename(columns={"second": "bin", "completed_ops": "ops"})
         bins = seconds.groupby(["protocol", "seed", "bin"], as_index=False)["ops"].sum()
-        edges = np.arange(math.ceil(scenario["duration"]) + 1) - origin_s
+        edges = np.arange(math.ceil(scenario.duration) + 1) - origin_s
         return Timeline(edges, bins.assign(median_ms=math.nan, max_ms=math.nan), faults)
     width = _bin_s(run, fault)
-    first, last = ((scenario[end] - origin_s) / width for end in ("warmup", "duration"))
+    first, last = (scenario.warmup - origin_s) / width, (scenario.duration - origin_s) / width
     edges = np.arange(math.ceil(first), math.floor(last) + 1) * width
     found = Timeline(edges, _binned(run, fault, starts_ms, edges), faults)
     if len(edges) <= _MAX_BINS:
@@ -89,19 +89,19 @@ def _bin_s(run: FailoverResults, fault: str) -> float:
     return unit * max(step for step in (1, 2, 5) if step == 1 or step * unit <= most)
 
 
-def _binned(run: FailoverResults, fault: str, starts_ms: Frame, edges: Any) -> Frame:
+def _binned(run: FailoverResults, fault: str, starts_ms: Series, edges: Any) -> Frame:
     """Assign each operation to the bin of its response. A bin counts only if it lies within the trial's load."""
     import numpy as np
     import pandas as pd
 
-    scenario, kinds, parts = run.manifest["scenario"], mixed_kinds(run.outages), []
+    scenario, kinds, parts = run.recorded.scenario, mixed_kinds(run.outages), []
     for (protocol, seed), rows in _trials(run, fault):
         if (protocol, seed) in starts_ms.index:
             times_s = edges + starts_ms[protocol, seed] / 1000
             done = rows.dropna(subset="answered_ns")
             place = np.searchsorted(times_s * NS_PER_S, done["answered_ns"], side="right") - 1
             latency_ms = (done["answered_ns"] - done["due_ns"]) / NS_PER_MS
-            within = np.flatnonzero((times_s[:-1] >= scenario["warmup"]) & (times_s[1:] <= scenario["duration"]))
+            within = np.flatnonzero((times_s[:-1] >= scenario.warmup) & (times_s[1:] <= scenario.duration))
             part = latency_ms.groupby(place).agg(ops="size", median_ms="median", max_ms="max").reindex(within)
             for kind in kinds:
                 groups = latency_ms.where(done["kind"].eq("get") == (kind == "read")).groupby(place)
