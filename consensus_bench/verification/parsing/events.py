@@ -6,7 +6,8 @@
 - a line ``0 :invoke :read nil``, after any prefix such as a date, thread or line number (Jepsen's ``history.txt``
   and ``jepsen.log``).
 
-Maps, vectors and objects may be consecutive or enclosed in one vector. Other lines are skipped.
+Maps, vectors and objects may be consecutive or enclosed in one vector. Other lines are skipped. If the events
+have a prefix, so are the lines without it, because the checker's closing report repeats operations.
 """
 
 from __future__ import annotations
@@ -60,6 +61,7 @@ _FIELDS: Final = {
 }
 
 
+@lru_cache(maxsize=64)
 def _pattern(form: str) -> re.Pattern[str]:
     """Compile ``form``, adding a group that never matches for each missing field, so that all patterns have the same
     groups."""
@@ -68,7 +70,7 @@ def _pattern(form: str) -> re.Pattern[str]:
 
 _NO_COMMENT: Final = r"(?![ \t]*(?:;|//|--|#(?![:\w])))"  # a tag like #jepsen.history.Op is not a comment
 _BEFORE: Final = _NO_COMMENT + r"(?:[^\n]*?[ \t])??"
-_LINE_EVENT: Final = _pattern(
+_LINE_EVENT: Final = (
     rf"{_BEFORE}{_FIELDS['process']}[ \t]+:(?P<type>invoke|ok|(?P<failed>fail|info))[ \t]+{_FIELDS['f']}"
     rf"(?:[ \t]+{_FIELDS['value']}(?(failed)(?:[ \t]+(?P<error>[^\s][^\n]*))?))?[ \t]*(?:\n|\Z)"
 )
@@ -79,6 +81,9 @@ _LINE: Final = re.compile(
     rf":(?:{_TYPE}[ \t]+:(?P<f>\S+)|(?:invoke|ok|fail|info)(?=\s|\Z)))?(?P<rest>[^\n]*)\n?"
 )
 _LOOKS_LIKE_EVENT: Final = re.compile(_NO_COMMENT + r"[^\n]*?\binvoke[^\w\n]+(?:read|write|cas|get|put|append)\b")
+_LOGGER: Final = re.compile(r"[^\n]*?(\bjepsen\.[a-z][\w.-]*)(?::| -)?[ \t]+(?:\S+[ \t]+:|\{|#[\w.]+\{)")
+_TYPE_AND_F: Final = re.compile(r"[ \t]+:(?:invoke|ok|fail|info)[ \t]+:")
+_PREFIXED: Final = rf"(?![ \t]*\S+{_TYPE_AND_F.pattern})"
 _NEW_RUN: Final = "Relative time begins now"  # Jepsen logs this once per run
 
 # An atomic group, because Python 3.11.2 matches the equivalent (?:...)*+ wrongly.
@@ -140,7 +145,9 @@ class _Reader:
         self._source = source
         self._text = source.text
         self._structured = _VALUES.match(source.text) is not None  # EDN or JSON, as opposed to log lines
-        self._seen_event = self._closed = False
+        self._seen_event = self._closed = self._has_line_events = False
+        self._prefix = re.compile("")
+        """A lookahead that matches at the start of each line that may hold an event."""
 
     def read(self, at: int) -> tuple[Event | None, int]:
         """Return the event at offset ``at``, if any, and the offset at which to continue."""
@@ -163,21 +170,39 @@ class _Reader:
             return None, at + 1
         line = _LINE.match(self._text, at)
         assert line is not None
+        if not (self._seen_event or self._structured):
+            self._prefix = re.compile(self._prefix_of(line))
+        may_be_event = self._prefix.match(self._text, at)
+        if line["event"] is not None and not may_be_event:
+            self._source.assume("lines without the log prefix of the first event are not events", at)
+            return None, line.end()
         if line["event"] is not None:
             return None if line["process"] == ":nemesis" else self._event(at, self._line(line)), line.end()
         if self._seen_event and _NEW_RUN in line["rest"]:
             self._source.refuse(at, "a second run begins here: use one file per run")
+        if not may_be_event:
+            return None, line.end()
         found = self._map_in(line)
         if found is None and self._source.skipped is None and _LOOKS_LIKE_EVENT.match(self._text, at):
             self._source.skipped = at
         return found or (None, line.end())
+
+    def _prefix_of(self, line: re.Match[str]) -> str:
+        """The pattern for ``_prefix``, if ``line`` is the first event: the same logger or, without one, any prefix."""
+        if logger := _LOGGER.match(self._text, line.start()):
+            return rf"(?=[^\n]*?{re.escape(logger[1])})"
+        if line["event"] is not None and (second := _TYPE_AND_F.search(self._text, line.end())):
+            starts = (line.start(), self._text.rfind("\n", 0, second.start()) + 1)
+            if all(re.compile(_PREFIXED).match(self._text, start) for start in starts):
+                return _PREFIXED
+        return ""
 
     def _line(self, line: re.Match[str]) -> dict[str, Any]:
         """The fields of an event that is written as a line."""
         at, rest = line.start(), line["rest"]
         if line["f"] is None or self._structured:
             self._source.refuse(at, f"invalid event: expected `0 :invoke :read nil` in every line, or `{EXAMPLE}`")
-        self.fast_patterns = [_LINE_EVENT]
+        self.fast_patterns, self._has_line_events = [_pattern(self._prefix.pattern + _LINE_EVENT)], True
         fields: dict[str, Any] = {name: line[name] for name in ("process", "type", "f")}
         try:
             found = read_value(rest, 0, MAX_DEPTH)
@@ -193,7 +218,7 @@ class _Reader:
     def _map_in(self, line: re.Match[str]) -> tuple[Event | None, int] | None:
         """Parse an event map that follows a line prefix, such as a date or line number."""
         before = _BEFORE_MAP.match(self._text, line.start())
-        if before is not None and _LINE_EVENT not in self.fast_patterns:
+        if before is not None and not self._has_line_events:
             with suppress(EdnError):
                 fields, end = self._fields(before.end())
                 if {"process", "type"} <= fields.keys() and _END_OF_LINE.match(self._text, end):
@@ -221,7 +246,7 @@ class _Reader:
         fields = [
             rf"{re.escape(str(key))}[\s,]+{_FIELDS.get(name, _VALUE)}" for key, name in zip(event, names, strict=True)
         ]
-        before, after = _BEFORE_MAP.pattern, _END_OF_LINE.pattern
+        before, after = self._prefix.pattern + _BEFORE_MAP.pattern, _END_OF_LINE.pattern
         if self._structured:
             before, after = r"[\s,]*(?:#[A-Za-z][\w.]*)?", ""
         shape = _pattern(before + r"\{" + r"[\s,]+".join(fields) + r"\}" + after)

@@ -11,6 +11,7 @@ from click.testing import CliRunner
 
 from consensus_bench.cli.check_history import command
 from consensus_bench.contract import ConfigError
+from consensus_bench.verification.parsing.reader import read_history
 
 Event = tuple[int, str, str, object]
 """Process, type, operation and value."""
@@ -108,6 +109,30 @@ def status(tmp_path: Path, content: bytes) -> int:
     file = tmp_path / "some.file"
     file.write_bytes(content)
     return CliRunner().invoke(command, [str(file)], catch_exceptions=False).exit_code
+
+
+REPORTS: dict[str, Callable[[list[Event]], list[str]]] = {
+    "lines": lambda events: ["The longest order:", *lines(events[:-1]), "", "It cannot go on:", *lines(events[-1:])],
+    "no heading": lambda events: [*lines(events, "  ")],
+    "maps": lambda events: [f"{LOG.replace('util', 'core')}{{:valid? false", *maps(events, " :op "), *maps(events)],
+    "vectors": lambda events: ["Analysis invalid!", *(f"[{line}]" for line in lines(events, "", " "))],
+}
+
+
+@pytest.mark.parametrize("report", REPORTS)
+@pytest.mark.parametrize("margin", ["", "control_1 | "])
+@pytest.mark.parametrize("form", ["jepsen.log of 2014", "jepsen.log of 2020", "jepsen.log", "maps in a log"])
+def test_closing_report_adds_no_operations(tmp_path: Path, form: str, margin: str, report: str) -> None:
+    log = [*FORMS[form](VIOLATING).split("\n"), *REPORTS[report](VIOLATING)]
+    assert status(tmp_path, "".join(f"{margin}{line}\n" for line in log).encode()) == 1
+    assert len(read_history(tmp_path / "some.file").operations) == 4
+
+
+def test_any_common_prefix_marks_the_events(tmp_path: Path) -> None:
+    assert (
+        status(tmp_path, "\n".join([*lines(VIOLATING, "12:00:01 INFO "), *REPORTS["lines"](VIOLATING)]).encode()) == 1
+    )
+    assert status(tmp_path, ("pasted: " + FORMS["history.txt"](VIOLATING)).encode()) == 1
 
 
 @pytest.mark.parametrize("form", FORMS)
