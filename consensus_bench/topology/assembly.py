@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from consensus_bench.contract import ConfigError
 from consensus_bench.topology.matrix import BASE_STATISTICS, MAX_DENSE_SITES, Location, SparseRow, site_key
 from consensus_bench.topology.pairs import Pair, Table
-from consensus_bench.topology.plausibility import first_with_count, implausible, implausible_zeros
+from consensus_bench.topology.plausibility import first_with_count, implausible, implausible_zeros, not_milliseconds
 
 MAX_SITES: Final = 20_000
 
@@ -53,6 +53,8 @@ def assemble(table: Table, file: str, zero: str, locate: Callable[[str], Locatio
             rtt_ms = {endpoints: ms for endpoints, ms in rtt_ms.items() if endpoints not in suspect}
             reasons = [reason for (a, b), reason in suspect.items() if a < b or (b, a) not in suspect]
             warnings.append(f"{first_with_count(reasons)}: treated as missing; --table-zero keep overrides this")
+    if table.is_unit_assumed and (reason := not_milliseconds(rtt_ms, places)):
+        raise ConfigError(f"{file}: has no unit, and {reason}: give the unit with --table-unit s, ms, us or ns")
     warnings += implausible(rtt_ms, places)
 
     links = [(a, b) for a, b in rtt_ms if a != b]

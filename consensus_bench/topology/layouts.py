@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterator, Sequence
+from functools import cache
 from itertools import takewhile
 from typing import Final, NamedTuple
 
@@ -74,6 +75,7 @@ class Layout(NamedTuple):
 def find_layout(sheet: Sheet, quantity: Quantity, given: TableFormat) -> Layout | None:
     """Detect the table in ``sheet``, or return None if there is none. ``given`` has the user's overrides."""
     rows = sheet.load()
+    labels = cache(lambda column: set(map(site_key, {row.cell(column) for row in rows})))
     for header, below in _headers(rows):
         body = [row for row in below if not row.is_comment and row.cells != header.cells]
         footer = list(takewhile(_is_prose, reversed(body)))
@@ -90,8 +92,14 @@ def find_layout(sheet: Sheet, quantity: Quantity, given: TableFormat) -> Layout 
             )
             body = body[1:]
         has_header = len(below) < len(rows)
-        found = _matrix(header, body, sheet.delimiter, notes, given) if has_header else None
+        found = None
+        if has_header and _may_be_matrix(header, body, labels):
+            found = _matrix(header, body, sheet.delimiter, notes, given)
         found = found or _pairs(header, body, sheet.delimiter, quantity, given)
+        if not found and has_header and _lacks_row_names(header, body):
+            named = [row.with_cells([site, *row.cells]) for site, row in zip(header.cells, body, strict=True)]
+            found = _matrix(header.with_cells(["", *header.cells]), named, sheet.delimiter, notes, given)
+            found = found and found._replace(description=f"{found.description}; rows in the order of the columns")
         if found:
             return found._replace(notes=notes)
     return None
@@ -205,6 +213,43 @@ def _with_unit(cell: str, unit: str) -> str:
 
 
 # Matrices.
+
+
+def _may_be_matrix(header: Row, body: Sequence[Row], labels: Callable[[int], set[str]]) -> bool:
+    """A quick test for long tables: some title must occur among the ``labels`` of another column."""
+    if len(body) < 2 * len(header.cells):
+        return True
+    titles = [{site_key(title), site_key(_bare_title(title))} for title in header.cells]
+    corners = {*range(min(MAX_LABEL_COLUMNS, len(titles))), len(titles) - 1}
+    return any(
+        not labels(corner).isdisjoint(title)
+        for corner in corners
+        for number, title in enumerate(titles)
+        if number != corner and not is_number(header.cells[corner])
+    )
+
+
+def _bare_title(title: str) -> str:
+    return match[2] if (match := _SITE_TITLE.fullmatch(title)) else title
+
+
+def _lacks_row_names(header: Row, body: Sequence[Row]) -> bool:
+    """Whether these are a square of numbers under site names. Its diagonal, lowest in each row, confirms the order."""
+    if len(body) != len(header.cells) or any(is_number(site) or _is_non_site(site) for site in header.cells):
+        return False
+    for own, row in enumerate(body):
+        if len(row.cells) > len(body) or not all(map(_is_value, row.cells)):
+            return False
+        others = [_magnitude(cell) for number, cell in enumerate(row.cells) if number != own and is_number(cell)]
+        if (diagonal := _magnitude(row.cell(own))) > 0 and any(0 <= other <= diagonal for other in others):
+            return False
+    return True
+
+
+def _magnitude(cell: str) -> float:
+    """The number in ``cell`` with either decimal mark, or 0."""
+    found = re.search(r"-?\d*[.,]?\d+", cell)
+    return float(found[0].replace(",", ".")) if found else 0.0
 
 
 def _matrix(

@@ -41,6 +41,7 @@ from consensus_bench.topology.tables import parse_table
 
 SITES_FILE: Final = "sites.csv"
 NOT_STATED: Final = "not stated"
+_PING_EXTENSIONS: Final = ("dat", "txt", "log", "out", "csv", "json")
 
 
 class _Place(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -148,7 +149,7 @@ def _load_pings(folder: Path, given: TableFormat) -> Topology:
     """Load a folder with one ping file per source region."""
     if flags := msgspec.structs.replace(given, zero="").flags():
         raise ConfigError(f"{folder}: {flags[0]} does not apply to ping output")
-    kinds = ([*folder.glob(f"*.{kind}"), *folder.glob(f"*.{kind}.gz")] for kind in ("dat", "txt", "log", "out", "csv"))
+    kinds = ([*folder.glob(f"*.{kind}"), *folder.glob(f"*.{kind}.gz")] for kind in _PING_EXTENSIONS)
     region_files = sorted(next(filter(None, kinds), []))
     if not region_files:
         raise ConfigError(

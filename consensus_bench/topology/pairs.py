@@ -53,6 +53,7 @@ class Table(NamedTuple):
     warnings: tuple[str, ...] = ()
     merged: str = ""
     """The names of the tables, if several were merged."""
+    is_unit_assumed: bool = False
 
 
 class _Number(NamedTuple):
@@ -94,6 +95,7 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
     ]
     pairs = _medians(samples, base, given) if _has_samples(layout) else samples
 
+    is_unit_assumed = evidence == "assumed" and not any(number.unit for number in columns[base].values())
     used = sorted({number.unit or unit for number in columns[base].values()})
     if all(number.unit for number in columns[base].values()):
         evidence = "cells"
@@ -111,7 +113,7 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
     summary = f"{'as given' if used == ['ms'] else 'converted from ' + ' and '.join(used)} ({column_names})"
     summary += {"one-way": ", twice the one-way time", "rtt": "", "": ", taken as round trips"}[kind]
     summary += ", medians of all samples" if len(pairs) < len(samples) else ""
-    return Table(names, pairs, summary, tuple(filter(None, reading)))
+    return Table(names, pairs, summary, tuple(filter(None, reading)), is_unit_assumed=is_unit_assumed)
 
 
 def _metric_names(layout: Layout) -> list[str]:

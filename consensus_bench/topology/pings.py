@@ -10,6 +10,7 @@ from statistics import fmean, pstdev
 from typing import Final, NamedTuple
 
 from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.topology.mtr import is_mtr_output, last_hops
 from consensus_bench.topology.pairs import Pair, Table, to_ms
 from consensus_bench.topology.plausibility import first_with_count
 
@@ -28,24 +29,12 @@ _SUMMARIES: Final = tuple(
         rf"^\S.* (?P<host>{_ADDRESS}) ?:? *\n(?=.* = \d|.*\n.* = \d)"
         r"(?:[^=\n]*= (?P<sent>\d+),[^(]{1,100}\([^\d\n]*(?P<loss>\d+) ?%.*\n?)?"
         r"(?:.*\n.* = (?P<min>\d+) ?ms, .* = (?P<max>\d+) ?ms, .* = (?P<mean>\d+) ?ms)?",
-        # the last hop of mtr's report: loss, sent, last, average, best, worst, deviation
-        rf"^ *\d+\.\|-- (?P<host>[^\s?]+)(?: \(\S+\))? +(?P<loss>{_N})%? +(?P<sent>\d+) +{_N} +(?P<mean>{_N}) "
-        rf"+(?P<min>{_N}) +(?P<max>{_N}) +(?P<mdev>{_N}) *$(?!\n *\d+\.\|)",
     )
 )
 _WINDOWS_NAME: Final = re.compile(rf" (\S+) \[({_ADDRESS})\] ")
 _FPING_SAMPLES: Final = re.compile(rf"^(?P<host>\S+) +:(?P<each>(?: (?:{_N}|-)){{2,}}) *$", re.M)
 """Matches ``fping -C`` output, which lists each RTT to a host and "-" for each lost probe."""
-_OTHER_OUTPUT: Final = re.compile(r"^\d+ bytes from |^Mtr_Version,", re.M)
-_MTR_COLUMNS: Final = {
-    "Host": "host",
-    "Snt": "sent",
-    "Loss%": "loss",
-    "Best": "min",
-    "Avg": "mean",
-    "Wrst": "max",
-    "StDev": "mdev",
-}
+_OTHER_OUTPUT: Final = re.compile(r"^\d+ bytes from ", re.M)
 
 
 class _Run(NamedTuple):
@@ -60,7 +49,7 @@ class _Run(NamedTuple):
 
 def is_ping_output(text: str) -> bool:
     """Whether ``text`` is the output of ``ping``, ``fping`` or ``mtr``."""
-    return any(pattern.search(text) for pattern in (*_SUMMARIES, _FPING_SAMPLES, _OTHER_OUTPUT))
+    return is_mtr_output(text) or any(pattern.search(text) for pattern in (*_SUMMARIES, _FPING_SAMPLES, _OTHER_OUTPUT))
 
 
 def read_pings(files: dict[Path, str]) -> Table:
@@ -127,7 +116,7 @@ def _pooled(runs: Sequence[_Run], count: int) -> tuple[float, ...]:
 
 
 def _runs(file: Path, text: str) -> Iterator[_Run]:
-    for line, fields in [*_summaries(text), *_mtr_csv(text)] or _compact_lines(file, text):
+    for line, fields in [*_summaries(text), *last_hops(text)] or _compact_lines(file, text):
         where, loss = f"{file}:{line}", float(fields.get("loss") or 0)
         values = tuple(to_ms(fields[column], where) for column in PING_COLUMNS if fields.get(column) is not None)
         sent = max(1, float(fields.get("sent") or 1))
@@ -155,21 +144,6 @@ def _summaries(text: str) -> Iterator[tuple[int, dict[str, str]]]:
                 yield line, fields
 
 
-def _mtr_csv(text: str) -> list[tuple[int, dict[str, str]]]:
-    """Return the line number and the fields of the last hop in each ``mtr --csv`` report."""
-    reports: dict[tuple[int, str, str], tuple[int, dict[str, str]]] = {}
-    header: list[str] = []
-    start = 0
-    for number, line in enumerate(text.split("\n"), 1):
-        if line.startswith("Mtr_Version,"):
-            header, start = line.split(","), number
-        elif (row := dict(zip(header, line.split(","), strict=False))).keys() >= _MTR_COLUMNS.keys():
-            fields = {name: row[title].strip() for title, name in _MTR_COLUMNS.items()}
-            if re.fullmatch(_N, fields["loss"]) and fields["sent"].isdecimal():
-                reports[start, row.get("Start_Time", ""), row["Host"]] = number, fields
-    return list(reports.values())
-
-
 def _compact_lines(file: Path, text: str) -> Iterator[tuple[int, dict[str, str]]]:
     """Yield the line number and the fields of each ``min/avg/max/mdev:REGION`` line."""
     for number, line in enumerate(map(str.strip, text.split("\n")), 1):
@@ -179,4 +153,7 @@ def _compact_lines(file: Path, text: str) -> Iterator[tuple[int, dict[str, str]]
         elif "/" in numbers and line[0].isdigit():
             raise ConfigError(f"{file}:{number}: '{line}' is not min/avg/max/mdev:REGION")
         elif line and not line.startswith("#"):
-            raise ConfigError(f"{file}: no summary from ping, fping or mtr: let the program finish, as in ping -c 20")
+            raise ConfigError(
+                f"{file}: no summary from ping, fping -c, fping -C or mtr with --report, --csv or --json: "
+                "use one of these, and let the program finish, as in ping -c 20"
+            )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from importlib.resources.abc import Traversable
 from typing import Final
@@ -20,6 +21,7 @@ EXAMPLES: Final = (
     "expected a line for each pair ('source,destination,rtt_ms', then 'us-east-1,eu-west-1,68.2') "
     "or a matrix (',us-east-1,eu-west-1', then 'us-east-1,,68.2')"
 )
+_PROMETHEUS_TEXT: Final = re.compile(rb'^[ \t]*(?:# TYPE \w+ [a-z]+\s*$|[\w:]+\{\w+="[^\n]*"\}[ \t]+\d)', re.M)
 _LATENCY: Final = Quantity(statistic, latency_columns)
 
 
@@ -34,6 +36,12 @@ def parse_table(data: bytes, file: str, given: TableFormat) -> Table:
         raise ConfigError(f"{file}: the file is empty: {EXAMPLES}")
     if is_ping_output(data[:10_000].decode(errors="replace").replace("\r", "")):
         raise ConfigError(f"{file}: ping output needs a folder with one file per source (SOURCE.txt): pass that folder")
+    if _PROMETHEUS_TEXT.search(data[:100_000]):
+        raise ConfigError(
+            f"{file}: is in Prometheus' text format, which is not read as a latency table: pass the JSON result of a "
+            "query that has labels for the source and the destination, such as the ratio of _sum to _count with "
+            "--table-unit s, or a table with the header source,destination,rtt_ms"
+        )
     found = _layouts(parse_sheets(data, file, given.delimiter, pair_tables), file, given)
     tables = [round_trips(layout, sheet, given) for sheet, layout in found]
     for table, (_, layout) in zip(tables, found, strict=True):
@@ -46,6 +54,7 @@ def parse_table(data: bytes, file: str, given: TableFormat) -> Table:
         pairs=[pair for table in tables for pair in table.pairs],
         reading=tuple(dict.fromkeys(reading)),
         merged=names * (len(found) > 1),
+        is_unit_assumed=all(table.is_unit_assumed for table in tables),
     )
 
 

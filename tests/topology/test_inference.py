@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import json
+from itertools import combinations
 from pathlib import Path
 
 import pandas as pd
@@ -203,3 +204,55 @@ def test_thousands_of_probes_against_a_few_sites(tmp_path: Path) -> None:
 def test_parquet_table(tmp_path: Path) -> None:
     pd.DataFrame({"from": ["elm"], "to": ["fir"], "rtt_us": [30_500]}).to_parquet(tmp_path / "lab.parquet")
     assert load_topology(str(tmp_path / "lab.parquet")).rtt("fir", "elm") == 30.5
+
+
+def triangle(sites: str, *values: float) -> str:
+    rows = (f"{a},{b},{value}" for (a, b), value in zip(combinations(sites.split(), 2), values, strict=True))
+    return "\n".join(["src,dst,mean_rtt", *rows])
+
+
+@pytest.mark.parametrize(
+    ("text", "unit", "first_ms"),
+    [
+        (triangle("eu-west-1a eu-west-1b eu-west-1c", 480, 730, 1210), "us", 0.48),
+        (triangle("hall-1a hall-1b hall-1c", 95, 110, 180), "us", 0.095),
+        (triangle("London Paris Frankfurt", 8100, 9900, 7800), "us", 8.1),
+        (triangle("elm fir oak", 0.02, 0.07, 2.5), "s", 20),
+        (triangle("elm fir oak ash", 0.02, 0.07, 0.1, 0.2, 0.15, 30), "s", 20),
+        (triangle("Tokyo Dublin Oregon", 0.2, 1.1, 1.3), "s", 200),
+    ],
+)
+def test_assumed_unit_must_fit_the_sites(tmp_path: Path, text: str, unit: str, first_ms: float) -> None:
+    with pytest.raises(ConfigError, match="--table-unit"):
+        load(tmp_path, text)
+    assert load(tmp_path, text, unit=unit).rtt_ms[0][1] == first_ms
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        triangle("eu-west-1a eu-west-1b eu-west-1c", 0.25, 0.3, 1.2),
+        triangle("Tokyo Dublin Oregon", 200, 100, 900),
+        triangle("a b c d e far", *[0.2] * 4, 40, *[0.2] * 3, 40, 0.2, 0.2, 40, 0.2, 40, 40),
+    ],
+)
+def test_plausible_numbers_are_milliseconds(tmp_path: Path, text: str) -> None:
+    assert load(tmp_path, text).rtt_ms[0][1] == float(text.split()[1].split(",")[2])
+
+
+@pytest.mark.parametrize("rows", ["0.4,30,50 30,0.4,70 50,70,0.4", "-,30,50 ,-,70 ,,-", "0 30,0 50,70,0"])
+def test_square_matrix_needs_no_row_names(tmp_path: Path, rows: str) -> None:
+    topology = load(tmp_path, "\n".join(["elm,fir,oak", *rows.split()]))
+    assert [topology.rtt(*pair) for pair in combinations(topology.sites, 2)] == [30, 50, 70]
+    assert "order of the columns" in topology.reading
+
+
+@pytest.mark.parametrize("text", ["elm,fir,oak\n30,0,70\n0,30,50\n50,70,0", "min,avg,max\n1,2,3\n3,2,4\n5,6,1"])
+def test_other_squares_of_numbers_are_refused(tmp_path: Path, text: str) -> None:
+    with pytest.raises(ConfigError):
+        load(tmp_path, text)
+
+
+def test_prometheus_text_is_refused_by_name(tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match="Prometheus"):
+        load(tmp_path, 'etcd_network_peer_round_trip_time_seconds_bucket{To="a1",le="0.1"} 5\n')

@@ -20,6 +20,12 @@ OUTPUTS = {
     "    Minimum = 10ms, Maximum = 40ms, Average = {ms}ms\n",
     "fping": "{host} : xmt/rcv/%loss = 8/2/{loss}%, min/avg/max = 10/{ms}/40\n",
     "mtr": "HOST: here\n  1.|-- gateway 0.0% 8 1 1 1 1 0\n  2.|-- {host} {loss}.0% 8 11 {ms} 10 40 0\n",
+    "mtr -z -b": "HOST: here  Loss% Snt Last Avg Best Wrst StDev\n  1. AS???    gateway 0.0% 8 1 1 1 1 0\n"
+    "        192.0.2.9\n  2. AS64496  {host} (2001:d {loss}.0% 8 11 {ms} 10 40 0\n",
+    "mtr --order": "HOST: here  Snt Loss% Wrst Best Avg StDev\n  1.|-- gateway 8 0.0% 1 1 1 0\n"
+    "    |  `|-- 192.0.2.9\n  2.|-- {host} 8 {loss}.0% 40 10 {ms} 0\n",
+    "mtr --json": '{{"report": {{\n"mtr": {{"dst": "{host}"}}, "hubs": [{{"host": "gateway", "Avg": 1}}, '
+    '{{"host": "x", "Loss%": {loss}.0, "Snt": 8, "Avg": {ms}, "Best": 10, "Wrst": 40, "StDev": 0}}]}}}}\n',
     "mtr --csv": "Mtr_Version,Start_Time,Status,Host,Hop,Ip,Loss%,Snt, ,Last,Avg,Best,Wrst,StDev,\n"
     "MTR.0.95,5,OK,{host},1,gateway,0.00,8,0,1,1,1,1,0\nMTR.0.95,5,OK,{host},2,{host},{loss}.00,8,0,11,{ms},10,40,0\n",
 }
