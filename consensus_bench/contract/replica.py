@@ -133,6 +133,11 @@ class Replica(State, metaclass=ABCMeta):
     options_type: ClassVar[type[Options]] = Options
     messages: ClassVar[tuple[type[Message], ...]] = ()
     handlers: ClassVar[dict[type[Message], str]] = {}
+    dispatcher: ClassVar[str] = ""
+    """The name of a method that receives every message in place of its handler, for a protocol that may run another
+    program after ``recover``. Until the replica's first restart, a driver may use ``direct_handlers`` instead."""
+    direct_handlers: ClassVar[dict[type[Message], str]] = {}
+    """The name of each message type's own handler. Without a ``dispatcher``, this is ``handlers``."""
     durable: ClassVar[tuple[str, ...]] = ()
     """The attributes that ``recover`` must restore from stable storage (the persistent state)."""
     repairs_disks: ClassVar[bool] = False
@@ -164,8 +169,9 @@ class Replica(State, metaclass=ABCMeta):
     @classmethod
     def prepare(cls) -> None:
         """Build the handler table. Raises ``TypeError`` if a message type has no handler or an exemption is invalid."""
-        cls.handlers = {m: handler_name(m) for m in cls.messages}
-        missing = [name for name in cls.handlers.values() if not callable(getattr(cls, name, None))]
+        cls.direct_handlers = {m: handler_name(m) for m in cls.messages}
+        cls.handlers = dict.fromkeys(cls.messages, cls.dispatcher) if cls.dispatcher else cls.direct_handlers
+        missing = [name for name in cls.direct_handlers.values() if not callable(getattr(cls, name, None))]
         if missing:
             raise TypeError(f"{cls.__name__} has no handler {', '.join(missing)}")
         if not isinstance(cls.exempt_from, Mapping):

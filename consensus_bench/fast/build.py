@@ -22,8 +22,8 @@ MODULES: Final = tuple(
             " succession"
         ),
         "protocols.epaxos": (
-            "attributes batching catch_up core epaxos graph isolation late_votes messages numbering payloads"
-            " quorum_reads recovery recovery_queue repair retransmission snapshots"
+            "abstention attributes batching catch_up core epaxos fences graph isolation late_votes messages numbering"
+            " payloads quorum_reads recovery recovery_queue repair retransmission snapshots"
         ),
         "protocols.multi_paxos": "core elections epochs leases multi_paxos read_index thrifty transfer",
         "protocols.raft": "core elections inflights log membership raft reads snapshots thrifty transfer",

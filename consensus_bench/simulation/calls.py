@@ -109,7 +109,8 @@ class _Tap:
 
     def __init__(self, replica: Replica, handle: Callable[..., None]) -> None:
         self._replica = replica
-        for name, kind in (dict.fromkeys(replica.handlers.values(), "deliver") | _HANDLERS).items():
+        names = [*replica.handlers.values(), *replica.direct_handlers.values()]
+        for name, kind in (dict.fromkeys(names, "deliver") | _HANDLERS).items():
             setattr(self, name, partial(handle, replica.me, kind, getattr(replica, name)))
 
     def __getattr__(self, name: str) -> Any:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from random import Random
 from typing import Any
 
@@ -23,12 +23,12 @@ class Machine(Hardware):
         super().__init__(world, me, disk, timer_stream)
         self.context = self.new_context()
         world.transfers.machines[me] = self
-        self._boot(replica, 0)
+        self._boot(replica, 0, replica.direct_handlers if replica.dispatcher else replica.handlers)
 
-    def _boot(self, replica: Replica, now_ns: int) -> None:
+    def _boot(self, replica: Replica, now_ns: int, handlers: Mapping[Any, str]) -> None:
         self.replica = replica
         self.alive = True
-        self.handlers.update({kind: getattr(replica, name) for kind, name in replica.handlers.items()})
+        self.handlers.update({kind: getattr(replica, name) for kind, name in handlers.items()})
         self.timers.clear()
         self.results.clear()
         self.context.boot(now_ns)
@@ -89,7 +89,7 @@ class Machine(Hardware):
         """Start a new incarnation that recovers from the disk."""
         now = self.world.env.now
         self.incarnation = Incarnation(self.me)
-        self._boot(replica, now)
+        self._boot(replica, now, replica.handlers)
         self.world.verifier.restarted(self.me)
         self.context.enter(now)
         self.context.incarnation += 1

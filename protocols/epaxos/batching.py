@@ -203,8 +203,7 @@ class Batching(State):
     def on_pre_accept(self, epaxos: EPaxos, ctx: Context, source: int, message: PreAcceptBatch) -> None:
         """Cast one vote for the whole batch (Figure 3, lines 11-18).
 
-        Handle the instances individually if one is already known, or if its PreAccept must be rejected because this or
-        the proposing replica lost disk state (repair.py).
+        Handle the instances individually if one is already known, or if its PreAccept is below a fence (fences.py).
         """
         if epaxos.isolation.peers >> source & 1:
             return
@@ -243,7 +242,7 @@ class Batching(State):
             stored = epaxos.live.get(instance_id)
             if stored is not None and stored.command is not None and stored.ballot == message.ballot:
                 accepts.append(Accept(instance_id, message.ballot, stored.command, deps, seq))
-        if len(accepts) == message.count and not epaxos.repair.lost_state:
+        if len(accepts) == message.count and not any(epaxos._abstains(epaxos.me, a.instance) for a in accepts):
             for accept in accepts:
                 epaxos._accept(ctx, accept, epaxos._ensure_instance(accept.instance))
             ctx.send(source, AcceptBatchOk(message.first, message.ballot, message.count))

@@ -487,7 +487,7 @@ class EPaxosCore(Replica):
         if isinstance(stored, Instance):
             return stored
         if stored is None:
-            # No vote yet: use round 0, because disk repair (repair.py) can raise ``_initial_ballot`` above it.
+            # No vote yet: use round 0, because a fence (fences.py) can raise ``_initial_ballot`` above it.
             never_voted = (0, instance_id[0])
             instance = Instance(
                 INITIAL, self._initial_ballot(instance_id), never_voted, None, False, self.no_deps, 0, None, 0
@@ -743,12 +743,16 @@ class EPaxosCore(Replica):
         recovery.replies[source] = message
         if recovery.stage == Recovery.WAITING:
             self.rules.recheck_waiting(self, ctx)
-        elif recovery.stage == Recovery.COLLECTING and len(recovery.replies) >= self.majority:
+        elif recovery.stage == Recovery.COLLECTING and self._has_recovery_quorum(message.instance, recovery):
             self.rules.choose(self, ctx, message.instance, recovery)
+
+    def _has_recovery_quorum(self, instance_id: InstanceId, recovery: Recovery) -> bool:
+        return len(recovery.replies) >= self.majority
 
     def on_validate(self, ctx: Context, source: int, message: Validate) -> None:
         """Report the instances that could rule out a fast-path commit of this one (Figure 5, lines 81-87)."""
-        if self._is_at_ballot(ctx, source, message.instance, message.ballot):
+        is_current = self._is_at_ballot(ctx, source, message.instance, message.ballot)
+        if is_current and self._can_validate(message.instance, message.command, message.deps):
             ctx.send(
                 source, ValidateOk(message.instance, message.ballot, self.rules.handle_validate(self, ctx, message))
             )
@@ -777,6 +781,20 @@ class EPaxosCore(Replica):
         if not self._is_committed(message.instance):
             self.rules.record_waiting(message.instance, message.votes)
             self.rules.recheck_waiting(self, ctx)
+
+    # --- corrupt records (not in the paper; abstention.py). The core has none -----------------------------------------
+
+    def _abstains(self, replica: int, instance_id: InstanceId) -> bool:
+        """Whether ``replica`` is known to have lost its record of an uncommitted instance."""
+        return False
+
+    def _can_validate(self, instance_id: InstanceId, command: Command, deps: Dependencies) -> bool:
+        """Whether this replica can list the conflicts of a candidate."""
+        return True
+
+    def _dissenters(self, instance_id: InstanceId, deps: Dependencies) -> list[int]:
+        """Return the replicas that abstain from the instance and are known not to have voted for ``deps``."""
+        return []
 
     # --- timers (not in the paper) ------------------------------------------------------------------------------------
 
@@ -829,11 +847,13 @@ class EPaxosCore(Replica):
             leader, number = instance_id
             if number <= fetching.get(leader, -1):  # decided, and catch-up will fetch it
                 continue
+            if self._abstains(self.me, instance_id):
+                continue
             instance = self._ensure_instance(instance_id)
             instance.age += 1
             alive = self.missed_sweeps[leader] < TIMEOUT_SWEEPS and (leader != self.me or instance_id in self.leading)
             timeout = TIMEOUT_SWEEPS << max(0, instance.attempts - 1)
-            if alive:
+            if alive and not self._abstains(leader, instance_id):
                 blocking = leader != self.me and number <= awaited[leader]
                 timeout = max(timeout, BLOCKING_SWEEPS if blocking else LONG_TIMEOUT_SWEEPS)
             if instance.age >= timeout:

@@ -10,7 +10,9 @@ here delegate to those modules, which cite the lines of the paper that they impl
     queueing.py      timestamp-ordered queueing (Tollman et al., NSDI'21)
     quorum_reads.py  quorum reads, which use no instance
     snapshots.py     log compaction and snapshots
-    repair.py        repair of a corrupt or lost disk
+    abstention.py    running with corrupt instance records
+    repair.py        the program that runs instead of the protocol after a disk loss
+    fences.py        the promises that invalidate the proposals of a replica that has lost its disk
     numbering.py     instance numbers after a disk loss
 """
 
@@ -20,6 +22,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, Literal
 
 from consensus_bench.contract import Ballot, Cluster, Command, ConfigError, Context, Message, Snapshot, TimerName
+from consensus_bench.contract.state import slots
+from consensus_bench.protocols.epaxos.abstention import KnownCommand, LostInstances
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, union
 from consensus_bench.protocols.epaxos.batching import (
     AcceptBatch,
@@ -30,8 +34,9 @@ from consensus_bench.protocols.epaxos.batching import (
     PreAcceptBatchReply,
 )
 from consensus_bench.protocols.epaxos.core import CoreOptions, EPaxosCore
+from consensus_bench.protocols.epaxos.fences import RepairQuery, RepairReply
 from consensus_bench.protocols.epaxos.late_votes import LateVotes
-from consensus_bench.protocols.epaxos.messages import Accept, Commit, Leading, PreAccept, Refused
+from consensus_bench.protocols.epaxos.messages import Accept, Commit, Leading, PreAccept, Recovery, Refused
 from consensus_bench.protocols.epaxos.payloads import (
     AcceptShort,
     CommitShort,
@@ -45,7 +50,7 @@ from consensus_bench.protocols.epaxos.published import PublishedRules, TryPreAcc
 from consensus_bench.protocols.epaxos.queueing import QueuedRules, Queueing
 from consensus_bench.protocols.epaxos.quorum_reads import QuorumReads, ReadQuery, ReadReply
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules, ValidateOk
-from consensus_bench.protocols.epaxos.repair import LostInstances, Repair, RepairQuery, RepairReply
+from consensus_bench.protocols.epaxos.repair import Repair
 from consensus_bench.protocols.epaxos.snapshots import Install, RepairFetch, Snapshots, Undecided
 from consensus_bench.protocols.peers import PeerRanking, Probe, ProbeReply
 
@@ -136,10 +141,11 @@ class EPaxos(EPaxosCore):
         *EPaxosCore.messages[:12], TryPreAccept, TryPreAcceptReply, *EPaxosCore.messages[12:], LostInstances,
         RepairQuery, RepairReply, RepairFetch, Snapshot, Install, ReadQuery, ReadReply, AcceptShort, CommitShort,
         PayloadMissing, Undecided, PreAcceptBatch, PreAcceptBatchReply, AcceptBatch, AcceptBatchOk, CommitBatch, Probe,
-        ProbeReply,
+        ProbeReply, KnownCommand,
     )  # fmt: skip
     """Keep this order: seeded random runs depend on it."""
     repairs_disks = True
+    dispatcher = "_dispatch"
 
     published_type: ClassVar[type[PublishedRules]] = PublishedRules
     batching_type: ClassVar[type[Batching]] = Batching
@@ -163,7 +169,7 @@ class EPaxos(EPaxosCore):
         """For each row (the instances of one command leader), the number of the last compacted instance. All replicas
         have executed the row up to that instance."""
         self.filters_pre_accepts = options.toq
-        """Whether timestamp-ordered queueing may delay a PreAccept, or disk repair may reject one."""
+        """Whether timestamp-ordered queueing may delay a PreAccept, or a fence may reject one."""
         self._update_timing()
 
     def _new_rules(self) -> CorrectedRules:
@@ -184,14 +190,41 @@ class EPaxos(EPaxosCore):
     # --- startup and timers -------------------------------------------------------------------------------------------
 
     def recover(self, ctx: Context, disk: Mapping[Any, Any]) -> None:
-        super().recover(ctx, self.repair.read_disk(self, ctx, disk))
+        instances = self.repair.read_disk(self, ctx, disk)
+        if self.repair.lost:
+            self.repair.begin(self, ctx, disk, instances)
+            return
+        super().recover(ctx, instances)
         self.repair.skip_gaps(self, ctx)
+        if self.repair.damaged:
+            self.repair.repair_records(self, ctx)
+
+    def _restart(self, ctx: Context, disk: Mapping[Any, Any]) -> None:
+        """Become a newly constructed replica, and recover from the ``disk`` that a repair has written."""
+        new = type(self)(self.me, self.cluster, self.options)
+        variables, _ = slots(type(self))
+        for name in variables:
+            setattr(self, name, getattr(new, name))
+        self.recover(ctx, disk)
+
+    def _dispatch(self, ctx: Context, source: int, message: Message) -> None:
+        """Pass a message to its handler or, after a disk loss, to the repair. Timers and requests do the same."""
+        if self.repair.lost:
+            self.repair.receive(self, ctx, source, message)
+        else:
+            getattr(self, self.direct_handlers[type(message)])(ctx, source, message)
 
     def on_timer(self, ctx: Context, name: TimerName) -> None:
-        """Dispatch a timer. A replica under repair sends only repair messages, so its peers treat it as crashed."""
-        if name == "tick":
+        """Dispatch a timer."""
+        if self.repair.lost:
+            self.repair.on_timer(self, ctx, name)
+        elif name == "tick":
             self.repair.skip_gaps(self, ctx)
-        if name in ("votes", "common"):
+            if self.repair.damaged:
+                self.repair.repair_records(self, ctx)
+            self.repair.resume_recoveries(self, ctx)
+            super().on_timer(ctx, name)
+        elif name in ("votes", "common"):
             self.batching.merging = self.options.batch_size > 1
             if name == "votes":
                 self.late_votes.stop_waiting(self, ctx)
@@ -202,14 +235,8 @@ class EPaxos(EPaxosCore):
             self.batching.on_timer(self, ctx)
         elif name == "open":
             self.queueing.process_due(self, ctx, at_least_one=True)
-        elif not self.repair.lost_state:
-            super().on_timer(ctx, name)
-        elif name == "tick":
-            self.repair.tick(self, ctx)
-            self._set_tick(ctx)
         else:
-            self._detect_failures()
-            self._set_sweep(ctx)
+            super().on_timer(ctx, name)
 
     def _detect_failures(self) -> None:
         super()._detect_failures()
@@ -245,18 +272,18 @@ class EPaxos(EPaxosCore):
     def on_request(self, ctx: Context, command: Command) -> None:
         """Serve a quorum or local read (not in the paper), or submit the command (Figure 3, lines 8-10).
 
-        A replica under repair may lack the oldest keys, so it defers a local read like a write.
+        A replica with corrupt records may lack the oldest keys, so it replicates a local read like a write.
         """
+        if not self.repair.may_submit(self, command):
+            return
         if self.uses_quorum_reads and command.kind == "get":
             self.quorum_reads.on_read(self, ctx, command)
-        elif command.kind == "get" and self.options.reads == "local" and not self.repair.lost_state:
+        elif command.kind == "get" and self.options.reads == "local" and not self.repair.damaged:
             ctx.read_local(command)
         else:
             EPaxosCore.on_request(self, ctx, command)
 
     def _submit(self, ctx: Context, command: Command) -> None:
-        if self.filters_pre_accepts and not self.repair.may_submit(self, command):
-            return
         if self.options.batch_size > 1 or self.batching.queue.items or len(self.leading) >= self.options.window:
             self.batching.enqueue(self, ctx, command)
         else:
@@ -269,13 +296,11 @@ class EPaxos(EPaxosCore):
             EPaxosCore._submit(self, ctx, command)
 
     def _resume(self, ctx: Context, command: Command) -> None:
-        """Process a request that was deferred during a repair."""
-        if self.uses_quorum_reads and command.kind == "get":
-            self.quorum_reads.query(self, ctx, (command,))
-        elif self.sessions.executed(command):
-            ctx.answer(command)
+        """Process a request that was deferred during a repair. A local read would not see the restored state yet."""
+        if self.options.reads == "local":
+            EPaxosCore.on_request(self, ctx, command)
         else:
-            self._submit(ctx, command)
+            self.on_request(ctx, command)
 
     def _initial_ballot(self, instance_id: InstanceId) -> Ballot:
         return self.repair.initial_ballot(instance_id) if self.repair.fences else (0, instance_id[0])
@@ -284,7 +309,7 @@ class EPaxos(EPaxosCore):
         return EPaxosCore._initial_seq(self, ctx) + self.late_votes.common_delay_ns
 
     def on_pre_accept(self, ctx: Context, source: int, message: PreAccept) -> None:
-        """Vote (Figure 3, lines 11-18), unless queueing delays the message or repair rejects it."""
+        """Vote (Figure 3, lines 11-18), unless queueing delays the message or a fence rejects it."""
         if not (self.filters_pre_accepts and self._filter_pre_accept(ctx, source, message)):
             EPaxosCore.on_pre_accept(self, ctx, source, message)
 
@@ -357,31 +382,48 @@ class EPaxos(EPaxosCore):
     def _log_start(self, row: int) -> int:
         return self.compacted_upto[row] + 1
 
-    def start_recovery(self, ctx: Context, instance_id: InstanceId) -> None:
-        if not self.repair.lost_state:
-            super().start_recovery(ctx, instance_id)
-
-    def _reply_if_committed(self, ctx: Context, source: int, instance_id: InstanceId) -> bool:
-        """Reply as the core does if the instance is committed, and return whether the calling handler must stop.
-
-        The result is always True while this replica repairs lost state, so that it neither votes nor promises.
-        """
-        return EPaxosCore._reply_if_committed(self, ctx, source, instance_id) or self.repair.lost_state
-
-    def on_refused(self, ctx: Context, source: int, message: Refused) -> None:
-        """Join the higher ballot, except under repair: the promise could overwrite the corrupt record of a vote."""
-        if not self.repair.lost_state:
-            super().on_refused(ctx, source, message)
-
     def on_try_pre_accept(self, ctx: Context, source: int, message: TryPreAccept) -> None:
         """Pre-accept the attributes that a recovery proposes, or report conflicts (SOSP'13 TLA+: ReplyTryPreaccept)."""
-        if self._is_at_ballot(ctx, source, message.instance, message.ballot):
+        is_current = self._is_at_ballot(ctx, source, message.instance, message.ballot)
+        if is_current and self._can_validate(message.instance, message.command, message.deps):
             conflicts = self.rules.handle_validate(self, ctx, message)
             ctx.send(source, TryPreAcceptReply(message.instance, message.ballot, conflicts))
 
     def on_try_pre_accept_reply(self, ctx: Context, source: int, message: TryPreAcceptReply) -> None:
         """Handle the reply in the same way as a ValidateOk (SOSP'13 TLA+: FinalizeTryPreAccept)."""
         self.on_validate_ok(ctx, source, ValidateOk(message.instance, message.ballot, message.conflicts))
+
+    # --- corrupt records (not in the papers; abstention.py) -----------------------------------------------------------
+
+    def _abstains(self, replica: int, instance_id: InstanceId) -> bool:
+        if replica == self.me:
+            return instance_id in self.repair.damaged
+        return replica in self.repair.abstainers.get(instance_id, ())
+
+    def _reply_if_committed(self, ctx: Context, source: int, instance_id: InstanceId) -> bool:
+        """Reply as the core does if the instance is committed, and return whether the calling handler must stop.
+
+        The result is also True if this replica abstains from the instance, so that it neither votes nor promises.
+        """
+        return EPaxosCore._reply_if_committed(self, ctx, source, instance_id) or self._abstains(self.me, instance_id)
+
+    def start_recovery(self, ctx: Context, instance_id: InstanceId) -> None:
+        if not self._abstains(self.me, instance_id):
+            super().start_recovery(ctx, instance_id)
+
+    def on_refused(self, ctx: Context, source: int, message: Refused) -> None:
+        if not self._abstains(self.me, message.instance):
+            super().on_refused(ctx, source, message)
+
+    def _has_recovery_quorum(self, instance_id: InstanceId, recovery: Recovery) -> bool:
+        has_majority = super()._has_recovery_quorum(instance_id, recovery)
+        return has_majority and not self.repair.awaits_replies(self, instance_id, recovery)
+
+    def _can_validate(self, instance_id: InstanceId, command: Command, deps: Dependencies) -> bool:
+        return self.repair.can_validate(self, command, deps, instance_id)
+
+    def _dissenters(self, instance_id: InstanceId, deps: Dependencies) -> list[int]:
+        return self.repair.dissenters(instance_id, deps)
 
     # --- messages of the extensions (not in the papers) ---------------------------------------------------------------
 
@@ -410,8 +452,7 @@ class EPaxos(EPaxosCore):
         self.batching.on_commit(self, ctx, source, message)
 
     def on_probe(self, ctx: Context, source: int, message: Probe) -> None:
-        if not self.repair.lost_state:
-            ctx.send(source, ProbeReply(message.sent_ns))
+        ctx.send(source, ProbeReply(message.sent_ns))
 
     def on_probe_reply(self, ctx: Context, source: int, message: ProbeReply) -> None:
         self.peers.on_reply(ctx, source, message)
@@ -425,11 +466,14 @@ class EPaxos(EPaxosCore):
     def on_lost_instances(self, ctx: Context, source: int, message: LostInstances) -> None:
         self.repair.on_lost_instances(self, ctx, source, message)
 
+    def on_known_command(self, ctx: Context, source: int, message: KnownCommand) -> None:
+        self.repair.on_known_command(self, ctx, message)
+
     def on_repair_query(self, ctx: Context, source: int, message: RepairQuery) -> None:
         self.repair.on_repair_query(self, ctx, source, message)
 
     def on_repair_reply(self, ctx: Context, source: int, message: RepairReply) -> None:
-        self.repair.on_repair_reply(self, ctx, source, message)
+        """Ignore a reply that arrives after the repair."""
 
     def on_repair_fetch(self, ctx: Context, source: int, message: RepairFetch) -> None:
         self.snapshots.on_repair_fetch(self, ctx, source, message)
@@ -447,5 +491,4 @@ class EPaxos(EPaxosCore):
         super().check()
         for row, upto in enumerate(self.compacted_upto):
             assert upto <= self.graph.executed_upto[row], f"row {row}: compacted before it was executed"
-        idle = not (self.leading or self.recovering)
-        assert idle or not self.repair.lost_state, "a replica under repair has a proposal or recovery in flight"
+        self.repair.check(self)

@@ -137,6 +137,10 @@ class PublishedRules(CorrectedRules):
             candidate = replies[members[0]] if members else candidate
         return candidate if members and all(_same_vote(replies[m], candidate) for m in members) else None
 
+    def rules_out(self, epaxos: EPaxosCore, recovery: Recovery, candidate: RecoverOk, dissenters: list[int]) -> bool:
+        """Whether one of ``dissenters``, which did not vote for the candidate, is in its fast quorum."""
+        return not self.any_quorum and any(candidate.quorum >> r & 1 for r in dissenters)
+
     def matching_votes_needed(self, epaxos: EPaxosCore) -> int:
         """Return how many identical votes allow skipping TryPreAccept (PrepareFinalize).
 

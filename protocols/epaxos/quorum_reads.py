@@ -64,10 +64,7 @@ class QuorumReads(State):
         if request in self.in_flight:
             return
         self.in_flight.add(request)
-        if epaxos.repair.lost_state:
-            epaxos.repair.deferred.append(command)
-        else:
-            self.query(epaxos, ctx, (command,))
+        self.query(epaxos, ctx, (command,))
 
     def query(self, epaxos: EPaxos, ctx: Context, reads: tuple[Command, ...]) -> None:
         """Query the replicas for the writes that ``reads`` must observe. All reads must have the same key."""
@@ -78,20 +75,20 @@ class QuorumReads(State):
         ctx.broadcast_unsynced(epaxos.others, ReadQuery(epaxos.repair.process, self.round, key))
 
     def latest_writes(self, epaxos: EPaxos, key: Key) -> Dependencies:
-        """Return, for each command leader, the latest known instance that writes ``key``."""
+        """Return, for each command leader, the latest known instance that writes ``key`` or has a corrupt record."""
         latest = epaxos.index.latest.get(key)
-        return epaxos.no_deps if latest is None else latest[0]
+        writes = epaxos.no_deps if latest is None else latest[0]
+        return epaxos.repair.possible_writes(epaxos, writes) if epaxos.repair.damaged else writes
 
     def on_read_query(self, epaxos: EPaxos, ctx: Context, source: int, message: ReadQuery) -> None:
-        """Reply with the latest writes, unless this replica has lost its disk state and is still repairing it.
+        """Reply with the latest writes.
 
         A reply that names an uncommitted write of this replica waits for the disk, like that write's PreAccept.
         Otherwise, a slow disk would make the reader wait for an instance that no other replica can recover.
         """
-        if not epaxos.repair.lost_state:
-            writes = self.latest_writes(epaxos, message.key)
-            send = ctx.send if (epaxos.me, writes[epaxos.me]) in epaxos.live else ctx.send_unsynced
-            send(source, ReadReply(message.process, message.round, writes))
+        writes = self.latest_writes(epaxos, message.key)
+        send = ctx.send if (epaxos.me, writes[epaxos.me]) in epaxos.live else ctx.send_unsynced
+        send(source, ReadReply(message.process, message.round, writes))
 
     def on_read_reply(self, epaxos: EPaxos, ctx: Context, source: int, message: ReadReply) -> None:
         """Count a reply to an open query of this incarnation."""

@@ -183,8 +183,15 @@ class CorrectedRules(State):
     ) -> None:
         """Ask Q for the conflicts of ``candidate`` (Figure 5, lines 50-60).
 
-        The members in ``alike`` have already voted for the candidate and are not asked.
+        The members in ``alike`` have already voted for the candidate and are not asked. If this replica must reply
+        and cannot yet, the recovery goes on collecting (abstention.py).
         """
+        assert candidate.command is not None, f"{instance_id}: candidate without a command"
+        if self.rules_out(epaxos, recovery, candidate, epaxos._dissenters(instance_id, candidate.deps)):
+            self.reject_candidate(epaxos, ctx, instance_id, recovery)
+            return
+        if epaxos.me not in alike and not epaxos._can_validate(instance_id, candidate.command, candidate.deps):
+            return
         recovery.candidate = candidate
         recovery.stage = Recovery.VALIDATING
         recovery.reported_conflicts = dict.fromkeys(alike, ())
@@ -194,6 +201,11 @@ class CorrectedRules(State):
             )
         self.send_requests(epaxos, ctx, instance_id, recovery)
         self.finish_validation(epaxos, ctx, instance_id, recovery)
+
+    def rules_out(self, epaxos: EPaxosCore, recovery: Recovery, candidate: RecoverOk, dissenters: list[int]) -> bool:
+        """Whether ``dissenters``, which are outside Q and did not vote for the candidate, leave it no fast quorum."""
+        possible_voters = recovery.votes + epaxos.cluster.size - len(recovery.members) - len(dissenters)
+        return bool(dissenters) and possible_voters < epaxos.fast
 
     def send_requests(self, epaxos: EPaxosCore, ctx: Context, instance_id: InstanceId, recovery: Recovery) -> None:
         """Send the current stage's request to the replicas that have not replied.
@@ -317,7 +329,10 @@ class CorrectedRules(State):
         """Return the paper's set I: the known conflicting instances with no dependency to or from ``instance_id``."""
         found: list[Conflict] = []
         for other, stored in self.conflicting_outside(epaxos, command, deps):
-            other_deps = stored.deps if isinstance(stored, Commit) else self.deps_of(epaxos, stored)
+            if isinstance(stored, Commit):
+                other_deps: Dependencies | None = stored.deps
+            else:
+                other_deps = stored.initial_deps if epaxos._abstains(epaxos.me, other) else self.deps_of(epaxos, stored)
             if other != instance_id and other_deps is not None and not contains(other_deps, instance_id):
                 found.append((*other, isinstance(stored, Commit) or self.is_settled(stored)))
         return tuple(found)

@@ -6,9 +6,10 @@ replay after a restart until a snapshot replaces them (option ``snapshot_every``
 down, because that replica will need the decisions that it missed. Peers that recover its instances may need them too.
 Memory and disk use therefore grow with the length of an outage.
 
-A replica that has lost compacted instances receives a snapshot with its metadata (``Image``). It then fetches every
-uncompacted decision, including those that the snapshot covers, because the recovery of a conflicting instance may still
-need them (``CorrectedRules.conflicting_outside``).
+A replica that has lost compacted instances receives a snapshot with its metadata (``Image``). Before it installs the
+snapshot, it fetches every uncompacted decision that the snapshot covers. Otherwise it would not know that these
+instances are committed, and the recovery of a conflicting instance may still need them
+(``CorrectedRules.conflicting_outside``).
 """
 
 from __future__ import annotations
@@ -17,7 +18,8 @@ from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, Message, Snapshot, State
-from consensus_bench.protocols.epaxos.attributes import Dependencies, IndexImage, InstanceId, union
+from consensus_bench.protocols.epaxos.attributes import Dependencies, IndexImage, InstanceId, contains, including, union
+from consensus_bench.protocols.epaxos.catch_up import first_missing
 from consensus_bench.protocols.epaxos.messages import Executed, Fetch
 from consensus_bench.protocols.epaxos.numbering import Numbering
 from consensus_bench.protocols.sessions import SessionsImage
@@ -73,7 +75,7 @@ class Install(Message, frozen=True):
 class Snapshots(State):
     """Compacts the log, and takes and installs snapshots."""
 
-    __slots__ = ("checkpoints", "image", "pending", "saved")
+    __slots__ = ("checkpoints", "image", "incoming", "pending", "saved")
 
     def __init__(self, none: Dependencies) -> None:
         """``none`` is the empty dependency set."""
@@ -84,6 +86,8 @@ class Snapshots(State):
         """The recipients and metadata of each requested snapshot, keyed by the number of instances that it covers."""
         self.image: Image | None = None
         """The metadata of the last installed snapshot."""
+        self.incoming: Install | None = None
+        """A peer's snapshot, until the uncompacted decisions that it covers have arrived."""
         self.saved = none
         """The prefix of each row that a snapshot has replaced on disk."""
 
@@ -115,27 +119,42 @@ class Snapshots(State):
                 log.pop(number, None)  # absent if it arrived in a snapshot
             epaxos.compacted_upto[row] = max(upto, epaxos.compacted_upto[row])
 
+    def drop_compacted(self, epaxos: EPaxos, row: int) -> None:
+        """Drop all that is left of the row's compacted instances, after a snapshot or a gap has replaced them."""
+        upto, log = epaxos.compacted_upto[row], epaxos.log[row]
+        for instance_id in [i for i in epaxos.live if i[0] == row and i[1] <= upto]:
+            del epaxos.live[instance_id]
+            epaxos.leading.pop(instance_id, None)
+            epaxos.recovering.pop(instance_id, None)
+            epaxos.rules.waiting.pop(instance_id, None)
+            epaxos.index.withdraw_noop(instance_id)
+        for number in [number for number in log if number <= upto]:
+            del log[number]
+
     # --- taking snapshots ---------------------------------------------------------------------------------------------
 
     def on_repair_fetch(self, epaxos: EPaxos, ctx: Context, source: int, message: RepairFetch) -> None:
-        """If ``transfer`` is set, send the decisions, or a snapshot if they are compacted.
-
-        An undecided instance is scheduled for recovery, because every other replica with a record of it may be down.
-        """
-        row, start = message.start
+        """Reply, and schedule an undecided instance for recovery: every replica with a record of it may be down."""
+        self.transfer(epaxos, ctx, source, message)
         if not epaxos._is_committed(message.start):
             epaxos._ensure_instance(message.start)
-            if message.transfer:
-                ctx.send_unsynced(source, Undecided(message.start))
-        elif message.transfer and start <= epaxos.compacted_upto[row]:
-            self.take(epaxos, ctx, source)
-        elif message.transfer:
-            epaxos.on_fetch(ctx, source, Fetch(message.start))
+
+    def transfer(self, epaxos: EPaxos, ctx: Context, to: int, message: RepairFetch) -> None:
+        """If ``message.transfer`` is set, send the decisions, or a snapshot if they are compacted."""
+        if not message.transfer:
+            return
+        row, start = message.start
+        if not epaxos._is_committed(message.start):
+            ctx.send_unsynced(to, Undecided(message.start))
+        elif start <= epaxos.compacted_upto[row]:
+            self.take(epaxos, ctx, to)
+        else:
+            epaxos.on_fetch(ctx, to, Fetch(message.start))
 
     def take(self, epaxos: EPaxos, ctx: Context, to: int) -> None:
-        """Request a snapshot of the current state for replica ``to``, which may be this one. A replica under repair
-        takes no snapshots, and none is taken for a replica that is receiving one."""
-        if epaxos.repair.lost_state or ctx.snapshot_in_flight(to):
+        """Request a snapshot of the current state for replica ``to``, which may be this one, unless it is receiving
+        one."""
+        if ctx.snapshot_in_flight(to):
             return
         graph = epaxos.graph
         position = sum(graph.executed_upto) + sum(map(len, graph.executed_ahead)) + epaxos.cluster.size
@@ -177,28 +196,83 @@ class Snapshots(State):
     # --- installing snapshots -----------------------------------------------------------------------------------------
 
     def on_install(self, epaxos: EPaxos, ctx: Context, message: Install) -> None:
-        """During a repair, install the snapshot if it advances the compacted prefix and is not stale.
+        """If the snapshot replaces a corrupt record, pause execution, and install it unless it is stale.
 
-        A snapshot is stale if it lacks an instance that is executed here. If only that prevents its installation,
-        execution pauses until a later snapshot is installed or the repair ends. Without the pause, a replica under load
-        would always be ahead of the snapshots that it receives.
+        A snapshot is stale if it lacks an instance that is executed here. Without the pause, a replica under load would
+        always be ahead of the snapshots that it receives.
         """
-        if not epaxos.repair.lost_state:
+        replaces = any(contains(message.image.collected, instance_id) for instance_id in epaxos.repair.damaged)
+        if not (replaces and self.compacts_more(epaxos, message.image)):
             return
-        if self.can_install(epaxos, message.image):
-            image = _with_own_prefixes(epaxos, message.image)
-            self.adopt(epaxos, ctx, message.snapshot, image)
-            ctx.persist(IMAGE, (message.snapshot, image))
-        elif self.compacts_more(epaxos, message.image) and not epaxos.graph.paused:
+        if not epaxos.graph.paused:
             epaxos.graph.paused = True
             epaxos.catch_up.in_flight.clear()
+        self.keep(epaxos, message)
+        self.install_incoming(epaxos, ctx)
+
+    def keep(self, epaxos: EPaxos, message: Install) -> None:
+        """Make a snapshot the incoming one, if it can be installed and compacts more.
+
+        Peers compact at different times. It therefore inherits the compacted prefix of the one that it replaces, or
+        the replica could alternate between two snapshots forever.
+        """
+        sent = message.image
+        if not self.can_install(epaxos, sent):
+            return
+        if self.incoming is not None:
+            earlier = self.incoming.image.collected
+            collected = union(earlier, sent.collected)
+            if collected == earlier or union(collected, sent.upto) != sent.upto:
+                return
+            sent = Image(sent.upto, sent.ahead, collected, sent.sessions, sent.index, sent.noops)
+        self.incoming = Install(message.snapshot, sent)
+        epaxos.catch_up.in_flight.clear()
+
+    def compacted(self, epaxos: EPaxos) -> Dependencies:
+        """Return the prefixes that are compacted here or in the incoming snapshot."""
+        own = tuple(epaxos.compacted_upto)
+        return own if self.incoming is None else union(own, self.incoming.image.collected)
+
+    def missing(self, epaxos: EPaxos, bounds: Dependencies) -> list[InstanceId]:
+        """Return each row's first missing decision that is within ``bounds`` or covered by the incoming snapshot."""
+        if self.incoming is not None:
+            bounds = union(bounds, self.incoming.image.upto)
+            for row, number in self.incoming.image.ahead:
+                bounds = including(bounds, row, number)
+        firsts = [(row, first_missing(epaxos, row, upto + 1)) for row, upto in enumerate(self.compacted(epaxos))]
+        return [first for first in firsts if contains(bounds, first)]
+
+    def fetch_missing(self, epaxos: EPaxos, ctx: Context, bounds: Dependencies) -> bool:
+        """Request the ``missing`` decisions, and return whether there are none."""
+        missing = self.missing(epaxos, bounds)
+        for start in missing:
+            source = epaxos.repair.next_source(epaxos, start)
+            for r in epaxos.others:
+                ctx.send_unsynced(r, RepairFetch(start, r == source))
+        return not missing
+
+    def install_incoming(self, epaxos: EPaxos, ctx: Context) -> None:
+        """Install the incoming snapshot in a running replica, once no decision is missing."""
+        incoming = self.incoming
+        if incoming is None or self.missing(epaxos, epaxos.no_deps):
+            return
+        self.incoming = None
+        if self.can_install(epaxos, incoming.image):  # a pause does not stop commands that were committed before it
+            image = _with_own_prefixes(epaxos, incoming.image)
+            commands = [commit.command for log in epaxos.log for commit in log.values()]
+            epaxos._save_decisions(ctx)
+            self.save(ctx, incoming.snapshot, image, epaxos.graph.numbering)
+            self.adopt(epaxos, ctx, incoming.snapshot, image)
+            executed = [command for command in commands if command.kind != "noop" and epaxos.sessions.executed(command)]
+            epaxos._execute(ctx, executed)  # only responds to their clients
+            epaxos.repair.drop_settled(epaxos)
 
     def pause_for_transfer(self, epaxos: EPaxos, ctx: Context) -> None:
         """Pause execution as soon as a large snapshot starts to arrive, and request a later one.
 
         This replica may already be ahead of the snapshot, and ``on_install`` would find out only after the transfer.
         """
-        if epaxos.repair.lost_state and not epaxos.graph.paused and ctx.snapshot_in_flight(epaxos.me):
+        if not epaxos.graph.paused and ctx.snapshot_in_flight(epaxos.me):
             ctx.cancel_snapshot(epaxos.me)
             epaxos.graph.paused = True
             epaxos.catch_up.in_flight.clear()
@@ -229,13 +303,13 @@ class Snapshots(State):
             epaxos.index.commit_noop(noop)
         epaxos.compacted_upto = list(union(tuple(epaxos.compacted_upto), image.collected))
         epaxos.next_number = max(epaxos.next_number, image.upto[epaxos.me] + 1)
-        for row, upto in enumerate(epaxos.compacted_upto):
-            for number in [number for number in epaxos.log[row] if number <= upto]:
-                del epaxos.log[row][number]
+        for row in range(epaxos.cluster.size):
+            self.drop_compacted(epaxos, row)
         self.rebuild_graph(epaxos, ctx, image.upto, image.ahead)
 
     def resume(self, epaxos: EPaxos, ctx: Context) -> None:
-        """Execute the instances that were committed while execution was paused."""
+        """Stop waiting for a snapshot, and execute the instances that were committed while execution was paused."""
+        self.incoming = None
         if epaxos.graph.paused:
             self.rebuild_graph(epaxos, ctx, tuple(epaxos.graph.executed_upto), _executed_ahead(epaxos))
 
@@ -244,9 +318,6 @@ class Snapshots(State):
         graph = epaxos._new_graph()
         graph.numbering, epaxos.graph = epaxos.graph.numbering, graph
         graph.begin_at(upto, ahead)
-        for instance_id in [i for i in epaxos.live if graph.executed(i)]:
-            del epaxos.live[instance_id]
-            epaxos.index.withdraw_noop(instance_id)
         commits = [commit for log in epaxos.log for commit in log.values()]
         for instance_id, instance in epaxos.live.items():
             if instance.command is not None:

@@ -31,9 +31,9 @@ class RepairsOnlyWhenIdle(EPaxos):
         super().__init__(*arguments)
         self.busy = False
 
-    def on_commit(self, ctx: Context, source: int, message: Any) -> None:
-        self.busy = True
-        super().on_commit(ctx, source, message)
+    def _dispatch(self, ctx: Context, source: int, message: Any) -> None:
+        self.busy = self.busy or type(message).__name__ == "Commit"
+        super()._dispatch(ctx, source, message)
 
     def on_timer(self, ctx: Context, name: Any) -> None:
         if name == "tick" and self.repair.lost_state and self.busy:

@@ -16,7 +16,7 @@ from msgspec import structs
 
 from consensus_bench.checking.attacks.rules import epaxos as rules
 from consensus_bench.checking.attacks.rules import with_part
-from consensus_bench.contract import Ballot, Cluster, Command, Context, Snapshot
+from consensus_bench.contract import Ballot, Cluster, Command, Context, Message, Snapshot
 from consensus_bench.protocols.epaxos.attributes import (
     Attributes,
     ConflictIndex,
@@ -28,9 +28,11 @@ from consensus_bench.protocols.epaxos.attributes import (
 from consensus_bench.protocols.epaxos.batching import Batching
 from consensus_bench.protocols.epaxos.core import EPaxosCore
 from consensus_bench.protocols.epaxos.epaxos import EPaxos, EPaxosOptions
+from consensus_bench.protocols.epaxos.fences import RepairReply
 from consensus_bench.protocols.epaxos.graph import DependencyGraph
 from consensus_bench.protocols.epaxos.messages import (
     ACCEPTED,
+    INITIAL,
     Accept,
     Commit,
     Conflict,
@@ -47,13 +49,15 @@ from consensus_bench.protocols.epaxos.published import PublishedRules, TryPreAcc
 from consensus_bench.protocols.epaxos.queueing import Queueing
 from consensus_bench.protocols.epaxos.quorum_reads import QuorumReads
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules, Validate
-from consensus_bench.protocols.epaxos.repair import Repair, RepairReply
-from consensus_bench.protocols.epaxos.snapshots import IMAGE, Image, Install, Snapshots
+from consensus_bench.protocols.epaxos.repair import Repair
+from consensus_bench.protocols.epaxos.snapshots import IMAGE, Image, Install, RepairFetch, Snapshots
 
+ABSTENTION: Final = "tests/protocols/test_epaxos_abstention.py::"
 CORE: Final = "tests/protocols/test_epaxos.py::"
 GRAPH: Final = "tests/protocols/test_epaxos_graph.py::"
 NOOPS: Final = "tests/protocols/test_epaxos_noops.py::"
 NUMBERING: Final = "tests/protocols/test_epaxos_numbering.py::"
+PROGRAM: Final = "tests/protocols/test_epaxos_repair_program.py::"
 READS: Final = "tests/protocols/test_epaxos_reads.py::"
 REPAIR: Final = "tests/protocols/test_epaxos_repair.py::"
 RECOVERY: Final = "tests/protocols/test_epaxos_recovery.py::"
@@ -547,6 +551,69 @@ class PromisesDuringRepair(Mutant):
 
     def on_refused(self, ctx: Context, source: int, message: Refused) -> None:
         EPaxosCore.on_refused(self, ctx, source, message)
+
+
+@with_part(Mutant, killed_by=PROGRAM + "test_a_late_fetch_does_not_let_a_repaired_replica_vote_below_a_fence")
+class KeepsInstancesAcrossRepair(Repair):
+    """Creates state for the instance that a RepairFetch names before it has its fences back, and keeps that state."""
+
+    __slots__ = ("created",)
+
+    def __init__(self, me: int, size: int) -> None:
+        super().__init__(me, size)
+        self.created: dict[InstanceId, Instance] = {}
+
+    def receive(self, epaxos: EPaxos, ctx: Context, source: int, message: Message) -> None:
+        if isinstance(message, RepairFetch):
+            ballot = self.initial_ballot(message.start)
+            self.created[message.start] = Instance(INITIAL, ballot, ballot, None, False, epaxos.no_deps, 0, None, 0)
+        super().receive(epaxos, ctx, source, message)
+
+    def rejoin(self, epaxos: EPaxos, ctx: Context) -> None:
+        super().rejoin(epaxos, ctx)
+        epaxos.live.update({i: instance for i, instance in self.created.items() if not epaxos._is_committed(i)})
+
+
+@with_part(Mutant, killed_by=ABSTENTION + "test_a_validation_waits_for_the_command_of_a_lost_record", replicas=5)
+class ValidatesWithoutLostRecords(Repair):
+    """Replies to a validation although a corrupt record may have held a conflict."""
+
+    __slots__ = ()
+
+    def can_validate(self, epaxos: EPaxos, command: Command, deps: Dependencies, instance_id: InstanceId) -> bool:
+        return True
+
+
+@with_part(Mutant, killed_by=ABSTENTION + "test_a_quorum_read_waits_for_a_lost_record", settings={"reads": "quorum"})
+class ReadReplyOmitsLostRecords(Repair):
+    """Does not tell a quorum read that a corrupt record may have held a write."""
+
+    __slots__ = ()
+
+    def possible_writes(self, epaxos: EPaxos, writes: Dependencies) -> Dependencies:
+        return writes
+
+
+@with_part(Mutant, guards="liveness", killed_by=ABSTENTION + "test_a_recovery_uses_every_intact_record", replicas=5)
+class RecoversLostRecordsWithAnyMajority(Repair):
+    """Recovers an instance that a peer has lost with the first majority, which may not tell two candidates apart."""
+
+    __slots__ = ()
+
+    def awaits_replies(self, epaxos: EPaxos, instance_id: InstanceId, recovery: Recovery) -> bool:
+        return False
+
+
+@with_part(
+    Mutant, guards="liveness", killed_by=ABSTENTION + "test_an_intact_vote_shows_what_a_lost_one_contained", replicas=5
+)
+class IgnoresWhatLostVotesContained(Repair):
+    """Assumes that a replica with a corrupt record may have cast any vote, so two recoveries wait for each other."""
+
+    __slots__ = ()
+
+    def dissenters(self, instance_id: InstanceId, deps: Dependencies) -> list[int]:
+        return []
 
 
 @with_part(Mutant, killed_by=REPAIR + "test_a_snapshot_preserves_client_sessions")

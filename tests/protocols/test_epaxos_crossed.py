@@ -5,8 +5,8 @@ from epaxos_cluster import MS, EPaxosCluster, get, put
 
 from consensus_bench.contract import CORRUPT
 from consensus_bench.contract.steps import Deliver
+from consensus_bench.protocols.epaxos.fences import FENCE_STRIDE, fence_key
 from consensus_bench.protocols.epaxos.numbering import EPOCH_SIZE
-from consensus_bench.protocols.epaxos.repair import fence_key
 from consensus_bench.protocols.epaxos.snapshots import IMAGE
 
 OPTIONS = [
@@ -175,5 +175,5 @@ def test_a_replica_may_lose_its_disk_once_the_fence_of_another_repair_is_confirm
     assert cluster.replicas[0].repair.lost_state
     cluster.lose_disk(1)
     repair(cluster, 1)
-    assert cluster.replicas[1].repair.fences[0] == ((1, cluster.replicas[0].repair.start_ballot),)
+    assert cluster.replicas[1].repair.fences[0] == ((1, (FENCE_STRIDE, 0)),)
     assert_converges(cluster, [1, 2])

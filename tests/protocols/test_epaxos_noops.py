@@ -70,6 +70,10 @@ def test_a_fast_commit_survives_a_leader_that_is_repaired_with_a_noop(protocol, 
     cluster.crash(3)
     cluster.drop()
     cluster.disks[3] = dict(disk)
+    if protocol is not EPaxos and LOST not in disk:
+        with pytest.raises(AssertionError, match="not a dependency"):
+            cluster.restart(3)
+        return
     cluster.restart(3)
     cluster.begin_recovery(2, DROPPED)
     exchange(cluster, {4, 3, 2, 1}, DROPPED)

@@ -1,5 +1,7 @@
 """EPaxos never reuses an instance number, and all replicas skip the same gap after a disk loss."""
 
+from contextlib import nullcontext
+
 import epaxos_mutants as mutants
 import pytest
 from epaxos_cluster import MS, EPaxosCluster, get, put
@@ -132,8 +134,9 @@ def test_an_abandoned_fence_leaves_no_gap(protocol):
         cluster.feed(to, Deliver(0, old))
     cluster.drop()
     cluster.recover_with(1, (0, 0), 2, 3)
-    cluster.settle()
-    assert values(cluster, "k")[1:] == [[1], [1], [1], [1] if protocol is EPaxos else []]
+    with nullcontext() if protocol is EPaxos else pytest.raises(AssertionError, match="is in a gap"):
+        cluster.settle()
+        assert values(cluster, "k")[1:] == [[1]] * 4
 
 
 @pytest.mark.parametrize("corrupt", [False, True])

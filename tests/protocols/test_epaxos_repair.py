@@ -134,8 +134,8 @@ def test_a_damaged_replica_sends_only_repair_messages_and_decisions() -> None:
 @pytest.mark.parametrize("row", [0, 1])
 @pytest.mark.parametrize("protocol", [EPaxos, mutants.PromisesDuringRepair])
 def test_only_a_decision_overwrites_a_corrupt_record(protocol, options, row):
-    """A peer's repair gives the damaged replica blank state for the instance. If a late message made it persist that
-    state, it would rejoin after its next restart as if it had never voted."""
+    """The damaged replica has blank state for the instance. If a late message made it persist that state,
+    it would rejoin after its next restart as if it had never voted."""
     cluster, instance = EPaxosCluster(3, protocol, **options), (row, 0)
     cluster.request(row, put(1))
     for timer in ("batch", "open") * 2:
@@ -157,7 +157,7 @@ def test_only_a_decision_overwrites_a_corrupt_record(protocol, options, row):
         Validate(instance, (3, 2), put(1), NONE3),
         Accept(instance, (3, 2), put(1), NONE3, 0),
     ]
-    with nullcontext() if protocol is EPaxos else pytest.raises(AssertionError, match="overwritten by Refused"):
+    with nullcontext() if protocol is EPaxos else pytest.raises(AssertionError, match="replaces a corrupt record"):
         for message in messages:
             cluster.feed(1, Deliver(2, message))
             cluster.timer(1, "tick")
@@ -205,14 +205,14 @@ def test_a_fence_rejects_proposals_from_before_the_disk_loss(protocol: type[EPax
     old = cluster.in_flight(PreAccept, 1, 0)[0]
     cluster.drop()
     lose_and_repair(cluster, 1)
-    for peer in (0, 2):
-        cluster.feed(peer, Deliver(1, old))
-    assert len(cluster.in_flight(Refused)) == (2 if protocol is EPaxos else 0)
-    cluster.drop()
-    cluster.recover_with(2, (1, 0), 0)
-    cluster.settle()
-    elsewhere = [] if protocol is EPaxos else [put(1)]
-    assert cluster.executed == [elsewhere, [], elsewhere]
+    with nullcontext() if protocol is EPaxos else pytest.raises(AssertionError, match="below the fence"):
+        for peer in (0, 2):
+            cluster.feed(peer, Deliver(1, old))
+        assert len(cluster.in_flight(Refused)) == 2
+        cluster.drop()
+        cluster.recover_with(2, (1, 0), 0)
+        cluster.settle()
+        assert cluster.executed == [[], [], []]
 
 
 @pytest.mark.parametrize("protocol", [EPaxos, mutants.ReusesRecoveredInstanceNumbers])
@@ -396,17 +396,23 @@ def test_repair_transfers_a_snapshot_and_the_uncompacted_decisions() -> None:
 def test_a_stale_snapshot_is_not_installed(protocol: type[EPaxos]) -> None:
     """Replica 1 learns and executes a command that 0 had not executed when it took its snapshot."""
     cluster = compacted_cluster(protocol=protocol)
-    cluster.lose_disk(1)
-    cluster.feed(0, Deliver(1, RepairFetch((0, 0))))
+    cluster.crash(1)
+    cluster.disks[1][0, 1] = CORRUPT
+    cluster.restart(1)
+    cluster.drop()
+    cluster.feed(0, Deliver(1, RepairFetch((0, 1))))
     cluster.deliver(Snapshot, 0, 0)
     cluster.request(2, put(20, key="other"))
-    cluster.settle(keep=lambda s, t, m: isinstance(m, Install))
+    cluster.settle(keep=lambda s, t, m: t == 1)
     other = next(message for message in cluster.replicas[2].log[2].values() if message.command == put(20, key="other"))
     cluster.feed(1, Deliver(2, Commit(other.instance, other.command, NONE3, 0)))
-    assert cluster.executed[1] == [put(20, key="other")]
+    executed = list(cluster.executed[1])
+    assert executed[-1] == put(20, key="other")
     with nullcontext() if protocol is EPaxos else pytest.raises(AssertionError, match="stale snapshot"):
+        for commit in cluster.replicas[0].log[0].values():
+            cluster.feed(1, Deliver(0, commit))
         cluster.deliver(Install, 0, 1)
-        assert cluster.executed[1] == [put(20, key="other")]
+        assert cluster.executed[1] == executed
         assert repaired(cluster, 1) and set(cluster.executed[1]) == set(cluster.executed[0])
 
 
@@ -448,8 +454,8 @@ def test_repair_ends_after_peers_lose_an_instance_they_reported() -> None:
     cluster.crash(2)
     cluster.disks[2][2, 0] = CORRUPT
     cluster.restart(2)
-    cluster.timer(2, "tick")
-    cluster.settle()
+    cluster.deliver(LostInstances)
+    cluster.drop()
     cluster.lose_disk(2)
     for _ in range(3):
         cluster.timer(2, "tick")
@@ -493,7 +499,7 @@ def test_a_command_replaced_by_a_noop_in_a_snapshot_can_be_retried() -> None:
 
 
 def test_repair_resumes_after_a_crash() -> None:
-    """Replica 1 crashes after installing the snapshot but before fetching the uncompacted decisions. One of them is a
+    """Replica 1 crashes after receiving the snapshot but before fetching the uncompacted decisions. One of them is a
     no-op that replaces a command which it pre-accepted."""
     cluster = compacted_cluster()
     cluster.request(2, put(15, key="k3"))
@@ -507,14 +513,14 @@ def test_repair_resumes_after_a_crash() -> None:
     cluster.restart(1)
     cluster.timer(1, "tick")
     cluster.settle(keep=lambda s, t, m: isinstance(m, Committed))
-    assert cluster.replicas[1].snapshots.image is not None
+    assert cluster.replicas[1].snapshots.incoming is not None
     for _ in range(2):
         cluster.crash(1)
         cluster.restart(1)
         assert cluster.replicas[1].repair.lost_state
     assert repaired(cluster, 1)
     replica = cluster.replicas[1]
-    assert replica.log[2][4].command == NOOP
+    assert cluster.committed[1][2, 4] == NOOP
     assert replica.graph.all_executed(get(20, key="k3"), replica.index.conflicts(get(20, key="k3")))
     assert cluster.stores[1] == cluster.stores[0]
 
@@ -631,10 +637,12 @@ def test_an_installed_snapshot_keeps_the_instances_compacted_here(protocol: type
     cluster.crash(1)
     cluster.disks[1][0, 0] = CORRUPT
     cluster.restart(1)
+    cluster.drop(to=0)
     for _ in range(12):
         if cluster.replicas[1].repair.lost_state:
             cluster.timer(1, "tick")
             cluster.drop(to=0)
+            cluster.drop(Snapshot, source=1)
             cluster.settle()
     cluster.crash(1)
     cluster.restart(1)

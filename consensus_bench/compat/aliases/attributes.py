@@ -96,6 +96,17 @@ ATTRIBUTES: Final = {
             "_plan": "_update_timing",
         }
     },
+    "protocols.epaxos.fences": {
+        "Fences": {
+            "guard": "update_filter",
+            "is_unwelcome": "rejects",
+            "first_ballot": "initial_ballot",
+            "highest_heard": "highest_seen",
+            "skip_named": "skip_used_numbers",
+        },
+        "RepairQuery": {"life": "process"},
+        "RepairReply": {"life": "process"},
+    },
     "protocols.epaxos.graph": {"DependencyGraph": {"know": "add_command", "_known": "_mark_known"}},
     "protocols.epaxos.late_votes": {
         "LateVotes": {
@@ -144,18 +155,7 @@ ATTRIBUTES: Final = {
         }
     },
     "protocols.epaxos.repair": {
-        "Repair": {
-            "ask": "tick",
-            "guard": "update_filter",
-            "is_unwelcome": "rejects",
-            "first_ballot": "initial_ballot",
-            "highest_heard": "highest_seen",
-            "answers_needed": "replies_needed",
-            "may_lead": "may_submit",
-            "skip_named": "skip_used_numbers",
-        },
-        "RepairQuery": {"life": "process"},
-        "RepairReply": {"life": "process"},
+        "Repair": {"ask": "tick", "answers_needed": "replies_needed", "may_lead": "may_submit"}
     },
     "protocols.epaxos.snapshots": {
         "Snapshots": {

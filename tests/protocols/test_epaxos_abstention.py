@@ -1,0 +1,282 @@
+"""An EPaxos replica with corrupt instance records runs normally and abstains from just those instances."""
+
+from contextlib import nullcontext
+from random import Random
+
+import epaxos_mutants as mutants
+import pytest
+from epaxos_cluster import EPaxosCluster, get, put
+
+from consensus_bench.contract import CORRUPT, interferes
+from consensus_bench.contract.steps import Deliver
+from consensus_bench.protocols.epaxos import EPaxos
+from consensus_bench.protocols.epaxos.abstention import KnownCommand, LostInstances
+from consensus_bench.protocols.epaxos.attributes import contains
+from consensus_bench.protocols.epaxos.batching import AcceptBatch
+from consensus_bench.protocols.epaxos.messages import Commit, Committed, PreAccept, PreAcceptOk, PreAcceptReply, Recover
+from consensus_bench.protocols.epaxos.snapshots import IMAGE, Install
+
+STAR, SOSP13, TOQ = {}, {"rules": "sosp13"}, {"rules": "sosp13", "toq": True}
+every_rule_set = pytest.mark.parametrize("options", [STAR, SOSP13, TOQ], ids=["star", "sosp13", "toq"])
+X, Y = (0, 0), (4, 0)
+
+
+def dequeue(cluster, *replicas):
+    for r in replicas or cluster.up():
+        while cluster.replicas[r].queueing.queue:
+            cluster.timer(r, "open")
+
+
+def propose(cluster, leader, command, quorum=()):
+    """Submit a command, with the given fast quorum under the SOSP'13 rules, and take its PreAccept off the network."""
+    if quorum and cluster.options.rules == "sosp13":
+        cluster.replicas[leader].quorum = sum(1 << r for r in quorum)
+    cluster.request(leader, command)
+    proposal = cluster.in_flight(PreAccept, leader)[0]
+    cluster.drop(PreAccept, source=leader)
+    return proposal
+
+
+def vote(cluster, proposal, *voters):
+    for r in voters:
+        cluster.feed(r, Deliver(proposal.instance[0], proposal))
+        dequeue(cluster, r)
+
+
+def corrupt(cluster, records):
+    """Drop all messages, and restart each replica in ``records`` with its listed records corrupt."""
+    cluster.drop()
+    for r, instances in records.items():
+        cluster.crash(r)
+        cluster.disks[r].update({instance: CORRUPT for instance in instances if instance in cluster.disks[r]})
+        cluster.restart(r)
+
+
+def recovers(cluster, sweeps=30):
+    """Return whether all replicas are repaired and have nothing uncommitted. Assert agreement and visibility."""
+    decided = {}
+    for _ in range(sweeps):
+        for _ in range(3):
+            for r in cluster.up():
+                cluster.timer(r, "tick")
+            cluster.settle()
+            dequeue(cluster)
+            for commit in (commit for replica in cluster.replicas for log in replica.log for commit in log.values()):
+                assert decided.setdefault(commit.instance, commit) == commit, "agreement"
+        for a in decided.values():
+            for b in decided.values():
+                if a != b and "noop" not in (a.command.kind, b.command.kind) and interferes(a.command, b.command):
+                    assert contains(a.deps, b.instance) or contains(b.deps, a.instance), "visibility"
+        if not any(cluster.replicas[r].repair.lost_state or cluster.replicas[r].live for r in cluster.up()):
+            return True
+        cluster.pass_time(ticks=0)
+    return False
+
+
+def assert_serves(cluster):
+    """Every replica completes a write, and all execute the same commands."""
+    for r in cluster.up():
+        cluster.request(r, put(100 + r))
+        assert recovers(cluster) and (r, put(100 + r)) in cluster.responses
+    orders = [[c for c in cluster.executed[r] if c.key == "k" and c.kind == "put"] for r in cluster.up()]
+    assert orders == [orders[0]] * len(orders)
+    assert not any(CORRUPT in cluster.disks[r].values() for r in cluster.up())
+
+
+@every_rule_set
+def test_a_replica_votes_in_other_instances_and_reports_the_lost_one_for_every_key(options):
+    cluster = EPaxosCluster(3, **options)
+    vote(cluster, propose(cluster, 0, put(1)), 1)
+    corrupt(cluster, {1: [X]})
+    cluster.drop()
+    cluster.feed(1, Deliver(2, Recover(X, (1, 2))))
+    assert cluster.messages == []
+    vote(cluster, propose(cluster, 2, get(2, "other")), 1)
+    assert [reply.deps for reply in cluster.in_flight(PreAcceptReply, 1)] == [(0, -1, -1)]
+    assert cluster.disks[1][X] is CORRUPT
+
+
+@every_rule_set
+@pytest.mark.parametrize("lost", [{0: [(0, 0)], 1: [(1, 0)]}, {0: [(1, 0)], 1: [(2, 0)], 2: [(0, 0)]}], ids=str)
+@pytest.mark.parametrize("keys", ["kkk", "kab"])
+def test_replicas_with_different_undecided_records_repair_each_other(keys, lost, options):
+    cluster = EPaxosCluster(3, **options)
+    proposals = [propose(cluster, r, put(r + 1, keys[r])) for r in range(3)]
+    for r, proposal in enumerate(proposals):
+        vote(cluster, proposal, (r - 1) % 3)
+    corrupt(cluster, {0: [], 1: [], 2: []} | lost)
+    assert recovers(cluster)
+    assert cluster.notes.count(("repaired", None)) == len(lost)
+    assert_serves(cluster)
+
+
+@every_rule_set
+def test_two_of_five_leaders_lose_their_own_conflicting_writes(options):
+    cluster = EPaxosCluster(5, **options)
+    x, y = propose(cluster, 0, put(1), (0, 1, 2)), propose(cluster, 4, put(2), (4, 0, 3))
+    vote(cluster, x, 1, 2)
+    vote(cluster, y, 3)
+    corrupt(cluster, {0: [X], 4: [Y]})
+    assert recovers(cluster)
+    assert_serves(cluster)
+
+
+@pytest.mark.parametrize("protocol", [EPaxos, mutants.RecoversLostRecordsWithAnyMajority])
+def test_a_recovery_uses_every_intact_record(protocol):
+    """Only the vote of 3 shows which of two writes may have committed. Its replies arrive last, and its own recoveries
+    are lost."""
+    cluster = EPaxosCluster(5, protocol)
+    x, y = propose(cluster, 0, put(1)), propose(cluster, 4, put(2))
+    vote(cluster, x, 1, 3)
+    vote(cluster, y, 2)
+    corrupt(cluster, {0: [X], 4: [Y]})
+    for _ in range(12):
+        for r in range(5):
+            cluster.timer(r, "tick")
+            cluster.drop(Recover, source=3)
+            if r != 3:
+                cluster.timer(r, "sweep")
+            cluster.settle(keep=lambda s, t, m: s == 3)
+            cluster.settle()
+    assert cluster.executed[1] == ([put(1)] if protocol is EPaxos else [])
+
+
+@pytest.mark.parametrize("protocol", [EPaxos, mutants.IgnoresWhatLostVotesContained])
+def test_an_intact_vote_shows_what_a_lost_one_contained(protocol):
+    """The fast quorums share only replica 0. It voted for Y while its own X was queued, so its vote on X included Y."""
+    cluster = EPaxosCluster(5, protocol, **TOQ)
+    y = propose(cluster, 4, put(2), (4, 0, 3))
+    cluster.clocks_ns[0] = 1
+    x = propose(cluster, 0, put(1), (0, 1, 2))
+    vote(cluster, y, 0, 3)
+    vote(cluster, x, 1, 2)
+    dequeue(cluster, 4)
+    for voter in (0, 3):
+        cluster.deliver(PreAcceptOk, voter, 4)
+    assert cluster.responses == [(4, put(2))]
+    corrupt(cluster, {0: [X], 4: [Y]})
+    assert recovers(cluster, 12) == (protocol is EPaxos)
+    assert cluster.executed[1] == ([put(2), put(1)] if protocol is EPaxos else [])
+
+
+@pytest.mark.parametrize("options", [STAR, SOSP13], ids=["star", "sosp13"])
+def test_recovery_waits_if_either_of_two_writes_may_have_been_acknowledged(options):
+    """Replica 2 voted for one of them first and has lost both records. The disks are the same in both cases."""
+    disks = []
+    for first in (0, 4):
+        cluster = EPaxosCluster(5, **options)
+        proposals = {0: propose(cluster, 0, put(1), (0, 1, 2)), 4: propose(cluster, 4, put(2), (4, 3, 2))}
+        vote(cluster, proposals[first], 2)
+        vote(cluster, proposals[4 - first], 2)
+        vote(cluster, proposals[0], 1)
+        vote(cluster, proposals[4], 3)
+        cluster.deliver(PreAcceptOk)
+        assert [r for r, _ in cluster.responses] == [first]
+        corrupt(cluster, {0: [X], 2: [X, Y], 4: [Y]})
+        disks.append([dict(disk) for disk in cluster.disks])
+        assert not recovers(cluster, 8) and cluster.committed == [{}] * 5
+    assert disks[0] == disks[1]
+
+
+@every_rule_set
+@pytest.mark.parametrize("protocol", [EPaxos, mutants.ValidatesWithoutLostRecords])
+def test_a_validation_waits_for_the_command_of_a_lost_record(protocol, options):
+    """Y has committed without X, and the recovery quorum of X has lost its records of Y."""
+    cluster = EPaxosCluster(5, protocol, **options)
+    x, y = propose(cluster, 0, put(1), (0, 1, 4)), propose(cluster, 4, put(2), (4, 3, 2))
+    vote(cluster, x, 1)
+    vote(cluster, y, 2, 3)
+    dequeue(cluster)
+    cluster.deliver(PreAcceptOk, to=4)
+    assert cluster.responses == [(4, put(2))]
+    corrupt(cluster, {2: [Y], 3: [Y]})
+    cluster.crash(0, 4)
+    for recoverer in (1, 2):
+        if X not in cluster.committed[recoverer]:
+            cluster.begin_recovery(recoverer, X)
+            cluster.settle()
+    cluster.restart(0)
+    cluster.restart(4)
+    with nullcontext() if protocol is EPaxos else pytest.raises(AssertionError, match="visibility"):
+        assert recovers(cluster)
+
+
+@pytest.mark.parametrize("protocol", [EPaxos, mutants.ReadReplyOmitsLostRecords])
+@pytest.mark.parametrize("reader", [1, 2])
+def test_a_quorum_read_waits_for_a_lost_record(protocol, reader):
+    cluster = EPaxosCluster(3, protocol, reads="quorum")
+    vote(cluster, propose(cluster, 0, put(1)), 1)
+    cluster.deliver(PreAcceptOk)
+    assert cluster.responses == [(0, put(1))]
+    corrupt(cluster, {1: [X]})
+    cluster.crash(0)
+    cluster.request(reader, get(2))
+    cluster.pass_time(sweeps=3)
+    cluster.restart(0)
+    assert recovers(cluster)
+    cluster.pass_time()
+    assert cluster.read_results == [(reader, get(2), 1 if protocol is EPaxos else None)]
+
+
+def test_a_known_command_is_not_a_vote_in_its_batch():
+    cluster = EPaxosCluster(3, batch_size=2)
+    cluster.request(0, put(1))
+    cluster.request(0, put(2))
+    cluster.settle(keep=lambda s, t, m: t == 0)
+    corrupt(cluster, {1: [(0, 1)]})
+    cluster.deliver(LostInstances, 1, 2)
+    cluster.deliver(KnownCommand)
+    cluster.feed(1, Deliver(0, AcceptBatch(X, (0, 0), 2, (-1, -1, -1), 0)))
+    assert cluster.replicas[1].live[0, 1].command == put(2) and cluster.disks[1][0, 1] is CORRUPT
+    assert recovers(cluster) and cluster.executed[1] == [put(1), put(2)]
+
+
+@every_rule_set
+def test_a_snapshot_is_installed_only_with_the_decisions_that_it_covers(options):
+    """Replica 1 votes while it waits for a snapshot. The snapshot covers that instance, whose Commit is lost."""
+    cluster = EPaxosCluster(3, **options)
+    assert_serves(cluster)
+    cluster.pass_time(sweeps=2)
+    corrupt(cluster, {1: [X]})
+    asked = list(cluster.messages)
+    cluster.drop()
+    cluster.request(2, put(1))
+    for _ in range(3):
+        dequeue(cluster)
+        cluster.settle(keep=lambda s, t, m: t == 1 and isinstance(m, Commit))
+    cluster.messages = asked
+    cluster.settle(keep=lambda s, t, m: isinstance(m, Install))
+    cluster.deliver(Install)
+    assert IMAGE not in cluster.disks[1] and (2, 1) in cluster.replicas[1].live
+    cluster.request(1, put(1))
+    cluster.timer(1, "tick")
+    cluster.settle(keep=lambda s, t, m: isinstance(m, Committed))
+    assert recovers(cluster) and IMAGE in cluster.disks[1]
+    assert (1, put(1)) in cluster.responses and cluster.stores[1] == {"k": 1}
+
+
+@pytest.mark.slow
+@every_rule_set
+@pytest.mark.parametrize("size", [3, 4, 5, 7])
+def test_two_conflicting_writes_recover_unless_a_replica_has_lost_both(size, options):
+    """The votes arrive in any order, either write may commit, and a minority loses each record."""
+    for seed in range(25):
+        random, cluster = Random(seed), EPaxosCluster(size, **options)
+        proposals = []
+        for leader in (0, 1):
+            others = random.sample([r for r in range(size) if r != leader], cluster.replicas[0].fast - 1)
+            proposals.append(propose(cluster, leader, put(leader + 1), (leader, *others)))
+        for r in range(size):
+            for proposal in random.sample(proposals, random.choice((0, 1, 1, 1, 2))):
+                if proposal.instance[0] != r:
+                    vote(cluster, proposal, r)
+        dequeue(cluster)
+        if random.random() < 0.5:
+            cluster.settle(keep=lambda s, t, m: not isinstance(m, PreAcceptOk | PreAcceptReply))
+        committed = [commit for r in (0, 1) for commit in cluster.replicas[r].log[r].values()]
+        minority, others = (size - 1) // 2, random.sample(range(2, size), size - 2)
+        lost = {r: [(0, 0)] for r in [0, *others[: minority - 1]]}
+        corrupt(cluster, lost | {r: [(1, 0)] for r in [1, *others[::-1][: minority - 1]]})
+        assert recovers(cluster), f"seed {seed}"
+        assert all(cluster.committed[2][commit.instance] == commit.command for commit in committed), f"seed {seed}"
+        assert_serves(cluster)
