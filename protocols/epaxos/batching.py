@@ -144,7 +144,7 @@ class Batching(State):
             ctx.persist(instance_id, proposal)
             epaxos.leading[instance_id] = Leading(proposal, 1 << epaxos.me)
             epaxos._record_command(ctx, instance_id, proposal.command, proposal.seq)
-        ctx.broadcast(epaxos.targets, batch)
+        ctx.broadcast(ctx.keeping_up(epaxos.targets, batch), batch)
 
     def extend(self, epaxos: EPaxos, attributes: Attributes, commands: Sequence[Command]) -> Attributes:
         """Return ``attributes`` extended by the known conflicts of all ``commands``."""
@@ -185,7 +185,7 @@ class Batching(State):
                 epaxos._send_accept(ctx, accept)
             else:
                 merged = AcceptBatch(accept.instance, accept.ballot, count, accept.deps, accept.seq)
-                ctx.broadcast(epaxos._acceptors(), merged)
+                ctx.broadcast(ctx.keeping_up(epaxos._acceptors(), merged), merged)
         for start, count in _runs(commits):
             commit = commits[start]
             if count == 1:
@@ -193,10 +193,12 @@ class Batching(State):
             else:
                 broadcast = ctx.broadcast if synced else ctx.broadcast_unsynced
                 have_payload, others = split(epaxos, epaxos.others)
-                broadcast(have_payload, CommitBatch(commit.instance, count, commit.deps, commit.seq))
+                short = CommitBatch(commit.instance, count, commit.deps, commit.seq)
+                broadcast(ctx.keeping_up(have_payload, short), short)
                 if others:
                     commands = tuple(decided.command for decided in commits[start : start + count])
-                    broadcast(others, CommitBatch(commit.instance, count, commit.deps, commit.seq, commands))
+                    full = CommitBatch(commit.instance, count, commit.deps, commit.seq, commands)
+                    broadcast(ctx.keeping_up(others, full), full)
 
     # --- the acceptor -------------------------------------------------------------------------------------------------
 
