@@ -7,27 +7,28 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from checking_helpers import slow
 from msgspec import UNSET
 from msgspec.structs import replace
 
 import consensus_bench
 from consensus_bench.checking.harness import execution, formatting
-from consensus_bench.checking.harness.declarations import typed, typed_struct
+from consensus_bench.checking.harness.declarations import StateReader, typed, typed_struct
 from consensus_bench.checking.harness.execution import Execution
 from consensus_bench.checking.harness.lesson import correct_run
-from consensus_bench.checking.harness.older_traces import upgraded
+from consensus_bench.checking.harness.older_traces import older_record, upgraded
 from consensus_bench.checking.harness.replay import rerun
 from consensus_bench.checking.harness.trace import Envelope, read_trace, write_trace
 from consensus_bench.checking.harness.trace_state import InstanceValue
 from consensus_bench.checking.report.attacks import step_descriptions
-from consensus_bench.checking.report.labels import label_of, value_label
+from consensus_bench.checking.report.labels import label_of, record_label, value_label
 from consensus_bench.checking.report.repetition import _Row
 from consensus_bench.checking.report.step_notes import event_notes, state_notes
 from consensus_bench.checking.report.trace_scene import trace_scene
-from consensus_bench.contract import Ballot, Cluster, Command, ConfigError, Message
+from consensus_bench.contract import CORRUPT, LOST, Ballot, Cluster, Command, ConfigError, Message
 from consensus_bench.contract.registry import find_protocol, make_options
+from consensus_bench.protocols.epaxos.repair import FENCE_STRIDE
 from consensus_bench.protocols.multi_paxos.core import Fetch, Prepare
+from consensus_bench.protocols.slots import CHOSEN
 
 ROOT = Path(__file__).parents[3]
 TRACES = ROOT / "results/break/traces"
@@ -192,6 +193,28 @@ def test_a_users_subclass_of_a_message_shows_the_inherited_fields():
     assert label(Extended((2, 1), 7)).startswith("Extended 2.1 first 7 ")
 
 
+WRITE = Command(0, 1, "swap", "x", 1)
+
+
+@pytest.mark.parametrize(
+    ("protocol", "key", "value", "expected"),
+    [
+        ("raft", "vote", (1, None), "term 1, no vote"),
+        ("raft", "vote", CORRUPT, "vote = unreadable"),
+        ("raft", LOST, True, "damage marker"),
+        ("multi-paxos", 2, (CHOSEN, WRITE), "log[2] = (chosen: x=1)"),
+        ("basic-paxos", "accepted", ((1, 1), WRITE), "accepted = (1.1, x=1)"),
+        ("epaxos", ("fences", 1), ((4, (FENCE_STRIDE + 2, 1)),), "(fences, 1) = ((4, fence1+2.1))"),
+        ("epaxos", (0, 3), (2, (1, 1), (1, 1), WRITE, False, (-1, 4), 0, None, 7),
+         "0.3 = (accepted x=1 after 1.4, promised 1.1)"),
+    ],
+)  # fmt: skip
+def test_a_shipped_disk_record_has_one_label_as_a_value_and_as_older_text(protocol, key, value, expected):
+    record = StateReader(find_protocol(protocol)).record(key, value)
+    older = older_record(f"{formatting.show(key)} = {formatting.show(value)}")
+    assert (record_label(record), record_label(older)) == (expected, expected)
+
+
 def test_a_named_tuple_declares_the_parts_of_a_disk_record():
     assert value_label(typed(Lease((2, 1), (2, 1)))) == "(2.1, (2, 1))"
 
@@ -226,7 +249,7 @@ def test_another_format_of_values_changes_no_diagram_and_no_replay(name, tmp_pat
     "path",
     [TRACES / "raft-figure-8.json", TRACES / "epaxos-single-ballot.json", TRACES / "any-reported-value.json",
      MUTANTS / "raft-IgnoresCorruptRecords.json", MUTANTS / "epaxos-IgnoresCorruptRecords.json",
-     MUTANTS / "multi-paxos-IgnoresDiskLoss.json", slow(MUTANTS / "epaxos-IgnoresRepairFences.json")],
+     MUTANTS / "multi-paxos-IgnoresDiskLoss.json"],
     ids=lambda path: path.stem,
 )  # fmt: skip
 def test_the_text_of_an_older_trace_gives_the_same_diagram(path, monkeypatch):
