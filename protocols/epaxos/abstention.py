@@ -129,9 +129,8 @@ class Abstention(Fences):
         epaxos.snapshots.install_incoming(epaxos, ctx)
         epaxos._save_decisions(ctx)
         for row, number in self.damaged:
-            in_gap = epaxos.graph.numbering.successor(row, number - 1) != number
-            if number <= epaxos.snapshots.saved[row] or (in_gap and number <= epaxos.compacted_upto[row]):
-                ctx.forget((row, number))  # no decision will overwrite it
+            if number <= epaxos.snapshots.saved[row]:
+                ctx.forget((row, number))  # the snapshot on disk replaces it
         self.damaged = tuple(self._undecided(epaxos))
         if self.damaged:
             self._ask(epaxos, ctx)

@@ -203,9 +203,12 @@ class CorrectedRules(State):
         self.finish_validation(epaxos, ctx, instance_id, recovery)
 
     def rules_out(self, epaxos: EPaxosCore, recovery: Recovery, candidate: RecoverOk, dissenters: list[int]) -> bool:
-        """Whether ``dissenters``, which are outside Q and did not vote for the candidate, leave it no fast quorum."""
-        possible_voters = recovery.votes + epaxos.cluster.size - len(recovery.members) - len(dissenters)
-        return bool(dissenters) and possible_voters < epaxos.fast
+        """Whether ``dissenters``, which did not vote for the candidate, leave it no fast quorum.
+
+        A dissenter is in Q if it replied before it lost its record.
+        """
+        unknown = [r for r in range(epaxos.cluster.size) if r not in recovery.members and r not in dissenters]
+        return bool(dissenters) and recovery.votes + len(unknown) < epaxos.fast
 
     def send_requests(self, epaxos: EPaxosCore, ctx: Context, instance_id: InstanceId, recovery: Recovery) -> None:
         """Send the current stage's request to the replicas that have not replied.

@@ -112,8 +112,12 @@ class Snapshots(State):
         """Drop the instances that all replicas have reported as executed.
 
         Local progress is checked too, because after a restart this replica may be behind what it reported earlier.
+        A corrupt record stops compaction even if a snapshot has executed its instance, because the disk needs it.
         """
-        for row, upto in enumerate(map(min, epaxos.graph.executed_upto, *epaxos.reported)):
+        executed = list(map(min, epaxos.graph.executed_upto, *epaxos.reported))
+        for row, number in epaxos.repair.damaged:
+            executed[row] = min(executed[row], number - 1)
+        for row, upto in enumerate(executed):
             log = epaxos.log[row]
             for number in epaxos.graph.numbering.between(row, epaxos.compacted_upto[row] + 1, upto):
                 log.pop(number, None)  # absent if it arrived in a snapshot

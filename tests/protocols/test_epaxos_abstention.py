@@ -7,13 +7,24 @@ import epaxos_mutants as mutants
 import pytest
 from epaxos_cluster import EPaxosCluster, get, put
 
-from consensus_bench.contract import CORRUPT, interferes
+from consensus_bench.contract import CORRUPT, Context, interferes
 from consensus_bench.contract.steps import Deliver
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.epaxos.abstention import KnownCommand, LostInstances
 from consensus_bench.protocols.epaxos.attributes import contains
 from consensus_bench.protocols.epaxos.batching import AcceptBatch
-from consensus_bench.protocols.epaxos.messages import Commit, Committed, PreAccept, PreAcceptOk, PreAcceptReply, Recover
+from consensus_bench.protocols.epaxos.messages import (
+    Accept,
+    Commit,
+    Committed,
+    Fetch,
+    PreAccept,
+    PreAcceptOk,
+    PreAcceptReply,
+    Recover,
+    RecoverOk,
+)
+from consensus_bench.protocols.epaxos.recovery import Validate
 from consensus_bench.protocols.epaxos.snapshots import IMAGE, Install
 
 STAR, SOSP13, TOQ = {}, {"rules": "sosp13"}, {"rules": "sosp13", "toq": True}
@@ -280,3 +291,58 @@ def test_two_conflicting_writes_recover_unless_a_replica_has_lost_both(size, opt
         assert recovers(cluster), f"seed {seed}"
         assert all(cluster.committed[2][commit.instance] == commit.command for commit in committed), f"seed {seed}"
         assert_serves(cluster)
+
+
+def test_a_replica_that_replied_and_then_lost_the_record_is_counted_once():
+    """X has committed with the votes of 1 and 4. Replica 2 is in the recovery quorum and also dissents."""
+    cluster = EPaxosCluster(5)
+    x, y = propose(cluster, 0, put(1)), propose(cluster, 3, put(2))
+    vote(cluster, x, 1, 4)
+    vote(cluster, y, 2)
+    cluster.deliver(PreAcceptOk, to=0)
+    assert cluster.responses == [(0, put(1))]
+    cluster.crash(0, 4)
+    cluster.drop()
+    cluster.begin_recovery(1, X)
+    cluster.deliver(Recover, 1, 2)
+    cluster.deliver(Recover, 1, 3)
+    cluster.deliver(RecoverOk, 2)
+    [last] = cluster.in_flight(RecoverOk, 3)
+    corrupt(cluster, {2: [X]})
+    for _ in range(2):
+        cluster.settle(keep=lambda s, t, m: isinstance(m, Recover))
+        cluster.timer(2, "tick")
+    assert cluster.replicas[1].repair.dissenters(X, x.deps) == [2]
+    cluster.replicas[1].suspected = 0b10001
+    cluster.feed(1, Deliver(3, last))
+    assert cluster.in_flight(Validate) and not cluster.in_flight(Accept), "a no-op would replace the acknowledged write"
+
+
+@every_rule_set
+def test_a_lost_record_is_not_compacted_although_a_local_snapshot_has_executed_it(options):
+    """The peers hear nothing of the damage until they have compacted the instance."""
+    cluster = EPaxosCluster(3, snapshot_every=1, **options)
+    for client in (1, 2):
+        cluster.request(0, put(client))
+        assert recovers(cluster, 1)
+        cluster.drop()
+    cluster.request(0, put(3))
+    for _ in range(3):
+        dequeue(cluster)
+        cluster.settle()
+    context = Context()
+    cluster.replicas[1]._save_decisions(context)
+    cluster.replicas[1].snapshots.take(cluster.replicas[1], context, 1)
+    cluster.apply_effects(1, context.effects)
+    cluster.settle()
+    image = cluster.disks[1][IMAGE][1]
+    assert image.collected[0] < 2 == image.upto[0]
+    corrupt(cluster, {1: [(0, 2)]})
+    for _ in range(4):
+        for r in range(3):
+            cluster.timer(r, "tick")
+        cluster.drop(LostInstances, Fetch)
+        cluster.settle()
+    assert [replica.compacted_upto[0] for replica in cluster.replicas] == [2, 1, 2]
+    assert recovers(cluster)
+    assert_serves(cluster)
