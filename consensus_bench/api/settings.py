@@ -71,6 +71,7 @@ class CommonSettings(TypedDict, total=False):
     out: str | Path
     limits: Sequence[str] | Mapping[str, float]
     conflict: float
+    zipf_constant: float
     read_percent: float
     read_by: Literal["log", "lease", "quorum", "index", "local"]
     size: int | str

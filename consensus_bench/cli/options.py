@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from functools import reduce
 from typing import Any, Final, TypeVar, cast, get_args
@@ -57,6 +58,8 @@ class _Flag(click.Option):
     def __init__(self, names: Any, setting: Setting, **details: Any) -> None:
         plain = next((kind for kind in (int, float) if {setting.type, *get_args(setting.type)} & {kind}), str)
         details = {"metavar": setting.unit or None, "multiple": bool(setting.repeated), **details}
+        if setting.accumulates:
+            details |= {"multiple": True, "callback": lambda _ctx, _flag, lists: ",".join(lists) if lists else None}
         if setting.type is bool:
             details["is_flag"] = True
         elif setting.choices:
@@ -128,7 +131,8 @@ class Command(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         ctx.meta["short_help"] = "-h" in args and "--help" not in args
         try:
-            return super().parse_args(ctx, args)
+            _, _, occurrences = self.make_parser(ctx).parse_args(list(args))
+            rest = super().parse_args(ctx, args)
         except click.NoSuchOption as error:
             shown = {name for flag in self.params if not getattr(flag, "hidden", False) for name in flag.opts}
             name = error.option_name.removeprefix("--")
@@ -138,6 +142,9 @@ class Command(click.Command):
                     raise click.NoSuchOption(error.option_name, message, ctx=ctx) from None
             similar = [name for name in error.possibilities or () if name in shown]
             raise click.NoSuchOption(error.option_name, error.message, similar, ctx) from None
+        if not ctx.resilient_parsing:
+            _warn_of_repeated_lists(occurrences)
+        return rest
 
     def invoke(self, ctx: click.Context) -> Any:
         with table_notices(bool(ctx.params.get("as_json")), bool(ctx.params.get("quiet"))):
@@ -150,6 +157,14 @@ class Command(click.Command):
         if omitted := sum(not (flag.hidden or _is_shown(ctx, flag)) for flag in self.params if isinstance(flag, _Flag)):
             formatter.write_paragraph()
             formatter.write_text(f"--help shows {omitted} more flags.")
+
+
+def _warn_of_repeated_lists(occurrences: list[click.Parameter]) -> None:
+    """Users may expect a repeated list to accumulate. A flag's placeholder shows whether it takes a list."""
+    for flag, count in Counter(occurrences).items():
+        if count > 1 and not flag.multiple and ",..." in (flag.metavar or ""):
+            hint = "separate the items with commas"
+            click.echo(f"warning: {flag.opts[0]} is repeated, and only its last value counts; {hint}", err=True)
 
 
 def _is_shown(ctx: click.Context, flag: click.Parameter) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import signal
 import subprocess
@@ -10,6 +11,7 @@ import weakref
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from itertools import count
+from pathlib import Path
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -56,6 +58,18 @@ def excerpt(text: bytes | str) -> str:
     """Quote the start of a host's output on one line."""
     text = (text[:_KEPT_LOG_BYTES].decode(errors="replace") if isinstance(text, bytes) else text).strip()
     return repr(text[:200] + "..." * (len(text) > 200))
+
+
+def _why_not_started(program: str, error: OSError) -> str:
+    """If a script's interpreter is missing, the system's error wrongly suggests that the script is."""
+    with suppress(OSError), Path(program).open("rb") as file:
+        line = file.readline(_KEPT_LOG_BYTES).decode(errors="replace").removesuffix("\n")
+        if isinstance(error, FileNotFoundError) and line.startswith("#!"):
+            hint = "; the file has CRLF line ends, so convert them to LF" * line.endswith("\r")
+            return f"the interpreter in its first line, {excerpt(line[2:])}, is missing{hint}"
+        if error.errno == errno.ENOEXEC:
+            return "it is neither a program for this machine nor a script whose first bytes are #!"
+    return str(error.strerror)
 
 
 def _timeout_s() -> float:
@@ -125,7 +139,7 @@ class Process:
             pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": log_writer}
             self._child = resources.enter_context(guarded(command, **pipes))
         except OSError as error:
-            raise HostError(f"host {name}: cannot be started: {error.strerror}") from error
+            raise HostError(f"host {name}: cannot be started: {_why_not_started(command[0], error)}") from error
         finally:
             os.close(log_writer)
         assert self._child.stdin and self._child.stdout

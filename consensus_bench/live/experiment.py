@@ -132,7 +132,7 @@ def _command(live: LiveSetup) -> str:
     if scenario.faults and not isinstance(scenario, Failover):
         return f"consensus-bench live {SCENARIO_FILE}"
     default = type(scenario)(name="live", seeds=(1,), load_rates=(), conflict_levels=(), route=scenario.route)
-    if not isinstance(default, Failover):
+    if not isinstance(default, Failover) and not scenario.workload.rate:
         default = msgspec.structs.replace(default, workload=Workload(clients=CLIENTS))
     return command_line(scenario, "live", default)
 

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 from consensus_bench import IS_COMPILED
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol, refuse_hosted
+from consensus_bench.experiments.config.fields import table_at
 from consensus_bench.experiments.config.resolve import Setup, prepare, split_entry
 from consensus_bench.experiments.config.scenario import make_scenario, merged
 from consensus_bench.experiments.failover.scenario import KIND, Failover, is_failover, prepare_failover
@@ -72,7 +73,8 @@ def prepare_live(
     if is_failover(file) or changes.keys() & {"faults", "at", "restart_after"}:
         setup = prepare_failover(_with_fault_time(data), where)
     else:
-        data["workload"] = with_default_clients(data.get("workload", {}), CLIENTS)
+        if not table_at(data, "workload").get("rate"):
+            data["workload"] = with_default_clients(data.get("workload", {}), CLIENTS)
         timeouts = {name: data.pop(name) for name in _TIMEOUTS if name in data}
         setup = prepare(make_scenario(merged(data, {"options": {"*": timeouts}}), where), where)
     check_supported((*setup.scenario.faults, *getattr(setup.scenario, "background", ())))

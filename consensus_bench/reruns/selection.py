@@ -69,7 +69,7 @@ class _Selected:
             if selection.kind is not None:
                 table = table[(table["kind"] == "get") == (selection.kind == "read")]
                 if not len(table):
-                    raise ConfigError(f"--kind {selection.kind}: this run has no {selection.kind}s")
+                    raise ConfigError(f"--only {selection.kind}: this run has no {selection.kind}s")
             site = telling_site(table) if selection.site is None else self._site(selection.site)
             percentiles = _PERCENTILES if selection.percentile is None else {"": selection.percentile}
             for key, percentile in percentiles.items():

@@ -33,13 +33,17 @@ ARRIVALS: Final = 256
 OPEN_LOOP_PRIVATE_KEYS: Final = 4096
 """An open loop has many operations in flight, so it rotates through this many private keys to avoid conflicts."""
 ZIPF_CONSTANT: Final = 0.99  # YCSB's default
+MAX_ZIPF_CONSTANT: Final = 10
 YCSB_ZETA: Final = 26.46902820178302
 """The sum of k^-0.99 for k up to 10^10. YCSB's ScrambledZipfianGenerator always draws from 10^10 items and hashes each
 to a record. Its hottest record thus gets 3.8 % of the operations, compared with 13 % for a plain Zipfian over 1,000
 records.
 """
+_YCSB_ITEMS: Final = 10**10
 YCSB_HEAD: Final = 100_000
 """The most popular items are hashed individually up to this rank. The rest are spread evenly over the records."""
+_NEGLIGIBLE: Final = 1e-15
+"""The least probability of the other items, which rounding would make 0 under a large constant."""
 _TABLE_ROWS: Final = 100_000
 """A skewed distribution is tabulated for up to this many records. The rest is computed, so that memory is bounded."""
 
@@ -53,7 +57,8 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     ``keys`` selects the key distribution:
 
     - "conflict": one shared key for ``conflict`` percent of the operations, and a per-client key for the rest.
-    - "uniform", "zipf", "scrambled" (YCSB's "zipfian") and "latest" (as in YCSB): over ``records`` keys.
+    - "uniform", "zipf", "scrambled" (YCSB's "zipfian") and "latest" (as in YCSB): over ``records`` keys. The last three
+      have the skew ``zipf_constant``.
     - "hotspot": ``conflict`` percent go to a window of ``hot_keys`` keys, which advances every ``hot_move_every``
       operations of a client. The rest are uniform over ``records`` keys.
     - "trace": the operations and arrival times of the file ``name``. "trace-mix" uses only its operations.
@@ -79,6 +84,13 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     size: int = 16
     layout: tuple[tuple[str, str], ...] | msgspec.UnsetType = msgspec.UNSET
     preloaded: bool = False
+    zipf_constant: float | msgspec.UnsetType = msgspec.UNSET
+    """The skew of zipf, scrambled and latest keys; 0.99 if absent."""
+
+    @property
+    def skew(self) -> float:
+        """``zipf_constant`` or its default. Saved scenarios omit the default, as those of earlier releases do."""
+        return ZIPF_CONSTANT if self.zipf_constant is msgspec.UNSET else self.zipf_constant
 
     @property
     def from_trace(self) -> bool:
@@ -93,11 +105,12 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
             ("rate", self.rate, 0, 1e7),
             ("conflict", self.conflict, 0, 100),
             ("records", self.records, 1, MAX_RECORDS),
-            ("hot_keys", self.hot_keys, 1, self.records),
+            ("hot_keys", self.hot_keys, 1, self.records if self.keys == "hotspot" else MAX_RECORDS),
             ("hot_move_every", self.hot_move_every, 1, 1e12),
             ("reads", self.reads, 0, 1),
             ("swaps", self.swaps, 0, 1),
             ("size", self.size, 0, MAX_SIZE),
+            ("zipf_constant", self.skew, 0, MAX_ZIPF_CONSTANT),
         )
         for name, value, low, high in checks:
             if not low <= value <= high:
@@ -110,7 +123,7 @@ _YCSB: Final = {"keys": "scrambled", "records": 1000, "size": 1000, "preloaded":
 PRESETS: Final[dict[str, tuple[str, dict[str, object]]]] = {
     "conflict": ("hot key with probability --conflict, else a private key (EPaxos' own benchmark)", {}),
     "uniform": ("keys drawn uniformly from `records`", {"keys": "uniform"}),
-    "zipf": ("keys drawn from a Zipfian distribution, constant 0.99", {"keys": "zipf"}),
+    "zipf": ("keys drawn from a Zipfian distribution with --zipf-constant", {"keys": "zipf"}),
     "hotspot": ("a window of hot keys that moves", {"keys": "hotspot", "conflict": 20.0}),
     "ycsb-a": ("YCSB A, update heavy: 50 % reads, Zipfian", {**_YCSB, "reads": 0.5}),
     "ycsb-b": ("YCSB B, read mostly: 95 % reads, Zipfian", {**_YCSB, "reads": 0.95}),
@@ -159,6 +172,7 @@ class _KeyDraws:
         self.clients = clients
         self.count = 0
         self.inserted = 0
+        self.skew = workload.skew
 
     def next(self, reading: bool) -> int:
         """Draw the key of the next read or write."""
@@ -176,9 +190,9 @@ class _KeyDraws:
             case "uniform":
                 return int(draw() * w.records)
             case "zipf":
-                return _zipf_rank(w.records, draw())
+                return _zipf_rank(w.records, draw(), self.skew)
             case "scrambled":
-                return _scrambled_record(w.records, draw())
+                return _scrambled_record(w.records, draw(), self.skew)
             case "latest":
                 return self._latest()
             case "hotspot":
@@ -200,7 +214,7 @@ class _KeyDraws:
         returns nothing.
         """
         w = self.workload
-        distance = _zipf_rank(w.records, self.draw())
+        distance = _zipf_rank(w.records, self.draw(), self.skew)
         inserts = self.inserted * self.clients
         if distance < inserts:
             client = (self.client - distance) % self.clients
@@ -212,49 +226,53 @@ def _cumulative(shares: NDArray[np.float64]) -> array[float]:
     return array("d", shares.cumsum().tobytes())
 
 
-def _zipf_rank(records: int, u: float) -> int:
-    """The rank at quantile ``u``, if ranks have a probability proportional to 1 / (rank + 1)^0.99."""
-    table, total = _zipf(records)
+def _zipf_rank(records: int, u: float, constant: float = ZIPF_CONSTANT) -> int:
+    """The rank at quantile ``u``, if ranks have a probability proportional to 1 / (rank + 1)^constant."""
+    table, total = _zipf(records, constant)
     rank = bisect_right(table, u)
     if rank == len(table):
-        power = 1 - ZIPF_CONSTANT
-        rank = int(math.pow(power * (_integral(rank) + (u - table[-1]) * total), 1 / power) - 0.5)
+        area, power = _integral(rank, constant) + (u - table[-1]) * total, 1 - constant
+        if area >= _integral(records, constant):  # by rounding
+            return records - 1
+        rank = int((math.pow(power * area, 1 / power) if power else math.exp(area)) - 0.5)
     return min(rank, records - 1)
 
 
-def _integral(ranks: int) -> float:
-    """The integral of x^-0.99 up to ``ranks`` + 1/2. Beyond the table, it grows like the sum of the weights, to within
-    10^-11 (the midpoint rule)."""
-    return math.pow(ranks + 0.5, 1 - ZIPF_CONSTANT) / (1 - ZIPF_CONSTANT)
+def _integral(ranks: int, constant: float) -> float:
+    """The integral of x^-constant at ``ranks`` + 1/2. Beyond the table, it grows like the sum of the weights (the
+    midpoint rule)."""
+    power = 1 - constant
+    return math.pow(ranks + 0.5, power) / power if power else math.log(ranks + 0.5)
 
 
 @cache
-def _zipf(records: int) -> tuple[array[float], float]:
+def _zipf(records: int, constant: float = ZIPF_CONSTANT) -> tuple[array[float], float]:
     """The cumulative distribution of the first ranks, and the total weight of all ranks."""
     import numpy as np
 
-    weights = np.arange(1, min(records, _TABLE_ROWS) + 1, dtype=float) ** -ZIPF_CONSTANT
-    total = float(weights.sum()) + (_integral(records) - _integral(len(weights)))
+    weights = np.arange(1, min(records, _TABLE_ROWS) + 1, dtype=float) ** -constant
+    total = float(weights.sum()) + (_integral(records, constant) - _integral(len(weights), constant))
     return _cumulative(weights / total), total
 
 
-def _scrambled_record(records: int, u: float) -> int:
+def _scrambled_record(records: int, u: float, constant: float = ZIPF_CONSTANT) -> int:
     """The record at quantile ``u`` under YCSB's ScrambledZipfianGenerator."""
-    listed, table, share = _scrambled(records)
+    listed, table, share = _scrambled(records, constant)
     row = bisect_right(table, u)
     record = listed[row - 1] + 1 + int((u - table[row - 1]) / share) if row else int(u / share)
     return min(record, listed[row] if row < len(listed) else records - 1)
 
 
 @cache
-def _scrambled(records: int) -> tuple[array[int], array[float], float]:
+def _scrambled(records: int, constant: float = ZIPF_CONSTANT) -> tuple[array[int], array[float], float]:
     """Some records in ascending order, the cumulative distribution at each, and the probability of any other record."""
     import numpy as np
 
-    weights = np.arange(1, YCSB_HEAD + 1, dtype=float) ** -ZIPF_CONSTANT / YCSB_ZETA
+    zeta = YCSB_ZETA if constant == ZIPF_CONSTANT else _zipf(_YCSB_ITEMS, constant)[1]
+    weights = np.arange(1, YCSB_HEAD + 1, dtype=float) ** -constant / zeta
     popular = _fnv64(np.arange(YCSB_HEAD, dtype=np.uint64)) % records
     listed = np.arange(records) if records <= _TABLE_ROWS else np.unique(popular)
-    share = float(1 - weights.sum()) / records
+    share = max(float(1 - weights.sum()), _NEGLIGIBLE) / records
     shares = np.bincount(listed.searchsorted(popular), weights, len(listed)) + share * np.diff(listed, prepend=-1)
     return array("q", listed.tolist()), _cumulative(shares), share
 

@@ -208,3 +208,20 @@ def test_memory_does_not_grow_with_the_number_of_records(keys: str) -> None:
     finally:
         tracemalloc.stop()
     assert 0 <= min(drawn) < MAX_RECORDS / 2 < max(drawn) < MAX_RECORDS
+
+
+@pytest.mark.parametrize("records", [50, 2_000_000])
+@pytest.mark.parametrize("constant", [0, 0.5, 1, 1.3, 10])
+def test_the_zipf_constant_sets_the_skew(constant, records):
+    drawn = operations(Workload(keys="zipf", records=records, zipf_constant=constant), 1, 0)
+    keys = np.array([next(drawn)[1] for _ in range(4000)])
+    weights = np.arange(1, records + 1, dtype=float) ** -constant
+    for rank in (1, records // 10, records // 2, records):
+        assert (keys < rank).mean() == pytest.approx(weights[:rank].sum() / weights.sum(), abs=0.03)
+
+
+@pytest.mark.parametrize(("constant", "hottest"), [(0.5, 0.001), (1, 1 / 23.603), (2, 6 / np.pi**2), (10, 0.999)])
+def test_scrambled_keys_follow_the_zipf_constant(constant, hottest):
+    """The hottest item has the share 1 / zeta, over 10^10 items."""
+    drawn = operations(Workload(keys="scrambled", records=1000, zipf_constant=constant), 1, 0)
+    assert np.bincount([next(drawn)[1] for _ in range(4000)]).max() / 4000 == pytest.approx(hottest, abs=0.02)

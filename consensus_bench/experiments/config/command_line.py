@@ -65,8 +65,8 @@ def _workload(scenario: Scenario, default_clients: int) -> list[str]:
     for field, value in list(given.items())[1:]:
         if field == "reads" and (percent := round(100 * value, 9)) / 100 == value:
             args += ["--read-percent", as_text(percent)]
-        elif field in ("clients", "rate", "conflict", "size"):
-            args += [f"--{field}", as_text(value)]
+        elif field in ("clients", "rate", "conflict", "size", "zipf_constant"):
+            args += [Scenario.flag_of(field), as_text(value)]
         else:
             args += ["--set", f"workload.{field}={as_text(value)}"]
     return args

@@ -11,7 +11,7 @@ import shlex
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from operator import attrgetter
-from typing import Any, ClassVar, Final, Literal, Self, get_args, get_origin, get_type_hints
+from typing import Any, ClassVar, Final, Literal, NamedTuple, Self, get_args, get_origin, get_type_hints
 
 import msgspec
 from msgspec.structs import replace
@@ -31,6 +31,15 @@ def as_text(value: Any) -> str:
     if isinstance(value, float):
         return repr(int(value)) if value.is_integer() else repr(value)
     return str(value)
+
+
+class Condition(NamedTuple):
+    """A circumstance without which a setting has no effect."""
+
+    holds: Callable[[Any], bool]
+    """Receives the resolved experiment, such as a ``Setup``."""
+    subject: str
+    """Completes the warning "it applies only to ..."."""
 
 
 class Setting(msgspec.Struct, frozen=True, eq=False):
@@ -71,6 +80,12 @@ class Setting(msgspec.Struct, frozen=True, eq=False):
     """The field's name, under which the value is saved. Only a shorthand states this and ``type``."""
     type: Any = None
     default: Any = None
+    accumulates: bool = False
+    """Whether repeating the flag of a list adds to it. Otherwise the last list counts, with a warning."""
+    needs: tuple[Condition, ...] = ()
+    """Unless all of these hold, a value other than the default gets a warning."""
+    entry_needs: Mapping[str, tuple[Condition, ...]] = {}
+    """For a table, the ``needs`` of its entries."""
 
     @property
     def flag(self) -> str:
@@ -140,7 +155,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     unsupported: ClassVar[Mapping[str, str]] = {}
     """Inherited settings that must keep their defaults, each with the reason."""
     unused: ClassVar[tuple[str, ...]] = ()
-    """Inherited settings that have no effect."""
+    """Inherited settings that have no effect. Changing one gets a warning."""
 
     @classmethod
     def declared(cls) -> dict[str, Setting]:

@@ -75,7 +75,8 @@ def _point(name: str, given: Any, are_quantiles: bool) -> tuple[float, float]:
     if isinstance(given, Mapping):
         raise ConfigError(f'profile.{PERCENTILES_KEY}.{name}: put a percentile with a dot in quotes, as in "p99.5"')
     if not MIN_MS <= (ms := _number(given)) <= MAX_MS:
-        raise ConfigError(f"profile.{PERCENTILES_KEY}.{name} = {given!r}: must be between 0.001 and 1,000,000")
+        expected = "a number of milliseconds between 0.001 and 1,000,000"
+        raise ConfigError(f"profile.{PERCENTILES_KEY}.{name} = {given!r}: must be {expected}")
     return percentile, float(f"{ms:.12g}")
 
 

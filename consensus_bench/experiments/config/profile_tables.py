@@ -46,6 +46,9 @@ _SITES: Final = "sites."
 _EXPECTED: Final = "a profile in TOML, fio's output or a Prometheus histogram"
 _RESOLUTION: Final = 0.001
 """The smallest nonzero cost. The simulator stores times in whole nanoseconds, and per-byte costs in picoseconds."""
+_UNITS: Final = {
+    "ms": "milliseconds", "us": "microseconds", "ns": "nanoseconds", "mbps": "megabits per second", "kb": "kilobytes",
+}  # fmt: skip
 _MAXIMA: Final = {"fsync_cv": 10.0}
 
 
@@ -122,9 +125,19 @@ def at_replicas(profile: Profile, topology: Topology, replicas: Sequence[str]) -
         note_reading(profile.name, f"disks: {places}; choose a site's disk with --set 'profile.sites.SITE=FILE#MEMBER'")
     for name in (name for name, found in matches.items() if not found):
         raise ConfigError(f"profile.sites.{name}: no replica is there; the replicas are at {', '.join(replicas)}")
+    _check_given_once(profile, matches)
     rows = sorted(profile.sites, key=lambda row: (not row[0].startswith(MEMBER), -len(matches[row[0]])))
     sites = tuple((site, key, value) for name, key, value in rows for site in matches[name])
     return msgspec.structs.replace(profile, sites=sites)
+
+
+def _check_given_once(profile: Profile, matches: Mapping[str, Sequence[str]]) -> None:
+    """Reject two names of the same replicas, such as a city and its region, with different values of one key."""
+    first: dict[tuple[frozenset[str], str], tuple[str, Any]] = {}
+    for name, key, value in (row for row in profile.sites or () if not row[0].startswith(MEMBER)):
+        other, other_value = first.setdefault((frozenset(matches[name]), key), (name, value))
+        if other_value != value:
+            raise ConfigError(f"profile.sites.{name}.{key}: is given twice, because {other} is the same site")
 
 
 def _disks_with_percentiles(profile: Profile) -> dict[str, Disk]:
@@ -258,7 +271,7 @@ def _from_table(given: Mapping[str, Any]) -> Profile:
         site, _, name = key.removeprefix(_SITES).rpartition(".") if key.startswith(_SITES) else ("", "", key)
         known = (*_MACHINE_KEYS, "base") if site else (*_MACHINE_KEYS, *_TEXTS, "sites")
         if name not in known or (key.startswith(_SITES) and not site):
-            raise ConfigError(f"key 'profile.{key}' is unknown{did_you_mean(name, known)}")
+            raise ConfigError(f"key 'profile.{key}' is unknown{_hint(key, value) or did_you_mean(name, known)}")
         if name in _TEXTS and not (isinstance(value, str) and value):
             raise ConfigError(f"profile.{key} = {value!r}: expected a string")
         (sites.setdefault(site, {}) if site else table)[name] = value
@@ -270,6 +283,16 @@ def _from_table(given: Mapping[str, Any]) -> Profile:
     if profile == base and "source" not in table:
         return profile
     return msgspec.structs.replace(profile, source=table.get("source", _source(profile)))
+
+
+def _hint(key: str, value: Any) -> str:
+    """Suggest the full name of a site's key that lacks the prefix ``sites``, as in ``Tokyo.fsync_ms``."""
+    if isinstance(value, Mapping) and value:
+        key = f"{key}.{next(iter(value))}"
+    if not key.startswith(_SITES) and "." in key and key.rpartition(".")[2] in (*_MACHINE_KEYS, "base"):
+        table, _, rest = key.partition(".")
+        return f"; did you mean 'profile.{_SITES}{rest if table == 'site' else key}'?"
+    return ""
 
 
 def _site_rows(site: str, table: Mapping[str, Any]) -> Iterator[tuple[str, str, Any]]:
@@ -297,7 +320,8 @@ def _cost(key: str, given: Any, maximum: float) -> float:
     except ValueError:
         value = math.nan
     if not (value == 0 or _RESOLUTION <= value <= maximum):
-        raise ConfigError(f"{key} = {given!r}: must be 0 or a number between {_RESOLUTION} and {maximum:,.0f}")
+        unit = f" of {_UNITS[suffix]}" if math.isnan(value) and (suffix := key.rpartition("_")[2]) in _UNITS else ""
+        raise ConfigError(f"{key} = {given!r}: must be 0 or a number{unit} between {_RESOLUTION} and {maximum:,.0f}")
     return value
 
 

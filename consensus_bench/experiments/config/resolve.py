@@ -12,7 +12,9 @@ import msgspec
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.contract import ConfigError, Options, Replica, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol, make_options, protocol_names
+from consensus_bench.experiments.config.fields import as_text
 from consensus_bench.experiments.config.host_faults import check_host_faults
+from consensus_bench.experiments.config.measured_disks import PERCENTILES_KEY
 from consensus_bench.experiments.config.memory_limit import check_size
 from consensus_bench.experiments.config.profile_tables import COST_KEYS, at_replicas
 from consensus_bench.experiments.config.roles import (
@@ -25,12 +27,15 @@ from consensus_bench.experiments.config.roles import (
     with_non_members,
 )
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, MIN_REPLICAS, Scenario, type_hints
+from consensus_bench.experiments.config.shared_settings import DEFAULT_PROTOCOLS
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.upgrades.releases import default_values
 from consensus_bench.experiments.workloads.reading import announce_reading
+from consensus_bench.experiments.workloads.sources import WORKLOAD_KEYS
 from consensus_bench.experiments.workloads.trace_replay import Replay, default_client_sites, plan_replay, trace_sites
 from consensus_bench.simulation.faults.kinds import Fault
+from consensus_bench.simulation.faults.nemesis import Nemesis
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.faults.replicas import ADMIN_MESSAGES
 from consensus_bench.simulation.faults.site_names import resolve_site_names
@@ -106,6 +111,8 @@ class Setup(msgspec.Struct, frozen=True, metaclass=RenamedFields):
     """How the workload file was read, if there is one."""
     roles: Roles = NO_ROLES
     """The replicas to which the scenario or any protocol's options give a role, by replica number."""
+    idle_options: tuple[tuple[str, str], ...] = ()
+    """Each option that has no effect, as LABEL.NAME and a sentence on it."""
 
     @property
     def witnesses(self) -> tuple[int, ...]:
@@ -212,6 +219,7 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
         replay=replay,
         reading=announce_reading(scenario.workload, replay, len(client_sites)),
         roles=roles,
+        idle_options=tuple(_idle_options(scenario, entries)),
     )
 
 
@@ -299,9 +307,7 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
     known_options = {name for entry in found.values() for name in entry.protocol.options_type.__struct_fields__}
     for name in common:
         if name not in known_options:
-            hint = (
-                f"; did you mean 'profile.{name}'?" if name in COST_KEYS else did_you_mean(name, sorted(known_options))
-            )
+            hint = _other_setting(scenario, name) or did_you_mean(name, sorted(known_options))
             raise ConfigError(f"option '{name}' is unknown{hint}")
     for name, options in scenario.options.items():
         if name in (*found, "*"):
@@ -316,6 +322,18 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
             )
         _given_options(name, find_protocol(name), options, size)
     return list(found.values())
+
+
+def _other_setting(scenario: Scenario, name: str) -> str:
+    """A hint if ``name``, which was given as a protocol option, is a setting of another kind."""
+    value, setting = scenario.options["*"][name], scenario.setting(name.replace("-", "_"))
+    if setting and setting.has_flag and not setting.into.startswith("options."):
+        return f"; use {setting.flag}" + ("" if setting.type is bool else f" {as_text(value)}")
+    tables = {"profile": (*COST_KEYS, PERCENTILES_KEY), "workload": WORKLOAD_KEYS, "nemesis": Nemesis.__struct_fields__}
+    if table := next((table for table, keys in tables.items() if name in keys), None):
+        return f"; did you mean '{table}.{name}'?"
+    owners = [each for each in DEFAULT_PROTOCOLS if name in find_protocol(each).options_type.__struct_fields__]
+    return f"; it belongs to {', '.join(owners)}" if owners else ""
 
 
 def _check_shared_choice(scenario: Scenario, label: str, protocol: type[Replica], name: str) -> None:
@@ -341,22 +359,29 @@ def ineffective_options(scenario: Scenario, entries: Sequence[ProtocolEntry]) ->
         is_setting = hasattr(scenario, name) and name not in Roles._fields  # such as failover's timeouts
         if lacking and not is_setting:
             yield f"option '{name}' does not apply to {', '.join(lacking)}"
+    yield from (sentence for _, sentence in _idle_options(scenario, entries))
+
+
+def _idle_options(scenario: Scenario, entries: Sequence[ProtocolEntry]) -> Iterator[tuple[str, str]]:
     for label, options in scenario.options.items():
         if options and label not in ("*", *(entry.label for entry in entries)):
-            yield f"option '{label}.{next(iter(options))}' has no effect: {label} is not among the protocols"
+            name = f"{label}.{next(iter(options))}"
+            yield name, f"option '{name}' has no effect: {label} is not among the protocols"
     unbatched = [
         entry.label
         for entry in entries
         if entry.options.get("batch_ms") and (default_values(entry.protocol) | entry.options).get("batch_size") == 1
     ]
     if unbatched:
-        yield f"batch_ms has no effect on {', '.join(unbatched)} with batch_size=1; add --set batch_size=100"
+        hint = "add --set batch_size=100"
+        yield "*.batch_ms", f"batch_ms has no effect on {', '.join(unbatched)} with batch_size=1; {hint}"
     for entry in entries:
         defaults = default_values(entry.protocol)
         values = defaults | entry.options
         for name, (other, required) in PREREQUISITES.items():
             if values.get(name) != defaults.get(name) and values.get(other, required) != required:
-                yield f"{name} has no effect on {entry.label} unless {other}={str(required).lower()}"
+                sentence = f"{name} has no effect on {entry.label} unless {other}={as_text(required)}"
+                yield f"{entry.label}.{name}", sentence
 
 
 def _given_options(label: str, protocol: type[Replica], options: dict[str, Any], size: int) -> dict[str, Any]:

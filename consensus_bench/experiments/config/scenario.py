@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import named_in
-from consensus_bench.experiments.config import flag_values
+from consensus_bench.experiments.config import conditions, flag_values
 from consensus_bench.experiments.config import shared_settings as shared
 from consensus_bench.experiments.config.fields import Config, Setting, as_text
 from consensus_bench.experiments.config.profile_tables import inlined, overridden, parse_profile, resolved
@@ -31,7 +31,13 @@ from consensus_bench.experiments.upgrades.scenarios import (
     without_version,
 )
 from consensus_bench.experiments.workloads.sources import WORKLOAD_KEYS as WORKLOAD_KEYS
-from consensus_bench.experiments.workloads.sources import is_workload_file, parse_workload, trace_end_s, workload_table
+from consensus_bench.experiments.workloads.sources import (
+    is_workload_file,
+    parse_workload,
+    trace_end_s,
+    without_preset_values,
+    workload_table,
+)
 from consensus_bench.experiments.workloads.sources import parse_size as parse_size
 from consensus_bench.simulation.faults import AnyFault, Nemesis
 from consensus_bench.simulation.faults.nemesis import parse_nemesis, with_nemesis_kinds
@@ -103,7 +109,8 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     preferred_leaders: Annotated[tuple[str, ...], shared.PREFERRED_LEADERS] = ()
     leader: Annotated[str, Setting(
         "Choose the initial leader. 'best' is the first preferred leader, or else minimizes the mean latency; 'none' "
-        "starts with an election.", "SITE|best|none", "Cluster", always_saved=True)] = "best"
+        "starts with an election.", "SITE|best|none", "Cluster", always_saved=True,
+        needs=(conditions.LEADER,))] = "best"
     route: Annotated[Route, shared.ROUTE] = DEFAULT_ROUTE
     protocols: Annotated[tuple[str, ...], Setting(
         "Run these protocols. Each is a name, FILE.py:CLASS or exec:PATH, optionally preceded by LABEL=.", "NAME,...",
@@ -113,11 +120,11 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     workload: Annotated[Workload, Setting(
         "Use a built-in workload, a trace (CSV or Parquet) or a YCSB properties file (docs/workloads.md). Adjust it "
         "with --set workload.KEY=VALUE.", "NAME|FILE", "Load", accepts="str | Path | Mapping[str, Any]",
-        default_text="conflict", always_saved=True)] = Workload(swaps=0.5)
+        default_text="conflict", always_saved=True, entry_needs=conditions.WORKLOAD_NEEDS)] = Workload(swaps=0.5)
     profile: Annotated[str | Profile, Setting(
         "Use this hardware profile of CPU, NIC and disk overhead (docs/profiles.md). Adjust it with --set "
         "profile.KEY=VALUE.", "NAME|FILE", "Cluster", accepts="str | Path | Profile | Mapping[str, Any]",
-        always_saved=True)] = DEFAULT_PROFILE
+        always_saved=True, entry_needs=conditions.PROFILE_NEEDS)] = DEFAULT_PROFILE
     # The default of 2% lies between the jitter measured with pings and that measured with HTTP requests. As one-way
     # coefficients of variation, the ICMP pings of aws-2020 give 0.43% (median of 342 pairs; 90th percentile 1.6%), and
     # a log-normal fit to the p50 and p90 of the HTTP requests in aws-2025 gives 4.3% (median pair).
@@ -145,26 +152,29 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     # The diagonal of the latency matrix is not used for this, because in aws-2025 it measures HTTP handling.
     local_rtt_ms: Annotated[float, Setting(
         "Set the round-trip time between a client and its local replica.", "MS", "Cluster", name="local_rtt", least=0,
-        most=1000, always_saved=True)] = 0.0
-    zone_rtt_ms: Annotated[float, replace(shared.ZONE_RTT, least=0, most=1000, always_saved=True)] = ZONE_RTT_MS
+        most=1000, always_saved=True, needs=(conditions.LOCAL_CLIENTS,))] = 0.0
+    zone_rtt_ms: Annotated[float, replace(
+        shared.ZONE_RTT, least=0, most=1000, always_saved=True, needs=(conditions.ZONES,))] = ZONE_RTT_MS
     load_rates: Annotated[Levels, Setting(
         "Sweep over these offered loads. Maximum throughput and downtime are measured only with 'auto'.",
         "auto|off|OPS,...", "Sweeps", accepts="Sequence[float] | str", parse=flag_values.levels,
         fixed=f"{_NO_SWEEPS}: vary rate", always_saved=True)] = "auto"
     load_duration: Annotated[float, Setting(
         "Set the simulated time per offered load. With --load-rates auto, runs may be shorter.", "SECONDS", "Sweeps",
-        above=0, most=MAX_DURATION_S, fixed=_NO_SWEEPS, always_saved=True)] = 2.0
+        above=0, most=MAX_DURATION_S, fixed=_NO_SWEEPS, always_saved=True, needs=(conditions.LOAD_SWEEP,))] = 2.0
     conflict_levels: Annotated[Levels, Setting(
         "Sweep over these conflict percentages.", "auto|off|PERCENT,...", "Sweeps", accepts="Sequence[float] | str",
         parse=flag_values.levels, fixed=f"{_NO_SWEEPS}: vary conflict", always_saved=True)] = "auto"
     conflict_duration: Annotated[float, Setting(
         "Set the simulated time per conflict level. With --conflict-levels auto, runs may be shorter.", "SECONDS",
-        "Sweeps", above=0, most=MAX_DURATION_S, fixed=_NO_SWEEPS, always_saved=True)] = 16.0
+        "Sweeps", above=0, most=MAX_DURATION_S, fixed=_NO_SWEEPS, always_saved=True,
+        needs=(conditions.CONFLICT_SWEEP,))] = 16.0
     sweep_warmup: Annotated[float, Setting(
-        "Set the warm-up time of each sweep run.", "SECONDS", "Sweeps", fixed=_NO_SWEEPS, always_saved=True)] = 0.5
+        "Set the warm-up time of each sweep run.", "SECONDS", "Sweeps", fixed=_NO_SWEEPS, always_saved=True,
+        needs=(conditions.ANY_SWEEP,))] = 0.5
     sweep_seeds: Annotated[int, Setting(
         "Set the number of runs per sweep level, up to --runs.", "COUNT", "Sweeps", name="sweep_runs", least=1,
-        most=1000, fixed=_NO_SWEEPS, always_saved=True)] = 1
+        most=1000, fixed=_NO_SWEEPS, always_saved=True, needs=(conditions.ANY_SWEEP, conditions.SEVERAL_RUNS))] = 1
     method: Annotated[int, Setting(
         "Use this version of the measurement method (docs/measures.md). Scenarios of formats 1 to 3 use version 1.",
         "VERSION", "Runs", least=1, most=2, always_saved=True)] = 2
@@ -193,6 +203,8 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         Setting("Offer this many operations per second in total (open loop). With 0, the load is closed-loop.", "OPS",
                 "Load", key="rate", type=float, into="workload.rate"),
         replace(shared.CONFLICT, into="workload.conflict"),
+        Setting("Set the skew of Zipfian keys: the key of rank k has a weight of 1/k^CONSTANT.", "CONSTANT", "Load",
+                default_text="0.99", key="zipf_constant", type=float, into="workload.zipf_constant"),
         shared.READ_PERCENT,
         replace(shared.READ_BY, into="options.*.reads"),
         replace(shared.SIZE, into="workload.size"),
@@ -470,6 +482,8 @@ def merged(base: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any
         changes = {**changes, "workload": {"preset": changes["workload"]}}
     if _replaces_workload_file(base.get("workload"), changes.get("workload")):
         base = _without(base, ["workload"])
+    elif isinstance(changes.get("workload"), Mapping) and "preset" in changes["workload"] and "workload" in base:
+        base = {**base, "workload": without_preset_values(base["workload"], changes["workload"]["preset"])}
     out = {**base, **{key: value for key, value in changes.items() if key not in _NESTED}}
     if ("seed" in changes or "seeds" in changes) and not ("seed" in changes and "seeds" in changes):
         out.pop("seed" if "seeds" in changes else "seeds", None)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, Literal
 
-from consensus_bench.experiments.config import flag_values
+from consensus_bench.experiments.config import conditions, flag_values
 from consensus_bench.experiments.config.fields import Setting
 from consensus_bench.experiments.workloads.sizes import parse_size
 
@@ -23,16 +23,16 @@ ZONE_RTT: Final = Setting(
 ROUTE: Final = Setting(
     "Choose the path of requests. With nearest, the nearest replica forwards the request and sends the response, as in "
     "etcd. With leader, clients send to the leader. With direct, the nearest replica forwards and the leader responds.",
-    "", "Cluster", always_saved=True)
+    "", "Cluster", always_saved=True, needs=(conditions.FORWARDING,))
 WITNESSES: Final = Setting(
     "Make the replicas at these sites witnesses, which vote but serve no clients and do not keep the leadership "
-    "(docs/roles.md).", "SITE,...", "Cluster", parse=flag_values.names_or_none, default_text="none")
+    "(docs/roles.md).", "SITE,...", "Cluster", parse=flag_values.names_or_none, default_text="none", accumulates=True)
 LEARNERS: Final = Setting(
     "Make the replicas at these sites learners (read replicas), which serve clients but neither vote nor lead.",
-    "SITE,...", "Cluster", parse=flag_values.names_or_none, default_text="none")
+    "SITE,...", "Cluster", parse=flag_values.names_or_none, default_text="none", accumulates=True)
 PREFERRED_LEADERS: Final = Setting(
     "Keep the leadership at the first healthy site of this list.", "SITE,...", "Cluster",
-    parse=flag_values.names_or_none, default_text="none")
+    parse=flag_values.names_or_none, default_text="none", accumulates=True, needs=(conditions.LEADER,))
 TABLE: Final = Setting(
     "Override how the topology file is read, for example its `unit`.", has_flag=False, accepts="Mapping[str, str]",
     fixed="only controls how the latency file is read")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
@@ -12,6 +12,7 @@ import msgspec
 
 from consensus_bench.compat.structs import WithVirtualSubclasses
 from consensus_bench.contract.registry import display_name
+from consensus_bench.experiments.config.ignored import for_manifest, ignored_fields, warn_of
 from consensus_bench.experiments.elections.resolve import Prepared as Prepared
 from consensus_bench.experiments.elections.resolve import prepare as prepare
 from consensus_bench.experiments.elections.resolve import scenario_text
@@ -76,7 +77,10 @@ def _run_chunk(chunk: Chunk, parts: Checkpoints[Times], _stopped: Callable[[], b
 
 def plan_elections(settings: Elections, _where: str, _notify: Notify) -> Job:
     """Validate the settings."""
-    run = partial(_run, prepare(settings), settings.out, settings.jobs, command_line(settings))
+    prepared = prepare(settings)
+    ignored = list(ignored_fields(settings, prepared).values())
+    warn_of(ignored)
+    run = partial(_run, prepared, settings.out, settings.jobs, command_line(settings), ignored=ignored)
     return Job([display_name(settings.protocol)], lambda progress: result_in(run(progress)))
 
 
@@ -91,7 +95,9 @@ def run_elections(
     return ElectionsResult(found.path, read_elections(found.path), found.reused)
 
 
-def _run(prepared: Prepared, out: Path | str | None, jobs: int, command: str, progress: Progress) -> RunFolder:
+def _run(
+    prepared: Prepared, out: Path | str | None, jobs: int, command: str, progress: Progress, ignored: Sequence[str] = ()
+) -> RunFolder:
     # The settings name a latency table, but do not show its contents.
     inputs = f"{sources_hash([prepared.trial.protocol])} {prepared.trial.delay_ns}"
     code = {"sha256": sha256(inputs.encode()).hexdigest()}
@@ -104,7 +110,7 @@ def _run(prepared: Prepared, out: Path | str | None, jobs: int, command: str, pr
             return Done(len(elect_ms), prepared.trials, None)
         write_elections(parts.folder, elect_ms)
         (parts.folder / SCENARIO_FILE).write_text(scenario_text(prepared), encoding="utf-8")
-        manifest = {"kind": "elections", "command": command, "violations": [], "undecided": []}
+        manifest = {"kind": "elections", "command": command, "violations": [], "undecided": [], **for_manifest(ignored)}
         return Done(len(elect_ms), prepared.trials, manifest | {"summary": summary(elect_ms)})
 
     do = partial(run_tasks, [chunks], _run_chunk, jobs, progress, write)

@@ -10,12 +10,14 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config import shared_settings as shared
+from consensus_bench.experiments.config.conditions import ZONES, has_zones
 from consensus_bench.experiments.config.fields import Config, Setting
 from consensus_bench.experiments.config.flag_values import names, range_ms, settings_of
 
 MAX_TRIALS: Final = 10_000_000
 DEFAULT_ONE_WAY: Final = "uniform:30,40"
 _WRITE: Final = Setting("", "LOW,HIGH", "Protocols", accepts="Sequence[float] | str", parse=range_ms, always_saved=True)
+_ZONES: Final = ZONES._replace(holds=lambda prepared: has_zones(prepared.identity["sites"]))
 
 
 def _parse_count(name: str, text: str) -> int:
@@ -50,7 +52,7 @@ class Elections(Config, frozen=True, kw_only=True):
     sites: Annotated[tuple[str, ...], Setting(
         "Place the replicas at these sites. The failed replicas (--down) are the last in the list.", "SITE[:COUNT],...",
         "Cluster", common=True, parse=names, always_saved=True)] = ()
-    zone_rtt_ms: Annotated[float | None, replace(shared.ZONE_RTT, show=str, least=0)] = None
+    zone_rtt_ms: Annotated[float | None, replace(shared.ZONE_RTT, show=str, least=0, needs=(_ZONES,))] = None
     table: Annotated[dict[str, str], shared.TABLE] = msgspec.field(default_factory=dict)
     election_timeout: Annotated[tuple[float, float], replace(
         _WRITE, help="Set the election timeout range in ms.", common=True, aliases=("election_timeout_ms",),

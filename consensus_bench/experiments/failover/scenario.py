@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, Self
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, Self, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config import flag_values
 from consensus_bench.experiments.config import shared_settings as shared
-from consensus_bench.experiments.config.fields import Setting
+from consensus_bench.experiments.config.fields import Condition, Setting
 from consensus_bench.experiments.config.scenario import FAULT_TYPES, Scenario, make_scenario_of
 from consensus_bench.experiments.metrics.latency import NS_PER_S
 from consensus_bench.experiments.workloads.sources import trace_end_s, with_default_clients
@@ -37,6 +37,16 @@ CLIENTS: Final = 4
 def _parse_reroute(name: str, value: Any) -> Any:
     is_lines = isinstance(value, list | tuple)
     return flag_values.pairs(name, value, "SITE=SITE, such as Virginia=Dublin") if is_lines else value
+
+
+def _starts_a_fault(setup: Setup) -> bool:
+    scenario = cast(Failover, setup.scenario)
+    return any(fault.at == _seconds(scenario.at) for fault in scenario.faults)
+
+
+def _ends_a_fault(setup: Setup) -> bool:
+    scenario = cast(Failover, setup.scenario)
+    return any(fault.duration == _seconds(scenario.restart_after or 0) for fault in scenario.faults)
 
 
 class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -72,10 +82,10 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "Faults", repeated="background", accepts=FAULT_TYPES, show=fault_line, always_saved=True)] = ()
     at: Annotated[float, Setting(
         "Start the fault at this simulated time, unless it has its own start time.", "SECONDS", "Faults",
-        always_saved=True)] = 5.0
+        always_saved=True, needs=(Condition(_starts_a_fault, "faults without a start time"),))] = 5.0
     restart_after: Annotated[float | None, Setting(
         "End the fault this long after it starts, unless it has its own duration.", "SECONDS", "Faults",
-        default_text="never")] = None
+        default_text="never", needs=(Condition(_ends_a_fault, "lasting faults without a duration"),))] = None
     election_timeout_ms: Annotated[tuple[float, float] | None, replace(shared.ELECTION_TIMEOUT, common=True)] = None
     heartbeat_ms: Annotated[float | None, shared.HEARTBEAT] = None
     reroute: Annotated[dict[str, str], Setting(

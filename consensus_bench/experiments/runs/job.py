@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias
 
+from consensus_bench.experiments.config.ignored import ignored_settings, warn_of
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import scenario_toml
 from consensus_bench.experiments.runs.checkpoints import Checkpoints, R
@@ -61,6 +62,7 @@ def run_scenario(
     """Call ``run_in_folder`` for a scenario, and save the scenario with any ``extra_keys`` in the folder."""
     scenario = setup.scenario
     identity = scenario.identity()
+    warn_of(ignored_settings(setup).values())
 
     def save_and_do(parts: Checkpoints[R]) -> Done:
         (parts.folder / SCENARIO_FILE).write_text(scenario_toml({**(extra_keys or {}), **identity}), encoding="utf-8")

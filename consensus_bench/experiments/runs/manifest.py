@@ -13,6 +13,7 @@ import msgspec
 
 from consensus_bench.experiments.config.catalogue import about, fault_meanings
 from consensus_bench.experiments.config.command_line import replay_command
+from consensus_bench.experiments.config.ignored import for_manifest, ignored_settings
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.roles import combined, why_missing
 from consensus_bench.experiments.config.run_list import Run, conflict_levels, load_levels
@@ -190,6 +191,7 @@ def manifest_settings(setup: Setup) -> dict[str, Any]:
         "workload": msgspec.to_builtins(setup.workload),
         **trace_manifest(setup),
         **({"workload_reading": setup.reading} if setup.reading else {}),
+        **for_manifest(ignored_settings(setup).values()),
         "load_levels": load_levels(setup) or None,
         "conflict_levels": conflict_levels(setup) or None,
     }

@@ -71,6 +71,8 @@ class RecordedWorkload(msgspec.Struct, frozen=True):
     swaps: float = 0.0
     inserts: bool = False
     size: int = 0
+    zipf_constant: float = 0.99
+    """The default is the value of the releases that did not record it."""
 
 
 class _Site(msgspec.Struct, frozen=True):
@@ -188,6 +190,7 @@ class Manifest(msgspec.Struct, frozen=True):
     """By protocol. Each protocol defines its own."""
     workload: RecordedWorkload = msgspec.field(default_factory=RecordedWorkload)
     workload_reading: list[str] = []
+    ignored_settings: list[str] = []
     trace: dict[str, str | int] = {}
     profile: _Profile = msgspec.field(default_factory=_Profile)
     jitter: str = ""

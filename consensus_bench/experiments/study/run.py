@@ -14,6 +14,7 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import check_output, writing
 from consensus_bench.contract.user_code import pinned
+from consensus_bench.experiments.config.ignored import for_manifest
 from consensus_bench.experiments.config.profile_tables import resolved
 from consensus_bench.experiments.config.scenario import read_toml, scenario_toml
 from consensus_bench.experiments.metrics.by_kind import check_kind
@@ -298,6 +299,7 @@ def _manifest(study: Study, started: float, result: ComparisonResult) -> dict[st
         "scenario": study.identity(),
         **({"workload_reading": study.reading} if study.reading else {}),
         **({"roles": study.roles} if study.roles else {}),
+        **for_manifest(study.ignored),
     }
 
 

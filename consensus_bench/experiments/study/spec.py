@@ -10,6 +10,7 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import display_name, find_protocol, user_snapshots
 from consensus_bench.contract.user_code import Snapshot, pinned
+from consensus_bench.experiments.config.ignored import warn_of
 from consensus_bench.experiments.config.resolve import split_entry
 from consensus_bench.experiments.config.roles import study_roles
 from consensus_bench.experiments.config.scenario import LOCAL_THINK_MS, Scenario
@@ -26,6 +27,7 @@ from consensus_bench.experiments.study.grid import (
     parse_points,
     parse_vary,
 )
+from consensus_bench.experiments.study.ignored import ignored_in_study
 from consensus_bench.experiments.study.tasks import ELECTIONS, Simulation, Work, columns, shares_of, work_at
 from consensus_bench.experiments.throughput import settings as throughput
 from consensus_bench.experiments.upgrades.scenarios import without_version
@@ -93,6 +95,8 @@ class Study(msgspec.Struct, frozen=True):
     """How the workload files were read."""
     roles: dict[str, Any] = {}
     """The replica roles in use, as in the manifest."""
+    ignored: tuple[str, ...] = ()
+    """A sentence on each setting that has no effect."""
 
     @property
     def name(self) -> str:
@@ -161,8 +165,9 @@ def prepare_study(given: Mapping[str, Any], where: str = "", announce: Callable[
     runs: dict[str, StudyRun] = {}
     points: list[tuple[Point, list[str]]] = []
     processes: dict[str, Snapshot] = {}
+    by_point: list[dict[str, str]] = []
     with pinned(sources), collected_readings() as reading:
-        for point, tasks in work_at(data, grid, where):
+        for point, tasks in work_at(data, grid, where, by_point):
             if not points:
                 _check_size(len(grid), len(tasks), announce)
             if tasks and isinstance(first := tasks[0], Simulation):
@@ -175,7 +180,9 @@ def prepare_study(given: Mapping[str, Any], where: str = "", announce: Callable[
         labelled = {label or display_name(spec): spec for label, spec in map(split_entry, entries)}
         code = code_state_of(sources_hash(specs)) | hosts_state(labelled)
         roles = study_roles(data | design, {label: find_protocol(spec) for label, spec in labelled.items()})
-        return Study(data, design, measured, runs, points, code, sources | processes, (*reading,), roles)
+        ignored = ignored_in_study(data | design, grid[0], by_point)
+        warn_of(ignored)
+        return Study(data, design, measured, runs, points, code, sources | processes, (*reading,), roles, (*ignored,))
 
 
 def _check_size(points: int, runs_each: int, announce: Callable[[str], None] | None) -> None:

@@ -14,6 +14,7 @@ import msgspec
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol, user_digest
 from consensus_bench.experiments.config.command_line import replay_command
+from consensus_bench.experiments.config.ignored import ignored_fields, ignored_settings
 from consensus_bench.experiments.config.resolve import split_entry
 from consensus_bench.experiments.config.run_list import Run, plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
@@ -285,24 +286,32 @@ def columns(kind: str) -> tuple[str, ...]:
     return {failover.KIND: FAILOVER, throughput.KIND: SEARCH_COLUMNS, ELECTIONS: ELECTION_COLUMNS}.get(kind, SUMMARY)
 
 
-def work_at(data: Mapping[str, Any], points: Iterable[Point], where: str) -> Iterator[tuple[Point, list[Work]]]:
+def work_at(
+    data: Mapping[str, Any], points: Iterable[Point], where: str, ignored: list[dict[str, str]] | None = None
+) -> Iterator[tuple[Point, list[Work]]]:
     """Yield each combination of settings in ``points`` with its tasks. ``data`` is the base scenario.
 
-    Raises ``ConfigError`` if a combination is invalid.
+    The ``ignored_settings`` of each combination are appended to ``ignored``. Raises ``ConfigError`` if a combination is
+    invalid.
     """
+    ignored = [] if ignored is None else ignored
     if data.get("kind") == ELECTIONS:
         for point in points:
             try:
-                yield point, _elections_at(data, point)
+                batches = _elections_at(data, point)
+                ignored += [ignored_fields(batch.settings, batch.prepared) for batch in batches[:1]]
+                yield point, [*batches]
             except ConfigError as error:
                 raise ConfigError(f"{f'{where}: ' if where else ''}at {format_point(point)}: {error}") from error
         return
     if data.get("kind") == throughput.KIND:
         for point, setup in setups(data, points, where, throughput.Throughput.of):
+            ignored.append(ignored_settings(setup))
             yield point, [CapacitySearch(search) for search in searches(setup)]
         return
     for point, setup in setups(data, points, where):
         scenario = setup.scenario
+        ignored.append(ignored_settings(setup))
         if isinstance(scenario, failover.Failover):
             yield point, [FaultTrial(trial, scenario) for trial in trials(setup)]
         else:
@@ -310,7 +319,7 @@ def work_at(data: Mapping[str, Any], points: Iterable[Point], where: str) -> Ite
             yield point, [Simulation(run, scenario, entries[run.protocol]) for run in plan(setup)]
 
 
-def _elections_at(data: Mapping[str, Any], point: Point) -> list[Work]:
+def _elections_at(data: Mapping[str, Any], point: Point) -> list[ElectionBatch]:
     """Return an election task for each protocol and seed at ``point``."""
     others = ("kind", "name", "protocols", "seed", "seeds", "options", "defaults", "version")
     given = {key: value for key, value in data.items() if key not in others}
@@ -336,7 +345,7 @@ def _elections_at(data: Mapping[str, Any], point: Point) -> list[Work]:
             raise ConfigError(f"'{key}' is not a setting of elections{did_you_mean(key, settable)}")
     per_protocol = recorded_options(entries, {**per_protocol, "*": common}, data.get("defaults", {}))
     seeds = make_scenario({key: data[key] for key in ("seed", "seeds") if key in data}).seeds
-    found: list[Work] = []
+    found = []
     for seed in seeds:
         for label, spec in protocols.items():
             known = find_protocol(spec).options_type.__struct_fields__

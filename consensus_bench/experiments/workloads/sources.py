@@ -85,11 +85,23 @@ def parse_workload(given: Any) -> Workload:
 
 def workload_table(workload: Workload) -> dict[str, Any]:
     """The inverse of ``parse_workload``."""
-    return {
-        "preset": workload.name,
-        **{key: getattr(workload, key) for key in _settable(workload)},
-        **layout_of(workload),
-    }
+    values = {key: getattr(workload, key) for key in _settable(workload)}
+    values = {key: value for key, value in values.items() if value is not msgspec.UNSET}
+    return {"preset": workload.name, **values, **layout_of(workload)}
+
+
+def without_preset_values(table: Any, successor: Any) -> Any:
+    """Reduce a saved scenario's workload to the user's overrides, before the preset ``successor`` replaces its own.
+
+    A saved table lists every key, so nothing of the new preset would otherwise remain.
+    """
+    is_saved = isinstance(table, Mapping) and table.keys() >= {"preset", "keys", "records", "hot_move_every"}
+    if not is_saved or table["preset"] == successor or table["preset"] not in tuple(PRESETS):
+        return table
+    implied = workload_table(parse_workload(table["preset"]))
+    if type(table.get("reads")) is float:
+        implied["swaps"] = parse_workload({"preset": table["preset"], "reads": table["reads"]}).swaps
+    return {key: value for key, value in table.items() if value != implied.get(key)}
 
 
 def layout_of(workload: Workload) -> dict[str, str]:

@@ -11,8 +11,10 @@ import re
 from difflib import get_close_matches
 from typing import Any, Final
 
+import msgspec
+
 from consensus_bench.contract import ConfigError
-from consensus_bench.simulation.workload import MAX_RECORDS, MAX_SIZE, ZIPF_CONSTANT, Workload
+from consensus_bench.simulation.workload import MAX_RECORDS, MAX_SIZE, MAX_ZIPF_CONSTANT, ZIPF_CONSTANT, Workload
 
 _PROPORTIONS: Final = {"read": 0.95, "update": 0.05, "insert": 0.0, "readmodifywrite": 0.0}
 _DISTRIBUTIONS: Final = {"uniform": "uniform", "zipfian": "scrambled", "latest": "latest", "hotspot": "hotspot"}
@@ -89,12 +91,14 @@ def parse_ycsb(text: str, file: str) -> tuple[Workload, list[str]]:
     size = properties.count("fieldcount", 10, MAX_SIZE) * properties.count("fieldlength", 100, MAX_SIZE)
     if size > MAX_SIZE:
         raise properties.error("fieldlength", f"fieldcount x fieldlength must be at most {MAX_SIZE} bytes")
+    skew = properties.number("zipfianconstant", ZIPF_CONSTANT, MAX_ZIPF_CONSTANT)
     workload = Workload(
         name=file,
         clients=properties.count("threadcount", Workload().clients, 1_000_000),
         rate=properties.number("target", 0, 1e7),
         size=size,
         preloaded=True,
+        zipf_constant=msgspec.UNSET if skew == ZIPF_CONSTANT else skew,
         **_operation_mix(properties),
         **_key_distribution(properties),
     )
@@ -116,7 +120,6 @@ def _refuse_unsupported(properties: _Properties) -> None:
         "readallfields": "true",
         "insertstart": "0",
         "insertcount": str(properties.count("recordcount", 0, MAX_RECORDS)),
-        "zipfianconstant": str(ZIPF_CONSTANT),
     }
     for name, value in required.items():
         if values.get(name, value).lower() != value:

@@ -27,9 +27,9 @@ from consensus_bench.topology.matrix import split_zone
 KEYS: Final = {
     "conflict": "one hot key for {conflict:g} % of operations, otherwise one key per client",
     "uniform": "uniform over {records:,} keys",
-    "zipf": "Zipfian, constant 0.99, over {records:,} keys",
-    "scrambled": "YCSB's scrambled Zipfian, constant 0.99, over {records:,} keys",
-    "latest": "skewed towards recent inserts (YCSB's latest), starting with {records:,} keys",
+    "zipf": "Zipfian, constant {zipf_constant:g}, over {records:,} keys",
+    "scrambled": "YCSB's scrambled Zipfian, constant {zipf_constant:g}, over {records:,} keys",
+    "latest": "skewed towards recent inserts (YCSB's latest, constant {zipf_constant:g}), from {records:,} keys",
     "hotspot": "{conflict:g} % of operations go to {hot_keys} hot keys, which change every "
     "{hot_move_every:,} operations per client",
     "trace": "from the trace",

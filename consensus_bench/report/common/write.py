@@ -29,14 +29,19 @@ class _FinishedRun(Protocol):
 def write_run_report(
     run: _FinishedRun, title: str, parts: list[Section], draw: Callable[[Path], dict[str, str]] = lambda _stage: {}
 ) -> Path:
-    """Write a report that opens with the run's limits, and return the path of its HTML file.
+    """Write a report that opens with the run's warnings and limits, and return the path of its HTML file.
 
     ``draw`` saves the figures below the staging folder that it receives, and returns their SVG by name.
     """
     check_output(run.folder, *REPORT)
     with phase("writing the report"), writing(run.folder) as stage:
-        write_page(stage, title, [*limit_sections(run.recorded), *parts], draw(stage))
+        write_page(stage, title, [*_ignored_sections(run.recorded), *limit_sections(run.recorded), *parts], draw(stage))
     return run.folder / "report.html"
+
+
+def _ignored_sections(recorded: Manifest) -> list[Section]:
+    warnings = [f"Warning: {sentence}." for sentence in recorded.ignored_settings]
+    return [Section("ignored", "Ignored settings", warnings)] if warnings else []
 
 
 def write_summary(run: Folder) -> Path:

@@ -1,0 +1,109 @@
+"""The conditions under which settings take effect. Declarations name them in ``needs`` and ``entry_needs``.
+
+This module loads quickly, because the help of most commands needs it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Final
+
+from consensus_bench.experiments.config.fields import Condition
+
+if TYPE_CHECKING:
+    from consensus_bench.experiments.config.resolve import Setup
+
+
+def _sweeps_load(setup: Setup) -> bool:
+    return setup.scenario.load_rates != ()
+
+
+def _sweeps_conflicts(setup: Setup) -> bool:
+    return setup.scenario.conflict_levels != () and setup.scenario.workload.keys == "conflict"
+
+
+def _has_faults(setup: Setup) -> bool:
+    """Whether any run has a fault. A comparison with automatic load levels includes leader crashes."""
+    s = setup.scenario
+    return bool(s.faults or s.nemesis or s.processes or (s.command == "compare" and s.load_rates == "auto"))
+
+
+def _decides(setup: Setup, structure: str) -> bool:
+    return any(entry.protocol.decides == structure for entry in setup.entries)
+
+
+def _has_closed_loop(setup: Setup) -> bool:
+    is_open = setup.workload.rate or "clients" in setup.scenario.unused
+    return not is_open or _sweeps_conflicts(setup)
+
+
+def _draws_keys(setup: Setup) -> bool:
+    workload = setup.workload
+    return workload.reads > 0 or not (workload.inserts or workload.keys == "latest")
+
+
+def _has_fsyncs(setup: Setup) -> bool:
+    return any(setup.profile.at(site).fsync_ms for site in setup.sites)
+
+
+def has_zones(sites: Iterable[str]) -> bool:
+    """Whether two of ``sites`` lie in the same region."""
+    from consensus_bench.topology.matrix import split_zone
+
+    regions = [split_zone(site)[0] for site in set(sites)]
+    return len(set(regions)) < len(regions)
+
+
+def _keys(*distributions: str, presets: str) -> Condition:
+    return Condition(lambda setup: setup.workload.keys in distributions, f"the {presets}")
+
+
+LOAD_SWEEP: Final = Condition(_sweeps_load, "the load sweep")
+CONFLICT_SWEEP: Final = Condition(_sweeps_conflicts, "the conflict sweep")
+ANY_SWEEP: Final = Condition(lambda setup: _sweeps_load(setup) or _sweeps_conflicts(setup), "the sweeps")
+SEVERAL_RUNS: Final = Condition(lambda setup: len(setup.scenario.seeds) > 1, "more than one run")
+ZONES: Final = Condition(lambda setup: has_zones(setup.geography.places), "sites in the same region")
+LOCAL_CLIENTS: Final = Condition(
+    lambda setup: not set(setup.client_sites).isdisjoint(setup.sites), "clients at the site of a replica"
+)
+LEADER: Final = Condition(lambda setup: _decides(setup, "log") or _has_faults(setup), "protocols with a leader")
+FORWARDING: Final = Condition(
+    lambda setup: _decides(setup, "log") or (setup.scenario.route == "direct" and _has_faults(setup)),
+    "protocols with a leader",
+)
+
+_CLOSED_LOOP: Final = Condition(_has_closed_loop, "closed-loop clients, and this load is an open loop")
+_DRAWN_KEYS: Final = Condition(_draws_keys, "reads and updates, and this workload only inserts")
+_HOTSPOT: Final = (
+    _keys("hotspot", presets="workload hotspot"),
+    Condition(lambda setup: setup.workload.conflict > 0, "a hotspot with a conflict percentage above 0"),
+    _DRAWN_KEYS,
+)
+WORKLOAD_NEEDS: Final[Mapping[str, tuple[Condition, ...]]] = {
+    "clients": (_CLOSED_LOOP,),
+    "think_ms": (_CLOSED_LOOP,),
+    "keys": (Condition(lambda setup: setup.workload.reads > 0 or not setup.workload.inserts, _DRAWN_KEYS.subject),),
+    "conflict": (_keys("conflict", "hotspot", presets="workloads conflict and hotspot"), _DRAWN_KEYS),
+    "records": (
+        Condition(lambda setup: setup.workload.keys != "conflict", "workloads other than conflict"),
+        _DRAWN_KEYS,
+    ),
+    "hot_keys": _HOTSPOT,
+    "hot_move_every": _HOTSPOT,
+    "zipf_constant": (_keys("zipf", "scrambled", "latest", presets="workloads with Zipfian keys"), _DRAWN_KEYS),
+    "inserts": (
+        Condition(lambda setup: setup.workload.reads < 1, "workloads with writes"),
+        Condition(lambda setup: setup.workload.keys != "latest", "keys other than latest, whose writes always insert"),
+    ),
+    "size": (
+        Condition(lambda setup: setup.workload.reads < 1 or setup.workload.preloaded, "writes and preloaded records"),
+    ),
+    "preloaded": (Condition(lambda setup: setup.workload.reads + setup.workload.swaps > 0, "reads and swaps"),),
+}
+
+_DEPENDENCIES: Final = Condition(lambda setup: _decides(setup, "graph"), "protocols with dependencies, such as EPaxos")
+PROFILE_NEEDS: Final[Mapping[str, tuple[Condition, ...]]] = {
+    "fsync_cv": (Condition(_has_fsyncs, "a disk with fsync_ms above 0"),),
+    "dependency_us": (_DEPENDENCIES,),
+    "conflict_us": (_DEPENDENCIES,),
+}

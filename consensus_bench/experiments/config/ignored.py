@@ -1,0 +1,101 @@
+"""Finds the settings that differ from their defaults but cannot affect a run."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final
+
+from consensus_bench.experiments.config.fields import Condition, Config, Setting, as_text
+from consensus_bench.experiments.config.resolve import Setup
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.notices import warn_once
+from consensus_bench.experiments.upgrades.releases import default_values
+from consensus_bench.experiments.workloads.sources import layout_of, parse_workload
+from consensus_bench.simulation.profiles import find_profile, profile_names
+
+_OPTION_NEEDS: Final[Mapping[str, tuple[str, tuple[object, ...]]]] = {
+    "follower_reads": ("reads", ("index", "lease")),
+    "one_read_batch": ("reads", ("index", "lease")),
+    "unsafe_any_quorum": ("rules", ("sosp13",)),
+    "whole_ticks": ("tick_timeouts", (True,)),
+}
+"""Like ``PREREQUISITES``, for options that random scenarios combine freely."""
+
+
+def ignored_settings(setup: Setup) -> dict[str, str]:
+    """Return a sentence on each such setting of a scenario, by its key. An entry of a table has the key TABLE.ENTRY."""
+    scenario = setup.scenario
+    found = ignored_fields(scenario, setup)
+    for table in scenario.declared().values():
+        for entry, conditions in table.entry_needs.items():
+            name = f"{table.key}.{entry}"
+            if (unmet := _unmet(conditions, setup)) and _is_changed(setup, table.key, entry):
+                found[name] = _sentence(_flag_for(scenario, name), unmet)
+    return found | dict(setup.idle_options) | dict(_idle_options(setup))
+
+
+def ignored_fields(config: Config, resolved: Any) -> dict[str, str]:
+    """Like ``ignored_settings``, for the fields of any command. Their conditions receive ``resolved``."""
+    found = {}
+    for setting in config.declared().values():
+        if getattr(config, setting.key, setting.default) == setting.default:
+            continue
+        if setting.key in config.unused:
+            found[setting.key] = not_used_by(config.command, setting)
+        elif unmet := _unmet(setting.needs, resolved):
+            found[setting.key] = _sentence(setting.flag, unmet)
+    return found
+
+
+def not_used_by(command: str, setting: Setting) -> str:
+    """The sentence on a setting that ``command`` accepts but never uses."""
+    return f"{setting.flag} has no effect: {command} does not use it"
+
+
+def warn_of(sentences: Iterable[str]) -> None:
+    """Print each sentence as a warning."""
+    for sentence in sentences:
+        warn_once(sentence)
+
+
+def for_manifest(sentences: Iterable[str]) -> dict[str, list[str]]:
+    """The manifest's entry, from which the report repeats the warnings."""
+    return {"ignored_settings": found} if (found := list(sentences)) else {}
+
+
+def _unmet(conditions: Iterable[Condition], resolved: Any) -> Condition | None:
+    return next((condition for condition in conditions if not condition.holds(resolved)), None)
+
+
+def _sentence(name: str, unmet: Condition) -> str:
+    return f"{name} has no effect: it applies only to {unmet.subject}"
+
+
+def _flag_for(scenario: Scenario, entry: str) -> str:
+    return next((each.flag for each in scenario.declared().values() if each.into == entry), entry)
+
+
+def _is_changed(setup: Setup, table: str, entry: str) -> bool:
+    """Whether the user has overridden an entry of the workload or profile. Saved scenarios list every entry."""
+    scenario = setup.scenario
+    if table == "profile":  # a profile file describes a machine, whichever protocols run on it
+        name = setup.profile.name
+        return name in profile_names() and getattr(setup.profile, entry) != getattr(find_profile(name), entry)
+    workload = scenario.workload
+    preset = parse_workload({"preset": workload.name, **layout_of(workload)})
+    implied = {"clients": scenario.declared()["clients"].default, "think_ms": scenario.default_think_ms()}
+    return getattr(workload, entry) not in (getattr(preset, entry), implied.get(entry))
+
+
+def _idle_options(setup: Setup) -> Iterator[tuple[str, str]]:
+    for entry in setup.entries:
+        defaults = default_values(entry.protocol)
+        values = defaults | entry.options
+        for name, (other, choices) in _OPTION_NEEDS.items():
+            if values.get(name) != defaults.get(name) and values.get(other, choices[0]) not in choices:
+                required = " or ".join(map(as_text, choices))
+                yield f"{entry.label}.{name}", f"{name} has no effect on {entry.label} unless {other}={required}"
+        has_no_reads = not setup.workload.reads and not setup.scenario.processes
+        delays_elections = values.get("reads") == "lease" and bool(setup.scenario.faults or setup.scenario.nemesis)
+        if values.get("reads") != defaults.get("reads") and has_no_reads and not delays_elections:
+            yield "*.reads", "--read-by (the option reads) serves no reads: the workload has none; add --read-percent"
