@@ -320,8 +320,11 @@ class MultiPaxosCore(Replica):
                 self._learn(ctx, slot, command)
         self._advance(ctx)
         self.promises[source] = message
-        if len(self.promises) >= self.phase1_quorum:
+        if self._has_enough_promises():
             self.become_leader(ctx)
+
+    def _has_enough_promises(self) -> bool:
+        return len(self.promises) >= self.phase1_quorum
 
     def become_leader(self, ctx: Context) -> None:
         """Re-propose the values reported in phase 1, then propose the queued requests in later slots (PMS section
@@ -389,7 +392,10 @@ class MultiPaxosCore(Replica):
         else:
             if message.ballot > self.promised:
                 self._follow(ctx, message.ballot, None)
-            ctx.send(source, Promise(message.ballot, self._report(message.first), message.incarnation))
+            ctx.send(source, self._promise(message))
+
+    def _promise(self, prepare: Prepare) -> Promise:
+        return Promise(prepare.ballot, self._report(prepare.first), prepare.incarnation)
 
     def _is_far_behind(self, first: int) -> bool:
         """Return whether a candidate that has learned only the slots below ``first`` must catch up before it gets a

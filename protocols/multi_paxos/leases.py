@@ -5,7 +5,8 @@ can become leader during a lease, so the holder can serve reads from its state m
 
 - A replica that grants a lease (a grantor) sends no Promise to another candidate for ``lease_ms`` on its own clock. The
   leader counts from when it *sent* the request, and shortens the lease by ``clock_drift_bound``. Reads can be stale if
-  clocks drift by more than that or are set back. A constant offset is harmless.
+  clock rates differ by more than that, or if a clock steps: the leader's back, which prolongs its lease, or a
+  grantor's forward, which ends its promise early. A constant offset is harmless.
 - The grantors must intersect every phase-1 quorum. That takes N - Q1 + 1 grants, where N is the number of acceptors and
   Q1 is the size of a phase-1 quorum.
 - A restarted replica has forgotten its grants, so it makes no promise for one lease period. This applies even to a

@@ -10,6 +10,7 @@ The replica extends the core protocol (core.py) and holds one component per exte
     snapshots.py      log compaction (Paxos Made Live, section 5.5)
     transfer.py       leadership transfer and CheckQuorum
     repair.py         recovery from a corrupt or lost disk
+    abstention.py     phase 1 with unreadable slots
     epochs.py         rejection of requests made to an earlier leader (Paxos Made Live, section 5.3)
 
 protocols/roles.py and protocols/succession.py add witnesses, learners and preferred leaders. A learner is no acceptor:
@@ -42,6 +43,7 @@ from consensus_bench.protocols.flow_control import count_fitting
 from consensus_bench.protocols.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
 from consensus_bench.protocols.forwarded_reads import ReadsAnswered
 from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.multi_paxos.abstention import Abstention, PartialPromise
 from consensus_bench.protocols.multi_paxos.core import (
     FOLLOWER,
     LEADER,
@@ -107,7 +109,7 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
     granting a lease or restarting."""
     clock_drift_bound: float = 0.01
     """Maximum relative difference between clock rates that leases tolerate (0.01 is 1 %). Reads can be stale if it is
-    exceeded or a clock is set back."""
+    exceeded, or if a clock steps forward or back."""
     pre_vote: bool = True
     """Check that a phase-1 quorum has also lost contact with the leader before picking a new ballot (Raft thesis
     section 9.6). Without it, a replica that cannot hear a healthy leader deposes it repeatedly."""
@@ -165,7 +167,7 @@ class MultiPaxos(MultiPaxosCore):
     """A Multi-Paxos replica with all extensions."""
 
     __slots__ = (
-        "acceptors", "batch_is_open", "batch_ns", "batches", "broadcasts_commit", "elections", "epochs",
+        "abstention", "acceptors", "batch_is_open", "batch_ns", "batches", "broadcasts_commit", "elections", "epochs",
         "follower_reads", "forwarder", "learners", "leases", "quorum_reads", "read_index", "reads_bypass_log", "repair",
         "roles", "snapshots", "succession", "thrifty", "transfer", "wake_at",
     )  # fmt: skip
@@ -178,10 +180,11 @@ class MultiPaxos(MultiPaxosCore):
         *MultiPaxosCore.messages, RepairQuery, RepairReply, Install, Snapshot, Extend, Extended, ReadQuery, ReadReply,
         Fill, HandOver, TakeOver, Declined, Resigned, Durable, Outdated, Alive, PreVote, PreVoteReply, ReadsAnswered,
         ForwardBatch, Commit, Probe, ProbeReply, Confirm, Confirmed, ReadIndexRequest, ReadIndexReply,
-        Poll, Reach, Reached, Ready, Attempted,
+        Poll, Reach, Reached, Ready, Attempted, PartialPromise,
     )  # fmt: skip
     repairs_disks = True
 
+    abstention_type: ClassVar[type[Abstention]] = Abstention
     elections_type: ClassVar[type[Elections]] = Elections
     epochs_type: ClassVar[type[Epochs]] = Epochs
     follower_reads_type: ClassVar[type[FollowerReads]] = FollowerReads
@@ -223,6 +226,7 @@ class MultiPaxos(MultiPaxosCore):
         self.read_index = self.read_index_type(cluster.size)
         self.follower_reads = self.follower_reads_type(options.one_read_batch, self.retry_ns)
         self.repair = self.repair_type()
+        self.abstention = self.abstention_type()
         self.snapshots = self.snapshots_type(options.snapshot_every)
         self.transfer = self.transfer_type(cluster.size, quorum_timeout_ns, self.heartbeat_ns)
         self.succession = self.succession_type(
@@ -278,6 +282,12 @@ class MultiPaxos(MultiPaxosCore):
         if message.incarnation == self.repair.incarnation:
             super().on_promise(ctx, source, message)
 
+    def on_partial_promise(self, ctx: Context, source: int, message: PartialPromise) -> None:
+        self.on_promise(ctx, source, message)
+
+    def _has_enough_promises(self) -> bool:
+        return super()._has_enough_promises() and self.abstention.knows_every_slot(self)
+
     def become_leader(self, ctx: Context) -> None:
         if self.options.check_quorum:
             self.transfer.on_elected(self)
@@ -301,10 +311,13 @@ class MultiPaxos(MultiPaxosCore):
     # --- phase 1: the acceptor ----------------------------------------------------------------------------------------
 
     def on_prepare(self, ctx: Context, source: int, message: Prepare) -> None:
-        """Ignore the request if another replica holds a lease or the Promise would omit a damaged slot."""
+        """Ignore the request if another replica holds a lease or this one has lost its state."""
         granted = self.leases.has_granted(ctx, source, message.waives)
-        if not granted and not self.repair.is_damaged_from(self, message.first):
+        if not granted and not self.repair.lost_state:
             super().on_prepare(ctx, source, message)
+
+    def _promise(self, prepare: Prepare) -> Promise:
+        return self.abstention.mark_unreadable(self, super()._promise(prepare), prepare.first)
 
     def _is_far_behind(self, first: int) -> bool:
         return first < self.log.first or super()._is_far_behind(first)
@@ -628,7 +641,7 @@ class MultiPaxos(MultiPaxosCore):
             self.succession.on_poll(ctx, source, message)
 
     def on_reach(self, ctx: Context, source: int, message: Reach) -> None:
-        if not self.repair.is_damaged_from(self, self.slot_out) and ctx.clock_ns >= self.leases.no_promises_until_ns:
+        if not self.repair.lost_state and ctx.clock_ns >= self.leases.no_promises_until_ns:
             ctx.send(source, Reached(message.sent_ns))
 
     def on_reached(self, ctx: Context, source: int, message: Reached) -> None:

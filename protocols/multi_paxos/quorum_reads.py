@@ -68,14 +68,18 @@ class QuorumReads(State):
                 self.on_read_query(paxos, ctx, paxos.me, query)
 
     def on_read_query(self, paxos: MultiPaxos, ctx: Context, source: int, message: ReadQuery) -> None:
-        """Report the end of the log, unless disk damage makes it unknown."""
-        if paxos.repair.is_damaged_from(paxos, paxos.slot_out):
+        """Report the end of the log, unless this replica has lost its state."""
+        if paxos.repair.lost_state:
             return
-        reply = ReadReply(message.process, message.round, paxos.log.end)
+        reply = ReadReply(message.process, message.round, self._end_of_log(paxos))
         if source == paxos.me:
             self.on_read_reply(paxos, ctx, source, reply)
         else:
             ctx.send_unsynced(source, reply)
+
+    def _end_of_log(self, paxos: MultiPaxos) -> int:
+        """Return the slot after the last accepted one, which may be unreadable."""
+        return max(paxos.repair.holes_from(paxos, paxos.log.end), default=paxos.log.end - 1) + 1
 
     def on_read_reply(self, paxos: MultiPaxos, ctx: Context, source: int, message: ReadReply) -> None:
         """Count a reply. With a quorum, the read waits for the highest reported slot."""

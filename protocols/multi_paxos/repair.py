@@ -6,15 +6,15 @@ Consensus-Based Storage", FAST 2018). There are two cases:
 - The promised ballot, the incarnation (see invariant 1), the snapshot or the whole disk is unreadable. The replica has
   *lost its state*: it may have promised any ballot and accepted any value. It learns and executes chosen values, but
   does not vote, promise, campaign or serve Fetch.
-- Only log slots are unreadable. The replica can still vote in phase 2, because accepting a value at or above its
-  promised ballot overwrites the slot anyway. It must not send a Promise that covers a slot that is still unreadable.
+- Only log slots are unreadable. The replica runs normally and abstains from those slots in phase 1 (abstention.py).
+  It votes in phase 2, because accepting a value at or above its promised ballot overwrites the slot anyway.
 
-In both cases it sends RepairQuery to *all* other replicas. They report their promises and accepted values, and raise
-their promises to the highest one reported. The replica waits until all have promised the same ballot b, where b either
-has an active leader among them or is a *fence*: a new, higher ballot that the replica picks only to block all earlier
-ones, and at which it never proposes. (Only a replica that has lost its state picks a fence. In the second case, it
-waits for a leader.) The replica then persists a promise of b and the highest-ballot value of each slot, and rejoins as
-an acceptor.
+In both cases it sends RepairQuery to all other replicas. They report their promises and accepted values, and raise
+their promises to the highest one reported. A replica that has lost its state waits until *all* have promised the same
+ballot b, where b either has an active leader among them or is a *fence*: a new, higher ballot that the replica picks
+only to block all earlier ones, and at which it never proposes. It then persists a promise of b and the
+highest-ballot value of each slot, and rejoins as an acceptor. A replica with only unreadable slots knows its promise b,
+so it needs only the proposals of the leader of b, which may be itself.
 
 A learner (protocols/roles.py) has neither ballots nor votes, so it is not queried. If its own disk is damaged, it drops
 the unreadable records and fetches the chosen values again.
@@ -31,15 +31,15 @@ leader was elected:
    promise can no longer elect p. If p was elected at e before it lost its disk, other replicas also promised e. They
    reported this during p's repair, so p rejoined with a promise of at least e and reports that to x.
 2. *A replica that helped choose v at e and can read the slot holds v at ballot e or higher.* Suppose that x accepted v
-   and lost its disk. By invariant 1, e <= b. Another member q of that phase-2 quorum also accepts v at e. If q does so
-   before replying to x, it reports v at e or a higher ballot, where no other value is proposed. After replying, q
-   rejects ballots below b, so a later acceptance means e = b. Then b is not a fence and has a leader. That leader
-   proposed v before x restarted, so its own reply contains v. This step requires that it still leads b when it replies,
-   because a leader can announce v as chosen before its own copy is durable, and then lose that copy in a crash.
+   and lost that record. By invariant 1, e <= b. If b has a leader, it proposed v before x restarted (e = b) or adopted
+   v in phase 1 (e < b), so its reply contains v. This step requires that it still leads b when it replies, because a
+   leader can announce v as chosen before its own copy is durable, and then lose that copy in a crash. If b is a fence,
+   another member q of the phase-2 quorum accepted v before it replied, because it rejects e afterwards. So q reports v
+   at e or a higher ballot, where no other value is proposed.
 
-Both arguments need a second replica in each quorum, so repair is impossible with a quorum of one. Repair does not
-disrupt a leader that all other replicas follow, because b is its ballot. Repair waits while another replica is down or
-has lost its state.
+After a loss of state both arguments need a second replica in each quorum, so that repair is impossible with a quorum of
+one. It also waits while another replica is down or has lost its state. Repair does not disrupt a leader that all other
+replicas follow, because b is its ballot.
 
 A reply omits the chosen slots if they are compacted or too large for one message, and reports where they end. The
 repairing replica uses such a reply only after it has fetched those slots. That is equivalent to receiving a complete
@@ -164,8 +164,12 @@ class Repair(State):
 
     def has_holes_from(self, paxos: MultiPaxos, first: int) -> bool:
         """Return whether a damaged slot from ``first`` on is still empty."""
-        committed, log = paxos.slot_out, paxos.log
-        return any(slot >= first and log.ballot(slot) is None for slot in self.damaged if slot >= committed)
+        return bool(self.holes_from(paxos, first))
+
+    def holes_from(self, paxos: MultiPaxos, first: int) -> tuple[int, ...]:
+        """Return the damaged slots from ``first`` on that are still empty."""
+        first = max(first, paxos.slot_out)
+        return tuple(slot for slot in self.damaged if slot >= first and paxos.log.ballot(slot) is None)
 
     def follow(self, paxos: MultiPaxos, ctx: Context, ballot: Ballot, leader: int | None) -> None:
         """Track the leader and the highest ballot without making a promise, while this replica's state is lost.
@@ -189,7 +193,7 @@ class Repair(State):
                 ctx.note("repaired")
             self.damaged = ()
             self.replies.clear()
-        elif min(paxos.phase1_quorum, paxos.phase2_quorum) > 1:
+        elif not self.lost_state or min(paxos.phase1_quorum, paxos.phase2_quorum) > 1:
             ballot, self.queried_from = self.highest_promised, paxos.slot_out
             missing = tuple(r for r in paxos.acceptors if r not in self.replies or self.replies[r].ballot < ballot)
             ctx.broadcast_unsynced(missing, RepairQuery(self.process, ballot, paxos.slot_out))
@@ -198,6 +202,8 @@ class Repair(State):
         """Repeat the query. If catch-up has stalled, also query the replicas whose replies omitted slots."""
         if paxos.slot_out == self.queried_from:
             self.replies = {r: reply for r, reply in self.replies.items() if reply.omitted_below <= paxos.slot_out}
+        if not self.lost_state and self._leaders_reply(paxos) is None:
+            self.replies.clear()  # one of their senders may have been elected since
         self.recheck_replies(paxos, ctx)
         self.send_queries(paxos, ctx)
 
@@ -247,10 +253,14 @@ class Repair(State):
         self.evaluate_replies(paxos, ctx, is_new)
 
     def evaluate_replies(self, paxos: MultiPaxos, ctx: Context, is_new: bool) -> None:
-        """Once all replicas have replied, rejoin if the replies allow it, and otherwise query again.
+        """Rejoin if the replies allow it. Otherwise query again if the state is lost and all replicas have replied.
 
         ``is_new`` is set if the latest reply was the first from its sender or raised ``highest_promised``.
         """
+        if not self.lost_state:
+            if self._knows_proposals_of_leader(paxos):
+                self.rejoin(paxos, ctx)
+            return
         if not self.have_all_replied(paxos):
             return
         if any(reply.ballot < self.highest_promised for reply in self.replies.values()):
@@ -259,11 +269,19 @@ class Repair(State):
         elif self.is_settled(paxos):
             if self.has_learned_omitted_slots(paxos):
                 self.rejoin(paxos, ctx)
-        elif self.lost_state:
+        else:
             self.highest_promised = self.fence = (self.highest_promised[0] + 1, paxos.me)
             self.send_queries(paxos, ctx)
-        else:
-            self.replies.clear()  # query again at the retry timer, when there may be a leader
+
+    def _knows_proposals_of_leader(self, paxos: MultiPaxos) -> bool:
+        """Return whether this replica is the leader, or has its reply and the slots that the reply omits."""
+        reply = self._leaders_reply(paxos)
+        return paxos.role == LEADER or (reply is not None and reply.omitted_below <= paxos.slot_out)
+
+    def _leaders_reply(self, paxos: MultiPaxos) -> RepairReply | None:
+        """Return the reply from the leader of the highest ballot that this replica knows, if there is one."""
+        ballot = max(self.highest_promised, paxos.promised)
+        return next((reply for reply in self.replies.values() if reply.leads and reply.ballot == ballot), None)
 
     def have_all_replied(self, paxos: MultiPaxos) -> bool:
         """Return whether every other replica has replied. A majority is not enough (invariant 1)."""
@@ -278,7 +296,7 @@ class Repair(State):
         every value that a lost vote of this replica can help choose (invariant 2)."""
         ballot = self.highest_promised
         if ballot[1] == paxos.me:
-            return ballot == self.fence or (paxos.role == LEADER and ballot == paxos.promised)
+            return ballot == self.fence
         return ballot[1] in self.replies and self.replies[ballot[1]].leads  # ballot (0, 0) may name a learner
 
     def rejoin(self, paxos: MultiPaxos, ctx: Context) -> None:
@@ -306,5 +324,9 @@ class Repair(State):
         paxos.snapshots.save_after_rejoining(paxos, ctx)
 
     def reported(self, paxos: MultiPaxos) -> dict[int, tuple[Ballot, Command]]:
-        """Return the highest-ballot value reported for each slot."""
-        return paxos._highest([self.replies[source].accepted for source in sorted(self.replies)])
+        """Return the highest-ballot value reported for each slot, if it may be adopted."""
+        highest = paxos._highest([self.replies[source].accepted for source in sorted(self.replies)])
+        ballot = max(self.highest_promised, paxos.promised)
+        if ballot == self.fence:
+            return highest
+        return {slot: vote for slot, vote in highest.items() if paxos.abstention.may_adopt(paxos, vote[0], ballot)}

@@ -11,6 +11,7 @@ The server extends the core protocol (core.py) and holds one component per exten
     snapshots.py     log compaction
     repair.py        recovery from a corrupt or lost disk
     salvage.py       repair of unreadable entries without a leader
+    survey.py        release from lost entries that cannot be committed, without a leader
     barrier.py       repair without the servers that a membership change removed
 
 protocols/roles.py and protocols/succession.py add witnesses, learners and preferred leaders.
@@ -67,8 +68,9 @@ from consensus_bench.protocols.raft.log import LogEntry
 from consensus_bench.protocols.raft.membership import Membership
 from consensus_bench.protocols.raft.reads import Confirm, Confirmed, Reads
 from consensus_bench.protocols.raft.repair import AskTerm, Repair, TermReply
-from consensus_bench.protocols.raft.salvage import FetchGap, GapEntries, Salvage
+from consensus_bench.protocols.raft.salvage import FetchGap, GapEntries, GapSnapshot, Salvage
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot, Snapshots
+from consensus_bench.protocols.raft.survey import AskLog, LogReport, Survey
 from consensus_bench.protocols.raft.thrifty import AppendNoAck, Thrifty
 from consensus_bench.protocols.raft.transfer import Declined, Durable, Resigned, TimeoutNow, Transfer
 from consensus_bench.protocols.roles import Roles, mask_of, validate_roles
@@ -129,7 +131,7 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     meanwhile share the next one, which saves messages and can double their latency."""
     clock_drift_bound: float = 0.01
     """Maximum relative difference between clock rates that leases tolerate (0.01 is 1 %). Reads can be stale if it is
-    exceeded or a clock is set back."""
+    exceeded, or if a clock steps forward or back."""
     first_members: int = 0
     """Number of initial members, counted from the first replica; 0 means all. The other replicas only receive the log
     until a membership change adds them (section 6)."""
@@ -171,7 +173,7 @@ class Raft(RaftCore):
     __slots__ = (
         "barrier", "batch_ns", "batches", "broadcasts_commit", "elections", "follower_reads", "forwarder", "inflights",
         "membership", "omits_ack", "queues", "reads", "repair", "roles", "salvage", "snapshots", "succession",
-        "term_start", "thrifty", "transfer", "wake_at",
+        "survey", "term_start", "thrifty", "transfer", "wake_at",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("batch_ns", "batches", "broadcasts_commit", "queues", "roles", "wake_at")
     name = "raft"
@@ -182,6 +184,7 @@ class Raft(RaftCore):
         Confirm, Confirmed, TimeoutNow, Declined, Durable, Resigned, HandOver, ChangeMembers, AskTerm, TermReply,
         Snapshot, InstallSnapshot, ReadsAnswered, FetchGap, GapEntries, AskBarrier, BarrierCommitted, ForwardBatch,
         AppendNoAck, Probe, ProbeReply, ReadIndexRequest, ReadIndexReply, Poll, Reach, Reached, Ready, Attempted,
+        GapSnapshot, AskLog, LogReport,
     )  # fmt: skip
 
     elections_type: ClassVar[type[Elections]] = Elections
@@ -192,6 +195,7 @@ class Raft(RaftCore):
     snapshots_type: ClassVar[type[Snapshots]] = Snapshots
     repair_type: ClassVar[type[Repair]] = Repair
     salvage_type: ClassVar[type[Salvage]] = Salvage
+    survey_type: ClassVar[type[Survey]] = Survey
     barrier_type: ClassVar[type[Barrier]] = Barrier
     succession_type: ClassVar[type[Succession]] = Succession
 
@@ -228,6 +232,7 @@ class Raft(RaftCore):
         self.snapshots = self.snapshots_type(options.snapshot_every)
         self.repair = self.repair_type()
         self.salvage = self.salvage_type()
+        self.survey = self.survey_type()
         self.barrier = self.barrier_type()
         self.succession = self.succession_type(
             me, cluster, options, self.roles, self.transfer.election_timeout_heartbeats, self.heartbeat_ns
@@ -248,6 +253,7 @@ class Raft(RaftCore):
     def recover(self, ctx: Context, disk: Mapping[Any, Any]) -> None:
         """Restore the readable part of the persistent state."""
         self.snapshots.read_disk(self, ctx, disk)
+        self.survey.read_disk(self, ctx, disk)
         self.reads.recover(self)
         self.follower_reads.recover(ctx)
         self.elections.heard_ns = ctx.clock_ns  # a lease granted before the crash may still be valid (reads.py)
@@ -293,6 +299,7 @@ class Raft(RaftCore):
         self.leader = None
         if not self._may_campaign():
             ctx.set_timer("election", *self.election_ns)
+            self.survey.ask(self, ctx)
         elif self.options.pre_vote:
             ctx.note("suspected")
             self.elections.become_pre_candidate(self, ctx)
@@ -746,6 +753,16 @@ class Raft(RaftCore):
 
     def on_gap_entries(self, ctx: Context, source: int, message: GapEntries) -> None:
         self.salvage.on_gap_entries(self, ctx, message)
+
+    def on_gap_snapshot(self, ctx: Context, source: int, message: GapSnapshot) -> None:
+        self.salvage.on_gap_snapshot(self, ctx, message)
+        self._serve_follower_reads(ctx)
+
+    def on_ask_log(self, ctx: Context, source: int, message: AskLog) -> None:
+        self.survey.on_ask_log(self, ctx, source, message)
+
+    def on_log_report(self, ctx: Context, source: int, message: LogReport) -> None:
+        self.survey.on_log_report(self, ctx, source, message)
 
     def on_ask_barrier(self, ctx: Context, source: int, message: AskBarrier) -> None:
         self.barrier.on_ask_barrier(self, ctx, source, message)

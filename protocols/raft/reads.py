@@ -6,7 +6,8 @@ A leader can serve a read from its state machine if it knows that it is still th
   arrived.
 - With ``reads = "lease"``, each follower that acknowledges a round also promises to grant no votes until the minimum
   election timeout has passed. The lease starts when the round was *sent* and is shortened by ``clock_drift_bound``.
-  Reads can be stale if clocks drift by more than that.
+  Reads can be stale if clock rates differ by more than that, or if a clock steps: the leader's back, which prolongs
+  its lease, or a follower's forward, which ends its promise early. A constant offset is harmless.
 
 In both modes the leader must first commit an entry of its own term, or its commit index may be stale. Committed entries
 are applied immediately, so the state machine never lags behind the commit index. With ``follower_reads``, the leader

@@ -30,7 +30,7 @@ After a membership change some replies may never arrive; barrier.py handles that
 5.4.1) as every lost entry that a leader may have counted. If the last entry on disk is readable, it is the goal.
 Otherwise the goal is (current term, highest index on disk). After case 1, the disk gives no bound, so the goal is
 (adopted term, infinity). If the leader of the goal's term reports that its own log ends earlier, the goal's index is
-lowered to match.
+lowered to match. Without a leader, a survey of the other servers' logs can lower the goal too (survey.py).
 
 The server votes only for a candidate whose log is at least as up-to-date as both its own log and the goal. The proof of
 Leader Completeness (section 5.4.3) requires no more of a voter. The repair completes when either condition holds:
@@ -254,5 +254,6 @@ class Repair(State):
         self.goal = None
         ctx.forget("repair")
         raft.salvage.discard(ctx)
+        raft.survey.discard(ctx)
         ctx.cancel_timer("ask")
         ctx.note("repaired")

@@ -2,7 +2,8 @@
 
 Recovery truncates the log at the first unreadable entry (repair.py). The readable entries after it may be the last
 copies of committed commands, so the server saves them in a separate record. While it has no leader, it fetches the gap
-from its peers and then appends the saved entries.
+from its peers and then appends the saved entries. A peer serves the gap from its log, from its own saved entries, or,
+if it has compacted the gap, with its snapshot.
 
 *Safety.* Raft's proof needs two properties of a log:
 
@@ -11,7 +12,11 @@ from its peers and then appends the saved entries.
 
 Salvage preserves both. It removes nothing, and appends an entry only after the (index, term) that precedes it in some
 log, so by the Log Matching Property the result is a prefix of that log. It acknowledges nothing and leaves the commit
-index unchanged.
+index unchanged. A snapshot is installed as if a leader had sent it: it holds only committed entries, and the server
+first adopts the sender's term, so that it rejects the earlier leaders whose logs may conflict with them.
+
+*Liveness.* An entry is restored from a peer that can read both it and an entry of the next saved entry's term. If a
+majority stores each, there is such a peer. Otherwise the saved entries are not committed, and survey.py gives them up.
 """
 
 from __future__ import annotations
@@ -20,8 +25,9 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from consensus_bench.contract import CORRUPT, Context, Message, State
-from consensus_bench.protocols.flow_control import chunk_bytes
+from consensus_bench.protocols.flow_control import chunk_bytes, count_fitting
 from consensus_bench.protocols.raft.log import LogEntry
+from consensus_bench.protocols.raft.snapshots import InstallSnapshot
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.raft import Raft
@@ -42,6 +48,10 @@ class GapEntries(Message, frozen=True, gc=False):
     prev_log_index: int
     prev_log_term: int
     entries: tuple[LogEntry, ...]
+
+
+class GapSnapshot(InstallSnapshot, frozen=True, gc=False):
+    """The response to FetchGap if the entries are compacted. The sender need not be a leader."""
 
 
 class Salvage(State):
@@ -92,15 +102,56 @@ class Salvage(State):
         return True
 
     def on_fetch_gap(self, raft: Raft, ctx: Context, source: int, message: FetchGap) -> None:
-        """Send the requested entries, up to ``CHUNK_BYTES``, if the local log is known to match the requester's.
-
-        It matches if it has an entry of ``next_term`` in the gap or directly after it.
-        """
+        """Send one chunk of the requested entries, as far as the local log is known to match the requester's."""
         log, previous = raft.log, message.last_index
-        end = log.last_up_to(message.next_index, message.next_term)
-        if log.base_index <= previous < end and log.term(end) == message.next_term:
+        end = self._last_shared(raft, message)
+        if previous < log.base_index:
+            self._send_snapshot(raft, ctx, source)
+        elif previous < min(end, log.last_index):
             entries = log.slice(previous + 1, log.count_fitting(previous + 1, end - previous, chunk_bytes(ctx)))
             ctx.send_unsynced(source, GapEntries(previous, log.term(previous), entries))
+        elif previous < end and previous + 1 in self.entries:
+            saved = self._consecutive(previous + 1, end)
+            count = count_fitting([entry.command for entry in saved], chunk_bytes(ctx))
+            ctx.send_unsynced(source, GapEntries(previous, self.entries[previous + 1][0], tuple(saved[:count])))
+
+    def _last_shared(self, raft: Raft, message: FetchGap) -> int:
+        """Return the highest index up to ``next_index`` at which both logs come from the leader of ``next_term``, or
+        0. They are identical up to there."""
+        log = raft.log
+        of_term = [index for index, (_, entry) in self.entries.items() if entry.term == message.next_term]
+        in_log = log.last_up_to(message.next_index, message.next_term)
+        if log.term(in_log) == message.next_term:
+            of_term.append(in_log)
+        return min(max(of_term, default=0), message.next_index)
+
+    def _consecutive(self, first: int, last: int) -> list[LogEntry]:
+        """Return the saved entries from ``first`` to at most ``last`` that are known to follow each other."""
+        found = [self.entries[first][1]]
+        for index in range(first + 1, last + 1):
+            if index not in self.entries or self.entries[index][0] != found[-1].term:
+                break
+            found.append(self.entries[index][1])
+        return found
+
+    def _send_snapshot(self, raft: Raft, ctx: Context, to: int) -> None:
+        """Send the snapshot, unless there is a leader to send its own or the term to send with it is lost."""
+        snapshot = raft.snapshots.snapshot
+        if snapshot is None or raft.repair.vote_lost or raft._has_active_leader(ctx) or ctx.snapshot_in_flight(to):
+            return
+        ctx.send_catch_up(to, GapSnapshot(raft.current_term, *snapshot))
+
+    def on_gap_snapshot(self, raft: Raft, ctx: Context, message: GapSnapshot) -> None:
+        """Replace the log by a snapshot that ends after it."""
+        position = message.snapshot.position
+        if raft.repair.goal is None or position <= raft.log.last_index:
+            return
+        if message.term > raft.current_term:
+            raft._update_term(ctx, message.term)
+        gone = raft.log.begin_after(position, message.last_term)
+        raft.snapshots.adopt(raft, ctx, message.snapshot, message.sessions, message.last_term, message.members)
+        raft.snapshots.save(raft, ctx, gone)
+        self.restore(raft, ctx)
 
     def on_gap_entries(self, raft: Raft, ctx: Context, message: GapEntries) -> None:
         """Extend the log with the first matching reply."""

@@ -19,6 +19,7 @@ from consensus_bench.checking.attacks.rules import with_part
 from consensus_bench.contract import LOST, Ballot, Cluster, Command, Context, HandOver, Snapshot
 from consensus_bench.protocols.leadership import NEVER
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
+from consensus_bench.protocols.multi_paxos.abstention import Abstention
 from consensus_bench.protocols.multi_paxos.core import LEADER, Accept, Accepted, Chosen, Forward, Promise
 from consensus_bench.protocols.multi_paxos.elections import Elections
 from consensus_bench.protocols.multi_paxos.epochs import Epochs
@@ -46,6 +47,7 @@ REPAIRS: Final = "tests/protocols/test_multi_paxos_repair.py::test_a_schedule_br
 GRAY: Final = "tests/protocols/test_multi_paxos_check_quorum.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 READ_INDEX: Final = "tests/protocols/test_follower_reads.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 ROLES: Final = "tests/protocols/test_roles.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+UNREADABLE: Final = "tests/protocols/test_unreadable_records.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 FREQUENT_ELECTIONS: Final[dict[str, Any]] = {"pre_vote": False, "check_quorum": False}
 """PreVote and CheckQuorum are disabled, because they make elections rare."""
 
@@ -1013,7 +1015,59 @@ class IgnoresPreferredLeader(Succession):
         return self.roles.is_witness
 
 
+@with_part(Mutant, killed_by=UNREADABLE)
+class CountsAbstentions(Abstention):
+    """Counts a promise for a slot that its sender cannot read."""
+
+    __slots__ = ()
+
+    def suffice(self, paxos: MultiPaxos, readers: int) -> bool:
+        return super().suffice(paxos, readers + 1)
+
+
+@with_part(Mutant, killed_by=UNREADABLE)
+class AddsVotesOfDifferentBallots(Abstention):
+    """Takes an unreadable slot to be chosen if a phase-2 quorum reports values, whatever their ballots."""
+
+    __slots__ = ()
+
+    def is_chosen(self, paxos: MultiPaxos, ballots: list[Ballot]) -> bool:
+        return CHOSEN in ballots or len(ballots) >= paxos.phase2_quorum
+
+
+@with_part(Mutant, killed_by=UNREADABLE)
+class AdoptsValuesBelowTheLeader(Abstention):
+    """With small phase-2 quorums, adopts a value of an earlier ballot that the leader has not proposed."""
+
+    __slots__ = ()
+
+    def may_adopt(self, paxos: MultiPaxos, ballot: Ballot, leaders_ballot: Ballot) -> bool:
+        return True
+
+
+@with_part(Mutant, killed_by=UNREADABLE)
+class RepairsFromDeposedLeader(Repair):
+    """Repairs unreadable slots from a leader whose ballot is below its own promise."""
+
+    __slots__ = ()
+
+    def _leaders_reply(self, paxos: MultiPaxos) -> RepairReply | None:
+        return next((reply for reply in self.replies.values() if reply.leads), None)
+
+
+@with_part(Mutant, killed_by=UNREADABLE)
+class ReadReplyOmitsUnreadableSlots(QuorumReads):
+    """Tells a quorum read that its log ends at the last readable slot."""
+
+    __slots__ = ()
+
+    def _end_of_log(self, paxos: MultiPaxos) -> int:
+        return paxos.log.end
+
+
 MUTANTS = (
+    CountsAbstentions, AddsVotesOfDifferentBallots, AdoptsValuesBelowTheLeader, RepairsFromDeposedLeader,
+    ReadReplyOmitsUnreadableSlots,
     ReadsLocallyWithoutLeader,
     KeepsFirstAcceptedValue, PromiseOmitsLastSlot, IgnoresPromises, ProposesLowestBallotValue, SkipsUndecidedSlots,
     ShiftsValuesIntoGaps, SkipsPhase1, ServesDuringRecovery, CountsOldVotes, CountsOldPromises, ReusesBallots,

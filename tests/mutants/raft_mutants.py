@@ -35,7 +35,9 @@ from consensus_bench.protocols.raft.log import LogEntry
 from consensus_bench.protocols.raft.membership import Members, Membership
 from consensus_bench.protocols.raft.reads import Confirm, Confirmed, Reads
 from consensus_bench.protocols.raft.repair import AskTerm, Repair, TermReply
+from consensus_bench.protocols.raft.salvage import GapSnapshot, Salvage
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot, Snapshots
+from consensus_bench.protocols.raft.survey import AskLog, LogReport, Survey
 from consensus_bench.protocols.raft.transfer import TimeoutNow, Transfer
 from consensus_bench.protocols.sessions import SessionsImage
 from consensus_bench.protocols.succession import Ready, Succession
@@ -48,6 +50,7 @@ FOLLOWER_READS: Final = f"tests/protocols/test_follower_reads.py::{TEST}"
 SNAPSHOTS: Final = f"tests/protocols/test_raft_snapshots.py::{TEST}"
 TRANSFER: Final = f"tests/protocols/test_raft_transfer.py::{TEST}"
 ROLES: Final = f"tests/protocols/test_roles.py::{TEST}"
+UNREADABLE: Final = f"tests/protocols/test_unreadable_records.py::{TEST}"
 REPAIR: Final = f"tests/protocols/test_raft_repair.py::{TEST}"
 
 
@@ -1074,7 +1077,70 @@ class IgnoresPreferredLeader(Succession):
         return self.roles.is_witness
 
 
+@with_part(Mutant, killed_by=UNREADABLE)
+class ReportOmitsUnreadableEntries(Survey):
+    """Reports that its log ended at the last readable entry."""
+
+    __slots__ = ()
+
+    def report(self, raft: Raft, request: AskLog) -> LogReport:
+        return msgspec.structs.replace(super().report(raft, request), unreadable=())
+
+
+@with_part(Mutant, killed_by=UNREADABLE)
+class ReportOmitsSavedEntries(Survey):
+    """Leaves the readable entries after a gap out of its report."""
+
+    __slots__ = ()
+
+    def report(self, raft: Raft, request: AskLog) -> LogReport:
+        report = super().report(raft, request)
+        return msgspec.structs.replace(report, best=report.last)
+
+
+@with_part(Mutant, killed_by=UNREADABLE)
+class LostEntriesNotDurable(Survey):
+    """Does not persist which of its entries were unreadable."""
+
+    __slots__ = ()
+
+    def save(self, ctx: Context) -> None:
+        ctx.persist("survey", (self.best, ()))
+
+
+@with_part(Mutant, killed_by=UNREADABLE)
+class SurveysWithoutFence(Survey):
+    """Trusts the reports of servers that can still acknowledge entries of its lost term."""
+
+    __slots__ = ()
+
+    def is_fenced(self, raft: Raft) -> bool:
+        return True
+
+
+@with_part(Mutant, killed_by=UNREADABLE)
+class SurveyIgnoresMembership(Survey):
+    """Counts the reports of all servers, members or not."""
+
+    __slots__ = ()
+
+    def report(self, raft: Raft, request: AskLog) -> LogReport:
+        return msgspec.structs.replace(super().report(raft, request), members=raft.membership.everyone)
+
+
+@with_part(Mutant, killed_by="tests/protocols/test_unreadable_records.py::test_a_snapshot_from_a_peer_brings_its_term")
+class IgnoresTermOfPeerSnapshot(Salvage):
+    """Installs a peer's snapshot without adopting the peer's term."""
+
+    __slots__ = ()
+
+    def on_gap_snapshot(self, raft: Raft, ctx: Context, message: GapSnapshot) -> None:
+        super().on_gap_snapshot(raft, ctx, msgspec.structs.replace(message, term=raft.current_term))
+
+
 MUTANTS: tuple[type[Mutant], ...] = (
+    ReportOmitsUnreadableEntries, ReportOmitsSavedEntries, LostEntriesNotDurable, SurveysWithoutFence,
+    SurveyIgnoresMembership, IgnoresTermOfPeerSnapshot,
     ReadsUncommittedLocally,
     ComparesLastTermsOnly, KeepsTruncatedEntriesOnDisk, VotesForAnyLog, ComparesLengthsOnly, VotesTwice,
     VotedForNotDurable, TermNotDurable, RequestsVotesBeforeFsync, VotesBeforeFsync, CountsOldVotes,

@@ -65,13 +65,13 @@ def snapshot_corrupted_after_rejoining(protocol: type[Replica]) -> Network:
 
 
 def learned_by_an_old_leader(protocol: type[Replica]) -> Network:
-    """Leader 0 has a corrupt slot 3. Only 1 accepts its D, while 2 to 4 choose E in the same slot. Replica 0 learns
+    """Leader 0 has three corrupt slots. Only 1 accepts its D, while 2 to 4 choose E in the same slot. Replica 0 learns
     this from a repair reply, and would announce the slot to 1 as chosen if it stayed leader."""
     network = Network(protocol, size=5, first_leader=0)
     network.exchange()
     network.submit(0, A, B, C)
     network.world.in_flight.clear()
-    damage_disk(network, 0, 3)
+    damage_disk(network, 0, 1, 2, 3)
     network.world.in_flight.clear()
     network.fire(0, "election")
     network.exchange(among={0, 1, 2, 3}, keep=Heartbeat)

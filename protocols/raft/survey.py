@@ -1,0 +1,171 @@
+"""Lowers the repair goal of a Raft server without a leader, once its peers show that no later entry is committed.
+
+A server with unreadable entries votes only for logs that reach its *goal* (repair.py), and campaigns only once its own
+does. The goal is too high if the lost entries were never committed, or if the last one is unreadable, so that its term
+is unknown. If a majority of the servers have such goals, nobody can be elected.
+
+At each election timeout the damaged server therefore surveys the logs of its peers. A log is *sufficient* if the
+servers that may have acknowledged a later entry, or have not replied, are no majority of any set of members in that
+log's latest configuration. The server lowers its goal to the end of the least sufficient log, which may be its own.
+
+*Safety.* Entries are ordered by (term, index), and "committed" here means committed by counting replicas (section
+5.4.2), now or in the future. The goal must cover each committed entry that the server acknowledged and then lost.
+
+1. Each committed entry that a server has acknowledged is at most its ``best`` readable entry, or has an index that it
+   reports as ``unreadable``. The server persists both before it truncates its log.
+2. The lost acknowledgements are from terms up to the *fence*, the server's term when it began the survey. It uses only
+   replies to a survey of a higher term, which their senders adopt first, so they acknowledge nothing more in the fenced
+   terms. A sender that loses its disk learns that term again from the surveying server. If it rejoins at a barrier
+   instead (barrier.py), an entry above all the lost ones was committed without it, and another reply shows that.
+3. Suppose that an entry of a fenced term is committed beyond a sufficient log, and let c be the least such entry. The
+   log contains every configuration committed before c. Consecutive configurations share a set of members, so c was
+   acknowledged by a majority of one set in the log's latest configuration. By 1 and 2, each of these servers has not
+   replied or has reported that it may hold c. So the log is not sufficient.
+
+Like PreVote, the survey raises the term only after a first round has found a sufficient log among servers without an
+active leader.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
+
+from consensus_bench.contract import CORRUPT, Context, Message, State
+from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.quorums import majority
+
+if TYPE_CHECKING:
+    from consensus_bench.protocols.raft.raft import Raft
+
+_Ranges: TypeAlias = tuple[tuple[int, int], ...]
+"""The first and last index of each range."""
+_EVERY_INDEX: Final[_Ranges] = ((1, NEVER),)
+
+
+class AskLog(Message, frozen=True, gc=False):
+    """Asks the receiver to adopt ``term`` and to describe its log."""
+
+    process: int
+    term: int
+
+
+class LogReport(Message, frozen=True, gc=False):
+    """The response to AskLog, whose ``process`` and ``term`` it echoes.
+
+    The sender's log is complete up to the (term, index) ``last``, and has the configuration ``members``. ``best`` and
+    ``unreadable`` are as in ``Survey``, but ``best`` is at least ``last``.
+    """
+
+    process: int
+    term: int
+    last: tuple[int, int]
+    members: tuple[int, ...]
+    best: tuple[int, int]
+    unreadable: _Ranges
+
+
+class Survey(State):
+    """What a server knows about the entries that it has lost, and the reports of its peers."""
+
+    __slots__ = ("best", "fence", "reports", "unreadable")
+
+    def __init__(self) -> None:
+        self.best = (0, 0)
+        """The (term, index) of the last readable entry of the damaged log."""
+        self.unreadable: _Ranges = ()
+        """The indexes of the unreadable entries after that one."""
+        self.fence: int | None = None
+        """The term in which this process first surveyed its peers."""
+        self.reports: dict[int, LogReport] = {}
+
+    def read_disk(self, raft: Raft, ctx: Context, disk: Mapping[Any, Any]) -> None:
+        """If a repair is in progress, record where the log on ``disk`` ended before it was truncated."""
+        if not raft.repair.is_damaged():
+            return
+        saved = disk.get("survey", CORRUPT if "repair" in disk else (self.best, self.unreadable))
+        indexes = sorted(key for key in disk if isinstance(key, int))
+        has_lost_snapshot = disk.get("snapshot") is CORRUPT
+        if raft.repair.vote_lost or saved is CORRUPT or (has_lost_snapshot and not indexes):
+            self.unreadable = _EVERY_INDEX
+            ctx.forget("survey")
+            return
+        self.best, self.unreadable = saved
+        readable = [index for index in indexes if disk[index] is not CORRUPT]
+        if readable:
+            self.best = max(self.best, (disk[readable[-1]].term, readable[-1]))
+        if indexes and disk[indexes[-1]] is CORRUPT:
+            start_of_log = 1 if has_lost_snapshot else indexes[0]
+            self.unreadable += ((readable[-1] + 1 if readable else start_of_log, indexes[-1]),)
+        self.save(ctx)
+
+    def save(self, ctx: Context) -> None:
+        """Persist what the truncated log no longer shows."""
+        ctx.persist("survey", (self.best, self.unreadable))
+
+    def discard(self, ctx: Context) -> None:
+        """Forget the loss once the repair is complete."""
+        self.best, self.unreadable, self.fence, self.reports = (0, 0), (), None, {}
+        ctx.forget("survey")
+
+    def ask(self, raft: Raft, ctx: Context) -> None:
+        """Start a round of the survey, if this server is a voter that has lost entries."""
+        if raft.repair.goal is None or raft.roles.is_learner:
+            return
+        if self.fence is None:
+            self.fence = raft.current_term
+        self.reports = {}
+        ctx.broadcast(raft.roles.other_voters, AskLog(raft.repair.process, raft.current_term))
+
+    def on_ask_log(self, raft: Raft, ctx: Context, source: int, message: AskLog) -> None:
+        """Report once the term is durable, unless the term is lost or there is a leader to repair the sender."""
+        if raft.repair.vote_lost or raft._has_active_leader(ctx):
+            return
+        if message.term > raft.current_term:
+            raft._update_term(ctx, message.term)
+        ctx.send(source, self.report(raft, message))
+
+    def report(self, raft: Raft, request: AskLog) -> LogReport:
+        """Describe this server's log."""
+        last = (raft.log.last_term, raft.log.last_index)
+        members = raft.membership.members
+        return LogReport(request.process, request.term, last, members, max(last, self.best), self.unreadable)
+
+    def on_log_report(self, raft: Raft, ctx: Context, source: int, message: LogReport) -> None:
+        """If a sufficient log ends below the goal, lower the goal, or first repeat the survey in a higher term."""
+        goal, request = raft.repair.goal, AskLog(raft.repair.process, raft.current_term)
+        if goal is None or self.fence is None or message.process != request.process or message.term != request.term:
+            return
+        self.reports[source] = message
+        reports = {server: report for server, report in self.reports.items() if report.term == request.term}
+        reports[raft.me] = self.report(raft, request)
+        ends = [report.last for report in reports.values() if self.is_sufficient(report, reports)]
+        if not ends or min(ends) >= goal:
+            return
+        if self.is_fenced(raft):
+            raft.repair.begin(ctx, *min(ends))
+            raft.repair.finish_if_restored(raft, ctx)
+        else:
+            raft._update_term(ctx, raft.current_term + 1)
+            self.ask(raft, ctx)
+
+    def is_fenced(self, raft: Raft) -> bool:
+        """Return whether the senders of the current reports have left every term of a lost acknowledgement."""
+        return self.fence is not None and raft.current_term > self.fence
+
+    def is_sufficient(self, log: LogReport, reports: Mapping[int, LogReport]) -> bool:
+        """Return whether ``reports`` rule out that any entry beyond the end of ``log`` is committed.
+
+        The servers that cannot read an index are most numerous at the start of some range, so only those are tried.
+        """
+        starts = {first for report in reports.values() for first, _ in report.unreadable}
+        for index in (0, *starts):
+            lacking = sum(1 << server for server, report in reports.items() if not self.may_hold(report, log, index))
+            if any((mask & ~lacking).bit_count() >= majority(mask.bit_count()) for mask in log.members):
+                return False
+        return True
+
+    def may_hold(self, report: LogReport, log: LogReport, index: int) -> bool:
+        """Return whether the sender of ``report`` may have acknowledged an entry at ``index`` that is later than the
+        end of ``log``."""
+        return report.best > log.last or any(first <= index <= last for first, last in report.unreadable)
