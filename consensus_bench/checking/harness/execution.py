@@ -80,6 +80,8 @@ class Execution(Observer):
         self.messages: list[Message] = []
         """Message objects; envelope ``number`` carries ``messages[number - 1]``."""
         self.violation: Violation | None = None
+        self.cut_short: set[int] = set()
+        """The numbers of the steps that violated a property. Their effects after the violation were skipped."""
         self._clock_ns = 0
         """The local clock of the replica that takes the current step."""
         self.world = World(
@@ -304,6 +306,7 @@ class Execution(Observer):
         self.world.in_flight.clear()
 
     def _note_violation(self, name: str, detail: str, position: Any = None) -> None:
+        self.cut_short.add(len(self.steps) + 1)
         if self.violation is None:
             self.violation = Violation(property=name, detail=detail, position=typed_position(position))
 

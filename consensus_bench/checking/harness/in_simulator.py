@@ -7,7 +7,7 @@ timeouts, crashes, disk stalls and clock readings. CPU, disk and network delays 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any, Final
 
 import msgspec
@@ -51,7 +51,7 @@ def replay_in_simulator(trace: Trace) -> Replayed:
     protocol = find_protocol(trace.protocol)
     execution = replay(trace, protocol, make_options(protocol, trace.options, trace.replicas))
     # Use the replayed messages, which may have gained fields since the trace was recorded.
-    world = ScriptedWorld(msgspec.structs.replace(trace, messages=tuple(execution.envelopes)))
+    world = ScriptedWorld(msgspec.structs.replace(trace, messages=tuple(execution.envelopes)), execution.cut_short)
     for step in trace.steps:
         world.take(step)
     return Replayed(world.verdict(), tuple(_differences(execution, world)))
@@ -72,8 +72,8 @@ class ScriptedMachine(Machine):
         self.clock = LocalClock()
         self.disk_working = True
         self.step_violated = False
-        """Whether the last step violated a property. The harness skips that step's later effects; the simulator does
-        not."""
+        """Whether one of its steps violated a property. The harness skips that step's later effects; the simulator
+        does not."""
         super().__init__(world, me, replica, disk, timer_stream)
         disk.sample = lambda: 0 if self.disk_working else NEVER_NS
 
@@ -117,10 +117,15 @@ class ScriptedVerifier(DurableVerifier):
 
 
 class ScriptedWorld(World):
-    """A simulation that advances only when ``take`` applies a step of the trace."""
+    """A simulation that advances only when ``take`` applies a step of the trace.
 
-    def __init__(self, trace: Trace) -> None:
+    ``cut_short`` lists the steps at which the harness found a violation. The simulator may find it later or never: it
+    checks linearizability at the end, and durability not at all.
+    """
+
+    def __init__(self, trace: Trace, cut_short: Collection[int] = ()) -> None:
         self.trace = trace
+        self._cut_short = cut_short
         self.sent: list[_Envelope] = []
         """All messages sent so far, in order. The trace numbers them from 1."""
         self.violation: Violation | None = None
@@ -198,8 +203,10 @@ class ScriptedWorld(World):
             raise
         except Exception as error:  # any exception in protocol code is a violation
             self.found(NO_EXCEPTION, f"{type(error).__name__}: {error}")
-        machine.step_violated = self.violation is not known
-        self._compare(step, self.sent[before:], machine.step_violated)
+        step_violated = self.violation is not known or step.number in self._cut_short
+        machine.step_violated |= step_violated
+        self._compare(step, self.sent[before:], step_violated)
+        del self.sent[before + len(step.sent) :]  # the trace has no numbers for messages that the harness skipped
 
     def _dispatch(self, machine: ScriptedMachine, step: TraceStep) -> None:
         given = step.given(self.protocol)

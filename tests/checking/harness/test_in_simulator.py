@@ -15,10 +15,11 @@ from consensus_bench.checking.harness import in_simulator
 from consensus_bench.checking.harness.events import Event, NotEnabled
 from consensus_bench.checking.harness.execution import Execution
 from consensus_bench.checking.harness.in_simulator import replay_in_simulator
+from consensus_bench.checking.harness.manual import ManualNetwork, ViolationFound
 from consensus_bench.checking.harness.replay import replay
 from consensus_bench.checking.harness.trace import Envelope, Trace, read_trace, write_trace
 from consensus_bench.cli import explore
-from consensus_bench.contract import Cluster, Command, ConfigError, PropertyViolated
+from consensus_bench.contract import Cluster, Command, ConfigError, Context, PropertyViolated
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.multi_paxos.repair import RepairQuery
@@ -174,3 +175,32 @@ def test_former_message_names_are_decoded() -> None:
 def test_former_module_names_resolve() -> None:
     name = "rules.raft:UnsafeOldTermsCounted"
     assert find_protocol(f"consensus_bench.attacks.{name}") is find_protocol(f"consensus_bench.checking.attacks.{name}")
+
+
+class AnswersBeforeReplicating(MultiPaxos):
+    """Serves every read from its own state machine, and then goes on to write and send."""
+
+    __slots__ = ()
+
+    def on_request(self, ctx: Context, command: Command) -> None:
+        if command.kind == "get":
+            ctx.read(command)
+            ctx.answer(command)
+        super().on_request(ctx, command)
+
+
+def test_a_step_that_the_harness_cuts_short_at_a_stale_response_replays() -> None:
+    """The harness stops at the response. The simulator checks the history only at the end, and sends the Forward."""
+    spec, (write, _, read) = f"{__file__}:AnswersBeforeReplicating", COMMANDS
+    network = ManualNetwork(spec, {"pre_vote": False}, 3, COMMANDS)
+    network.fire(0, "election")
+    network.exchange((0, 1, 2))
+    network.submit(0, write)
+    network.exchange((0, 1))
+    with pytest.raises(ViolationFound):
+        network.submit(2, read)
+    network.execution.take(Event("timer", 0, "heartbeat"))
+    network.execution.take(Event("deliver", 1, (0, network.execution.messages[-2])))
+    replayed = replay_in_simulator(network.execution.trace(spec, network.settings, network.execution.violation))
+    assert replayed.violation is not None and replayed.violation.property == "linearizability"
+    assert replayed.differences == ()
