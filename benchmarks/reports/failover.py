@@ -127,7 +127,7 @@ def gray(folder: Path, trials: int = TRIALS) -> None:
             for index, row in enumerate(rows_of(run, fault, ("median_ms", "worst_ms")))
         ]
     columns = ["The leader", "Protocol", "Detection", "Election", "Longest gap", "Worst site"]
-    page = GRAY_PAGE.format(command=run.manifest["command"], trials=trials, table=table(columns, rows, 2))
+    page = GRAY_PAGE.format(command=run.recorded.command, trials=trials, table=table(columns, rows, 2))
     (folder / "gray.md").write_text(page, encoding="utf-8")
 
 
@@ -145,7 +145,7 @@ def load(folder: Path, trials: int = TRIALS, conflicts: Sequence[int] = CONFLICT
         rows = rows_of(run, "crash-leader", ("median_ms", "worst_ms"))
     columns = ["Conflicts", "Longest gap", "Trials with blocked commands", "Blocked, mean / max", "Longest delay"]
     page = LOAD_PAGE.format(
-        command=run.manifest["command"],
+        command=run.recorded.command,
         trials=trials,
         open_loop=table(OPEN_LOOP_COLUMNS, rows),
         conflicts=table(columns, [_conflict_row(conflict, trials) for conflict in conflicts]),

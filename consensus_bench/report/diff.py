@@ -19,7 +19,7 @@ from consensus_bench.experiments.metrics.definition import samples_needed
 from consensus_bench.experiments.metrics.intervals import CONFIDENCE, Interval, ratio
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.report.diff_tables import METRICS, OF_KIND, Compared, read_compared
-from consensus_bench.report.load import Frame
+from consensus_bench.report.frames import Frame
 
 LESS_IS_WORSE: Final = tuple(name for name, metric in METRICS.items() if metric.better == "higher")
 COMPARISON_METRICS: Final[tuple[str, ...]] = tuple(OF_KIND["compare"])
@@ -52,8 +52,9 @@ class Change(msgspec.Struct, frozen=True, metaclass=RenamedFields):
     def is_worse(self, by: float) -> bool:
         """Whether this is a significant regression of more than the fraction ``by``."""
         factor = self.ratio.mean
-        worse = factor if self.measure not in LESS_IS_WORSE else 1 / factor if factor else math.inf
-        return self.significant and worse > 1 + by
+        if self.measure in LESS_IS_WORSE:
+            factor = 1 / factor if factor else math.inf
+        return self.significant and factor > 1 + by
 
 
 def changes(before: str | Path, after: str | Path) -> tuple[list[Change], list[str]]:
@@ -65,7 +66,10 @@ def changes(before: str | Path, after: str | Path) -> tuple[list[Change], list[s
 def compare_folders(before: Path, after: Path) -> tuple[list[Change], list[str]]:
     """Return the change in each metric that both runs define alike, and the names of those that they do not."""
     old, new = read_compared(before), read_compared(after)
-    keys, shared = list(old.table.index.names), [column for column in old.table if column in new.table]
+    keys, shared = (
+        list(map(str, old.table.index.names)),
+        [column for column in old.table.columns if column in new.table],
+    )
     if keys != list(new.table.index.names) or old.kind != new.kind or not shared:
         raise ConfigError(f"diff: {before} and {after} are of different kinds, or different settings vary in them")
     both = old.table.join(new.table.add_suffix(" after"), how="inner")
@@ -76,7 +80,9 @@ def compare_folders(before: Path, after: Path) -> tuple[list[Change], list[str]]
     tested: list[tuple[Change, float]] = []
     for key, rows in both.groupby(keys[:-1], sort=False, observed=True):
         where = dict(zip(keys, key, strict=False))
-        for column in (column for column in shared if column not in redefined):
+        for column in shared:
+            if column in redefined:
+                continue
             pairs = rows[[column, f"{column} after"]].dropna().astype(float)
             values = [pairs[name].tolist() for name in pairs]
             # Failover times are too skewed for a confidence interval from Student's t-distribution.
@@ -92,10 +98,10 @@ def _agreed_directions(old: Compared, new: Compared) -> dict[tuple[Any, ...], in
     """Map (*where, percentile) to 1 if that percentile rose at every client site, and to -1 if it fell at every one."""
     if old.by_site is None or new.by_site is None:
         return {}
-    percentiles = [column for column in old.by_site if column in new.by_site and samples_needed(column)]
+    percentiles = [column for column in old.by_site.columns if column in new.by_site and samples_needed(column)]
     *where, _seed, site = old.by_site.index.names
     shifts = (new.by_site[percentiles] - old.by_site[percentiles]).groupby([*where, site], observed=True).mean()
-    found = {}
+    found: dict[tuple[Any, ...], int] = {}
     for key, sites in shifts.groupby(where, observed=True):
         for direction in (1, -1):
             agreed = (direction * sites > 0).all()

@@ -21,7 +21,8 @@ from consensus_bench.experiments.throughput import tables as throughput
 from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
 from consensus_bench.report.elections import ElectionTimes
 from consensus_bench.report.failover.results import FailoverResults
-from consensus_bench.report.load import Frame, Run, load, read_table
+from consensus_bench.report.frames import Frame, Series, split_by
+from consensus_bench.report.load import Run, load, read_table
 from consensus_bench.report.readers import kind_of
 
 OF_KIND: Final[dict[str, dict[str, Metric]]] = {
@@ -118,13 +119,13 @@ def _samples(run: Run) -> dict[str, Frame]:
     """Return the rows of ``scorecard_samples.csv`` for single seeds, by metric."""
     if not len(run.scorecard_samples):
         return {}
-    return dict(list(run.scorecard_samples.query("seed != 'ALL'").groupby("metric")))
+    return dict(sorted(split_by(run.scorecard_samples.query("seed != 'ALL'"), "metric").items()))
 
 
-def _scorecard(run: Run) -> Iterator[Frame]:
+def _scorecard(run: Run) -> Iterator[Series]:
     """Yield each metric of the scorecard (the summary table of ``compare``), indexed by protocol and seed."""
 
-    def by_seed(rows: Frame, column: str, name: str) -> Frame:
+    def by_seed(rows: Frame, column: str, name: str) -> Series:
         return rows.astype({"seed": int}).groupby(["protocol", "seed"], sort=False)[column].max().rename(name)
 
     samples, pooled = _samples(run), run.summary.query("site == 'ALL' and seed != 'ALL'")

@@ -12,6 +12,7 @@ from consensus_bench.experiments.runs.measure import window_of
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.failover.fault_names import describe_fault
+from consensus_bench.report.frames import records
 from consensus_bench.report.player.scene import Panel, Scene, Step
 from consensus_bench.reruns.critical_path import Part, Path, ancestors, descendants, flight, parts_to, path_of
 from consensus_bench.reruns.panels import PanelBuilder
@@ -48,7 +49,7 @@ def typical_trial(stored: StoredComparison, protocol: str) -> Trial | None:
     if not len(table):
         return None
     rows = table[(table["protocol"] == protocol) & (table["site"] == ALL)]
-    downtimes = {int(row.seed): row.downtime_ms for row in rows.itertuples() if math.isfinite(row.downtime_ms)}
+    downtimes = {int(row["seed"]): row["downtime_ms"] for row in records(rows) if math.isfinite(row["downtime_ms"])}
     runs = [run for run in crash_runs(stored.setup) if run.protocol == protocol and run.seed in downtimes]
     median = rows["downtime_ms"].median()
     runs.sort(key=lambda run: abs(downtimes[run.seed] - median))

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from consensus_bench.contract import Command, ConfigError
 from consensus_bench.report.common.formatting import joined, plural
-from consensus_bench.report.load import Frame
+from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.player.scene import Panel, Scene
 from consensus_bench.reruns.critical_path import Path, carries, handlers_of, operation_path
 from consensus_bench.reruns.panels import PanelBuilder
@@ -33,7 +33,7 @@ class Operation(NamedTuple):
     answered_ns: int
 
 
-def _operation(row: Frame) -> Operation:
+def _operation(row: Series) -> Operation:
     return Operation._make(value if isinstance(value, str) else int(value) for value in row[[*Operation._fields]])
 
 
@@ -67,7 +67,7 @@ def at_percentile(table: Frame, protocols: Sequence[str], site: str, percentile:
             low, wanted, high = rows["latency_ns"].quantile(shares, interpolation="nearest")
             low, high = max(low, wanted * (1 - _MAX_DEVIATION)), min(high, wanted * (1 + _MAX_DEVIATION))
             near = rows[rows["latency_ns"].between(low, high)]
-            chosen.append(_operation(near.loc[near["due_ns"].idxmin()]))
+            chosen.append(_operation(near.iloc[near["due_ns"].argmin()]))
     if not chosen:
         raise ConfigError(f"site {site}: no measured operation has completed there")
     return chosen

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import gc
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable
 from contextlib import closing
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
@@ -21,10 +21,12 @@ from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE
 from consensus_bench.experiments.runs.tables import reading_table
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.failover.results import FailoverResults
-from consensus_bench.report.load import Frame, load
+from consensus_bench.report.frames import Frame
+from consensus_bench.report.load import load
 from consensus_bench.report.player.stored import LIVE
 from consensus_bench.report.player.wording import with_roles
 from consensus_bench.simulation.calls import RecordedWorld
@@ -98,10 +100,11 @@ class StoredRun(ABC):
     setup: Setup
     operations: Frame
 
-    def __init__(self, folder: Path, manifest: Mapping[str, Any]) -> None:
-        if "live" in manifest:
+    def __init__(self, folder: Path, manifest: AnyManifest) -> None:
+        manifest = Manifest.of(manifest)
+        if manifest.live:
             raise _NotReproduced(f"{folder}: {LIVE}")
-        self.folder, self.protocols, self.places = folder, list(manifest["protocols"]), Places(manifest)
+        self.folder, self.protocols, self.places = folder, list(manifest.protocols), Places(manifest)
         self.city = self.places.city
 
     def subject(self, run: Run) -> Subject:
@@ -136,12 +139,12 @@ class StoredComparison(StoredRun):
 
     def __init__(self, folder: Path, is_own: bool = False) -> None:
         self.results = load(folder)
-        super().__init__(folder, self.results.manifest)
+        super().__init__(folder, self.results.recorded)
         self.operations = self.results.operations
         if not len(self.operations):
             raise ConfigError(f"{folder}: {_NO_OPERATIONS}")
         file = folder / SCENARIO_FILE
-        data = self.results.manifest["scenario"] if is_own else read_toml(file, lambda _note: None)
+        data = self.results.recorded.settings if is_own else read_toml(file, lambda _note: None)
         self.setup = prepare(make_scenario(data, f"scenario {file}"))
 
     def _runs(self, seed: int) -> Iterable[Run]:
@@ -155,7 +158,7 @@ class StoredTrials(StoredRun):
         import pandas as pd
 
         self.results = FailoverResults(folder)
-        super().__init__(folder, self.results.manifest)
+        super().__init__(folder, self.results.recorded)
         if not (self.results.has_operations and self.results.faults):
             raise ConfigError(f"{folder}: {_NO_OPERATIONS}")
         self.fault = self.results.faults[0] if fault is None else fault

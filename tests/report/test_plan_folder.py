@@ -21,3 +21,10 @@ def test_a_damaged_plan_is_rejected(content, tmp_path):
     (tmp_path / "plan.json").write_bytes(content)
     with pytest.raises(ConfigError, match="damaged"):
         PlanFolder(tmp_path)
+
+
+def test_a_plan_shows_its_limits(tmp_path):
+    limit = {"protocol": "raft", "measure": "p99_ms", "unit": "ms", "bound": "maximum", "limit": 1.25}
+    plan = PLAN | {"topology": "aws-2025", "limits": [limit | {"verdict": "exceeded", "value": 2.0}]}
+    (tmp_path / "plan.json").write_text(json.dumps(plan))
+    assert "p99_ms ≤ 1.25" in repr(PlanFolder(tmp_path))

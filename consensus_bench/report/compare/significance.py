@@ -81,11 +81,12 @@ def speedup_summary(run: Run) -> str:
 
 def speedup_summaries(run: Run) -> list[str]:
     """Return ``speedup_summary`` for the reads and for the writes, or else for all operations, if it is not empty."""
-    return [
-        f"{part.operation_kind.capitalize()}s: {text}" if part.operation_kind else text
-        for part in kinds_of(run) or [run]
-        if (text := speedup_summary(part))
-    ]
+    summaries = []
+    for part in kinds_of(run) or [run]:
+        prefix = f"{part.operation_kind.capitalize()}s: " if part.operation_kind else ""
+        if text := speedup_summary(part):
+            summaries.append(prefix + text)
+    return summaries
 
 
 def _names(run: Run, *protocols: str) -> str:

@@ -67,11 +67,8 @@ def _write_side_by_side(runs: list[Run], target: Path) -> None:
             run, target, ("latency_by_site", "distribution", "load", "crash", "conflict"), f"{label}-"
         )
         drawn.update(figures)
-        shown = [
-            (f"{label}-{name}", f"{label}: {name.replace('_', ' ')}")
-            for name in FIGURES
-            if f"{label}-{name}" in figures
-        ]
+        names = [name for name in FIGURES if f"{label}-{name}" in figures]
+        shown = [(f"{label}-{name}", f"{label}: {name.replace('_', ' ')}") for name in names]
         parts.append(Section(label, label, [f"Command: {run.recorded.command}"], [scorecard(run)], shown))
     write_page(target, "Runs compared: " + ", ".join(labels), parts, drawn)
 

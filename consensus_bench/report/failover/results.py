@@ -57,7 +57,9 @@ class FailoverResults:
     def timeline(self) -> Frame:
         """Operations completed in each second."""
         frame = self._csv("timeline.csv", TIMELINE)
-        return frame if "fault" in frame else frame.assign(fault=self.faults[0] if self.faults else "")
+        if "fault" in frame:
+            return frame
+        return frame.assign(fault=self.faults[0] if self.faults else "")
 
     injected = csv_table("faults.csv", FAULTS)
     """The injected faults with their actual targets and times."""

@@ -121,15 +121,11 @@ def counts(run: FailoverResults) -> str:
 
 def summary(run: FailoverResults) -> Section:
     """Build the opening section, with a scorecard per fault."""
-    tables = [
-        overview(
-            run.places.with_cities(describe_fault(fault, run.recorded.sites)),
-            run.trials_of(fault),
-            run.surviving_sites(fault),
-            f"0: no gap longer than usual; {_retries(run, fault)}",
-        )
-        for fault in run.faults
-    ]
+    tables = []
+    for fault in run.faults:
+        caption = run.places.with_cities(describe_fault(fault, run.recorded.sites))
+        footnote = f"0: no gap longer than usual; {_retries(run, fault)}"
+        tables.append(overview(caption, run.trials_of(fault), run.surviving_sites(fault), footnote))
     return Section("answer", "Scorecard", summary_text(run), headline=tables)
 
 

@@ -92,13 +92,12 @@ def _relative_throughput(active: Frame) -> str:
 def impact_tables(run: FailoverResults, fault: str) -> list[Table]:
     """A table for each protocol that the fault affected, with a row for each site whose clients survive."""
     sites = {site: run.places.city(site) for site in run.surviving_sites(fault)}
+    if not sites:
+        return []
     description = run.places.with_cities(describe_fault(fault, run.recorded.sites))
-    groups = split_by(run.trials[run.trials["fault"] == fault], "protocol")
-    return [
-        impact_table(f"{description}: {display_name(name)}", groups[name], sites)
-        for name in run.protocols
-        if name in groups and sites
-    ]
+    trials = split_by(run.trials[run.trials["fault"] == fault], "protocol")
+    affected = [name for name in run.protocols if name in trials]
+    return [impact_table(f"{description}: {display_name(name)}", trials[name], sites) for name in affected]
 
 
 def phases_table(run: FailoverResults, fault: str) -> Table:

@@ -17,7 +17,7 @@ from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.impact import mixed_kinds
 from consensus_bench.report.failover.results import FailoverResults
-from consensus_bench.report.frames import Frame, Series
+from consensus_bench.report.frames import Frame, Series, split_by
 
 _USUAL_BIN_S: Final = 0.2
 _WIDEST_BIN_S: Final = 0.5
@@ -94,7 +94,7 @@ def _binned(run: FailoverResults, fault: str, starts_ms: Series, edges: Any) -> 
     import numpy as np
     import pandas as pd
 
-    scenario, kinds, parts = run.recorded.scenario, mixed_kinds(run.outages), []
+    scenario, kinds, parts = run.recorded.scenario, mixed_kinds(run.outages), list[Frame]()
     for (protocol, seed), rows in _trials(run, fault):
         if (protocol, seed) in starts_ms.index:
             times_s = edges + starts_ms[protocol, seed] / 1000
@@ -116,13 +116,12 @@ def _trials(run: FailoverResults, fault: str) -> Iterator[tuple[Any, Frame]]:
     import pandas as pd
     import pyarrow.parquet as pq
 
-    with pq.ParquetFile(run.folder / "operations.parquet") as file:
+    def pieces() -> Iterator[tuple[Any, Frame]]:
         columns = ["protocol", "seed", "fault", "kind", "due_ns", "answered_ns"]
-        groups = (file.read_row_group(number, columns).to_pandas() for number in range(file.num_row_groups))
-        pieces = (
-            piece
-            for rows in groups
-            for piece in rows[rows["fault"] == fault].groupby(["protocol", "seed"], observed=True, sort=False)
-        )
-        for trial, same in groupby(pieces, lambda piece: piece[0]):
-            yield (trial[0], str(trial[1])), pd.concat(rows for _, rows in same)
+        with pq.ParquetFile(run.folder / "operations.parquet") as file:
+            for number in range(file.num_row_groups):
+                rows = file.read_row_group(number, columns).to_pandas()
+                yield from split_by(rows[rows["fault"] == fault], ["protocol", "seed"]).items()
+
+    for (protocol, seed), same in groupby(pieces(), lambda piece: piece[0]):
+        yield (protocol, str(seed)), pd.concat(rows for _, rows in same)

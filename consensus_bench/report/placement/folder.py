@@ -34,7 +34,8 @@ class PlanFolder(Folder):
             self._rows = msgspec.convert(self.manifest["plans"], list[_Row])
         except (OSError, LookupError, TypeError, ValueError, RecursionError, msgspec.MsgspecError) as error:
             raise ConfigError(f"{folder}: plan.json is missing or damaged; open plan.html, or repeat `plan`") from error
-        self.recorded = Manifest(kind="plan")  # the keys of plan.json have other meanings
+        # Only this key of plan.json means what it does in a manifest.
+        self.recorded = Manifest.of({"kind": "plan", "limits": self.manifest.get("limits", [])})
 
     @property
     def deployments(self) -> DataFrame:

@@ -9,6 +9,7 @@ import msgspec
 
 from consensus_bench.contract.output import writing
 from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.player.scene import Scene
 
 _SCENES_FILE: Final = "scenes.json"
@@ -26,9 +27,8 @@ class StoredScenes(msgspec.Struct):
 
 
 def _identity(folder: Path) -> str:
-    manifest = read_manifest(folder) or {}
-    code = manifest.get("code")
-    return f"{code.get('sha256') if isinstance(code, dict) else code} {manifest.get('runs')}"
+    manifest = Manifest.of(read_manifest(folder) or {})
+    return f"{manifest.code.sha256} {manifest.runs}"
 
 
 def save_scenes(folder: Path, scenes: StoredScenes) -> None:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from consensus_bench.report.common.formatting import display_name, filled
+from consensus_bench.report.common.formatting import filled
 from consensus_bench.report.common.style import PANEL
-from consensus_bench.report.study.curves import Curves, Lines, PlotSpec
+from consensus_bench.report.study.curves import Curves, Line, PlotSpec, Points
 from consensus_bench.report.study.ranking import (
     Combination,
     conditions,
@@ -38,12 +38,12 @@ def charts_of(study: StudyValues, measure: Measure) -> Iterator[tuple[Figure, st
     found, runs = study.rankings[measure], study.runs[measure]
     x = study.keys[found.axis]
     for fixed, points in charted(study, measure)[0].items():
-        lines: Lines = {display_name(name): {} for name in study.protocols}
+        lines: dict[Line, Points] = {Line(name): {} for name in study.protocols}
         for point in points:
             at = value_words(point[found.axis]) if isinstance(point[found.axis], bool) else point[found.axis]
             for name, seeds in runs[point].items():
-                lines[display_name(name)][at] = seeds
-        curves = Curves(PlotSpec(x, measure.column), lines, {}, study.outages)
+                lines[Line(name)][at] = seeds
+        curves = Curves.of(PlotSpec(x, measure.column), lines, {}, study.outages)
         figure = curves.figure(PANEL["figure.figsize"][0], 8.5, {measure.column: filled(measure.title, 32)})
         _format_x_axis(figure.axes[0], [point[found.axis] for point in points])
         has_seeds = any(len(seeds) > 1 for point in points for seeds in runs[point].values())

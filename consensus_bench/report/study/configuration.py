@@ -10,10 +10,12 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.resolve import default_sites, topology_of
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.tables import ALL
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.experiments.study.replica_counts import sites_for
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.scenario_rows import scenario_rows, setting_text
-from consensus_bench.report.load import Frame
+from consensus_bench.report.frames import Frame
+from consensus_bench.report.study.query import cluster_of, varied_columns
 from consensus_bench.topology.deployment import resolve_sites
 
 _MAX_VALUES: Final = 30
@@ -21,23 +23,23 @@ _DEFAULTS: Final = ("topology", "leader", "profile", "jitter", "duration", "warm
 """The settings that a study of comparisons lists even at their defaults."""
 
 
-def configuration(manifest: Mapping[str, Any], results: Frame) -> Table:
+def configuration(manifest: AnyManifest, results: Frame) -> Table:
     """Tabulate the settings. The values of the varied ones come from ``results``, which may be a partial grid."""
-    scenario = manifest["scenario"]
-    keys = [*results.columns[: results.columns.get_loc("protocol")]]
-    varied = {key: scenario.get("vary", {}).get(key) or results[key].unique().tolist() for key in keys}
-    fixed = {key: value for key, value in scenario.items() if key not in ("vary", "points", *keys)}
+    manifest = Manifest.of(manifest)
+    scenario, keys = manifest.scenario, varied_columns(results)
+    varied = {key: scenario.vary.get(key) or results[key].unique().tolist() for key in keys}
+    fixed = {key: value for key, value in manifest.settings.items() if key not in ("vary", "points", *keys)}
     if "defaults" in fixed:  # a saved scenario lists every option of every protocol
         fixed["defaults"] = "as recorded in scenario.toml"
-    sites = [] if scenario.get("kind") == "elections" else _sites(scenario, varied, results)
-    if scenario.get("kind") in (None, "study"):
-        fixed |= {key: getattr(Scenario(), key) for key in _DEFAULTS if key not in (*scenario, *keys)}
+    sites = [] if scenario.kind == "elections" else _sites(manifest, varied, results)
+    if scenario.kind in (None, "study"):
+        fixed |= {key: getattr(Scenario(), key) for key in _DEFAULTS if key not in (*manifest.settings, *keys)}
     rows = [
-        ["command", manifest["command"]],
+        ["command", manifest.command],
         *([f"{key} (varied)", _abridged(values)] for key, values in varied.items()),
         *sites,
         *scenario_rows(fixed),
-        ["version", manifest["code"]["version"]],
+        ["version", manifest.code.version],
     ]
     return Table("", ["setting", "value"], rows, 2, footnote="The other settings had their default values.")
 
@@ -48,14 +50,15 @@ def _abridged(values: list[Any]) -> str:
     return f"{setting_text([*values[:3], '…', values[-1]])} ({len(values):,} values)"
 
 
-def _sites(scenario: Mapping[str, Any], varied: Mapping[str, list[Any]], results: Frame) -> list[list[str]]:
+def _sites(manifest: Manifest, varied: Mapping[str, list[Any]], results: Frame) -> list[list[str]]:
     """Name the sites of the replicas and of the clients, unless the varied settings name them."""
-    some = " (in some combination)" * (not {"topology", "sites", "client_sites", "replicas"}.isdisjoint(varied))
-    clients = {f"clients at{some}": [site for site in dict.fromkeys(results.get("site", ())) if site != ALL]}
+    sites_vary = not {"topology", "sites", "client_sites", "replicas"}.isdisjoint(varied)
+    heading = "clients at (in some combination)" if sites_vary else "clients at"
+    clients = {heading: [site for site in dict.fromkeys(results.get("site", ())) if site != ALL]}
     named: Mapping[str, Sequence[str]] = clients
     if {"topology", "table", "sites"}.isdisjoint(varied):
         with suppress(ConfigError):  # the topology's file may be gone
-            cluster = Scenario.of({key: scenario[key] for key in ("topology", "table", "sites") if key in scenario})
+            cluster = cluster_of(manifest)
             topology = topology_of(cluster)
             replicas: dict[str, Sequence[str]] = {
                 f"{count} replicas at": sites_for(count, topology, cluster.sites)

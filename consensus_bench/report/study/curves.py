@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import combinations
 from statistics import fmean, median
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
@@ -23,6 +24,7 @@ from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.estimates import NOT_SIGNIFICANT
 from consensus_bench.report.common.formatting import display_name, filled, joined
 from consensus_bench.report.common.style import BOUND, DASHES, MARKERS, RC, literal_text
+from consensus_bench.report.study.metrics import unit_of, uses_medians
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -31,11 +33,18 @@ COLUMN_INCHES: Final = 3.3
 """The column width of a two-column paper."""
 AVERAGED: Final = "mean_ms"
 """The only metric that is averaged over sites. The others are computed over all operations."""
-LABELS: Final = {
-    "mean_ms": "mean latency, ms", "p50_ms": "median latency, ms", "p99_ms": "p99 latency, ms",
-    "throughput_ops": "achieved throughput, ops/s", "unavailable_ms": "downtime, ms",
+_NAMES: Final = {
+    "mean_ms": "mean latency", "p50_ms": "median latency", "p99_ms": "p99 latency",
+    "throughput_ops": "achieved throughput", "unavailable_ms": "downtime",
     "clients": "clients per site", "conflict": "operations on the hot key, %",
 }  # fmt: skip
+
+
+def _with_unit(text: str, column: str) -> str:
+    return f"{text}, {unit_of(column)}" if unit_of(column) else text
+
+
+LABELS: Final = {column: _with_unit(name, column) for column, name in _NAMES.items()}
 
 
 class PlotSpec(msgspec.Struct, frozen=True):
@@ -61,19 +70,42 @@ class PlotSpec(msgspec.Struct, frozen=True):
 
     def label(self, name: str, labels: Mapping[str, str]) -> str:
         """Return the axis label for ``x`` or ``y``."""
+        if name in labels:
+            return labels[name]
         kind, plain = split_kind(name)
-        known = LABELS[plain].replace("latency", f"{kind} latency".strip()) if plain in LABELS else name
-        text = labels.get(name, known)
-        relative = self.ratio_to and name == self.y and name not in labels
-        return (
-            f"{text.partition(', ms')[0]},\nrelative to {labels.get(self.ratio_to, display_name(self.ratio_to))}"
-            if relative
-            else text
-        )
+        text = _NAMES.get(plain, name)
+        if kind and plain in _NAMES:
+            text = text.replace("latency", f"{kind} latency")
+        if self.ratio_to and name == self.y:
+            return f"{text},\nrelative to {labels.get(self.ratio_to, display_name(self.ratio_to))}"
+        return _with_unit(text, plain) if plain in _NAMES else text
 
 
-Lines: TypeAlias = dict[str, dict[Any, dict[int, float]]]
-"""Line name -> x -> seed -> measured value."""
+class Line(NamedTuple):
+    """Identifies a line by its protocol and, in a plot with ``by``, a value of that setting, such as "clients 10"."""
+
+    protocol: str
+    variant: str = ""
+
+    def named(self, protocol: str) -> str:
+        """Return the line's name with ``protocol`` as the text for its protocol."""
+        return f"{protocol}, {self.variant}" if self.variant else protocol
+
+    @property
+    def name(self) -> str:
+        """The line's key in ``Curves.values``."""
+        return self.named(self.protocol)
+
+    @property
+    def shown(self) -> str:
+        """The name with the protocol's display name."""
+        return self.named(display_name(self.protocol))
+
+
+Points: TypeAlias = dict[Any, dict[int, float]]
+"""x -> seed -> measured value."""
+Lines: TypeAlias = dict[str, Points]
+"""By the name of the line."""
 
 
 class Crossing(NamedTuple):
@@ -98,6 +130,7 @@ class Curves(NamedTuple):
     confidence interval. ``notes`` are caveats to print.
 
     If the x axis shows a metric, ``across`` holds its curves. ``spec.x`` is then the setting that varies along a line.
+    ``lines`` identifies the line behind each name in ``values``.
     """
 
     spec: PlotSpec
@@ -106,14 +139,29 @@ class Curves(NamedTuple):
     outages: bool = False
     notes: tuple[str, ...] = ()
     across: Curves | None = None
+    lines: Mapping[str, Line] | None = None
+
+    @staticmethod
+    def of(
+        spec: PlotSpec,
+        values: Mapping[Line, Points],
+        base: Mapping[Line, Points],
+        outages: bool,
+        notes: Sequence[str] = (),
+    ) -> Curves:
+        """Name the lines, and remember which line each name stands for."""
+        named_values = {line.name: points for line, points in values.items()}
+        named_base = {line.name: points for line, points in base.items()}
+        return Curves(spec, named_values, named_base, outages, tuple(notes), lines={line.name: line for line in values})
+
+    def line(self, name: str) -> Line:
+        """Return the line that ``values`` holds under ``name``."""
+        return self.lines[name] if self.lines and name in self.lines else _line_called(name)
 
     @property
     def medians(self) -> bool:
-        """Whether points are medians over the runs.
-
-        Counts, such as failed operations, always use the mean, because a median would hide rare failures.
-        """
-        return self.outages and self.spec.y.endswith(("_ms", "_ops", "_share"))
+        """Whether points are medians over the runs."""
+        return uses_medians(self.spec.y, self.outages)
 
     @property
     def estimate(self) -> str:
@@ -139,23 +187,32 @@ class Curves(NamedTuple):
 
         The list is empty for a plot of ratios (``ratio_to``), and for one of two metrics.
         """
-        found, lines = [], [] if self.base or self.across else list(self.values)
-        for number, one in enumerate(lines):
-            for other in lines[number + 1 :]:
-                if not {*one.split(", ")} & {*other.split(", ")} and self.spec.by:
-                    continue  # the lines differ in both the protocol and the value of ``by``
-                a, b = self.values[one], self.values[other]
-                xs = self._shared(one, other)
-                seeds = [seed for seed in a[xs[0]] if all(seed in a[x] and seed in b[x] for x in xs)] if xs else []
-                runs = [[a[x][seed] - b[x][seed] for x in xs] for seed in seeds]
-                if runs and self.outages:  # intersect the plotted lines, which gives no confidence interval
-                    centre = median if self.medians else fmean
-                    runs = [[centre(a[x].values()) - centre(b[x].values()) for x in xs]]
-                first, last = (sum(run[end] for run in runs) for end in (0, -1))
-                if first * last < 0 and (at := crossing(xs, runs)):  # lines that only touch do not cross
-                    lower, higher = (one, other) if first < 0 else (other, one)
-                    found.append(Crossing(lower, higher, Interval(at.mean, *_around(xs, at.low, at.high)), len(seeds)))
+        if self.base or self.across:
+            return []
+        found = []
+        for one, other in combinations(self.values, 2):
+            a, b = self.line(one), self.line(other)
+            is_related = not self.spec.by or a.protocol == b.protocol or a.variant == b.variant
+            if is_related and (each := self._crossing(one, other)):
+                found.append(each)
         return found
+
+    def _crossing(self, one: str, other: str) -> Crossing | None:
+        a, b = self.values[one], self.values[other]
+        xs = self._shared(one, other)
+        if not xs:
+            return None
+        seeds = [seed for seed in a[xs[0]] if all(seed in a[x] and seed in b[x] for x in xs)]
+        gaps = [[a[x][seed] - b[x][seed] for x in xs] for seed in seeds]
+        if gaps and self.outages:  # intersect the plotted lines, which gives no confidence interval
+            centre = median if self.medians else fmean
+            gaps = [[centre(a[x].values()) - centre(b[x].values()) for x in xs]]
+        first, last = sum(run[0] for run in gaps), sum(run[-1] for run in gaps)
+        at = crossing(xs, gaps) if first * last < 0 else None  # lines that only touch do not cross
+        if at is None:
+            return None
+        lower, higher = (one, other) if first < 0 else (other, one)
+        return Crossing(lower, higher, Interval(at.mean, *_around(xs, at.low, at.high)), len(seeds))
 
     def bracket(self, found: Crossing) -> tuple[float, float]:
         """Return the measured values of x just below and just above a crossover."""
@@ -170,8 +227,8 @@ class Curves(NamedTuple):
         x, at, (before, after) = self.spec.x, found.at, self.bracket(found)
         estimate = round(at.mean, 1 - math.floor(math.log10(after - before)))
         text = (
-            f"{self.spec.y} is lower under {line_name(found.lower)} at {x} = {before:g} and under "
-            f"{line_name(found.higher)} at {after:g}: "
+            f"{self.spec.y} is lower under {self.line(found.lower).shown} at {x} = {before:g} and under "
+            f"{self.line(found.higher).shown} at {after:g}: "
             f"the lines cross between {x} = {before:g} and {after:g} (linear interpolation: {estimate:g})"
         )
         if self.outages or found.runs == 1:
@@ -185,19 +242,29 @@ class Curves(NamedTuple):
 
     def findings(self) -> list[str]:
         """Describe the crossovers, the ratios that do not differ significantly from 1, and any caveats."""
-        x, y, baseline = self.spec.x, self.spec.y, self.spec.ratio_to
         findings = [self._crossing_text(each) for each in self.crossings()]
-        for line, points in self.intervals().items() if baseline else ():
-            if tied := [value_text(x_value) for x_value, value in points.items() if value.holds(1)]:
-                pair = f"{line_name(line)} and {display_name(baseline)}"
-                findings.append(f"{pair} are {NOT_SIGNIFICANT} at {x} = {joined(tied)}")
-        return [*findings, *([f"{y}: {self.estimate}"] if self.outages else []), *self.notes]
+        if self.spec.ratio_to:
+            findings += self._ties_with_baseline()
+        if self.outages:
+            findings.append(f"{self.spec.y}: {self.estimate}")
+        return [*findings, *self.notes]
+
+    def _ties_with_baseline(self) -> list[str]:
+        sentences = []
+        for name, points in self.intervals().items():
+            if tied := [value_text(x) for x, value in points.items() if value.holds(1)]:
+                pair = f"{self.line(name).shown} and {display_name(self.spec.ratio_to)}"
+                sentences.append(f"{pair} are {NOT_SIGNIFICANT} at {self.spec.x} = {joined(tied)}")
+        return sentences
 
     def with_line_labels(self, labels: Mapping[str, str]) -> dict[str, str]:
         """Extend a protocol's label to its line for each value of ``by``, unless that value would be read as math."""
-        parts = {line: line.partition(", ") for line in self.values if "$" not in line}
-        lines = {line: labels[name] + comma + rest for line, (name, comma, rest) in parts.items() if name in labels}
-        return lines | dict(labels)
+        extended = {}
+        for name in self.values:
+            line = self.line(name)
+            if line.protocol in labels and "$" not in name:
+                extended[name] = line.named(labels[line.protocol])
+        return extended | dict(labels)
 
     def figure(
         self, width: float = COLUMN_INCHES, font_size: float = 8.0, labels: Mapping[str, str] | None = None
@@ -213,7 +280,8 @@ class Curves(NamedTuple):
         size = {"figure.figsize": (width, 0.7 * width), "font.size": font_size, "pdf.fonttype": 42}
         with literal_text(RC | size):
             figure, axes = plt.subplots(layout="constrained")
-            styles, places = _styles([*self.values]), self.across.intervals() if self.across else {}
+            styles = _styles([self.line(name) for name in self.values])
+            places = self.across.intervals() if self.across else {}
             for line, points in self.intervals().items():
                 finite = {x: value for x, value in points.items() if math.isfinite(value.mean)}
                 xs = [_wrapped(value_text(x), line_chars // len(points)) if isinstance(x, str) else x for x in finite]
@@ -222,10 +290,10 @@ class Curves(NamedTuple):
                     known = {x: at for x, at in places.get(line, {}).items() if math.isfinite(at.mean) and x in finite}
                     finite = {x: finite[x] for x in known}
                     xs, x_errors = [at.mean for at in known.values()], _error_bars(known.values())
-                name = labels.get(line, _wrapped(line_name(line), line_chars))
+                name = labels.get(line, _wrapped(self.line(line).shown, line_chars))
                 axes.errorbar(
                     xs, [value.mean for value in finite.values()], _error_bars(finite.values()), x_errors,
-                    label=name, lw=1.2, capsize=2, **styles[line],
+                    label=name, lw=1.2, capsize=2, **styles[self.line(line)],
                 )  # fmt: skip
             if spec.ratio_to:
                 axes.axhline(1, color=BOUND, lw=0.8)
@@ -242,18 +310,19 @@ class Curves(NamedTuple):
         return figure
 
 
-def _styles(lines: Sequence[str]) -> dict[str, dict[str, Any]]:
+def _styles(lines: Sequence[Line]) -> dict[Line, dict[str, Any]]:
     """Colour each line by its protocol, and mark the values of ``by``. Lines of a single protocol differ in colour."""
-    protocols, values = ({line: line.partition(", ")[part] for line in lines} for part in (0, 2))
-    order = [*dict.fromkeys(values.values())]
-    if len(order) == 1:
-        return {line: Looks(protocols.values()).marks(protocols[line], 3.5) for line in lines}
-    colours = protocols if len({*protocols.values()}) > 1 else values
-    return {
-        line: {"color": Looks(colours.values()).colour(colours[line]), "ms": 3.5}
-        | {"marker": MARKERS[number % len(MARKERS)], "ls": DASHES[number % len(DASHES)]}
-        for line, number in zip(lines, map(order.index, values.values()), strict=True)
-    }
+    protocols = {line.protocol for line in lines}
+    variants = list(dict.fromkeys(line.variant for line in lines))
+    if len(variants) == 1:
+        return {line: Looks(protocols).marks(line.protocol, 3.5) for line in lines}
+    styles = {}
+    for line in lines:
+        colour = Looks(protocols).colour(line.protocol) if len(protocols) > 1 else Looks(variants).colour(line.variant)
+        number = variants.index(line.variant)
+        marker, dashes = MARKERS[number % len(MARKERS)], DASHES[number % len(DASHES)]
+        styles[line] = {"color": colour, "ms": 3.5, "marker": marker, "ls": dashes}
+    return styles
 
 
 def _error_bars(values: Iterable[Interval]) -> list[list[float]] | None:
@@ -293,8 +362,13 @@ def _bounded(runs: Mapping[int, float]) -> bool:
 
 def line_name(line: str) -> str:
     """Return the name of a line with its protocol's display name."""
-    protocol, comma, rest = line.partition(", ")
-    return f"{display_name(protocol)}{comma}{rest}"
+    return _line_called(line).shown
+
+
+def _line_called(name: str) -> Line:
+    """Identify a line for a caller that has only its name, because it built ``Curves`` without ``lines``."""
+    protocol, _, variant = name.partition(", ")
+    return Line(protocol, variant)
 
 
 def value_text(value: Any) -> str:

@@ -11,7 +11,7 @@ from consensus_bench.contract.output import writing
 from consensus_bench.experiments.metrics.intervals import Interval
 from consensus_bench.report.common.estimates import plus_minus
 from consensus_bench.report.common.style import RC, literal_text, warn_of_missing_glyphs
-from consensus_bench.report.study.curves import Curves, line_name, value_text
+from consensus_bench.report.study.curves import Curves, value_text
 
 _LATEX_ESCAPES: Final = (
     {char: f"\\{char}" for char in "&%$#_{}"}
@@ -39,7 +39,7 @@ def latex(found: Curves, labels: Mapping[str, str]) -> str:
     head = [_escaped(spec.label(spec.x, labels), spec.x in labels)]
     metrics = [found.across, found] if found.across else [found]
     columns = [(each, each.intervals().get(line, {})) for line in lines for each in metrics]
-    names = [_escaped(labels.get(line, line_name(line)), line in labels) for line in lines]
+    names = [_escaped(labels.get(line, found.line(line).shown), line in labels) for line in lines]
     above = []
     if found.across:
         above = ["  " + "".join(f"& \\multicolumn{{2}}{{c}}{{{name}}} " for name in names) + "\\\\"]

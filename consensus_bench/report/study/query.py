@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -15,6 +15,7 @@ from consensus_bench.experiments.config.resolve import topology_of
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.by_kind import prefixed, split_kind, variants
 from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.experiments.study.spec import KIND
 from consensus_bench.experiments.study.store import read_results
 from consensus_bench.report.common.caveats import (
@@ -26,8 +27,8 @@ from consensus_bench.report.common.caveats import (
 )
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.formatting import joined, percent
-from consensus_bench.report.load import Frame
-from consensus_bench.report.study.curves import AVERAGED, Curves, Lines, PlotSpec, line_name, value_text
+from consensus_bench.report.frames import Frame, Series
+from consensus_bench.report.study.curves import AVERAGED, Curves, Line, PlotSpec, Points, value_text
 
 _LOAD_SETTINGS: Final = ("rate", "clients", "workload.rate", "workload.clients")
 _MAX_CHOICES: Final = 12
@@ -36,12 +37,13 @@ _MAX_CHOICES: Final = 12
 def curves(folder: str | Path, spec: PlotSpec) -> Curves:
     """Read the curves that ``spec`` selects from the study in ``folder``."""
     path = Path(folder)
-    manifest = read_manifest(path) or {}
-    if manifest.get("kind") != KIND:
+    manifest = Manifest.of(read_manifest(path) or {})
+    if manifest.kind != KIND:
         raise ConfigError(f"{folder}: holds no study; give the output folder of `consensus-bench study`")
     frame = read_results(path)
-    keys = list(frame.columns[: frame.columns.get_loc("protocol")])
-    keys += ["fault"] if "fault" in frame and "fault" not in keys else []
+    keys = varied_columns(frame)
+    if "fault" in frame and "fault" not in keys:
+        keys.append("fault")
     _validate(frame, keys, spec)
     if spec.site:
         spec = replace(spec, site=_site(spec.site, frame, manifest))
@@ -51,7 +53,7 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
         texts = frame[key].map(value_text)
         if value_text(value) not in {*texts}:
             known = [*texts.unique()]
-            choices = ", ".join(known[:_MAX_CHOICES]) + ", ..." * (len(known) > _MAX_CHOICES)
+            choices = ", ".join(known if len(known) <= _MAX_CHOICES else [*known[:_MAX_CHOICES], "..."])
             raise ConfigError(f"--where {key}={value}: no run has this value; choose from {choices}")
         frame = frame[texts == value_text(value)]
     if spec.x in keys:
@@ -61,37 +63,50 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
         raise ConfigError(f"--by {spec.by}: with --x {spec.x}, the points of a line are the values of {spec.by}")
     along = max(free, key=lambda key: (frame[key].nunique() > 1, key in _LOAD_SETTINGS, frame[key].nunique()))
     found, across = (_curves(folder, manifest, frame, keys, replace(spec, x=along, y=y)) for y in (spec.y, spec.x))
-    xs = across.intervals()
-    drawn = {(line, x) for line, points in xs.items() for x, at in points.items() if math.isfinite(at.mean)}
-    omitted = [
-        f"{line_name(line)} at {along} = {joined(values)}"
-        for line, points in found.intervals().items()
-        if (values := [value_text(x) for x, y in points.items() if (line, x) not in drawn or math.isinf(y.mean)])
-    ]
     notes = [f"the points of a line are the values of {along}", *found.notes, *across.notes]
-    notes += [f"not drawn, because a value is unbounded or missing: {'; '.join(omitted)}"] * bool(omitted)
+    if omitted := _omitted(found, across):
+        notes.append(f"not drawn, because a value is unbounded or missing: {'; '.join(omitted)}")
     return found._replace(across=across, notes=tuple(dict.fromkeys(notes)))
 
 
-def _site(name: str, frame: Frame, manifest: Mapping[str, Any]) -> str:
+def varied_columns(results: Frame) -> list[str]:
+    """Return the names of the varied settings, which are the first columns of a study's results."""
+    columns = list(results.columns)
+    return columns[: columns.index("protocol")]
+
+
+def cluster_of(manifest: Manifest) -> Scenario:
+    """Return a scenario with only the study's topology and sites."""
+    return Scenario.of(
+        {key: value for key, value in manifest.settings.items() if key in ("topology", "table", "sites")}
+    )
+
+
+def _omitted(found: Curves, across: Curves) -> list[str]:
+    """Describe the points that lack a finite coordinate, by line."""
+    places, omitted = across.intervals(), []
+    for name, points in found.intervals().items():
+        placed = {x for x, at in places.get(name, {}).items() if math.isfinite(at.mean)}
+        if values := [value_text(x) for x, y in points.items() if x not in placed or math.isinf(y.mean)]:
+            omitted.append(f"{found.line(name).shown} at {found.spec.x} = {joined(values)}")
+    return omitted
+
+
+def _site(name: str, frame: Frame, manifest: Manifest) -> str:
     """Return the client site that ``name`` stands for. As in other commands, it may be a city."""
     sites = [*dict.fromkeys(frame.get("site", ()))]
     if not sites:
         raise ConfigError(f"--site {name}: this study has no results by site")
     matching = [name]
     with suppress(ConfigError):  # the topology's file may be gone
-        scenario = manifest.get("scenario", {})
-        cluster = Scenario.of({key: scenario[key] for key in ("topology", "table", "sites") if key in scenario})
-        matching += topology_of(cluster).find(name)
+        matching += topology_of(cluster_of(manifest)).find(name)
     if found := next((site for site in matching if site in sites), None):
         return found
     choices = ", ".join(site for site in sites if site != "ALL")
     raise ConfigError(f"--site {name}: no run has clients there; choose from {choices}")
 
 
-def _curves(
-    folder: str | Path, manifest: Mapping[str, Any], frame: Frame, keys: Sequence[str], spec: PlotSpec
-) -> Curves:
+def _curves(folder: str | Path, manifest: Manifest, frame: Frame, keys: Sequence[str], spec: PlotSpec) -> Curves:
     """Aggregate ``frame``, which holds the selected runs, along the varied setting ``spec.x``."""
     outages = has_outage(frame)
     frame = frame.fillna({"recovered_ms": math.inf, "recovered90_ms": math.inf})  # never recovered
@@ -104,36 +119,41 @@ def _curves(
     if unfixed:
         example = f"--where {unfixed[0]}={value_text(frame[unfixed[0]].iloc[0])}"
         raise ConfigError(f"{unfixed[0]} varies too: select a value, as in {example}, or use --by {unfixed[0]}")
-    lines: Lines = {}
-    names = ["protocol", *([spec.by] if spec.by else []), spec.x, "seed"]
     share = frame["site"].map(_shares(manifest)).fillna(1.0) if averaged else 1.0
-    means = mean_by_share(frame, spec.y, share, names)
-    index: Any  # protocol, the value of ``by`` if there is one, x, seed
-    for index, measured in means.sort_index(level=spec.x, sort_remaining=False).items():
-        if not math.isnan(measured):
-            line = ", ".join([index[0], *(f"{spec.by} {value_text(each)}" for each in index[1:-2])])
-            lines.setdefault(line, {}).setdefault(index[-2], {})[index[-1]] = float(measured)
-    order = list(dict.fromkeys(frame["protocol"]))
-    lines = dict(sorted(lines.items(), key=lambda line: order.index(line[0].split(", ")[0])))
+    lines = _lines(frame, share, spec)
     values, base = _paired(lines, spec.ratio_to) if spec.ratio_to else (lines, {})
-    notes = coordinated_omission(manifest.get("scenario", {})) if "metric" in frame else []
-    short = frame.loc[short_runs(frame, manifest) & frame[spec.y].eq(math.inf), spec.x].unique()
+    notes = coordinated_omission(manifest.settings) if "metric" in frame else []
+    short = frame.loc[frame[spec.y].eq(math.inf) & short_runs(frame, manifest), spec.x].unique()
     if len(short):
         notes.append(f"{TOO_SHORT} at {spec.x} = {joined(map(value_text, short))}: increase the duration")
-    return Curves(spec, values, base, outages, tuple(notes))
+    return Curves.of(spec, values, base, outages, notes)
 
 
-def short_runs(rows: Frame, manifest: Mapping[str, Any]) -> Frame:
+def _lines(frame: Frame, share: Series | float, spec: PlotSpec) -> dict[Line, Points]:
+    """Collect the values of each line, in the order of the protocols. ``share`` is the weight of each row."""
+    by = [spec.by] if spec.by else []
+    means = mean_by_share(frame, spec.y, share, ["protocol", *by, spec.x, "seed"])
+    means = means.sort_index(level=spec.x, sort_remaining=False).dropna()
+    lines: dict[Line, Points] = {}
+    for (protocol, *value, x, seed), measured in zip(means.index, means, strict=True):
+        line = Line(protocol, f"{spec.by} {value_text(value[0])}" if value else "")
+        lines.setdefault(line, {}).setdefault(x, {})[seed] = float(measured)
+    order = list(dict.fromkeys(frame["protocol"]))
+    return {line: lines[line] for line in sorted(lines, key=lambda line: order.index(line.protocol))}
+
+
+def short_runs(rows: Frame, manifest: AnyManifest) -> Series | bool:
     """For each row, whether its latency is infinite only because the run was too short.
 
     The duration and warm-up come from the row if the study varies them, and otherwise from the manifest.
     """
-    scenario = manifest.get("scenario", {})
-    duration, warmup = (rows.get(key, scenario.get(key, getattr(Scenario(), key))) for key in ("duration", "warmup"))
-    return too_short(rows, duration - warmup) if "stuck_share" in rows else False
+    if "stuck_share" not in rows:
+        return False
+    scenario = Manifest.of(manifest).scenario
+    return too_short(rows, rows.get("duration", scenario.duration) - rows.get("warmup", scenario.warmup))
 
 
-def mean_latencies(folder: Path, kind: str = "") -> Frame:
+def mean_latencies(folder: Path, kind: str = "") -> Frame | None:
     """Tabulate mean latency in ms as text, with a row per combination of settings and a column per protocol.
 
     Means are over client sites and runs. If availability is reduced, the cell includes it: "171.2 (95.0% within 1 s)".
@@ -146,11 +166,11 @@ def mean_latencies(folder: Path, kind: str = "") -> Frame:
             return None
         frame = frame.assign(**{AVERAGED: frame[prefixed(kind, AVERAGED)]})
         frame = frame[frame[AVERAGED].notna()]
-    manifest = read_manifest(folder) or {}
-    shares = manifest.get("shares", {})
+    manifest = Manifest.of(read_manifest(folder) or {})
+    shares = manifest.shares
     if shares is None or not {AVERAGED, "metric"} <= {*frame.columns}:
         return None
-    keys = [*frame.columns[: frame.columns.get_loc("protocol")], "protocol"]
+    keys = [*varied_columns(frame), "protocol"]
     rows = frame[(frame["metric"] == "execute") & (frame["site"] != "ALL")]
     if not len(rows):
         return None
@@ -163,28 +183,26 @@ def mean_latencies(folder: Path, kind: str = "") -> Frame:
     return cells.unstack(sort=False).reset_index()
 
 
-def _shares(manifest: Mapping[str, Any]) -> dict[str, float]:
+def _shares(manifest: Manifest) -> dict[str, float]:
     """Return the weight of each client site."""
-    shares: dict[str, float] | None = manifest.get("shares", {})
-    if shares is None:
+    if manifest.shares is None:
         raise ConfigError(f"--y {AVERAGED}: this study varies the client sites' weights; select a site with --site")
-    return shares
+    return manifest.shares
 
 
-def _paired(lines: Lines, to: str) -> tuple[Lines, Lines]:
+def _paired(lines: dict[Line, Points], to: str) -> tuple[dict[Line, Points], dict[Line, Points]]:
     """Pair each curve with the curve of the baseline protocol ``to`` that has the same settings.
 
     Returns the curves and their baselines under the same keys. Only seeds with a finite value in both are kept.
     """
-    if to not in (protocols := list(dict.fromkeys(line.partition(", ")[0] for line in lines))):
+    if to not in (protocols := list(dict.fromkeys(line.protocol for line in lines))):
         raise ConfigError(f"--ratio-to {to}: no such protocol in this study{did_you_mean(to, protocols)}")
-    values: Lines = {}
-    base: Lines = {}
+    values: dict[Line, Points] = {}
+    base: dict[Line, Points] = {}
     for line, points in lines.items():
-        protocol, comma, rest = line.partition(", ")
-        baseline = lines.get(f"{to}{comma}{rest}", {})
-        if protocol == to:
+        if line.protocol == to:
             continue
+        baseline = lines.get(Line(to, line.variant), {})
         for x, runs in points.items():
             others = baseline.get(x, {})
             if seeds := [seed for seed in runs if math.isfinite(runs[seed] + others.get(seed, math.inf))]:
@@ -194,7 +212,7 @@ def _paired(lines: Lines, to: str) -> tuple[Lines, Lines]:
 
 
 def _validate(frame: Frame, keys: Sequence[str], spec: PlotSpec) -> None:
-    measures = [name for name in frame if name not in keys and _is_number(frame[name]) and name != "seed"]
+    measures = [name for name in frame.columns if name not in keys and _is_number(frame[name]) and name != "seed"]
     if spec.x not in (*keys, *measures):
         choices = f": choose from {', '.join(keys)}, or a metric"
         raise ConfigError(
@@ -216,7 +234,7 @@ def _validate(frame: Frame, keys: Sequence[str], spec: PlotSpec) -> None:
         raise ConfigError(f"--ratio-to: needs a varied setting as --x, because each protocol has its own {spec.x}")
 
 
-def _is_number(column: Frame) -> bool:
+def _is_number(column: Series) -> bool:
     from pandas.api.types import is_numeric_dtype
 
     return bool(is_numeric_dtype(column))

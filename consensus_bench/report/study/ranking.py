@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import groupby, pairwise
+from itertools import groupby
 from statistics import fmean, median
 from typing import Any, Final, NamedTuple, TypeAlias
 
@@ -108,7 +108,8 @@ def conditions(keys: Sequence[str], values: Combination) -> str:
 
 def winners_text(tier: _Tier) -> str:
     """Name a protocol, or several that tie."""
-    return joined(map(display_name, tier)) + " (tied)" * (len(tier) > 1)
+    names = joined(map(display_name, tier))
+    return f"{names} (tied)" if len(tier) > 1 else names
 
 
 class Rankings(NamedTuple):
@@ -143,11 +144,13 @@ class Rankings(NamedTuple):
             f"The {change}." if len(where) == len(lines) else f"With {self._conditions(where)}, the {change}."
             for change, where in changes.items()
         ]
-        more = ["The table has the other changes."] * (len(sentences) > _MAX_SENTENCES)
-        return [f"{opening}, of {total}: {'; '.join(counts)}.", *sentences[:_MAX_SENTENCES], *more]
+        if len(sentences) > _MAX_SENTENCES:
+            sentences[_MAX_SENTENCES:] = ["The table has the other changes."]
+        return [f"{opening}, of {total}: {'; '.join(counts)}.", *sentences]
 
     def _conditions(self, where: Sequence[Combination]) -> str:
-        shown, more = where[:_MAX_SENTENCES], [f"{len(where) - _MAX_SENTENCES:,} more"] * (len(where) > _MAX_SENTENCES)
+        shown, left = where[:_MAX_SENTENCES], where[_MAX_SENTENCES:]
+        more = [f"{len(left):,} more"] if left else []
         if len(self.others) == 1:
             return f"{self.others[0]} = {joined([*(value_words(*fixed) for fixed in shown), *more], 'or')}"
         pairs = ((f"{key} = {value_words(v)}" for key, v in zip(self.others, each, strict=True)) for each in shown)
@@ -167,33 +170,38 @@ class Rankings(NamedTuple):
             return f"winner changes {len(stretches) - 1:,} times along {x}"
         if not _is_number(stretches[0][1][0]):
             return "winner is " + "; ".join(f"{winners_text(tier)} at {x} = {_span(xs)}" for tier, xs in stretches)
-        ties = {  # a tie between the winners on both sides belongs to one change
-            middle: f", with a tie at {_span(tied[1])}"
-            for middle, (before, tied, after) in enumerate(
-                zip(stretches, stretches[1:], stretches[2:], strict=False), 1
-            )
-            if {*before[0], *after[0]} <= {*tied[0]} and {*before[0]}.isdisjoint(after[0])
-        }
-        parts = [
-            f"from {winners_text(old)} to {winners_text(new)} between {x} = {value_words(until[-1])} and "
-            f"{value_words(since[0])}{ties.get(number + 1, '')}"
-            for (number, (old, until)), (_, (new, since)) in pairwise(
-                each for each in enumerate(stretches) if each[0] not in ties
-            )
-        ]
+        parts, old = [], 0
+        while old + 1 < len(stretches):
+            has_tie = _is_transition(stretches, old + 1)
+            new = old + 2 if has_tie else old + 1
+            (before, until), (after, since) = stretches[old], stretches[new]
+            span = f"between {x} = {value_words(until[-1])} and {value_words(since[0])}"
+            if has_tie:
+                span += f", with a tie at {_span(stretches[old + 1][1])}"
+            parts.append(f"from {winners_text(before)} to {winners_text(after)} {span}")
+            old = new
         return f"lead passes {', then '.join(parts)}"
 
     def table(self) -> Table:
         """Tabulate the whole ranking, with a row per stretch of values in which it holds."""
         better = " > " if self.higher else " < "
-        rows = [
-            [*map(value_words, fixed), _span(values), better.join(" ≈ ".join(map(display_name, t)) for t in tiers)]
-            for fixed, line in lines_along(self.at, self.axis).items()
-            for tiers, values in self._stretches(line, None)
-        ]
+        rows = []
+        for fixed, line in lines_along(self.at, self.axis).items():
+            for tiers, values in self._stretches(line, None):
+                order = better.join(" ≈ ".join(map(display_name, tier)) for tier in tiers)
+                rows.append([*map(value_words, fixed), _span(values), order])
         caption = f"Ranking at the measured values, {self.best} first; ≈ marks a tie"
-        caption += f"; the first {_MAX_ROWS} of {len(rows):,} rows" * (len(rows) > _MAX_ROWS)
+        if len(rows) > _MAX_ROWS:
+            caption += f"; the first {_MAX_ROWS} of {len(rows):,} rows"
         return Table(caption, [*self.others, self.keys[self.axis], "ranking"], rows[:_MAX_ROWS], len(self.keys) + 1)
+
+
+def _is_transition(stretches: Sequence[tuple[_Tier, list[Any]]], middle: int) -> bool:
+    """Whether that stretch is a tie between the different winners on both sides, and so belongs to their change."""
+    if middle + 1 == len(stretches):
+        return False
+    before, tied, after = (set(winners) for winners, _ in stretches[middle - 1 : middle + 2])
+    return before | after <= tied and before.isdisjoint(after)
 
 
 def _span(values: Sequence[Any]) -> str:

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
-from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.study.grid import has_local_reads
 from consensus_bench.experiments.study.store import unfinished_runs
 from consensus_bench.report.common.caveats import (
@@ -48,6 +47,12 @@ MAX_ROWS: Final = 1000
 _SEEDS_FOR_MEDIANS: Final = 6
 """The smallest sample whose median has a confidence interval."""
 _MAX_TABLES: Final = 5
+_SECTION_KEYS: Final = {
+    "Latency": "latency",
+    "Throughput": "throughput",
+    "Resource use": "resource",
+    "Failover": "failover",
+}
 _ALL_VALUES: Final = "combinations.csv"
 """The file with every metric of a study that has more than ``MAX_ROWS`` combinations."""
 
@@ -74,22 +79,22 @@ class StudyReport(StudyValues):
                 for point in points[first : first + max_rows]
             ]
             which = f"{first + 1:,} to {first + len(rows):,}" if first else f"the first {len(rows):,}"
-            part = f"; {which} of {len(points):,} combinations" * (len(points) > max_rows)
+            part = f"; {which} of {len(points):,} combinations" if len(points) > max_rows else ""
             columns = [*self.keys, *map(display_name, self.protocols)]
             tables.append(Table(caption + part, columns, rows, texts=len(self.keys)))
         return tables
 
     def _cells(self, measure: Measure) -> tuple[str, dict[Any, str]]:
-        runs = self.by_run(measure).groupby([*self.keys, "protocol"], sort=False)
         if measure.column == "bottleneck":
+            runs = self.by_run(measure).groupby([*self.keys, "protocol"], sort=False)
             return measure.title, runs.agg(lambda texts: ", ".join(texts.dropna().unique())).to_dict()
         centre, short = self.centre(measure), self.too_short(measure)
-        cells = {
-            key: percent(value)
-            if measure is AVAILABILITY
-            else number(value, measure.digits, TOO_SHORT if key in short else "unbounded")
-            for key, value in runs.agg(centre).items()
-        }
+        cells = {}
+        for key, value in self.by_combination(measure).items():
+            if measure is AVAILABILITY:
+                cells[key] = percent(value)
+            else:
+                cells[key] = number(value, measure.digits, TOO_SHORT if key in short else "unbounded")
         for key in self.lower_bounds(measure) & cells.keys():
             cells[key] = f"≥ {cells[key]}"
         return f"{measure.title}, {centre} over seeds", cells
@@ -98,9 +103,13 @@ class StudyReport(StudyValues):
         """Return a paragraph for each ranked metric. Without a rival, it gives the range of the values."""
         paragraphs = []
         for measure, found in self.rankings.items():
-            left = len(self.runs[measure]) - len(found.at)
-            rest = [f"Not ranked (no rival, or runs too short): {plural(left, 'combination')}."] * bool(left)
-            paragraphs.append(" ".join([*found.findings(), *rest]) if found.at else self._range(measure))
+            if not found.at:
+                paragraphs.append(self._range(measure))
+                continue
+            sentences = found.findings()
+            if left := len(self.runs[measure]) - len(found.at):
+                sentences.append(f"Not ranked (no rival, or runs too short): {plural(left, 'combination')}.")
+            paragraphs.append(" ".join(sentences))
         if any(found.at for found in self.rankings.values()):
             seeds, needed = self.results["seed"].nunique(), _SEEDS_FOR_MEDIANS if self.outages else 2
             if seeds < needed:
@@ -110,10 +119,8 @@ class StudyReport(StudyValues):
     def _range(self, measure: Measure) -> str:
         _, cells = self._cells(measure)
         values = self.by_combination(measure)
-        ends = (
-            f"{cells[key]} ({display_name(key[-1])}{conditions(self.keys, key[:-1])})"
-            for key in dict.fromkeys((values.idxmin(), values.idxmax()))
-        )
+        extremes: dict[Any, None] = dict.fromkeys((values.idxmin(), values.idxmax()))
+        ends = [f"{cells[key]} ({display_name(key[-1])}{conditions(self.keys, key[:-1])})" for key in extremes]
         return f"{measure.title}: {' to '.join(ends)}."
 
     def charts(self) -> Iterator[tuple[Figure, str]]:
@@ -135,43 +142,43 @@ class StudyReport(StudyValues):
             leads = not has_maps and charted(self, measure)[1] <= MAX_CHARTS
             for figure, caption in charts_of(self, measure):
                 count += 1
-                yield "answer" if leads else measure.section.split()[0].lower(), f"study-{count}", figure, caption
+                yield "answer" if leads else _SECTION_KEYS[measure.section], f"study-{count}", figure, caption
 
     def summary_section(self, max_rows: int = MAX_HEADLINE) -> Section:
         """Build the summary: the table of the first metric, the answer, and the result of the safety checks."""
-        text = [self._verdict(), *self.answer()] if self.manifest["violations"] else [*self.answer(), self._verdict()]
+        text = [self._verdict(), *self.answer()] if self.recorded.violations else [*self.answer(), self._verdict()]
         text += self.cluster_notes()
         if missing := unfinished_runs(self.folder):
-            text.append(f"Incomplete: {missing:,} of {self.manifest['planned_runs']:,} runs are missing.")
+            text.append(f"Incomplete: {missing:,} of {self.recorded.planned_runs:,} runs are missing.")
         if self.kind == "study":
-            text += coordinated_omission(self.manifest["scenario"])
-            if self.manifest.get("shares", {}) is None:
+            text += coordinated_omission(self.recorded.settings)
+            if self.recorded.shares is None:
                 text.append("This study varies the client sites' weights, so means weigh all sites equally.")
         return Section("answer", "Scorecard", text, headline=[self.table(each, max_rows) for each in self.measures[:1]])
 
     def cluster_notes(self) -> list[str]:
         """State the replica roles, and whether reads may be stale."""
-        notes = role_lines(self.manifest)
-        if has_local_reads(self.manifest["scenario"]):
+        notes = role_lines(self.recorded)
+        if has_local_reads(self.recorded.settings):
             notes.append("Local reads (reads=local) may be stale; their latency is not that of linearizable reads.")
-            workload = self.manifest["scenario"].get("workload")
+            workload = self.recorded.settings.get("workload")
             if isinstance(workload, dict) and workload.get("think_ms") and not workload.get("rate"):
                 notes.append(f"Closed-loop clients have a think time of {float(workload['think_ms']):g} ms.")
         return notes
 
     def _verdict(self) -> str:
-        if violated := len(self.manifest["violations"]):
+        if violated := len(self.recorded.violations):
             return f"VIOLATED: {plural(violated, 'check')} failed; the affected runs are excluded."
         if self.kind == "elections":
             return "Election trials have no client history to check."
-        undecided = len(self.manifest["undecided"])
+        undecided = len(self.recorded.undecided)
         return "No safety violation found" + (f"; {undecided} checks were inconclusive." if undecided else ".")
 
     def sections(self) -> list[Section]:
         """Build the report's sections, without figures."""
         parts: dict[str, Section] = {}
         for measure in self.measures:
-            part = parts.setdefault(measure.section, Section(measure.section.split()[0].lower(), measure.section))
+            part = parts.setdefault(measure.section, Section(_SECTION_KEYS[measure.section], measure.section))
             if not self.is_large or measure is self.measures[0]:
                 for table in self._tables(measure, MAX_ROWS, _MAX_TABLES):
                     label = table.caption if self.is_large else measure.title
@@ -179,20 +186,20 @@ class StudyReport(StudyValues):
                     part.tables.append(msgspec.structs.replace(table, collapsed=collapsed))
             if measure in self.rankings:
                 drawn, lines = charted(self, measure)
-                part.text += [
-                    f"{measure.title}: {len(drawn)} of {lines:,} charts are shown; 'plot' draws any other."
-                ] * (len(drawn) < lines)
+                if len(drawn) < lines:
+                    count = f"{len(drawn)} of {lines:,}"
+                    part.text.append(f"{measure.title}: {count} charts are shown; 'plot' draws any other.")
         if self.is_large:
             parts[self.measures[0].section].text.append(f"{_ALL_VALUES} has every metric at every combination.")
-        manifest = self.manifest
+        manifest = self.recorded
         failed = [
-            f"{display_name(v['protocol'])}, seed {v['seed']}: {v['property']}: {v['detail']}"
-            for v in manifest["violations"]
+            f"{display_name(each.protocol)}, seed {each.seed}: {each.property}: {each.detail}"
+            for each in manifest.violations
         ]
         return [
             self._opening(),
             *(part for part in parts.values() if part.tables or part.text),
-            Section("checks", "Verification", [self._verdict(), *[*failed, *manifest["undecided"]][:MAX_PRINTED]]),
+            Section("checks", "Verification", [self._verdict(), *[*failed, *manifest.undecided][:MAX_PRINTED]]),
             Section(
                 "settings", "Configuration", preamble(manifest), [configuration(manifest, self.results)],
                 notes=["By default, EPaxos is EPaxos* (OPODIS 2025), with the deviations listed in docs/epaxos.md."],
@@ -202,12 +209,14 @@ class StudyReport(StudyValues):
     def _opening(self) -> Section:
         """Build the report's first section: the answer and the rankings."""
         tables: list[Table] = []
-        for found in (each for each in self.rankings.values() if each.at):
+        for found in self.rankings.values():
+            if not found.at:
+                continue
             table = found.table()
             is_open = not tables and len(table.rows) <= MAX_HEADLINE
             tables.append(table if is_open else msgspec.structs.replace(table, collapsed=f"Ranking by {found.best}"))
         title = "Ranking" if tables else "Summary"
-        return Section("answer", title, self.summary_section().text, tables, notes=[TIES] * bool(tables))
+        return Section("answer", title, self.summary_section().text, tables, notes=[TIES] if tables else [])
 
 
 def write_study_report(folder: Path) -> Path:
@@ -248,7 +257,8 @@ def print_results(folder: Path, console: Console) -> None:
             console.out(title, table.head(MAX_PRINTED).to_string(index=False, na_rep="-"), sep="\n", highlight=False)
             if len(table) > MAX_PRINTED:
                 print_lines([f"and {len(table) - MAX_PRINTED} more"], console)
-    if notes := StudyReport(folder).cluster_notes():
+    study = StudyReport(folder)
+    if notes := study.cluster_notes():
         print_lines(notes, console)
-    for line in coordinated_omission((read_manifest(folder) or {}).get("scenario", {})):
+    for line in coordinated_omission(study.recorded.settings):
         print(line, file=sys.stderr)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.experiments.runs.checkpoints import read_manifest
@@ -17,9 +17,9 @@ from consensus_bench.report.common.caveats import (
 )
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.folder import Folder
-from consensus_bench.report.load import Frame
-from consensus_bench.report.study.curves import Curves, PlotSpec
-from consensus_bench.report.study.query import short_runs
+from consensus_bench.report.frames import Frame, Series
+from consensus_bench.report.study.metrics import higher_is_better, unit_of, uses_medians
+from consensus_bench.report.study.query import short_runs, varied_columns
 from consensus_bench.report.study.ranking import (
     Combination,
     Ranking,
@@ -27,9 +27,6 @@ from consensus_bench.report.study.ranking import (
     rank,
     telling_axis,
 )
-
-if TYPE_CHECKING:
-    pass
 
 
 class Measure(NamedTuple):
@@ -47,58 +44,64 @@ class Measure(NamedTuple):
     best: str = ""
 
 
-AVAILABILITY: Final = Measure(
+def _measure(
+    section: str, name: str, column: str, digits: int = 1, sites: str = "ALL", metric: str = "execute", best: str = ""
+) -> Measure:
+    """Return a measure whose title is ``name`` with the column's unit."""
+    title = f"{name} ({unit_of(column)})" if unit_of(column) else name
+    return Measure(section, title, column, digits, sites, metric, best)
+
+
+AVAILABILITY: Final = _measure(
     "Failover", "Availability (responses within 1 s)", "in_time_share", best="highest availability"
 )
 MEASURES: Final = {
     "study": (
-        Measure("Latency", "Mean latency over sites (ms)", "mean_ms", sites="mean", best="lowest mean latency"),
-        Measure("Latency", "Execution latency, p99 (ms)", "p99_ms", best="lowest p99 latency"),
-        Measure("Latency", "Execution latency, p50 (ms)", "p50_ms"),
-        Measure("Latency", "Commit latency, p50 (ms)", "p50_ms", metric="commit"),
-        Measure("Latency", "Commit latency, p99 (ms)", "p99_ms", metric="commit"),
-        Measure("Throughput", "Achieved throughput, not the maximum (ops/s)", "throughput_ops", 0),
+        _measure("Latency", "Mean latency over sites", "mean_ms", sites="mean", best="lowest mean latency"),
+        _measure("Latency", "Execution latency, p99", "p99_ms", best="lowest p99 latency"),
+        _measure("Latency", "Execution latency, p50", "p50_ms"),
+        _measure("Latency", "Commit latency, p50", "p50_ms", metric="commit"),
+        _measure("Latency", "Commit latency, p99", "p99_ms", metric="commit"),
+        _measure("Throughput", "Achieved throughput, not the maximum", "throughput_ops", 0),
     ),
     "throughput": (
-        Measure("Throughput", "Max throughput (ops/s)", "max_throughput_ops", 0, best="highest max throughput"),
-        Measure(
-            "Resource use", "CPU per operation, all replicas (µs)", "cpu_us_per_op", best="least CPU per operation"
-        ),
-        Measure("Throughput", "Bottleneck", "bottleneck"),
+        _measure("Throughput", "Max throughput", "max_throughput_ops", 0, best="highest max throughput"),
+        _measure("Resource use", "CPU per operation, all replicas", "cpu_us_per_op", best="least CPU per operation"),
+        _measure("Throughput", "Bottleneck", "bottleneck"),
     ),
     "failover": (
-        Measure(
+        _measure(
             "Failover",
-            "Downtime at the worst-hit site (ms)",
+            "Downtime at the worst-hit site",
             "unavailable_ms",
             0,
             "max",
             best="shortest downtime at the worst-hit site",
         ),
-        Measure(
+        _measure(
             "Failover",
-            "Downtime of all sites at once (ms)",
+            "Downtime of all sites at once",
             "unavailable_ms",
             0,
             best="shortest downtime of all sites at once",
         ),
-        Measure("Failover", "Time to detect the fault (ms)", "detect_ms", 0),
-        Measure("Failover", "Operations without a response", "failed"),
+        _measure("Failover", "Time to detect the fault", "detect_ms", 0),
+        _measure("Failover", "Operations without a response", "failed"),
     ),
     "elections": (
-        Measure("Failover", "Election time, p50 (ms)", "p50_ms", best="shortest median election"),
-        Measure("Failover", "Election time, p99 (ms)", "p99_ms", best="shortest p99 election"),
-        Measure("Failover", "Trials without a leader", "without_leader"),
+        _measure("Failover", "Election time, p50", "p50_ms", best="shortest median election"),
+        _measure("Failover", "Election time, p99", "p99_ms", best="shortest p99 election"),
+        _measure("Failover", "Trials without a leader", "without_leader"),
     ),
 }
 """The metrics for each kind of study. The first is the headline, and the first two are ranked and plotted.
 ``AVAILABILITY`` is inserted before them if any result is below ``FULL_AVAILABILITY``."""
 _BY_KIND: Final = tuple(
-    Measure("Latency", f"{kind.capitalize()} latency, {name} (ms)", f"{kind}_{name}_ms")
+    _measure("Latency", f"{kind.capitalize()} latency, {name}", f"{kind}_{name}_ms")
     for kind in OPERATION_KINDS
     for name in ("p50", "p99")
 )
-_STALENESS: Final = Measure("Latency", "Staleness of reads, p99 (ms)", "staleness_p99_ms")
+_STALENESS: Final = _measure("Latency", "Staleness of reads, p99", "staleness_p99_ms")
 
 
 class StudyValues(Folder):
@@ -107,17 +110,17 @@ class StudyValues(Folder):
     def __init__(self, folder: Path) -> None:
         super().__init__(folder, read_manifest(folder) or {})
         self.results: Frame = read_results(folder)
-        rows, self.kind = self.results, self.manifest["scenario"].get("kind") or "study"
-        self.keys: list[str] = list(rows.columns[: rows.columns.get_loc("protocol")])
+        rows, self.kind = self.results, self.recorded.scenario.kind or "study"
+        self.keys = varied_columns(rows)
         if "fault" in rows and "fault" not in self.keys and rows["fault"].nunique() > 1:
             self.keys.append("fault")
         self.protocols: list[str] = list(rows["protocol"].unique())
         self.outages = has_outage(rows)
         self.measures = list(MEASURES[self.kind]) if len(rows) else []
-        self.measures[2:2] = [
-            *(_BY_KIND if all(_any_positive(rows, f"{kind}_count") for kind in OPERATION_KINDS) else ()),
-            *([_STALENESS] if _any_positive(rows, "staleness_count") else ()),
-        ]
+        if _any_positive(rows, "staleness_count"):
+            self.measures.insert(2, _STALENESS)
+        if all(_any_positive(rows, f"{kind}_count") for kind in OPERATION_KINDS):
+            self.measures[2:2] = _BY_KIND
         if "in_time_share" in rows and (rows["in_time_share"] < FULL_AVAILABILITY).any():
             self.measures.insert(0, AVAILABILITY)
 
@@ -126,13 +129,11 @@ class StudyValues(Folder):
         rows = rows[rows["metric"] == measure.metric] if "metric" in rows else rows
         return rows[rows["site"].eq("ALL") == (measure.sites == "ALL")] if "site" in rows else rows
 
-    def by_run(self, measure: Measure) -> Frame:
+    def by_run(self, measure: Measure) -> Series:
         """Return one value per combination, protocol and seed."""
         rows, by = self._rows(measure), [*self.keys, "protocol", "seed"]
         if measure.sites == "mean":
-            return mean_by_share(
-                rows, measure.column, rows["site"].map(self.manifest.get("shares") or {}).fillna(1), by
-            )
+            return mean_by_share(rows, measure.column, rows["site"].map(self.recorded.shares or {}).fillna(1), by)
         if measure.sites == "max":
             rows = rows[rows["given_up"] == 0]  # clients that crashed with their site have no downtime
         groups = rows.groupby(by, sort=False)[measure.column]
@@ -140,21 +141,21 @@ class StudyValues(Folder):
 
     def centre(self, measure: Measure) -> str:
         """Return how the seeds are combined."""
-        return "median" if Curves(PlotSpec("", measure.column), {}, {}, self.outages).medians else "mean"
+        return "median" if uses_medians(measure.column, self.outages) else "mean"
 
     def too_short(self, measure: Measure) -> set[Any]:
         """Return each combination and protocol whose value is infinite only because its runs were too short."""
         rows = self._rows(measure)
-        unbounded = rows.assign(short=short_runs(rows, self.manifest))[rows[measure.column].eq(math.inf)]
+        unbounded = rows.assign(short=short_runs(rows, self.recorded))[rows[measure.column].eq(math.inf)]
         short = unbounded.groupby([*self.keys, "protocol"])["short"].all()
         return {*short.index[short]}
 
     def lower_bounds(self, measure: Measure) -> set[Any]:
         """Return each combination and protocol whose true value may be larger."""
         rows = self._rows(measure)
-        return {*rows.loc[_censored(rows, measure), [*self.keys, "protocol"]].itertuples(index=False, name=None)}
+        return {*_censored(rows, measure)[[*self.keys, "protocol"]].itertuples(index=False, name=None)}
 
-    def by_combination(self, measure: Measure) -> Frame:
+    def by_combination(self, measure: Measure) -> Series:
         """Return one value per combination and protocol."""
         return self.by_run(measure).groupby([*self.keys, "protocol"], sort=False).agg(self.centre(measure))
 
@@ -169,20 +170,24 @@ class StudyValues(Folder):
     def runs(self) -> dict[Measure, dict[Combination, dict[str, dict[int, float]]]]:
         """The values of the first two metrics, by combination, protocol and seed."""
         found: dict[Measure, dict[Combination, dict[str, dict[int, float]]]] = {}
-        for measure in (each for each in self.measures[:2] if each.column in self.results):
-            for (*point, protocol, seed), value in self.by_run(measure).dropna().items():
+        for measure in self.measures[:2]:
+            if measure.column not in self.results:
+                continue
+            values = self.by_run(measure).dropna()
+            for (*point, protocol, seed), value in zip(values.index, values, strict=True):
                 found.setdefault(measure, {}).setdefault((*point,), {}).setdefault(protocol, {})[seed] = value
         return found
 
     def _ranked(self, measure: Measure) -> dict[Combination, Ranking]:
         """Rank the protocols wherever at least two have a value, and no run was too short."""
         bounds, short = self.lower_bounds(measure), {key[:-1] for key in self.too_short(measure)}
-        higher, medians = measure.best.startswith("highest"), self.centre(measure) == "median"
-        return {
-            point: rank(runs, higher=higher, medians=medians, lower_bounds=[p for p in runs if (*point, p) in bounds])
-            for point, runs in self.runs[measure].items()
-            if len(runs) > 1 and point not in short
-        }
+        higher, medians = higher_is_better(measure.column), self.centre(measure) == "median"
+        rankings = {}
+        for point, runs in self.runs[measure].items():
+            if len(runs) > 1 and point not in short:
+                at_least = [protocol for protocol in runs if (*point, protocol) in bounds]
+                rankings[point] = rank(runs, higher=higher, medians=medians, lower_bounds=at_least)
+        return rankings
 
     @cached_property
     def rankings(self) -> dict[Measure, Rankings]:
@@ -190,7 +195,7 @@ class StudyValues(Folder):
         ranked = {measure: self._ranked(measure) for measure in self.runs}
         points = dict.fromkeys(point for each in self.runs.values() for point in each)
         axis = telling_axis(points, [*ranked.values()]) if points else 0
-        return {m: Rankings(self.keys, axis, m.best, m.best.startswith("highest"), at) for m, at in ranked.items()}
+        return {m: Rankings(self.keys, axis, m.best, higher_is_better(m.column), at) for m, at in ranked.items()}
 
 
 def _any_positive(rows: Frame, column: str) -> bool:
@@ -200,5 +205,5 @@ def _any_positive(rows: Frame, column: str) -> bool:
 def _censored(rows: Frame, measure: Measure) -> Frame:
     """Select rows that are only lower bounds, because the protocol never saturated or an outage outlasted the run."""
     if measure.column == "max_throughput_ops":
-        return rows["bottleneck"].eq(NOT_SATURATED)
-    return rows["failed"] > 0 if measure.column == "unavailable_ms" else []
+        return rows[rows["bottleneck"].eq(NOT_SATURATED)]
+    return rows[rows["failed"] > 0] if measure.column == "unavailable_ms" else rows.iloc[:0]

@@ -48,13 +48,15 @@ def winner_map(found: Rankings, protocols: Sequence[str]) -> Figure | None:
     row_labels, column_labels = _labels(rows, _MAX_ROWS), _labels(columns, _MAX_LABELLED_COLUMNS)
     row_inches = max(_ROW_INCHES, 0.15 * max(label.count("\n") + 1 for label in row_labels.values()))
     is_upright = len(column_labels) * max(map(len, column_labels.values())) > 32
-    height = 0.8 + 0.2 * len(colours) + max(1.3, row_inches * len(row_labels)) + 0.8 * is_upright
+    height = 0.8 + 0.2 * len(colours) + max(1.3, row_inches * len(row_labels))
+    if is_upright:
+        height += 0.8
     with literal_text(RC | PANEL):
         figure, axes = plt.subplots(figsize=(PANEL["figure.figsize"][0], height), layout="constrained")
         axes.imshow(image, origin="lower", aspect="auto", interpolation="none")
         if (len(row_labels), len(column_labels)) == (len(rows), len(columns)):
             _label_cells(axes, cells, image)
-        axes.set_xticks([*column_labels], column_labels.values(), rotation=90 * is_upright)
+        axes.set_xticks([*column_labels], column_labels.values(), rotation=90 if is_upright else 0)
         axes.set_yticks([*row_labels], row_labels.values())
         axes.set(xlabel=found.keys[found.axis], ylabel=textwrap.fill(" / ".join(found.others), 30))
         axes.grid(visible=False)
@@ -85,7 +87,9 @@ def _colour(tier: Sequence[str], looks: Looks, protocols: int) -> tuple[float, f
 
     if len(tier) == protocols:
         return to_rgb(_ALL_TIED)
-    parts = [*(to_rgb(looks.colour(name)) for name in tier), *[(1.0, 1.0, 1.0)] * (len(tier) > 1)]
+    parts = [to_rgb(looks.colour(name)) for name in tier]
+    if len(tier) > 1:
+        parts.append(to_rgb("white"))
     red, green, blue = map(fmean, zip(*parts, strict=True))
     return red, green, blue
 

@@ -19,7 +19,7 @@ from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.intervals import crossing, median_interval
 from consensus_bench.report.common.estimates import NOT_SIGNIFICANT
-from consensus_bench.report.study.curves import Curves, PlotSpec
+from consensus_bench.report.study.curves import Curves, Line, PlotSpec
 from consensus_bench.report.study.export import _escaped, latex, write
 from consensus_bench.report.study.query import curves
 
@@ -252,3 +252,23 @@ def test_a_missing_or_truncated_table_is_refused_in_one_line(folder: Path, size:
         file.write_bytes(file.read_bytes()[:size])
     with pytest.raises(ConfigError, match=r"\A.*results.*\Z"):
         curves(folder, PlotSpec("conflict"))
+
+
+def test_lines_are_related_by_protocol_and_variant_even_if_their_names_share_words() -> None:
+    rising, level = {0: {1: 0.0}, 10: {1: 2.0}}, {0: {1: 1.0}, 10: {1: 1.0}}
+    lines = {Line("raft", "sites a, b"): rising, Line("epaxos", "sites c, b"): level, Line("raft", "sites c, b"): level}
+    found = Curves.of(PlotSpec("conflict", by="sites"), lines, {}, outages=False)
+    assert [(found.line(each.lower), found.line(each.higher)) for each in found.crossings()] == [
+        (Line("raft", "sites a, b"), Line("raft", "sites c, b"))
+    ]
+
+
+def test_curves_that_are_built_from_names_still_know_their_lines() -> None:
+    found = Curves(PlotSpec("conflict", by="clients"), {"raft, clients 1": {}}, {})
+    assert found.with_line_labels({"raft": "R"})["raft, clients 1"] == "R, clients 1"
+
+
+@pytest.mark.parametrize(("y", "unit"), [("write_p99_ms", "ms"), ("throughput_ops", "ops/s")])
+def test_an_axis_has_the_unit_of_its_metric_and_a_ratio_has_none(y: str, unit: str) -> None:
+    assert PlotSpec("clients", y).label(y, {}).endswith(f", {unit}")
+    assert f", {unit}" not in PlotSpec("clients", y, ratio_to="raft").label(y, {})

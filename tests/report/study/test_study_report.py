@@ -189,3 +189,10 @@ def test_markup_in_a_setting_stays_text_in_the_answer_the_map_and_the_hover_valu
     assert values[0] in unescape(re.search(r"<p>(.*?)</p>", page)[1])
     plots = json.loads(unescape(re.search(r'<metadata class="values">(.*?)</metadata>', page)[1]))["plots"]
     assert any("<u>'&amp;" in point[2] for series in plots[0]["series"] for point in series["points"])
+
+
+def test_the_direction_of_a_ranking_does_not_depend_on_its_wording(tmp_path: Path) -> None:
+    rows = [(3, protocol, 1, ops, "CPU at a", 1.0) for protocol, ops in (("raft", 100.0), ("epaxos", 200.0))]
+    found = study(tmp_path, "throughput", "n protocol seed max_throughput_ops bottleneck cpu_us_per_op", rows)
+    found.measures[0] = found.measures[0]._replace(best="most operations")
+    assert found.rankings[found.measures[0]].at[3,].tiers == (("epaxos",), ("raft",))

@@ -1,0 +1,28 @@
+"""Looks up the unit and the direction of a study's columns in the metrics' declarations."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from consensus_bench.experiments.metrics.definition import RATE
+from consensus_bench.experiments.study.store import MEASUREMENTS
+
+_DECLARED: Final = {"throughput_ops": RATE, **MEASUREMENTS.metrics}
+
+
+def unit_of(column: str) -> str:
+    """Return the unit, or "" for a count, a share or a column that is no metric."""
+    return _DECLARED[column].unit if column in _DECLARED else ""
+
+
+def higher_is_better(column: str) -> bool:
+    """Return the direction of a declared metric."""
+    return _DECLARED[column].better == "higher"
+
+
+def uses_medians(column: str, outages: bool) -> bool:
+    """Whether the median combines the runs, as it does if they have ``outages``.
+
+    Counts, such as failed operations, always use the mean, because a median would hide rare failures.
+    """
+    return outages and column.endswith(("_ms", "_ops", "_share"))
