@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple
 from consensus_bench.contract import Command, Context, Message, Snapshot, apply, image
 from consensus_bench.contract.context import FORGET, PERSIST, Effect
 from consensus_bench.contract.values import FRAME_BYTES, sizer
-from consensus_bench.simulation.clock import FOREVER_NS, Clock
+from consensus_bench.simulation.clock import Clock
 from consensus_bench.simulation.contents import commands_in, conflicts, dependency_entries
 from consensus_bench.simulation.events import Delivery, Response
 from consensus_bench.simulation.hardware import Hardware, LocalClock, ps_per_byte
@@ -241,13 +241,9 @@ class SimulatorContext(Context):
         """Return the machine's cumulative counters."""
         return Counters(self._received, self._sent, self._sent_bytes, self._executions)
 
-    def disk_free_ns(self) -> int:
-        """Return when the disk will have transferred the payloads written so far."""
-        return self._disk_free
-
-    def responds_ns(self) -> int:
-        """Return the earliest time at which a vote could leave this machine."""
-        return FOREVER_NS if self._transfers.machines[self._me].is_paused() else self._visible_ns()
+    def busy_until_ns(self) -> int:
+        """Return when the CPU and the disk will have finished the work so far."""
+        return self._visible_ns()
 
     # Inputs.
 
@@ -516,8 +512,9 @@ class SimulatorContext(Context):
 
     def send_catch_up(self, to: int, message: Any, synced: bool = False) -> None:
         link = self._links[to]
-        link_ns = link.drained_ns() - max(link.foreground_drained_ns(), self._nic_free, self._now)
-        if max(link_ns, self.send_queues.disk_free_ns(to) - self._now) <= _MAX_CATCH_UP_NS:
+        if link.drained_ns() - max(link.foreground_drained_ns(), self._nic_free, self._now) > _MAX_CATCH_UP_NS:
+            return
+        if self.send_queues.reserve_disk(to, self._size_of(message), self._now, _MAX_CATCH_UP_NS):
             self._transmit((to,), message, self._durable if synced else 0, synced, True)
 
     def send_delay_ns(self) -> int:

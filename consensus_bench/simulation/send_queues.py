@@ -53,10 +53,10 @@ class _Intake:
     They count from their departure. The disk's own queue would tell a sender one network delay too late.
     """
 
-    __slots__ = ("_counted", "offered_ns", "sent_ns")
+    __slots__ = ("_counted", "catch_up_ns", "offered_ns", "sent_ns")
 
     def __init__(self) -> None:
-        self.sent_ns = self.offered_ns = 0
+        self.sent_ns = self.offered_ns = self.catch_up_ns = 0
         self._counted: dict[int, int] = {}  # the highest sequence number, by client
 
     def new_bytes(self, message: Any) -> int:
@@ -129,24 +129,33 @@ class SendQueues:
 
     def replicate_ps(self) -> int:
         """Return the time per byte at the slowest member of the fastest quorum, or else on the slowest link."""
-        speeds = sorted([(self._peer_ps(peer), r) for r, peer in self._peers.items() if self._is_reachable(peer)])
-        quorum = self._quorum([self._peers[r] for _, r in speeds])
+        quorum = self.fastest_quorum()
         if quorum is None:
             return max([self._link_ps(peer) for peer in self._peers.values()], default=0)
-        return max([self._peer_ps(peer) for peer in quorum], default=0)
+        return max([self._peer_ps(self._peers[r]) for r in quorum], default=0)
+
+    def fastest_quorum(self) -> list[int] | None:
+        """Return the peers of the quorum with the most capacity, or None if the replica has no quorum."""
+        speeds = sorted([(self._peer_ps(peer), r) for r, peer in self._peers.items() if self._is_reachable(peer)])
+        quorum = self._quorum([self._peers[r] for _, r in speeds])
+        return None if quorum is None else [peer.number for peer in quorum]
 
     def slowest_disk_rate(self) -> int:
         """Return the bytes per second of the slowest disk of any peer, or 0 if none is slower than this machine's."""
         disk_ps = max([peer.disk_ps for peer in self._peers.values()], default=0)
         return max(1, 10**12 // disk_ps) if disk_ps else 0
 
-    def disk_free_ns(self, to: int) -> int:
-        """Return when the disk of ``to`` will have written what it has received, if it is slower than this one."""
+    def reserve_disk(self, to: int, size: int, now: int, limit_ns: int) -> bool:
+        """Count ``size`` bytes of catch-up for the disk of ``to``, or return False if its queue exceeds the limit."""
         peer = self._peers.get(to)
         if peer is None or not peer.disk_ps:
-            return 0
-        free_ns: int = self._machines[to].context.disk_free_ns()
-        return free_ns
+            return True
+        intake = self._queues_of(peer).intake
+        start_ns = max(now, intake.sent_ns, intake.catch_up_ns)
+        if start_ns - now > limit_ns:
+            return False
+        intake.catch_up_ns = start_ns + size * peer.disk_ps // 1000
+        return True
 
     # Lagging peers.
 
@@ -196,7 +205,8 @@ class SendQueues:
         ranks = []
         for r, peer in self._peers.items():
             if self._is_reachable(peer):
-                is_stalled = self._machines[r].context.responds_ns() - now > _LIMIT_NS
+                other = self._machines[r]
+                is_stalled = other.is_paused() or other.context.busy_until_ns() - now > _LIMIT_NS
                 ranks.append((is_stalled, max(now, self._offered_ns(peer)), self._peer_ps(peer), r))
         return [self._peers[rank[3]] for rank in sorted(ranks)]
 

@@ -440,7 +440,12 @@ class MultiPaxosCore(Replica):
         ctx.send(self.me, Accepted(ballot, slot))
 
     def _send_accept(self, ctx: Context, accept: Accept) -> None:
-        ctx.broadcast_unsynced(self.others, accept)
+        ctx.broadcast_unsynced(ctx.keeping_up(self.others, accept), accept)
+
+    def can_commit_with(self, peers: int) -> bool:
+        """A leader needs a phase-2 quorum. While it retransmits, it cannot tell which acceptors will form one."""
+        voters = [r for r in self.everyone if r == self.me or peers >> r & 1]
+        return self.role == LEADER and not self.lost_below and len(voters) >= self.phase2_quorum
 
     def on_accept(self, ctx: Context, source: int, message: Accept) -> None:
         """Phase 2b: accept unless a higher ballot was promised. Then learn which earlier slots are chosen."""

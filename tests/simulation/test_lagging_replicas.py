@@ -1,0 +1,179 @@
+"""Every protocol commits at the speed of its quorum, and a slower replica lags behind bounded queues.
+
+The TCP window is a tenth of the default, so a link with a round trip of 300 ms carries 36 writes of 32 kB per second.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+import msgspec
+import numpy as np
+import pytest
+from fault_worlds import PROTOCOLS, loaded
+from worlds import MS, geography
+
+from consensus_bench.simulation.clock import ProcessGenerator
+from consensus_bench.simulation.profiles import find_profile
+from consensus_bench.simulation.workload import Workload
+from consensus_bench.simulation.world import SECOND_NS, World
+
+all_protocols = pytest.mark.parametrize("protocol", PROTOCOLS)
+FAR = (0, 20, 300)
+
+
+class Outcome(NamedTuple):
+    world: World
+    ops: float
+    """Responses per second in the last half of the load."""
+    median_ms: float
+    queue_ms: float
+    """The longest queue of any link or disk."""
+
+
+def slow_disks(*replicas: int) -> dict[str, Any]:
+    """Disks that write 39 values of 32 kB per second."""
+    return {"sites": tuple((f"p{replica}", "disk_mbps", 10.0) for replica in replicas)}
+
+
+def build(
+    protocol: str, rtts_ms: Sequence[int], workload: Workload, costs: dict[str, Any], faults: Sequence[str] = (),
+    **settings: Any,
+) -> World:  # fmt: skip
+    """Put the clients at p0. Two sites are as far apart as the one of them that is farther from p0."""
+    matrix = [[max(a, b) * (i != j) for i, a in enumerate(rtts_ms)] for j, b in enumerate(rtts_ms)]
+    profile = msgspec.structs.replace(find_profile("m5-large"), **{"tcp_window_kb": 337.0, **costs})
+    return loaded(
+        protocol, list(faults), geography=geography(matrix, (0,)), workload=workload, profile=profile,
+        client_timeout_ms=200_000.0, **settings,
+    )  # fmt: skip
+
+
+def run(
+    protocol: str, rtts_ms: Sequence[int], costs: dict[str, Any] | None = None, faults: Sequence[str] = (),
+    rate: float = 120, size: int = 32_000, seconds: float = 4.0, **settings: Any,
+) -> Outcome:  # fmt: skip
+    workload = Workload(rate=rate, size=size, conflict=0)
+    world = build(protocol, rtts_ms, workload, costs or {}, faults, duration_s=seconds, drain_s=0.0, **settings)
+    queues = [0]
+
+    def watch() -> ProcessGenerator:
+        while True:
+            for machine in world.machines:
+                ends = [machine.disk.durable_ns, *[link.drained_ns() for link in machine.links]]
+                queues.append(max(ends) - world.env.now)
+            yield world.env.timeout(50 * MS)
+
+    world.env.spawn(watch())
+    world.run()
+    answered_ns, due_ns = world.operations.column("answered_ns"), world.operations.column("due_ns")
+    late = answered_ns > seconds / 2 * SECOND_NS
+    median_ms = float(np.median((answered_ns - due_ns)[late])) / MS
+    return Outcome(world, late.sum() / (seconds / 2), median_ms, max(queues) / MS)
+
+
+def commits(world: World) -> list[int]:
+    world.verifier.check_durable()
+    return [world.verifier.commits(machine.me) for machine in world.machines]
+
+
+def assert_lag_and_catch_up(outcome: Outcome, lagging: Sequence[int], median_ms: float = 30) -> None:
+    world = outcome.world
+    assert outcome.median_ms < median_ms and outcome.queue_ms < 1200
+    at_end = commits(world)
+    assert [replica for replica, count in enumerate(at_end) if count < 0.7 * at_end[0]] == list(lagging)
+    world.env.run(until=world.env.now + 30 * SECOND_NS)
+    assert len(set(commits(world))) == 1
+    assert len(world.elections) <= 1
+
+
+@all_protocols
+@pytest.mark.parametrize(
+    "options", [{}, {"thrifty": True}, {"batch_size": 10, "batch_ms": 3.0}, {"snapshot_every": 50}], ids=str
+)
+def test_a_far_follower_lags_and_catches_up(protocol: str, options: dict[str, Any]) -> None:
+    assert_lag_and_catch_up(run(protocol, FAR, options=options), [2])
+
+
+@pytest.mark.slow
+@all_protocols
+@pytest.mark.parametrize(("rtts_ms", "lagging"), [((0, 20, 20, 300, 250), [3, 4]), ((0, *[20] * 4, 300, 250), [5, 6])])
+def test_two_far_followers_lag(protocol: str, rtts_ms: tuple[int, ...], lagging: list[int]) -> None:
+    assert_lag_and_catch_up(run(protocol, rtts_ms), lagging)
+
+
+@pytest.mark.slow
+@all_protocols
+def test_small_commands_lag_too(protocol: str) -> None:
+    assert_lag_and_catch_up(run(protocol, FAR, {"tcp_window_kb": 6.0}, rate=500, size=16), [2])
+
+
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+def test_a_near_learner_lags_although_it_is_faster_to_reach(protocol: str) -> None:
+    assert_lag_and_catch_up(run(protocol, (0, 20, 20, 2), slow_disks(3), options={"learners": [3]}), [3])
+
+
+@all_protocols
+@pytest.mark.parametrize("thrifty", [False, True])
+def test_a_near_follower_with_a_slow_disk_leaves_the_quorum(protocol: str, thrifty: bool) -> None:
+    assert_lag_and_catch_up(run(protocol, (0, 40, 10), slow_disks(2), options={"thrifty": thrifty}), [2], 50)
+
+
+@pytest.mark.slow
+@all_protocols
+def test_replies_on_a_slow_link_do_not_pile_up(protocol: str) -> None:
+    outcome = run(protocol, (0, 20, 20), {"sites": (("p2", "link_mbps", 0.1),)}, rate=500, size=16)
+    assert outcome.median_ms < 30 and outcome.queue_ms < 1200
+
+
+@all_protocols
+@pytest.mark.parametrize("fault", ["crash:p2@0.1", "partition:p2|*@0.1"])
+def test_an_unreachable_follower_takes_no_capacity(protocol: str, fault: str) -> None:
+    """The NIC carries 150 copies per second."""
+    assert run(protocol, FAR, {"bandwidth_mbps": 38.4}, [fault], rate=100).median_ms < 50
+
+
+@all_protocols
+@pytest.mark.parametrize(
+    ("rtts_ms", "costs", "faults"),
+    [((0, 300, 300), {}, []), (FAR, {}, ["crash:p1@0.1"]), ((0, 20, 20), slow_disks(1, 2), [])],
+    ids=["far", "far and the other one down", "disk"],
+)
+def test_a_slow_follower_that_the_quorum_needs_holds_back_clients(
+    protocol: str, rtts_ms: tuple[int, ...], costs: dict[str, Any], faults: list[str]
+) -> None:
+    outcome = run(protocol, rtts_ms, costs, faults, seconds=8.0)
+    assert 30 < outcome.ops < 42 and outcome.queue_ms < 1000
+    assert len(outcome.world.elections) <= 1
+
+
+@all_protocols
+def test_a_lagging_follower_rejoins_the_quorum_after_a_crash(protocol: str) -> None:
+    outcome = run(protocol, FAR, faults=["crash:p1@1.5"], rate=80, seconds=14.0)
+    assert outcome.ops > 28 and outcome.queue_ms < 1200
+
+
+@pytest.mark.parametrize(
+    ("replicas", "size", "costs"),
+    [
+        (5, 100_000, {"bandwidth_mbps": 10.0}),
+        (7, 100_000, {"bandwidth_mbps": 15.0}),
+        (3, 100_000, {"link_mbps": 2.5}),
+        pytest.param(5, 10_000, {"bandwidth_mbps": 10.0}, marks=pytest.mark.slow),
+    ],
+    ids=str,
+)
+def test_epaxos_works_off_the_backlog_of_an_outage_at_the_speed_of_its_network(
+    replicas: int, size: int, costs: dict[str, Any]
+) -> None:
+    """The load takes 40 % of the network, so the backlog of 24 s needs 16 s."""
+    down = ",".join(f"p{replica}" for replica in range(replicas // 2, replicas))
+    workload = Workload(rate=120_000 / size, size=size, conflict=0)
+    rtts_ms = (0, 60, 70, 150, 200, 120, 90)[:replicas]
+    world = build("epaxos", rtts_ms, workload, costs, [f"crash:{down}@3+24"], duration_s=50.0)
+    world.run()
+    answered_s, due_s = (world.operations.column(name) / SECOND_NS for name in ("answered_ns", "due_ns"))
+    assert answered_s.min() > 0
+    assert answered_s[answered_s > 27].min() < 29
+    assert answered_s[due_s < 27].max() < 27 + 18
