@@ -63,10 +63,14 @@ class KnownCommand(Message, frozen=True):
     deps: Dependencies
 
 
+class Restored(Message, frozen=True):
+    """A repaired replica sends this to itself, to learn when local reads see its restored state machine."""
+
+
 class Abstention(Fences):
     """The instances that this replica and its peers abstain from."""
 
-    __slots__ = ("abstainers", "damaged", "lost_state")
+    __slots__ = ("abstainers", "damaged", "lost_state", "restoring")
 
     def __init__(self) -> None:
         super().__init__()
@@ -75,6 +79,8 @@ class Abstention(Fences):
         self.damaged: tuple[InstanceId, ...] = ()
         """The instances whose records are corrupt. Until it is committed, each has an entry without a vote in
         ``live``, which is never persisted."""
+        self.restoring = False
+        """Whether local reads could still miss the oldest keys, because the repair's writes may not be durable."""
         self.abstainers: dict[InstanceId, dict[int, Dependencies]] = {}
         """By undecided instance: the peers that abstain from it, each with its entry of ``LostInstances.floors``."""
 
@@ -123,8 +129,16 @@ class Abstention(Fences):
 
     # --- asking for the decisions -------------------------------------------------------------------------------------
 
-    def repair_records(self, epaxos: EPaxos, ctx: Context) -> None:
-        """Persist the decisions that have arrived and ask for the others. Called at the restart and on every tick."""
+    def maintain(self, epaxos: EPaxos, ctx: Context) -> None:
+        """Do a running replica's share of all repairs. Called at the restart and on every tick."""
+        self.skip_gaps(epaxos, ctx)
+        self._await_disk(epaxos, ctx)
+        if self.damaged:
+            self._repair_records(epaxos, ctx)
+        self._resume_recoveries(epaxos, ctx)
+
+    def _repair_records(self, epaxos: EPaxos, ctx: Context) -> None:
+        """Persist the decisions that have arrived, and ask for the others."""
         epaxos.snapshots.pause_for_transfer(epaxos, ctx)
         epaxos.snapshots.install_incoming(epaxos, ctx)
         epaxos._save_decisions(ctx)
@@ -137,7 +151,21 @@ class Abstention(Fences):
         else:
             self.lost_state = False
             epaxos.snapshots.resume(epaxos, ctx)
-            ctx.note("repaired")
+            self.finish(epaxos, ctx)
+
+    def finish(self, epaxos: EPaxos, ctx: Context) -> None:
+        """Report the end of a repair of either kind."""
+        ctx.note("repaired")
+        self.restoring = epaxos.options.reads == "local"
+        self._await_disk(epaxos, ctx)
+
+    def is_restored(self) -> bool:
+        """Whether a local read would see every key that this replica had before its disk was damaged."""
+        return not (self.damaged or self.restoring)
+
+    def _await_disk(self, epaxos: EPaxos, ctx: Context) -> None:
+        if self.restoring:
+            ctx.send(epaxos.me, Restored())
 
     def _ask(self, epaxos: EPaxos, ctx: Context) -> None:
         """Ask for what an incoming snapshot lacks, and for the lost instances that it does not replace."""
@@ -225,8 +253,8 @@ class Abstention(Fences):
         floors = self.abstainers.get(instance_id, {})
         return [r for r, floor in floors.items() if union(deps, floor) != deps]
 
-    def resume_recoveries(self, epaxos: EPaxos, ctx: Context) -> None:
-        """Continue the recoveries that waited for more replies or for a lost command. Called on every tick."""
+    def _resume_recoveries(self, epaxos: EPaxos, ctx: Context) -> None:
+        """Continue the recoveries that waited for more replies or for a lost command."""
         for instance_id in [i for i in self.abstainers if epaxos._is_committed(i)]:
             del self.abstainers[instance_id]
         collecting = [i for i, recovery in epaxos.recovering.items() if recovery.stage == Recovery.COLLECTING]

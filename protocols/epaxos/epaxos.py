@@ -23,7 +23,7 @@ from typing import Any, ClassVar, Literal
 
 from consensus_bench.contract import Ballot, Cluster, Command, ConfigError, Context, Message, Snapshot, TimerName
 from consensus_bench.contract.state import slots
-from consensus_bench.protocols.epaxos.abstention import KnownCommand, LostInstances
+from consensus_bench.protocols.epaxos.abstention import KnownCommand, LostInstances, Restored
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, union
 from consensus_bench.protocols.epaxos.batching import (
     AcceptBatch,
@@ -141,7 +141,7 @@ class EPaxos(EPaxosCore):
         *EPaxosCore.messages[:12], TryPreAccept, TryPreAcceptReply, *EPaxosCore.messages[12:], LostInstances,
         RepairQuery, RepairReply, RepairFetch, Snapshot, Install, ReadQuery, ReadReply, AcceptShort, CommitShort,
         PayloadMissing, Undecided, PreAcceptBatch, PreAcceptBatchReply, AcceptBatch, AcceptBatchOk, CommitBatch, Probe,
-        ProbeReply, KnownCommand,
+        ProbeReply, KnownCommand, Restored,
     )  # fmt: skip
     """Keep this order: seeded random runs depend on it."""
     repairs_disks = True
@@ -193,11 +193,9 @@ class EPaxos(EPaxosCore):
         instances = self.repair.read_disk(self, ctx, disk)
         if self.repair.lost:
             self.repair.begin(self, ctx, disk, instances)
-            return
-        super().recover(ctx, instances)
-        self.repair.skip_gaps(self, ctx)
-        if self.repair.damaged:
-            self.repair.repair_records(self, ctx)
+        else:
+            super().recover(ctx, instances)
+            self.repair.maintain(self, ctx)
 
     def _restart(self, ctx: Context, disk: Mapping[Any, Any]) -> None:
         """Become a newly constructed replica, and recover from the ``disk`` that a repair has written."""
@@ -219,10 +217,7 @@ class EPaxos(EPaxosCore):
         if self.repair.lost:
             self.repair.on_timer(self, ctx, name)
         elif name == "tick":
-            self.repair.skip_gaps(self, ctx)
-            if self.repair.damaged:
-                self.repair.repair_records(self, ctx)
-            self.repair.resume_recoveries(self, ctx)
+            self.repair.maintain(self, ctx)
             super().on_timer(ctx, name)
         elif name in ("votes", "common"):
             self.batching.merging = self.options.batch_size > 1
@@ -272,13 +267,13 @@ class EPaxos(EPaxosCore):
     def on_request(self, ctx: Context, command: Command) -> None:
         """Serve a quorum or local read (not in the paper), or submit the command (Figure 3, lines 8-10).
 
-        A replica with corrupt records may lack the oldest keys, so it replicates a local read like a write.
+        Until its repair is durable, a replica may lack the oldest keys, so it replicates a local read like a write.
         """
         if not self.repair.may_submit(self, command):
             return
         if self.uses_quorum_reads and command.kind == "get":
             self.quorum_reads.on_read(self, ctx, command)
-        elif command.kind == "get" and self.options.reads == "local" and not self.repair.damaged:
+        elif command.kind == "get" and self.options.reads == "local" and self.repair.is_restored():
             ctx.read_local(command)
         else:
             EPaxosCore.on_request(self, ctx, command)
@@ -294,13 +289,6 @@ class EPaxos(EPaxosCore):
             self.queueing.submit(self, ctx, command)
         else:
             EPaxosCore._submit(self, ctx, command)
-
-    def _resume(self, ctx: Context, command: Command) -> None:
-        """Process a request that was deferred during a repair. A local read would not see the restored state yet."""
-        if self.options.reads == "local":
-            EPaxosCore.on_request(self, ctx, command)
-        else:
-            self.on_request(ctx, command)
 
     def _initial_ballot(self, instance_id: InstanceId) -> Ballot:
         return self.repair.initial_ballot(instance_id) if self.repair.fences else (0, instance_id[0])
@@ -468,6 +456,9 @@ class EPaxos(EPaxosCore):
 
     def on_known_command(self, ctx: Context, source: int, message: KnownCommand) -> None:
         self.repair.on_known_command(self, ctx, message)
+
+    def on_restored(self, ctx: Context, source: int, message: Restored) -> None:
+        self.repair.restoring = False
 
     def on_repair_query(self, ctx: Context, source: int, message: RepairQuery) -> None:
         self.repair.on_repair_query(self, ctx, source, message)

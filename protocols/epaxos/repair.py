@@ -260,9 +260,9 @@ class Repair(Abstention):
         epaxos._restart(ctx, {**self.intact, **records})
         epaxos.repair.process = self.process  # it is the same incarnation
         epaxos.next_number = epaxos.repair.first_number(epaxos)
-        ctx.note("repaired")
+        epaxos.repair.finish(epaxos, ctx)
         for command in self.deferred:
-            epaxos._resume(ctx, command)
+            epaxos.on_request(ctx, command)
 
     def check(self, epaxos: EPaxos) -> None:
         """Assert the premises of the safety arguments."""

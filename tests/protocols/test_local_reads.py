@@ -126,6 +126,19 @@ def test_a_restarted_replica_does_not_report_an_old_key_as_missing(protocol, sna
     assert cluster.read(2) == C.value
 
 
+def test_epaxos_serves_no_local_read_until_its_repaired_disk_is_durable():
+    cluster = Cluster(EPaxos)
+    cluster.lose_disk(2)
+    while cluster.world.servers[2].replica.repair.lost:
+        cluster.exchange()
+        cluster.world.fire(2, "tick")
+    assert cluster.world.servers[2].pending
+    assert cluster.read(2) == NO_RESPONSE
+    early = cluster.last
+    cluster.exchange()
+    assert (cluster.values[early], cluster.read(2)) == (A.value, A.value)
+
+
 @pytest.mark.parametrize("protocol", [Raft, MultiPaxos])
 def test_a_read_sees_an_installed_snapshot(protocol):
     cluster = Cluster(protocol, snapshot_every=1)

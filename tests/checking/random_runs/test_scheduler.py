@@ -37,7 +37,7 @@ CHUNKS = [(3, range(100)), (5, range(200, 250))]
 REQUIRED_NOTES = {"epaxos": {"fast_path", "slow_path"}, "multi-paxos": {"elected"}, "raft": {"elected"}}
 """The events that each protocol must report with ``ctx.note``."""
 TESTED_ELSEWHERE: dict[str, set[str]] = {
-    "epaxos": {"Snapshot", "Install", "ReadQuery", "ReadReply"},
+    "epaxos": {"Snapshot", "Install", "ReadQuery", "ReadReply", "Restored"},
     "multi-paxos": {
         *("RepairQuery", "RepairReply", "Snapshot", "Install"),
         *("Extend", "Extended", "ReadQuery", "ReadReply", "Fill", "HandOver", "TakeOver", "Outdated", "Alive"),
