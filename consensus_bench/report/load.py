@@ -191,6 +191,9 @@ class Run:
     capacity = csv_table("capacity.csv", ())
     """A row per search for the maximum throughput."""
 
+    lag = csv_table("lag.csv", ())
+    """Whether each replica falls behind at the maximum throughput."""
+
     probes = csv_table("probes.csv", ())
     """A row per simulation that the searches for the maximum throughput ran."""
 

@@ -10,6 +10,7 @@ from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.report.common.caveats import NOT_SATURATED, hosted_libraries
 from consensus_bench.report.common.checks import alerts, safety, verification
 from consensus_bench.report.common.formatting import Places, display_name
+from consensus_bench.report.common.lag import up_to_date
 from consensus_bench.report.common.page import MISSING, Section, Table, number, print_section, print_table
 from consensus_bench.report.common.roles import role_lines
 from consensus_bench.report.common.settings import settings
@@ -36,7 +37,7 @@ ESTIMATED: Final = (
 class Throughput(RunWithFigures):
     """A finished search for the maximum throughput.
 
-    Its data frames are ``throughput``, ``capacity``, ``probes``, ``load`` and ``checks``.
+    Its data frames are ``throughput``, ``capacity``, ``probes``, ``lag``, ``load`` and ``checks``.
     """
 
     def __init__(self, folder: Path) -> None:
@@ -52,6 +53,9 @@ class Throughput(RunWithFigures):
         if slo:
             rows["  without the latency target (ops/s)"] = [number(ops, 0) for ops in found["saturation_ops"]]
             text.append(f"Latency target: {', '.join(f'{name} ≤ {ms:g}' for name, ms in slo.items())}.")
+        if "all_up_to_date" in found:
+            flags = found["all_up_to_date"]
+            rows["  keeps all replicas up to date"] = [up_to_date(self, name, flags[name]) for name in self.protocols]
         rows |= {
             "Bottleneck": [Places(self.recorded).named(bottleneck(cell)) for cell in found["bottleneck"]],
             "CPU per operation, all replicas (µs)": [*map(number, found["cpu_us_per_op"])],

@@ -46,6 +46,24 @@ class Usage(msgspec.Struct, frozen=True):
     """The part of ``cpu`` spent on messages, including their per-byte and per-dependency costs."""
     tcp_window: float = 0.0
     """The share of the TCP window that is in flight, on the outgoing link where it is highest."""
+    for_quorum: dict[str, float] = {}
+    """Replaces those of ``link``, ``tcp_window`` and ``disk_bandwidth`` that also serve replicas which may lag."""
+
+    def limiting(self, resource: str) -> float:
+        """Return the utilization of ``resource`` as far as commits wait for it."""
+        used: float = self.for_quorum.get(resource, getattr(self, resource))
+        return used
+
+
+class Progress(msgspec.Struct, frozen=True):
+    """How far each replica has come at one time."""
+
+    at_ns: int
+    executed: list[int | None]
+    """The commands in its state machine, or None if it is down."""
+    queued_ns: list[int]
+    """How long its CPU and disk still need for them."""
+    incarnations: list[int]
 
 
 class FaultFreeWorld(WorldState):
@@ -57,6 +75,9 @@ class FaultFreeWorld(WorldState):
     def __init__(self, settings: Settings) -> None:
         super().__init__(settings)
         self._counter_samples: list[list[list[int]]] = []
+        self.progress: list[Progress] = []
+        """Samples at even intervals of the measured time."""
+        self._quorums: dict[int, list[int]] = {}  # by proposer, at the end of the load
         self._build()
 
     def _build(self) -> None:
@@ -177,11 +198,13 @@ class FaultFreeWorld(WorldState):
             until = self.warmup_ns + (self.stop_ns - self.warmup_ns) * step // PROGRESS_STEPS
             if until > env.now:
                 yield env.before(until)
+            self.progress.append(self._progress())
             if progress is not None:
                 progress(step / PROGRESS_STEPS)
         while env.now < self.stop_ns:  # stop_ns was increased during the run
             yield env.before(self.stop_ns)
         self._counter_samples.append(self._counters())
+        self._quorums = self._fastest_quorums()
         end = self.stop_ns + round(self.settings.drain_s * SECOND_NS)
         while self.population.in_flight() and env.now < end:
             yield env.before(env.now + DRAIN_STEP_NS)
@@ -210,6 +233,36 @@ class FaultFreeWorld(WorldState):
             rows.append([*m.counters()[:3], m.disk.fsyncs, *times])
         return rows
 
+    def _progress(self) -> Progress:
+        now, machines = self.env.now, self.machines
+        executed = [self.verifier.executions(m.me) if m.alive else None for m in machines]
+        queued_ns = [max(0, m.context.busy_until_ns() - now) for m in machines]
+        return Progress(now, executed, queued_ns, [m.context.incarnation for m in machines])
+
+    def _contacted_first(self) -> set[int]:
+        return {self._contacts(site)[0] for site in range(len(self.sites))}
+
+    def _fastest_quorums(self) -> dict[int, list[int]]:
+        """Return the fastest quorum of the leader or, without one, of each replica that has clients."""
+        proposers = self._contacted_first() if self.protocol.decides == "graph" else set(range(self.cluster.size))
+        quorums = {}
+        for me in sorted(proposers):
+            quorum = self.machines[me].context.send_queues.fastest_quorum()
+            if quorum is not None and self.machines[me].alive:
+                quorums[me] = quorum
+        return quorums
+
+    def _for_quorum(self, me: int, links: list[float], windows: list[float]) -> dict[str, float]:
+        """Return ``Usage.for_quorum``, given the utilization of each link and TCP window of replica ``me``."""
+        if me in self._quorums:
+            peers = [me, *self._quorums[me]]
+            return {"link": max([links[r] for r in peers]), "tcp_window": max([windows[r] for r in peers])}
+        if not self._quorums or any(me in quorum for quorum in self._quorums.values()):
+            return {}
+        if me in self._contacted_first():  # it forwards requests
+            return {"disk_bandwidth": 0.0}
+        return {"disk_bandwidth": 0.0, "link": 0.0, "tcp_window": 0.0}
+
     def usage(self) -> list[Usage]:
         """Return each replica's resource usage between the end of the warm-up and the end of the load."""
         before, after = self._counter_samples
@@ -221,5 +274,8 @@ class FaultFreeWorld(WorldState):
             cpu, messages, disk, transfer, *links = [busy / SECOND_NS / seconds for busy in used[4:]]
             nic = sent_bytes * m.ps_per_byte / 1000 / SECOND_NS / seconds
             link, window = max(links[::2]), max(links[1::2])
-            out.append(Usage(cpu, nic, disk, sent, received, sent_bytes, fsyncs, link, transfer, messages, window))
+            for_quorum = self._for_quorum(i, links[::2], links[1::2])
+            out.append(
+                Usage(cpu, nic, disk, sent, received, sent_bytes, fsyncs, link, transfer, messages, window, for_quorum)
+            )
         return out

@@ -61,6 +61,7 @@ SCHEMAS = {
     ("compare", "crash_timeline.csv"): leader_crash.CRASH_TIMELINE,
     ("throughput", "capacity.csv"): (*throughput.CAPACITY, *SEARCH_COLUMNS),
     ("throughput", "probes.csv"): throughput.PROBES,
+    ("throughput", "lag.csv"): throughput.LAG,
     ("failover", "failover.csv"): failover.FAILOVER,
     ("failover", "outages.csv"): failover.OUTAGES,
     ("failover", "summary.csv"): failover.SUMMARY,

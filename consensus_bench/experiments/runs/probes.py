@@ -45,10 +45,10 @@ class Probe(msgspec.Struct, frozen=True):
 
     @property
     def busiest(self) -> tuple[float, int, str]:
-        """Utilization, replica and name of the busiest resource."""
+        """Utilization, replica and name of the busiest resource that commits wait for."""
         usage = enumerate(self.numbers.usage)
         used = (
-            (getattr(u, field), replica, name) for replica, u in usage for field, name in RESOURCES_THAT_LIMIT.items()
+            (u.limiting(field), replica, name) for replica, u in usage for field, name in RESOURCES_THAT_LIMIT.items()
         )
         return max(used, key=lambda each: each[0])
 

@@ -74,7 +74,17 @@ COSTS: Final = (
     "protocol", "seed", "commits", "messages_per_commit", "bytes_per_commit", "fsyncs_per_commit",
     "leader_messages_per_commit",
 )  # fmt: skip
-RESOURCES: Final = ("protocol", "seed", "replica", "site", "cpu", "network_card", "disk")
+RESOURCES: Final = (
+    "protocol",
+    "seed",
+    "replica",
+    "site",
+    "cpu",
+    "network_card",
+    "disk",
+    "lag_commands",
+    "falls_behind",
+)
 BOUNDS: Final = ("protocol", "site", "metric", "bound_ms", "floor_ms")
 FAULTS: Final = ("protocol", "seed", "kind", "target", "start_ms", "end_ms", "outcome", "fault")
 RECORDED: Final = ("protocol", "seed", "time_s", "metric", "site", "value")
@@ -264,7 +274,7 @@ def _busiest(setup: Setup, usage: list[Usage]) -> tuple[str, str, float]:
     before it is capped at 1, so the most overloaded of several saturated resources is reported.
     """
     for resources in (RESOURCES_THAT_LIMIT, ("disk",)):
-        used, replica, name = max((getattr(u, name), -r, name) for r, u in enumerate(usage) for name in resources)
+        used, replica, name = max((u.limiting(name), -r, name) for r, u in enumerate(usage) for name in resources)
         if used > 0:
             return setup.sites[-replica], name, _capped(used)
     return "", "", 0.0
@@ -306,9 +316,10 @@ def _costs(done: list[tuple[Run, Numbers]]) -> Iterator[Row]:
 def _resources(setup: Setup, done: list[tuple[Run, Numbers]]) -> Iterator[Row]:
     for run, numbers in done:
         for replica, usage in enumerate(numbers.usage):
+            lag = numbers.lags[replica] if numbers.lags else None
             yield (
                 run.protocol, run.seed, replica, setup.sites[replica], _capped(usage.cpu), _capped(usage.network_card),
-                _capped(usage.disk),
+                _capped(usage.disk), *((lag.commands, int(lag.grows)) if lag else (None, None)),
             )  # fmt: skip
 
 

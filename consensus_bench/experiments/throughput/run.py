@@ -18,7 +18,13 @@ from consensus_bench.experiments.runs.run_folder import Done
 from consensus_bench.experiments.runs.runner import Progress, load_results, silent
 from consensus_bench.experiments.runs.tables import write_checks, write_csv, write_load
 from consensus_bench.experiments.throughput.settings import KIND, Throughput, throughput_command
-from consensus_bench.experiments.throughput.tables import CAPACITY_FILES, THROUGHPUT, maximum, write_capacity
+from consensus_bench.experiments.throughput.tables import (
+    CAPACITY_FILES,
+    THROUGHPUT,
+    all_up_to_date,
+    maximum,
+    write_capacity,
+)
 from consensus_bench.experiments.throughput.tasks import THROUGHPUT_LOADS, Search, do_task, stored_findings, tasks
 
 FILES: Final = (
@@ -64,8 +70,9 @@ def _write(setup: Setup, sweep: list[Run], planned: list[Search], parts: Checkpo
     results = load_results(runs, parts)
     if not any(map(parts.holds, planned)):
         return Done(len(results), len(runs), None)
-    maxima = {e.label: maximum([each for each in findings if each.search.entry == e]) for e in setup.entries}
-    write_csv(folder / "throughput.csv", THROUGHPUT, ((label, *found) for label, found in maxima.items() if found))
+    searched = {e.label: [each for each in findings if each.search.entry == e] for e in setup.entries}
+    rows = [(label, *found, all_up_to_date(seeds)) for label, seeds in searched.items() if (found := maximum(seeds))]
+    write_csv(folder / "throughput.csv", THROUGHPUT, rows)
     write_capacity(folder, findings)
     write_load(folder, setup, runs, results)
     write_checks(folder, runs, results)

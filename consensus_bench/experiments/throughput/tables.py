@@ -1,4 +1,4 @@
-"""The tables of capacity searches: ``capacity.csv``, ``probes.csv`` and the rows of ``throughput.csv``."""
+"""The tables of capacity searches: ``capacity.csv``, ``probes.csv``, ``lag.csv`` and the rows of ``throughput.csv``."""
 
 from __future__ import annotations
 
@@ -26,10 +26,13 @@ class Maximum(NamedTuple):
     saturation_ops: float
 
 
-THROUGHPUT: Final = ("protocol", *Maximum._fields)
-CAPACITY: Final = ("protocol", "seed", "variant", *Maximum._fields, "slowdown", "probes")
+THROUGHPUT: Final = ("protocol", *Maximum._fields, "all_up_to_date")
+CAPACITY: Final = ("protocol", "seed", "variant", *Maximum._fields, "slowdown", "probes", "all_up_to_date")
 PROBES: Final = ("protocol", "seed", "variant", "slowdown", "offered_ops", "throughput_ops", "utilisation", "saturated")
-CAPACITY_FILES: Final = ("capacity.csv", "probes.csv")
+LAG: Final = ("protocol", "seed", "variant", "site", "offered_ops", "falls_behind")
+CAPACITY_FILES: Final = ("capacity.csv", "probes.csv", "lag.csv")
+_NEAR_MAXIMUM: Final = 0.75
+"""A probe in which every replica keeps up says so about the maximum only if it offered this share of it."""
 MEASUREMENTS: Final = Measurements(
     {"max_throughput_ops": RATE, "cpu_us_per_op": Metric("µs", "lower")},
     lambda folder: read_csv(folder / "throughput.csv"),
@@ -55,8 +58,19 @@ def maximum(seeds: Sequence[Findings]) -> Maximum | None:
     )
 
 
+def all_up_to_date(seeds: Sequence[Findings]) -> int | None:
+    """Return 1 if every replica keeps up with the maximum in all searches, 0 if one does not, and None if unknown."""
+    verdicts: set[int | None] = set()
+    for found in [each.capacity for each in seeds if each.capacity]:
+        probe = found.probe
+        if probe and any(lag.grows for lag in probe.numbers.lags):
+            return 0
+        verdicts.add(1 if probe and probe.numbers.lags and probe.offered_ops >= _NEAR_MAXIMUM * found.ops else None)
+    return 1 if verdicts == {1} else None
+
+
 def write_capacity(folder: Path, findings: Sequence[Findings]) -> None:
-    """Write ``capacity.csv`` with a row per finished search, and ``probes.csv`` with a row per probe."""
+    """Write ``capacity.csv`` with a row per finished search, ``probes.csv`` with one per probe, and ``lag.csv``."""
     write_csv(folder / "capacity.csv", CAPACITY, _searches(findings))
     rows = (
         (*_name(each), probe.slowdown, probe.offered_ops, probe.served_ops, probe.utilization, int(probe.saturated))
@@ -64,12 +78,21 @@ def write_capacity(folder: Path, findings: Sequence[Findings]) -> None:
         for probe in each.probes
     )
     write_csv(folder / "probes.csv", PROBES, rows)
+    write_csv(folder / "lag.csv", LAG, _lags(findings))
+
+
+def _lags(findings: Iterable[Findings]) -> Iterator[Row]:
+    """Yield a row per replica for the highest sustained probe of each search."""
+    for each in findings:
+        if each.capacity and (probe := each.capacity.probe):
+            for site, lag in zip(each.search.setup.sites, probe.numbers.lags, strict=False):
+                yield (*_name(each), site, probe.offered_ops, int(lag.grows))
 
 
 def _searches(findings: Iterable[Findings]) -> Iterator[Row]:
     for each in findings:
         if found := maximum([each]):
-            yield (*_name(each), *found, each.probes[-1].slowdown, len(each.probes))
+            yield (*_name(each), *found, each.probes[-1].slowdown, len(each.probes), all_up_to_date([each]))
 
 
 def _name(findings: Findings) -> tuple[str, int, str]:

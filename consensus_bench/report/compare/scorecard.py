@@ -21,6 +21,7 @@ from consensus_bench.report.common.caveats import (
 from consensus_bench.report.common.checks import alerts, safety
 from consensus_bench.report.common.formatting import Places, display_name, joined, percent, plural
 from consensus_bench.report.common.impact import downtime
+from consensus_bench.report.common.lag import falling_behind
 from consensus_bench.report.common.page import MISSING, Section, Table, number
 from consensus_bench.report.common.roles import leadership_lines, role_lines
 from consensus_bench.report.compare.best import fastest, highest, lowest
@@ -68,7 +69,7 @@ def summary(run: Run) -> Section:
     ]
     if len(run.faults):
         figures.insert(0, ("timeline", "Throughput over time. Shaded: injected faults."))
-    text = [*sentences(run), *role_lines(run.recorded), *leadership_lines(run.recorded)]
+    text = [*sentences(run), *falling_behind(run), *role_lines(run.recorded), *leadership_lines(run.recorded)]
     return Section("answer", "Scorecard", text, figures=figures, headline=[scorecard(run)])
 
 

@@ -1,0 +1,51 @@
+"""Names the replicas that fall behind their quorum."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from consensus_bench.report.common.formatting import Places, display_name, joined
+from consensus_bench.report.frames import records
+from consensus_bench.report.load import Run
+
+if TYPE_CHECKING:
+    from consensus_bench.report.frames import Frame
+
+
+def falling_behind(run: Run) -> list[str]:
+    """Return one line on the replicas that fall behind in a comparison, or else at its maximum throughput."""
+    if line := _line(run, _flagged(run.resources)):
+        return [f"{line}, so only a quorum is up to date."]
+    if line := _line(run, _flagged(run.lag)):
+        return [f"At the maximum throughput, {line}."]
+    return []
+
+
+def up_to_date(run: Run, protocol: str, flag: float) -> str:
+    """Format a protocol's ``all_up_to_date``, with the replicas that fall behind. Return "" if it is unknown."""
+    if flag != 0:
+        return "yes" if flag == 1 else ""
+    return f"no: {_named(run, [site for label, site in _flagged(run.lag) if label == protocol])} behind"
+
+
+def _flagged(table: Frame) -> list[tuple[str, str]]:
+    """Return the protocol and site of each replica that falls behind."""
+    return [(row["protocol"], row["site"]) for row in records(table) if row.get("falls_behind") == 1]
+
+
+def _line(run: Run, flagged: list[tuple[str, str]]) -> str:
+    """Name the sites, grouped by the protocols under which they fall behind."""
+    groups: dict[tuple[str, ...], list[str]] = {}
+    for site in run.recorded.sites:
+        if protocols := tuple(protocol for protocol in run.protocols if (protocol, site) in flagged):
+            groups.setdefault(protocols, []).append(site)
+    return "; ".join(
+        f"{_named(run, sites)} {'fall' if len(sites) > 1 else 'falls'} behind under "
+        f"{joined(map(display_name, protocols))}"
+        for protocols, sites in groups.items()
+    )
+
+
+def _named(run: Run, sites: Iterable[str]) -> str:
+    return joined(map(Places(run.recorded).city, dict.fromkeys(sites)))

@@ -1,0 +1,84 @@
+"""A replica falls behind if its lag keeps growing, and the reports name it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from blank_figures import skip_rendering
+from released import invoke
+
+from consensus_bench.experiments.metrics.lag import Lag, lags
+from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.simulation.fault_free_world import Progress
+
+STEP_NS = 100_000_000
+
+
+@pytest.fixture(autouse=True)
+def blank_figures(monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
+
+
+def lag_of(executed: Callable[[int], int | None], queued_ns: Callable[[int], int] = lambda _: 0) -> Lag:
+    """Replica 0 executes 100 commands per step. Return the lag of replica 1."""
+    samples = [Progress(n * STEP_NS, [100 * n, executed(n)], [0, queued_ns(n)], [0, 0]) for n in range(5, 25)]
+    first, second = lags(samples)
+    assert first == Lag(0, False)
+    return second
+
+
+@pytest.mark.parametrize(
+    ("executed", "expected"),
+    [
+        (lambda n: 90 * n, Lag(240, True)),
+        (lambda n: 0, Lag(2400, True)),
+        (lambda n: 100 * n - 300, Lag(300, False)),
+        (lambda n: 100 * n - 100 * (n % 3), Lag(0, False)),
+        (lambda n: 100 * n - min(30 * n, 400), Lag(400, False)),
+        (lambda n: 500 if n < 24 else 2400, Lag(0, False)),
+        (lambda n: None if n > 10 else 0, Lag(None, False)),
+        (lambda n: None if n < 10 else 150 * (n - 10), Lag(300, False)),
+    ],
+    ids=["slower", "stopped", "far", "bursts", "levels off", "caught up", "down", "catching up"],
+)
+def test_only_a_lag_that_keeps_growing_counts(executed: Callable[[int], int | None], expected: Lag) -> None:
+    assert lag_of(executed) == expected
+
+
+def test_commands_that_wait_for_the_disk_count_as_lag() -> None:
+    assert lag_of(lambda n: 100 * n, lambda n: n * STEP_NS // 10) == Lag(240, True)
+
+
+def run(folder: Path, command: str, far_ms: int, *flags: str) -> tuple[Path, str]:
+    """Run with a window that carries 36 writes per second over 300 ms, and 540 over 20 ms."""
+    matrix, out = folder / "far.csv", folder / "out"
+    matrix.write_text(f"source,destination,rtt_ms\nA,B,20\nA,Far,{far_ms}\nB,Far,{far_ms}\n")
+    arguments = [
+        command, "--topology", str(matrix), "--leader", "A", "--client-sites", "A", "--conflict", "0", "--size", "32KB",
+        "--set", "profile.tcp_window_kb=337", "--no-sweeps", "--runs", "1", "--jobs", "1", "--out", str(out), *flags,
+    ]  # fmt: skip
+    result = invoke(*arguments)
+    assert result.exit_code == 0, result.output
+    return out, " ".join(result.output.split())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("far_ms", [20, 300])
+def test_compare_names_a_replica_that_falls_behind(tmp_path: Path, far_ms: int) -> None:
+    out, terminal = run(tmp_path, "compare", far_ms, "--clients", "5", "--duration", "4")
+    behind = [row["site"] for row in read_csv(out / "resources.csv") if row["falls_behind"] == "1"]
+    assert behind == ["Far"] * 3 * (far_ms == 300)
+    for text in (terminal, (out / "report.md").read_text(), (out / "report.html").read_text()):
+        assert ("Far falls behind" in text) == bool(behind)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("far_ms", [20, 300])
+def test_the_maximum_throughput_is_that_of_the_quorum(tmp_path: Path, far_ms: int) -> None:
+    out, terminal = run(tmp_path, "throughput", far_ms)
+    rows = read_csv(out / "throughput.csv")
+    assert [float(row["max_throughput_ops"]) for row in rows] == pytest.approx([535] * 3, rel=0.07)
+    assert {(row["bottleneck"], row["all_up_to_date"]) for row in rows} == {("TCP window at A", str(int(far_ms == 20)))}
+    assert ("Far behind" in terminal) == (far_ms == 300)
