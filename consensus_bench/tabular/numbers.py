@@ -19,6 +19,8 @@ _MISSING: Final = {"", "na", "nan", "null", "none", "nv", "x", "div0", "inf", "t
 For example, they match "–", "N/A", "#DIV/0!", and "#NV" from German spreadsheets.
 """
 _POSSIBLY_THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}[.,]\d{3}")
+_ROUNDED: Final = re.compile(r"-?\d(?:[.,]\d{1,5})?E\+(?:1[1-9]|[2-9]\d)")
+"""Matches what spreadsheets make of a number with twelve or more digits."""
 
 
 def split_number(cell: str) -> tuple[str, str] | None:
@@ -29,6 +31,13 @@ def split_number(cell: str) -> tuple[str, str] | None:
 
 def is_number(cell: str) -> bool:
     return bool(_NUMBER.fullmatch(cell.casefold()))
+
+
+def rounding_error(cell: str) -> str:
+    """An error message if ``cell``, which must be exact, is a long number that a spreadsheet has rounded; else ""."""
+    if "E+" not in cell or not _ROUNDED.fullmatch(cell):
+        return ""
+    return f"{cell} has lost its last digits, as in a spreadsheet: use the original file, or import the column as text"
 
 
 def is_missing(cell: str) -> bool:

@@ -12,7 +12,7 @@ from typing import Final
 
 from consensus_bench.simulation.operations import KIND_CODES
 from consensus_bench.simulation.workload import MAX_SIZE
-from consensus_bench.tabular.numbers import is_missing, is_number, split_number
+from consensus_bench.tabular.numbers import is_missing, is_number, rounding_error, split_number
 
 _NS: Final = {
     "days": 86_400 * 10**9, "h": 3600 * 10**9, "min": 60 * 10**9, "s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1
@@ -52,12 +52,14 @@ _REQUEST_LINE: Final = re.compile(r"([A-Za-z]+) (\S+) HTTP/[\d.]+")
 NUMBER: Final = "a number"
 CLOCK: Final = "a time of day"
 DAY: Final = "a date"
+_LOCAL: Final = "a date without a time zone"
 _UNIX_SECONDS: Final = range(10**9, 4 * 10**9)
 """The range in which a number is taken to be Unix time: the years 2001 to 2096."""
 _FILETIME_SECONDS: Final = 11_644_473_600
 """The time from 1601, the origin of Windows' FILETIME, to 1970."""
 _SERIAL_DAYS: Final = range(36_526, 73_051)
 """The years 2000 to 2099 as a spreadsheet's day numbers."""
+_SERIAL_1970: Final = 25_569
 _COMPACT: Final = re.compile(r"((?:19|20)\d\d(?:0[1-9]|1[0-2])[0-3]\d)([0-2]\d[0-5]\d[0-5]\d)(?:\.(\d+)|(\d{3}))?")
 _MONTHS: Final = ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"]
 _NAMED_MONTH: Final = re.compile(rf"(?:[A-Z]{{3}},? )?(\d\d?)[-/ ]({'|'.join(_MONTHS)})[-/ ](\d{{4}})[:T ]")
@@ -164,8 +166,17 @@ class TimeParser:
         """Whether the column has numbers that were recognized as timestamps."""
         self.may_be_days = False
 
+    @property
+    def local_epoch_ns(self) -> int | None:
+        """The time at which 1970 starts, if the column has dates without a zone."""
+        if self.form == NUMBER and self.unit_ns == _NS["days"]:
+            return _SERIAL_1970 * _NS["days"]
+        return 0 if self.form == _LOCAL and not self.origin else None
+
     def ns(self, cell: str) -> int:
         """The time in nanoseconds, from an origin that is the same for the whole column."""
+        if error := rounding_error(cell):
+            raise ValueError(f"time {error}")
         try:
             form, ns = self._parse(cell)
             if not self.form and 1 << 62 <= ns < 1 << 66:
@@ -191,6 +202,9 @@ class TimeParser:
 
     def _parse(self, cell: str) -> tuple[str, int]:
         if self._pattern:
+            if self._pattern.startswith("%H%M"):  # spreadsheets drop leading zeros, and strptime would read 10 hours
+                whole, point, fraction = cell.partition(".")
+                cell = whole.zfill(6 if self._pattern.startswith("%H%M%S") else 4) + point + fraction
             form, ns = _dated(parsed := datetime.strptime(cell, self._pattern))
             has_date = parsed.tzinfo or re.search("%[djcx]", self._pattern)
             return (form, ns) if has_date else (CLOCK, ns - _dated(datetime(1900, 1, 1))[1])
@@ -238,5 +252,5 @@ class TimeParser:
 
 
 def _dated(timestamp: datetime) -> tuple[str, int]:
-    form = "a date with a time zone" if timestamp.tzinfo else "a date without a time zone"
+    form = "a date with a time zone" if timestamp.tzinfo else _LOCAL
     return form, (timestamp.replace(tzinfo=timestamp.tzinfo or UTC) - _EPOCH) // timedelta(microseconds=1) * 1000

@@ -28,6 +28,7 @@ from consensus_bench.experiments.workloads.trace_cells import (
     operation_code,
     size_bytes,
 )
+from consensus_bench.experiments.workloads.trace_clocks import LocalTimes, from_hhmmss, may_be_hhmmss
 from consensus_bench.experiments.workloads.trace_columns import REQUIRED, Column, choose, loose_title
 from consensus_bench.experiments.workloads.trace_layout import (
     KINDS,
@@ -39,12 +40,13 @@ from consensus_bench.experiments.workloads.trace_layout import (
     listing,
     pairs,
 )
+from consensus_bench.experiments.workloads.trace_requests import Requests
 from consensus_bench.experiments.workloads.trace_table import TraceTable
 from consensus_bench.simulation.operations import KIND_CODES
 from consensus_bench.simulation.workload import MAX_SIZE
 from consensus_bench.simulation.workload_trace import ROW, ROW_FIELDS
 from consensus_bench.tabular import Row
-from consensus_bench.tabular.numbers import decimal_mark, is_number, split_number
+from consensus_bench.tabular.numbers import decimal_mark, is_number, rounding_error, split_number
 from consensus_bench.tabular.parquet import MAX_ROWS
 
 if TYPE_CHECKING:
@@ -124,6 +126,29 @@ def _text(row: Row, columns: Sequence[Column]) -> str:
     return row.cell(columns[0].number) if len(columns) == 1 else " ".join(row.cell(c.number) for c in columns).strip()
 
 
+class _Creations:
+    """Detects keys that name a collection. A client cannot create an object twice without deleting it."""
+
+    def __init__(self) -> None:
+        self._existing: set[int] = set()
+        self._total = self._repeated = 0
+
+    def add(self, operation: str, kind: int, key: int) -> None:
+        if kind == DELETE:
+            self._existing.discard(key)
+        elif operation.casefold() in ("create", "insert"):
+            self._total += 1
+            self._repeated += key in self._existing
+            self._existing.add(key)
+
+    def warnings(self) -> Iterator[str]:
+        if self._repeated >= max(10, self._total / 2):
+            yield (
+                f"{self._repeated:,} of {self._total:,} creations have the key of an earlier one, so they conflict; if "
+                f"the key names a collection, choose the object's name with {flag('key_column', 'COLUMN')}"
+            )
+
+
 class _Reader:
     """Reads the rows of a table. To save memory, each is packed into bytes as it is read."""
 
@@ -145,6 +170,7 @@ class _Reader:
         if not (table.header or layout.size_column) and any(each.mostly(is_number) for each in self.unused):
             self.warnings.append(f"if a column holds the value sizes, add {flag('size_column', 'NUMBER')}")
         operation = self._columns.get("operation")
+        self._requests = Requests(table, [*(operation or ()), *self._columns["key"]], self.unused)
         self._kinds = operation[0].flag_meanings() if operation else {}
         self._kinds |= {name.casefold(): kind.casefold() for name, kind in pairs(layout.operation_map).items()}
         self._kind = lru_cache(maxsize=256)(self._find_kind)
@@ -185,10 +211,11 @@ class _Reader:
         """Read all rows. Unsupported operations are collected, so that one error can list them all."""
         keys: dict[str, int] = {}
         unknown: Counter[str] = Counter()
+        creations = _Creations()
         first_unknown, width = "", len(self._table.columns)
         operation, pattern = self._columns.get("operation"), re.compile(self._layout.key_pattern)
         site_names = pairs(self._layout.site_map)
-        for row in self._table.rows:
+        for row in self._requests.rows():
             name = _text(row, operation) if operation else ""
             if row.is_comment:
                 if len(row.cells) == width and is_listed_operation(name):  # such as a first cell of "#N/A"
@@ -202,7 +229,9 @@ class _Reader:
                 self._skipped[name] += 1
             else:
                 try:
-                    self._add(row, kind, keys.setdefault(self._key(row, pattern), len(keys)), site_names)
+                    key = keys.setdefault(self._key(row, pattern), len(keys))
+                    self._add(row, kind, key, site_names)
+                    creations.add(name, kind, key)
                 except ValueError as error:
                     raise ConfigError(f"{row.where}: {error}") from None
         if unknown:
@@ -211,6 +240,7 @@ class _Reader:
             raise ConfigError(
                 f"{self._file}: the trace has no operations{' that are not skipped' * bool(self._skipped)}"
             )
+        self.warnings += creations.warnings()
 
     def _unsupported(self, names: Counter[str]) -> str:
         first, operation = next(iter(names)), self._columns.get("operation")
@@ -232,6 +262,8 @@ class _Reader:
             key = match[min(1, pattern.groups)]
         if not key:
             raise ValueError("the key is empty")
+        if error := rounding_error(key):
+            raise ValueError(f"key {error}")
         return key if pattern.pattern else key_of(key)
 
     def _add(self, row: Row, kind: int, key: int, site_names: dict[str, str]) -> None:
@@ -284,10 +316,7 @@ class _Reader:
         import numpy as np
 
         layout, parser, notes = self._layout, self._times, self._timeline_notes
-        times = np.frombuffer(self.packed, ROW_FIELDS)["time_ns"]
-        if parser.form == CLOCK and ((dated := timeline.across_midnight(times)) != times).any():
-            times = dated
-            notes.append("the times of day cross midnight")
+        times = self._elapsed(np.frombuffer(self.packed, ROW_FIELDS)["time_ns"])
         order = np.argsort(times, kind="stable")
         times, counts = times[order], np.array(self._counts, np.int64)[order]
         if (total := int(counts.sum())) > max(MAX_ROWS, len(times)):
@@ -312,6 +341,29 @@ class _Reader:
             times = gaps.clip(max=limit).cumsum()
             notes.append(f"pauses of more than {timeline.format_ns(limit)} ({long:,}) are shortened")
         return order[rows], times
+
+    def _elapsed(self, times: NDArray[Any]) -> NDArray[Any]:
+        """Correct the ``times`` of the rows, in file order, for the jumps of a wall clock."""
+        parser, is_time_of_day = self._times, self._times.form == CLOCK
+        if parser.assumption and not parser.is_timestamp:
+            if found := from_hhmmss(times, self._file):
+                times, form = found
+                parser.assumption = f"{form} (add {flag('time_unit', 's')} for seconds)"
+                parser.is_timestamp = is_time_of_day = True
+            elif may_be_hhmmss(times):
+                self.warnings.append(
+                    f"the times are read as seconds, but may be HHMMSS; add {flag('time_format', '%H%M%S')} or "
+                    f"{flag('time_unit', 's')}"
+                )
+        if is_time_of_day and ((dated := timeline.across_midnight(times)) != times).any():
+            times = dated
+            self._timeline_notes.append("the times of day cross midnight")
+        if not is_time_of_day and parser.local_epoch_ns is None:
+            return times
+        local = LocalTimes(times, parser.local_epoch_ns, lambda row: f"{self._origin}{self._lines[row]}")
+        self._timeline_notes += local.notes
+        self.warnings += local.warnings
+        return local.times
 
     def _check_unit(self, span_ns: int, operations: int) -> None:
         parser = self._times
@@ -350,6 +402,7 @@ class _Reader:
             yield f"operations: {listing(f'{name} as {names[code]}' for name, code in self._inferred.items())}"
         if self._table.filtered:
             yield f"rows removed by the filter: {self._table.filtered:,}"
+        yield from self._requests.notes()
         if self._skipped:
             counted = listing(f"{name or 'empty'}: {count:,}" for name, count in self._skipped.most_common())
             yield f"skipped rows: {self._skipped.total():,} ({counted})"

@@ -54,7 +54,7 @@ class TraceLayout(msgspec.Struct, frozen=True, kw_only=True):
     key_pattern: str = ""
     """A regular expression that finds the key in its cell: its first group or, without one, the whole match."""
     row_filter: str = ""
-    """`COLUMN=VALUE,...` keeps only the rows with these values."""
+    """`COLUMN=VALUE,...` keeps only the rows with these values. `*` is any text, and alone any non-empty cell."""
     delimiter: str = ""
     """The cell delimiter: `comma`, `semicolon`, `tab`, `bar` or `space`."""
 

@@ -24,7 +24,8 @@ _MAX_NESTING: Final = 3
 class TraceTable:
     """The ``columns`` and data ``rows`` of a trace. ``header`` is None if the file has none.
 
-    ``rows`` can be consumed once. ``filtered`` counts the rows that ``row_filter`` has removed so far.
+    ``rows`` can be consumed once, and ``sample`` holds the first. ``filtered`` counts the rows that ``row_filter``
+    has removed so far, and ``filter_columns`` holds the numbers of its columns.
     """
 
     def __init__(self, data: bytes, file: str, layout: TraceLayout) -> None:
@@ -35,11 +36,12 @@ class TraceTable:
         if not (head or self.header):
             raise ConfigError(f"{file}: no column for time, operation, key, because the file holds no table")
         wanted = {
-            named(self._columns(head), "row_filter", name, file)[0].number: value.casefold()
+            named(self._columns(head), "row_filter", name, file)[0].number: _matcher(value)
             for name, value in pairs(layout.row_filter).items()
         }
         rows = self._body(chain(head, rows), wanted)
-        sample = list(islice(rows, _SAMPLE_ROWS))
+        self.filter_columns = set(wanted)
+        self.sample = sample = list(islice(rows, _SAMPLE_ROWS))
         self.columns = self._columns(sample)
         self.rows = chain(sample, rows)
         if not sample:
@@ -53,7 +55,7 @@ class TraceTable:
             for number, title in enumerate(titles)
         ]
 
-    def _body(self, rows: Iterator[Row], wanted: Mapping[int, str]) -> Iterator[Row]:
+    def _body(self, rows: Iterator[Row], wanted: Mapping[int, re.Pattern[str]]) -> Iterator[Row]:
         """The rows with the ``wanted`` cells, without the repeated headers of concatenated files. Comments remain."""
         titles = self.header.cells if self.header else ()
         for row in rows:
@@ -64,7 +66,11 @@ class TraceTable:
                     f"{row.where}: more cells than the header's {len(titles)}; quote any cell that contains the "
                     "delimiter"
                 )
-            if not wanted or row.is_comment or all(row.cell(n).casefold() == value for n, value in wanted.items()):
+            if (
+                not wanted
+                or row.is_comment
+                or all(cell.fullmatch(row.cell(n).casefold()) for n, cell in wanted.items())
+            ):
                 yield row
             else:
                 self.filtered += 1
@@ -75,6 +81,11 @@ class TraceTable:
             return f"its columns are {listing((column.label for column in self.columns), 30)}"
         first = (f"{column.number + 1} ({''.join(column.values[:1])})" for column in self.columns)
         return f"it has no header, and its columns are {listing(first, 30)}"
+
+
+def _matcher(value: str) -> re.Pattern[str]:
+    """Match a value of ``row_filter``. In it, "*" stands for any text; alone, for any but none."""
+    return re.compile(".+" if value == "*" else ".*".join(map(re.escape, value.casefold().split("*"))))
 
 
 def _find(data: bytes, file: str, layout: TraceLayout) -> tuple[Sheet, Row | None, Iterator[Row]]:
