@@ -97,7 +97,7 @@ def find_layout(sheet: Sheet, quantity: Quantity, given: TableFormat) -> Layout 
             found = _matrix(header, body, sheet.delimiter, notes, given)
         found = found or _pairs(header, body, sheet.delimiter, quantity, given)
         if not found and has_header and _lacks_row_names(header, body):
-            named = [row.with_cells([site, *row.cells]) for site, row in zip(header.cells, body, strict=True)]
+            named = [row.with_cells([site, *row.cells]) for site, row in zip(header.cells, body, strict=False)]
             found = _matrix(header.with_cells(["", *header.cells]), named, sheet.delimiter, notes, given)
             found = found and found._replace(description=f"{found.description}; rows in the order of the columns")
         if found:
@@ -235,10 +235,11 @@ def _bare_title(title: str) -> str:
 
 def _lacks_row_names(header: Row, body: Sequence[Row]) -> bool:
     """Whether these are a square of numbers under site names. Its diagonal, lowest in each row, confirms the order."""
-    if len(body) != len(header.cells) or any(is_number(site) or _is_non_site(site) for site in header.cells):
+    sites = list(takewhile(bool, header.cells))
+    if len(body) != len(sites) or any(is_number(site) or _is_non_site(site) for site in sites):
         return False
     for own, row in enumerate(body):
-        if len(row.cells) > len(body) or not all(map(_is_value, row.cells)):
+        if any(row.cells[len(sites) :]) or not all(map(_is_value, row.cells)):
             return False
         others = [_magnitude(cell) for number, cell in enumerate(row.cells) if number != own and is_number(cell)]
         if (diagonal := _magnitude(row.cell(own))) > 0 and any(0 <= other <= diagonal for other in others):

@@ -9,6 +9,7 @@ from typing import Final, TypeAlias
 
 _FIELDS: Final = {"Snt": "sent", "Loss%": "loss", "Best": "min", "Avg": "mean", "Wrst": "max", "StDev": "mdev"}
 _DEFAULT_TITLES: Final = ("Loss%", "Snt", "Last", "Avg", "Best", "Wrst", "StDev")
+_TITLE: Final = re.compile(r"Loss%|\b(?:Drop|Rcv|Snt|Last|Best|Avg|Wrst|StDev|Gmean|Jttr|Javg|Jmax|Jint)\b")
 _NUMBER: Final = re.compile(r"\d+(?:\.\d+)?")
 _HOP: Final = re.compile(r"^[ \t]*(?P<number>\d{1,3})\.(?:\|--| AS\S+) +(?P<host>\S+)(?P<rest>.*)", re.M)
 _CSV_START: Final = re.compile(r"^Mtr_Version,", re.M)
@@ -37,7 +38,7 @@ def _text_hops(text: str) -> Iterable[_Hop]:
     titles, previous = list(_DEFAULT_TITLES), 0
     for number, line in enumerate(text.split("\n"), 1):
         if line.lstrip().startswith("HOST:"):
-            titles, previous = line.split()[2:] or titles, 0
+            titles, previous = _TITLE.findall(line) or titles, 0
         elif hop := _HOP.match(line):
             if 0 < previous < int(hop["number"]):
                 reports.pop()

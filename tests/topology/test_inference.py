@@ -240,7 +240,9 @@ def test_plausible_numbers_are_milliseconds(tmp_path: Path, text: str) -> None:
     assert load(tmp_path, text).rtt_ms[0][1] == float(text.split()[1].split(",")[2])
 
 
-@pytest.mark.parametrize("rows", ["0.4,30,50 30,0.4,70 50,70,0.4", "-,30,50 ,-,70 ,,-", "0 30,0 50,70,0"])
+@pytest.mark.parametrize(
+    "rows", ["0.4,30,50 30,0.4,70 50,70,0.4", "-,30,50 ,-,70 ,,-", "0 30,0 50,70,0", "0,30,50, 30,0,70, 50,70,0,"]
+)
 def test_square_matrix_needs_no_row_names(tmp_path: Path, rows: str) -> None:
     topology = load(tmp_path, "\n".join(["elm,fir,oak", *rows.split()]))
     assert [topology.rtt(*pair) for pair in combinations(topology.sites, 2)] == [30, 50, 70]

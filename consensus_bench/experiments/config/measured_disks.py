@@ -15,6 +15,7 @@ from consensus_bench.experiments.config.disks.measurement import MAX_MS, MIN_MS,
 from consensus_bench.experiments.config.disks.members import MEMBER
 from consensus_bench.experiments.notices import warn_once
 from consensus_bench.simulation.percentiles import Percentiles
+from consensus_bench.tabular.files import normalized
 from consensus_bench.topology.notices import log_parsing
 
 PERCENTILES_KEY: Final = "fsync_percentiles_ms"
@@ -89,6 +90,7 @@ def _number(given: Any) -> float:
 
 def read_measurement(text: str, member: str = "") -> Measurement | None:
     """The disks that ``text`` measures, or None if it is not a measurement. ``member`` selects one of several."""
+    text = normalized(text)  # pasted output may have colours and no-break spaces
     if found := read_histogram(text, member):
         return found
     if member:

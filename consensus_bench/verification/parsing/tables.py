@@ -11,17 +11,21 @@ from __future__ import annotations
 import csv
 import re
 from collections.abc import Hashable, Iterator
+from decimal import Decimal
 from io import StringIO
 from typing import Final
 
+from consensus_bench.tabular.numbers import rounding_error
 from consensus_bench.verification.parsing.fields import timestamp, word
 from consensus_bench.verification.parsing.recorded import Source
 from consensus_bench.verification.parsing.records import Record, field_name, is_record
 
 _PAXI_COLUMNS: Final = ["key", "input", "output", "start", "end"]
+_EXACT_COLUMNS: Final = (*_PAXI_COLUMNS, "value", "expected")
 _PAXI_NEVER: Final = (2**63 - 1) / 1e9  # Paxi's end time for an operation that returned an error
 _NIL: Final = ("", "<nil>", "nil", "null")
-_INTEGER: Final = re.compile(r"0|-?[1-9]\d{0,19}")
+_INTEGER: Final = re.compile(r"(?:0|-?[1-9]\d{0,19})(?:\.0+)?|-?\d(?:\.\d+)?E\+(?:0\d|10)")
+"""Matches what may be an integer. pandas writes 1.0 in a column with empty cells, and spreadsheets may write 1E+00."""
 _PREAMBLE: Final = 20  # the table must start within this many lines
 
 
@@ -37,6 +41,9 @@ def csv_records(source: Source) -> list[Record]:
             source.refuse(at, f"expected {len(columns)} columns ({', '.join(columns)}), not {len(cells)}")
         if list(map(field_name, cells[: len(columns)])) != columns:  # not the header
             rows.append((at, dict(zip(columns, cells, strict=False))))
+    for at, row in rows if "E+" in source.text else ():
+        for error in filter(None, (rounding_error(row.get(name, "")) for name in _EXACT_COLUMNS)):
+            source.refuse(at, error)
     if len(set(columns)) < len(columns):
         source.refuse(start, f"a column is given twice: {', '.join(columns)}")
     appends = any(word(row.get("op")) in ("append", "2") for _, row in rows)
@@ -87,7 +94,12 @@ def _rows(source: Source, start: int, delimiter: str) -> Iterator[tuple[int, lis
 def _value(cell: str, is_string: bool) -> Hashable:
     if cell in _NIL:
         return None
-    return int(cell) if not is_string and _INTEGER.fullmatch(cell) else cell
+    if is_string or not _INTEGER.fullmatch(cell):
+        return cell
+    if cell.isdecimal():
+        return int(cell)
+    number = Decimal(cell)
+    return int(number) if number == int(number) else cell
 
 
 def _apply_paxi_conventions(source: Source, records: list[Record]) -> None:

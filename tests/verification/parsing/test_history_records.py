@@ -12,6 +12,7 @@ from click.testing import CliRunner
 
 from consensus_bench.cli.check_history import command
 from consensus_bench.contract import ConfigError
+from consensus_bench.verification.parsing.reader import read_history
 
 
 class Op(NamedTuple):
@@ -200,3 +201,15 @@ def test_a_bad_record_is_refused_with_its_line(tmp_path: Path, second: str) -> N
 def test_a_malformed_first_row_is_not_skipped_as_a_title(tmp_path: Path, text: str) -> None:
     with pytest.raises(ConfigError, match="history:1: "):
         linearizable(tmp_path, text)
+
+
+@pytest.mark.parametrize("one", ["1.0", "1E+00", "1.00E+00"])
+def test_csv_numbers_may_be_written_as_floats(tmp_path: Path, one: str) -> None:
+    (tmp_path / "h.csv").write_text(f"op,value,output,start,end\nput,1,,1,2\nget,,{one},3,4\n")
+    assert [(each.value, each.result) for each in read_history(tmp_path / "h.csv").operations] == [(1, None), (None, 1)]
+
+
+def test_csv_times_that_a_spreadsheet_rounded_are_refused(tmp_path: Path) -> None:
+    (tmp_path / "h.csv").write_text("op,value,start,end\nput,1,1.76E+18,1.76E+18\nget,,1.76E+18,1.76E+18\n")
+    with pytest.raises(ConfigError, match=r"h\.csv:2: .*spreadsheet"):
+        read_history(tmp_path / "h.csv")

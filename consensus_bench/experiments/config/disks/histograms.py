@@ -68,7 +68,7 @@ def read_histogram(text: str, member: str = "") -> Measurement | None:
 def _metric(samples: Sequence[Sample]) -> str:
     """The name of the histogram. Of several, use that of the write-ahead log."""
     names = sorted({sample.name.removesuffix("_bucket") for sample in samples if "le" in sample.labels})
-    chosen = [name for name in names if re.search("wal|log", name)] or names
+    chosen = [name for name in names if not name or re.search("wal|log", name)] or names
     if len(chosen) > 1:
         raise ConfigError(f"has several fsync histograms ({', '.join(chosen)}); keep one")
     if not chosen:

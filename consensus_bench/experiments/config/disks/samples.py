@@ -14,6 +14,7 @@ _METRIC_LINE: Final = re.compile(
     r'^[ \t]*(?:[\w:]*\{.*="[^\n]*\}|[\w:]+_(?:sum|count|total))[ \t]+(?:=> )?(?:\d|NaN)', re.M
 )
 _HISTOGRAM_LINE: Final = re.compile(r'([\w:]+_(?:bucket|sum)(?=[{\s])|(?=\{.*\ble="))(.*)')
+_JSON_START: Final = re.compile(r'^[ \t]*(?=\{\s*"|\[\s*\{)', re.M)
 _UNNAMED: Final = "unnamed"
 
 
@@ -38,7 +39,7 @@ def read_samples(text: str, wanted: re.Pattern[str]) -> list[Sample]:
 
 
 def _is_query_result(text: str) -> bool:
-    return text.lstrip().startswith(("{", "[")) and re.search(r'"metric"\s*:|"resultType"', text) is not None
+    return bool(re.search(r'"(?:metric|resultType)"\s*:', text) and _JSON_START.search(text))
 
 
 def _text_samples(text: str, wanted: re.Pattern[str]) -> Iterator[Sample]:
@@ -62,7 +63,7 @@ def _text_samples(text: str, wanted: re.Pattern[str]) -> Iterator[Sample]:
 
 def _query_samples(text: str) -> list[Sample]:
     try:
-        result = json.loads(text)
+        result, _ = json.JSONDecoder().raw_decode(text, next(_JSON_START.finditer(text)).end())
         for key in ("data", "result"):
             result = result.get(key, result) if isinstance(result, dict) else result
         return [sample for series in result for sample in _series_samples(series)]
