@@ -81,12 +81,15 @@ class LocalTimes:
 
     If they have dates, ``epoch_ns`` is the time at which 1970 starts, and a change counts only if some zone had it.
     Without dates nothing confirms a change, so it is an error. ``where`` gives the file and line of a row.
+    ``limits_pauses`` says that the caller shortens a skipped hour anyway.
     """
 
-    def __init__(self, times: NDArray[Any], epoch_ns: int | None, where: Callable[[int], str]) -> None:
+    def __init__(
+        self, times: NDArray[Any], epoch_ns: int | None, where: Callable[[int], str], limits_pauses: bool
+    ) -> None:
         import numpy as np
 
-        self._epoch_ns, self._where = epoch_ns, where
+        self._epoch_ns, self._where, self._limits_pauses = epoch_ns, where, limits_pauses
         self.notes: list[str] = []
         self.warnings: list[str] = []
         steps = np.diff(times)
@@ -106,7 +109,8 @@ class LocalTimes:
         for at in np.flatnonzero((gaps > _HOUR) & (gaps >= 2 * usual)).tolist():
             before, after = distinct[at : at + 2].tolist()
             hours = range(before // _HOUR + 1, after // _HOUR)[:48]
-            is_exact = len(hours) == 1 and gaps[at] - _HOUR <= min(_DISORDER, max(10 * usual, _SECOND))
+            slack = max(min(_DISORDER, 10 * usual), min(usual, _HOUR // 2), _SECOND)
+            is_exact = len(hours) == 1 and gaps[at] - _HOUR <= slack and not self._limits_pauses
             for hour in hours:
                 if self._changes(hour, -1):
                     self._shifts[self._written >= after] -= _HOUR
@@ -162,7 +166,8 @@ class LocalTimes:
             return
         sign = f"the times {verb} the hour from {self._name(hour)}, as when daylight saving changes"
         if self._epoch_ns is None:
-            raise ConfigError(f"{self._where(int(self._rows[at]))}: {sign}; give them a date or a zone")
+            remedy = f"add {flag('max_gap', '2h')}" if verb == "skip" else "sort the rows"
+            raise ConfigError(f"{self._where(int(self._rows[at]))}: {sign}; add dates, or if they are right, {remedy}")
         self.warnings.append(f"{sign}, but no known zone changes then, so they are replayed as written")
 
     def _date(self, hour: int) -> datetime:

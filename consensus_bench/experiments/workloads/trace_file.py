@@ -360,7 +360,9 @@ class _Reader:
             self._timeline_notes.append("the times of day cross midnight")
         if not is_time_of_day and parser.local_epoch_ns is None:
             return times
-        local = LocalTimes(times, parser.local_epoch_ns, lambda row: f"{self._origin}{self._lines[row]}")
+        local = LocalTimes(
+            times, parser.local_epoch_ns, lambda row: f"{self._origin}{self._lines[row]}", bool(self._layout.max_gap)
+        )
         self._timeline_notes += local.notes
         self.warnings += local.warnings
         return local.times

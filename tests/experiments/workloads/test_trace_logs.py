@@ -121,6 +121,13 @@ def test_a_change_of_hour_without_dates_is_refused_by_name(start, form):
         parse(timed(wall_clock("Europe/Paris", start, 5, 60, form)))
 
 
+def test_a_pause_of_an_hour_can_be_confirmed():
+    log = timed(wall_clock("Europe/Paris", "2024-03-31 00:00", 1200, 12, "%H:%M:%S"))
+    with pytest.raises(ConfigError, match="max_gap=2h"):
+        parse(log)
+    assert seconds(parse(log, max_gap="2h"))[-1] == 11 * 1200 + 3600
+
+
 def test_an_unconfirmed_change_of_hour_gets_a_warning():
     times = wall_clock("Europe/Paris", "2024-10-27 01:00", 600, 24)
     for doubtful in (sorted(times), [time.replace("10-27", "07-10") for time in times]):
@@ -224,6 +231,6 @@ def test_the_documented_settings_replay_etcds_requests():
     ]
     trace = parse(log, **documented("etcd"))
     assert operations(trace) == [("put", 0), ("get", 1), ("swap", 0), ("put", 1)]
-    assert (seconds(trace), trace.rows["size"][-1]) == ([0, 1, 2, 5], 0)
+    assert (seconds(trace), trace.rows["size"][-1], trace.warnings) == ([0, 1, 2, 5], 0, ())
     with pytest.raises(ConfigError, match="row_filter"):  # at the default level, only slow requests are logged
         parse([etcd_line(0, "KV/Put", 'key:"a"', level="warn")], **documented("etcd"))
