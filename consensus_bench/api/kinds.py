@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.experiments.runs.checkpoints import check_has_tables
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.page import print_section
 from consensus_bench.report.common.write import write_summary
@@ -168,6 +169,7 @@ KINDS: Final[dict[str, Callable[[], Kind]]] = {
 
 def kind_at(folder: Path) -> Kind:
     """Return the record of the run in ``folder``."""
+    check_has_tables(folder)
     if (name := kind_of(folder)) not in KINDS:
         raise ConfigError(f"{folder}: this version cannot read a run of kind '{name}'; it reads {', '.join(KINDS)}")
     return KINDS[name]()

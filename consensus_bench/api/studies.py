@@ -17,7 +17,7 @@ from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.config.flag_values import check_choice
 from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.experiments.study.settings import StudyOptions
-from consensus_bench.experiments.study.store import unfinished_runs
+from consensus_bench.experiments.study.store import how_to_finish, unfinished_runs
 from consensus_bench.experiments.upgrades.scenarios import print_note
 from consensus_bench.report.common.style import svg
 from consensus_bench.report.study.curves import Curves, PlotSpec
@@ -130,7 +130,7 @@ def plot(
         if name not in (*shown, *result.values, result.spec.x):  # not an error: several plots may share their labels
             print_note(f"--label {name} is not used; this plot shows {', '.join(shown)}")
     if missing := unfinished_runs(path):
-        print_note(f"{missing:,} runs of the study are not finished; repeat `study` with --out {path} to resume")
+        print_note(f"{missing:,} runs of the study are not finished; {how_to_finish(path)}")
     if out:
         stem = Path(out) / f"{y}-by-{x}{'-ratio' if ratio_to else ''}"
         result.files = tuple(write(result, stem, labels or {}, width, font_size))

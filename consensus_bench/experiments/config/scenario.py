@@ -39,6 +39,7 @@ from consensus_bench.experiments.workloads.sources import (
     workload_table,
 )
 from consensus_bench.experiments.workloads.sources import parse_size as parse_size
+from consensus_bench.experiments.workloads.trace_version_1 import VERSION_KEY
 from consensus_bench.simulation.faults import AnyFault, Nemesis
 from consensus_bench.simulation.faults.nemesis import parse_nemesis, with_nemesis_kinds
 from consensus_bench.simulation.faults.parsing import fault_line, parse_faults
@@ -481,7 +482,9 @@ def merged(base: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any
     if isinstance(changes.get("workload"), str):
         changes = {**changes, "workload": {"preset": changes["workload"]}}
     if _replaces_workload_file(base.get("workload"), changes.get("workload")):
-        base = _without(base, ["workload"])
+        old, base = base.get("workload"), _without(base, ["workload"])
+        if isinstance(old, Mapping) and VERSION_KEY in old:  # it belongs to the scenario's format, not to one file
+            base = {**base, "workload": {VERSION_KEY: old[VERSION_KEY]}}
     elif isinstance(changes.get("workload"), Mapping) and "preset" in changes["workload"] and "workload" in base:
         base = {**base, "workload": without_preset_values(base["workload"], changes["workload"]["preset"])}
     out = {**base, **{key: value for key, value in changes.items() if key not in _NESTED}}

@@ -23,6 +23,8 @@ import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import atomic, check_output, publish
+from consensus_bench.experiments.notices import warn_once
+from consensus_bench.experiments.upgrades.folders import how_to_continue, other_release, this_release
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
@@ -41,6 +43,8 @@ class Claim(msgspec.Struct, frozen=True):
     scenario: dict[str, Any]
     code: str
     created: str
+    release: str = ""
+    """Empty before 0.4.0."""
 
 
 class Checkpoints(Generic[R]):
@@ -54,7 +58,7 @@ class Checkpoints(Generic[R]):
         self.folder = folder
         self.kind = kind
         self.path = folder / FOLDER
-        self._claim = Claim(scenario, code, _now())
+        self._claim = Claim(scenario, code, _now(), this_release())
         self._lock = ExitStack()
 
     @property
@@ -77,6 +81,8 @@ class Checkpoints(Generic[R]):
         if known is not None and known.code == self._claim.code:
             self._claim = known
         else:
+            if known is not None and (release := _other_writer(self.folder)):
+                warn_once(f"{self.folder}: {release} began this run, so it starts again")
             self._clear()
         try:
             self.path.mkdir(exist_ok=True)
@@ -260,10 +266,29 @@ def check_folder_matches(folder: Path, scenario: dict[str, Any]) -> None:
     stored = claim.scenario if claim else manifest["scenario"] if manifest else scenario
     differs = different(stored, scenario)
     if differs and not (manifest and manifest.get("scenario") == stored and _is_upgraded(manifest, scenario)):
+        if release := _other_writer(folder):  # its settings are recorded differently, even for the same command
+            advice = how_to_continue(folder, manifest or {})
+            raise ConfigError(f"out '{folder}': holds a different run, written by {release}; {advice}")
         raise ConfigError(
             f"out '{folder}': holds a different run (it differs in {', '.join(differs)}); "
             "choose another folder or remove this one"
         )
+
+
+def check_has_tables(folder: Path) -> None:
+    """Raise ``ConfigError`` if the run in ``folder`` is in progress, or was killed before it wrote any table."""
+    if read_manifest(folder) is None and _claim(folder) is not None:
+        release = _other_writer(folder)
+        advice = f"{release} began it; {how_to_continue(folder, {})}" if release else "repeat its command to resume"
+        raise ConfigError(f"{folder}: the run has no results yet; {advice}")
+
+
+def _other_writer(folder: Path) -> str:
+    """Name the release that last wrote to ``folder``, unless it was this one."""
+    claim, manifest = _claim(folder), read_manifest(folder)
+    if claim is not None and claim.release:
+        return other_release({"code": {"version": claim.release}})
+    return "" if claim is None and manifest is None else other_release(manifest or {})
 
 
 def _is_upgraded(manifest: dict[str, Any], scenario: dict[str, Any]) -> bool:

@@ -25,6 +25,7 @@ from consensus_bench.experiments.runs.checkpoints import (
     write_manifest,
 )
 from consensus_bench.experiments.runs.provenance import versions
+from consensus_bench.experiments.upgrades.folders import this_release
 
 FORMAT: Final = 1
 R = TypeVar("R", bound=msgspec.Struct)
@@ -116,7 +117,7 @@ def run_in_folder(
             "complete": not interrupted,
             "runs": runs,
             "planned_runs": planned,
-            "code": code,
+            "code": {"version": this_release(), **code},
             "versions": versions(),
             "scenario": identity,
             **(entries or {}),

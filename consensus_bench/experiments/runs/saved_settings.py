@@ -14,6 +14,7 @@ from consensus_bench.experiments.config.toml import load_toml
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.upgrades.manifests import upgrade_manifest
 from consensus_bench.experiments.upgrades.releases import BEFORE_ADDED_OPTIONS, FIRST, FORMER_DEFAULTS, default_values
+from consensus_bench.experiments.workloads.trace_version_1 import FORMER_COLUMN_KEYS
 
 
 def differences(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:
@@ -23,8 +24,14 @@ def differences(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:
     names = [name for name in a | b if (name in a and name in b) or not name.startswith("options.")]
     if FIRST in (a["release"], b["release"]):  # the first release had no availability zones
         names = [name for name in names if name != "zone_rtt_ms"]
+    if any(map(_is_before_trace_settings, (before, after))):  # the rerun names the columns that were chosen then
+        names = [name for name in names if name.removeprefix("workload.") not in FORMER_COLUMN_KEYS]
     pairs = {name: (a.get(name), b.get(name)) for name in sorted(names) if name not in ("name", "release")}
     return {name: pair for name, pair in pairs.items() if pair[0] != pair[1]}
+
+
+def _is_before_trace_settings(folder: Path) -> bool:
+    return "route" not in (read_manifest(folder) or {}).get("scenario", {})
 
 
 def _settings(folder: Path) -> dict[str, Any]:

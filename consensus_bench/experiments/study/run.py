@@ -50,8 +50,17 @@ from consensus_bench.experiments.study.spec import (
     result_of,
     violation,
 )
-from consensus_bench.experiments.study.store import MEASUREMENTS, RESULTS, SHARD_TABLE, StudyFolder, write_results
+from consensus_bench.experiments.study.store import (
+    MEASUREMENTS,
+    RESULTS,
+    SHARD_TABLE,
+    StudyFolder,
+    how_to_finish,
+    write_plan,
+    write_results,
+)
 from consensus_bench.experiments.study.tasks import Simulation, shares_of
+from consensus_bench.experiments.upgrades.folders import other_release
 from consensus_bench.experiments.upgrades.scenarios import print_note
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE
 
@@ -123,6 +132,7 @@ def run_study(
                 (stage / SCENARIO_FILE).write_text(scenario_toml(study.identity()), encoding="utf-8")
         while not (interrupted or lost or failure) and not all(map(store.holds, runs)):
             try:
+                write_plan(study, store)
                 do = _run_locally if cluster is None else partial(_run_on_cluster, cluster)
                 lost = do(runs, store, jobs, progress)
             except KeyboardInterrupt:
@@ -231,6 +241,8 @@ def _check_folder(study: Study, store: StudyFolder) -> None:
         raise ConfigError(f"out '{folder}': contains unrelated files; choose another folder or move {name}")
     check_output(folder, f"{RESULTS}/*.parquet")
     others = sum(path.stem not in study.runs for path in store.runs.glob("*.msgpack"))
+    if others and manifest and other_release(manifest):
+        raise ConfigError(f"out '{folder}': holds runs that cannot be reused; {how_to_finish(folder)}")
     if others:
         raise ConfigError(
             f"out '{folder}': holds {others} runs with other settings or other code; choose another folder or remove "

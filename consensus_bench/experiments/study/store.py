@@ -23,17 +23,21 @@ from consensus_bench.experiments.elections.tables import MEASUREMENTS as ELECTIO
 from consensus_bench.experiments.elections.tables import TIMES
 from consensus_bench.experiments.failover.tables import MEASUREMENTS as FAILOVER
 from consensus_bench.experiments.metrics.by_kind import variants
+from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.runs.checkpoints import read_manifest, write_atomically
 from consensus_bench.experiments.runs.limits import Measurements, metrics_of
 from consensus_bench.experiments.runs.tables import reading_table
+from consensus_bench.experiments.study.former_keys import replanned
 from consensus_bench.experiments.study.grid import format_point
 from consensus_bench.experiments.study.spec import RunResult, Study, StudyRun
 from consensus_bench.experiments.throughput.tables import MEASUREMENTS as THROUGHPUT
+from consensus_bench.experiments.upgrades.folders import how_to_continue, other_release
 
 if TYPE_CHECKING:
     from pandas import DataFrame
 
 RESULTS: Final = "results"
+_PLAN: Final = f"{RESULTS}/.plan.msgpack"
 SHARD_TABLE: Final = re.compile(r"\d+-of-\d+\.parquet")
 _TEXT_COLUMNS: Final = ("protocol", "site", "metric", "fault", "bottleneck", "bottleneck_resource", "bottleneck_site")
 _INTEGER_COLUMNS: Final = (
@@ -69,7 +73,11 @@ class StudyFolder:
 
     def result(self, run: StudyRun) -> RunResult:
         """Load the result of a finished run."""
-        return msgspec.msgpack.decode(self._path(run.key).read_bytes(), type=RunResult)
+        return self.result_of(run.key)
+
+    def result_of(self, key: str) -> RunResult:
+        """Load the result of the finished run ``key``."""
+        return msgspec.msgpack.decode(self._path(key).read_bytes(), type=RunResult)
 
     def mark(self, run: StudyRun) -> Path:
         """Return the marker file that exists while ``run`` executes, and remains if its process dies."""
@@ -79,40 +87,62 @@ class StudyFolder:
         return self.runs / f"{key}.msgpack"
 
 
+class _Plan(msgspec.Struct, frozen=True):
+    """What the runs' files do not say: the ``columns`` of their rows, and the keys of each combination's runs."""
+
+    columns: tuple[str, ...]
+    points: list[tuple[dict[str, Any], list[str]]]
+
+
+def write_plan(study: Study, store: StudyFolder) -> None:
+    """Make the finished runs readable by any later release, even if this process is killed before ``write_results``."""
+    write_atomically(store.folder / _PLAN, msgspec.msgpack.encode(_Plan(study.columns, study.points)))
+
+
 def write_results(study: Study, store: StudyFolder, shard: tuple[int, int] = (1, 1)) -> None:
     """Write the table of a shard's finished runs in plan order. Tables for a different shard count are removed."""
-    import pyarrow as pa
     import pyarrow.parquet as pq
 
-    types = {int: pa.int64(), float: pa.float64(), str: pa.string(), bool: pa.bool_()}
-    kinds = {key: type(value) for key, value in study.points[0][0].items()}
-    kinds |= {
-        name: str if name in _TEXT_COLUMNS else int if name in _INTEGER_COLUMNS else float
-        for name in study.columns
-        if name not in kinds
-    }
-    schema = pa.schema([(name, types[kind]) for name, kind in kinds.items()])
-    shard_keys = {run.key for run in study.shard(*shard)}
-    path = store.folder / RESULTS / f"{shard[0]}-of-{shard[1]}.parquet"
+    plan, keys = _Plan(study.columns, study.points), {run.key for run in study.shard(*shard) if store.holds(run)}
+    schema, path = _schema(plan), store.folder / RESULTS / f"{shard[0]}-of-{shard[1]}.parquet"
     with atomic(path) as new, pq.ParquetWriter(new, schema, compression="zstd") as file:
-        for batch in _batches(_rows(study, store, shard_keys)):
-            columns = [pa.array(c, field.type) for c, field in zip(zip(*batch, strict=True), schema, strict=True)]
-            file.write_table(pa.table(columns, schema=schema))
+        for batch in _batches(_rows(plan, store, keys)):
+            file.write_table(_table(batch, schema))
     for other in path.parent.iterdir():
         if SHARD_TABLE.fullmatch(other.name) and not other.stem.endswith(f"-of-{shard[1]}"):
             other.unlink(missing_ok=True)  # another shard may have removed it already
+    (store.folder / _PLAN).unlink(missing_ok=True)
 
 
-def _rows(study: Study, store: StudyFolder, shard_keys: set[str]) -> Iterator[tuple[Any, ...]]:
-    """Yield the result rows, each starting with the values of the swept parameters.
+def _schema(plan: _Plan) -> Any:
+    import pyarrow as pa
+
+    types = {int: pa.int64(), float: pa.float64(), str: pa.string(), bool: pa.bool_()}
+    kinds = {key: type(value) for key, value in plan.points[0][0].items()}
+    kinds |= {
+        name: str if name in _TEXT_COLUMNS else int if name in _INTEGER_COLUMNS else float
+        for name in plan.columns
+        if name not in kinds
+    }
+    return pa.schema([(name, types[kind]) for name, kind in kinds.items()])
+
+
+def _table(rows: list[tuple[Any, ...]], schema: Any) -> Any:
+    import pyarrow as pa
+
+    columns = [pa.array(cells, field.type) for cells, field in zip(zip(*rows, strict=True), schema, strict=True)]
+    return pa.table(columns, schema=schema)
+
+
+def _rows(plan: _Plan, store: StudyFolder, finished: set[str]) -> Iterator[tuple[Any, ...]]:
+    """Yield the result rows of the runs with the keys ``finished``, each after the values of the swept parameters.
 
     A result column with the same name as a swept parameter, such as ``fault``, is omitted.
     """
-    kept = [name not in study.points[0][0] for name in study.columns]
-    for point, keys in study.points:
-        for run in (study.runs[key] for key in keys if key in shard_keys):
-            if store.holds(run):
-                yield from ((*point.values(), *compress(row, kept)) for row in store.result(run).rows)
+    kept = [name not in plan.points[0][0] for name in plan.columns]
+    for point, keys in plan.points:
+        for key in (key for key in keys if key in finished):
+            yield from ((*point.values(), *compress(row, kept)) for row in store.result_of(key).rows)
 
 
 def _batches(rows: Iterator[tuple[Any, ...]]) -> Iterator[list[tuple[Any, ...]]]:
@@ -133,10 +163,39 @@ def read_results(folder: Path) -> DataFrame:
     """Read the results of all shards in ``folder``."""
     import pandas as pd
 
-    if not any((folder / RESULTS).glob("*.parquet")):
-        raise ConfigError(f"{folder}: the study has no results yet; run its command again")
     with reading_table(folder / RESULTS):
-        return pd.read_parquet(folder / RESULTS)
+        has_table = any((folder / RESULTS).glob("*.parquet"))
+        results = pd.read_parquet(folder / RESULTS) if has_table else _untabulated(folder)
+    if results is None:
+        raise ConfigError(f"{folder}: the study has no results that can be read yet; {how_to_finish(folder)}")
+    if unfinished_runs(folder) and other_release(read_manifest(folder) or {}):
+        warn_once(f"{folder}: the study is unfinished; {how_to_finish(folder)}")
+    return results
+
+
+def how_to_finish(folder: Path) -> str:
+    """Advise how to get the missing runs of the study in ``folder``."""
+    manifest = read_manifest(folder) or {}
+    if release := other_release(manifest):
+        return f"{release} began it, so {how_to_continue(folder, manifest)}"
+    return f"repeat `study` with --out {folder} to resume"
+
+
+def _untabulated(folder: Path) -> DataFrame | None:
+    """Read the finished runs of a study that is in progress or was killed. Returns None if there are none."""
+    store = StudyFolder(folder)
+    finished = {path.stem for path in store.runs.glob("*.msgpack")}
+    if not finished:
+        return None
+    if (folder / _PLAN).exists():
+        plan = msgspec.msgpack.decode((folder / _PLAN).read_bytes(), type=_Plan)
+    elif study := replanned(read_manifest(folder) or {}):
+        width = next((len(row) for key in finished for row in store.result_of(key).rows), 0)
+        plan = _Plan(study.columns[:width], study.points)  # later releases only appended columns
+    else:
+        return None
+    rows = list(_rows(plan, store, finished))
+    return _table(rows, _schema(plan)).to_pandas() if rows else None
 
 
 def _limited_rows(folder: Path) -> Iterator[dict[str, Any]]:

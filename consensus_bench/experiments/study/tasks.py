@@ -68,6 +68,10 @@ class Work(Protocol):
         """Return the cache key: a hash of everything that affects the results, including the code."""
         ...
 
+    def hashed(self) -> tuple[str, Any]:
+        """Return the protocol whose code the key covers, and the settings that it covers."""
+        ...
+
     def do(self, stop: Callable[[], bool]) -> tuple[Rows, Sequence[Check]]:
         """Execute the task, and return its result rows and checks."""
         ...
@@ -129,8 +133,11 @@ class Simulation(msgspec.Struct, frozen=True):
         return self.run.weight
 
     def name(self) -> str:
+        return _hash(*self.hashed())
+
+    def hashed(self) -> tuple[str, Any]:
         settings = _portable(self.run.settings, self.protocol)
-        return _hash(self.run.settings.protocol, settings)
+        return self.run.settings.protocol, settings
 
     def do(self, stop: Callable[[], bool]) -> tuple[Rows, Sequence[Check]]:
         result, table = measure(self.run, stop)
@@ -173,8 +180,11 @@ class FaultTrial(msgspec.Struct, frozen=True):
         return self.trial.weight
 
     def name(self) -> str:
+        return _hash(*self.hashed())
+
+    def hashed(self) -> tuple[str, Any]:
         settings = _portable(self.trial.settings, self.protocol)
-        return _hash(self.trial.settings.protocol, (settings, self.trial.fault))
+        return self.trial.settings.protocol, (settings, self.trial.fault)
 
     def do(self, stop: Callable[[], bool]) -> tuple[Rows, Sequence[Check]]:
         result, _ = run_trial(self.trial, stop)
@@ -210,9 +220,12 @@ class CapacitySearch(msgspec.Struct, frozen=True):
         return self.search.weight
 
     def name(self) -> str:
+        return _hash(*self.hashed())
+
+    def hashed(self) -> tuple[str, Any]:
         scenario = self.search.setup.scenario
         settings = _portable(self.search.settings(PILOT_RATE), self.protocol)
-        return _hash(self.search.entry.spec, (settings, scenario.duration, scenario.warmup, self.search.slo))
+        return self.search.entry.spec, (settings, scenario.duration, scenario.warmup, self.search.slo)
 
     def do(self, stop: Callable[[], bool]) -> tuple[Rows, Sequence[Check]]:
         findings = Findings(self.search, lambda run: measure(run, stop)[0])
@@ -250,8 +263,11 @@ class ElectionBatch(msgspec.Struct, frozen=True):
         return float(ELECTION * self.prepared.trials)
 
     def name(self) -> str:
+        return _hash(*self.hashed())
+
+    def hashed(self) -> tuple[str, Any]:
         p = self.prepared
-        return _hash(p.trial.protocol, (self.protocol, p.trial, p.since_crash_ns, p.trials, p.seed))
+        return p.trial.protocol, (self.protocol, p.trial, p.since_crash_ns, p.trials, p.seed)
 
     def do(self, stop: Callable[[], bool]) -> tuple[Rows, Sequence[Check]]:
         try:

@@ -28,8 +28,10 @@ from consensus_bench.experiments.upgrades.releases import (
     former_profile,
     inherited,
 )
+from consensus_bench.experiments.workloads.trace_version_1 import FORMER_TIMELINE, VERSION_KEY
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, in_version_1
+from consensus_bench.simulation.workload import PRESETS
 
 VERSION: Final = 4
 """Version 1 is the format without the key ``version``. Version 2 records the defaults. Version 3 lists the kinds of a
@@ -49,6 +51,7 @@ _SINCE_SECOND: Final = {"zone_rtt_ms", "precision", "vary", "points"}
 """Keys that the first release did not have."""
 _SET_BY_ELECTIONS: Final = ("election_timeout_ms", "heartbeat_ms", "pre_vote", "check_quorum")
 """An election study sets these protocol options itself, so their defaults are not recorded."""
+_KINDS_WITH_CLIENTS: Final = ("compare", "throughput", "failover", "study")
 _FAULT_LISTS: Final = ("faults", "background")
 _LOSSY: Final = "lossy-link"
 _DROPPING: Final = "dropping-link"
@@ -73,7 +76,25 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
         return found
     if "defaults" not in found and "raft-etcd" in str(found):  # a handwritten file
         found["defaults"] = BEFORE_ADDED_OPTIONS
-    return _from_version_3(found)
+    return _from_version_3(_from_version_2(found) if version <= 2 else found)
+
+
+def _from_version_2(data: Mapping[str, Any]) -> dict[str, Any]:
+    """Add how versions 1 and 2 read a trace, if ``data`` may name one."""
+    tables = [data, data.get("vary"), *(points if isinstance(points := data.get("points"), list) else ())]
+    if not any(_names_file(table.get("workload")) for table in tables if isinstance(table, Mapping)):
+        return dict(data)
+    given = data.get("workload", {})
+    table = {"preset": given} if isinstance(given, str) else given
+    return {**data, "workload": {VERSION_KEY: 1, **table} if isinstance(table, Mapping) else given}
+
+
+def _names_file(workload: Any) -> bool:
+    """Whether ``workload``, which may be the list of a study's values, has a name that is no preset."""
+    if isinstance(workload, list):
+        return any(map(_names_file, workload))
+    name = workload.get("preset") if isinstance(workload, Mapping) else workload
+    return isinstance(name, str) and any(each.strip() not in PRESETS for each in name.split(","))
 
 
 def _from_version_3(data: Mapping[str, Any]) -> dict[str, Any]:
@@ -149,7 +170,12 @@ def recorded_scenario(manifest: Mapping[str, Any]) -> dict[str, Any]:
     """Return the scenario in ``manifest``, with its route and the kinds of its nemesis even if it omits them."""
     scenario = manifest.get("scenario", {})
     # Since version 4, every manifest of a scenario with clients records the route.
-    if scenario and "route" not in scenario and manifest.get("kind") not in ("elections", "reproduce"):
+    if scenario and "route" not in scenario and manifest.get("kind", "compare") in _KINDS_WITH_CLIENTS:
+        workload = scenario.get("workload")
+        if manifest.get("kind") == "study":  # it records the settings as they were given
+            scenario = _from_version_2(scenario)
+        elif isinstance(workload, Mapping) and workload.get("keys") in ("trace", "trace-mix"):
+            scenario = {**scenario, "workload": FORMER_TIMELINE | dict(workload)}
         scenario = _from_version_3(scenario) | recorded_profile(scenario)
     return with_nemesis_kinds({**scenario, "nemesis": {}} if _omits_nemesis(manifest) else scenario)
 

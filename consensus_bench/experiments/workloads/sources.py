@@ -15,6 +15,7 @@ from consensus_bench.contract import ConfigError, did_you_mean, readable_error
 from consensus_bench.experiments.workloads.sizes import parse_size as parse_size
 from consensus_bench.experiments.workloads.trace_file import TraceFile, parse_trace
 from consensus_bench.experiments.workloads.trace_layout import NONE, TRACE_KEYS, TraceLayout, as_text
+from consensus_bench.experiments.workloads.trace_version_1 import VERSION_KEY, former_layout
 from consensus_bench.experiments.workloads.ycsb import is_ycsb, parse_ycsb
 from consensus_bench.simulation.workload import PRESETS, Workload, preset
 from consensus_bench.tabular import read_bytes
@@ -52,6 +53,8 @@ def parse_workload(given: Any) -> Workload:
     table = {"preset": given} if isinstance(given, str) else given
     if not isinstance(table, Mapping):
         raise ConfigError("workload: must be a preset name, a file path or a table")
+    if VERSION_KEY in table:
+        table = _with_former_reading(table)
     for key in table:
         if key not in WORKLOAD_KEYS:
             raise ConfigError(f"key 'workload.{key}' is unknown{did_you_mean(key, WORKLOAD_KEYS)}")
@@ -81,6 +84,16 @@ def parse_workload(given: Any) -> Workload:
         # so that the linearizability check can detect a bug.
         workload = msgspec.structs.replace(workload, swaps=max(0.0, (1 - workload.reads) / 2))
     return workload
+
+
+def _with_former_reading(table: Mapping[str, Any]) -> dict[str, Any]:
+    """Replace the key ``trace_version`` with the settings that it stands for."""
+    found = dict(table)
+    if (version := found.pop(VERSION_KEY)) != 1:
+        raise ConfigError(f"workload.{VERSION_KEY} = {version!r}: must be 1; omit it to read a trace as usual")
+    name = str(found.get("preset", "conflict"))
+    layout = _former_layout(name, _file_version(name)) if is_workload_file(name) else {}
+    return {"preloaded": False, **layout, **found}
 
 
 def workload_table(workload: Workload) -> dict[str, Any]:
@@ -161,20 +174,31 @@ def _from_file(name: str, layout: Mapping[str, str], has_size: bool) -> Workload
 
 
 def _read(workload: Workload) -> tuple[Workload, list[str]] | TraceFile:
+    return _parse(workload.name, TraceLayout(**layout_of(workload)), _file_version(workload.name))
+
+
+def _file_version(name: str) -> tuple[int, ...]:
     try:
-        status = Path(workload.name).stat()
+        status = Path(name).stat()
     except OSError as error:
-        raise ConfigError(f"workload {workload.name}: cannot be read ({error.strerror})") from error
-    version = (status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns)
-    return _parse(workload.name, TraceLayout(**layout_of(workload)), version)
+        raise ConfigError(f"workload {name}: cannot be read ({error.strerror})") from error
+    return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
 
 
 @lru_cache(maxsize=8)
 def _parse(name: str, layout: TraceLayout, _version: tuple[int, ...]) -> tuple[Workload, list[str]] | TraceFile:
     """Parse a workload file. ``_version`` is only part of the cache key, so that a changed file is parsed again."""
     data = read_bytes(Path(name))
-    if len(data) <= _MAX_PROPERTIES_BYTES and not is_binary(data):
-        text = decoded(data, name)
-        if name.endswith(".properties") or is_ycsb(text):
-            return parse_ycsb(text, name)
-    return parse_trace(data, name, layout)
+    return parse_ycsb(decoded(data, name), name) if _is_properties(data, name) else parse_trace(data, name, layout)
+
+
+@lru_cache(maxsize=8)
+def _former_layout(name: str, _version: tuple[int, ...]) -> dict[str, str]:
+    data = read_bytes(Path(name))
+    return {} if _is_properties(data, name) else former_layout(data, name)
+
+
+def _is_properties(data: bytes, name: str) -> bool:
+    if len(data) > _MAX_PROPERTIES_BYTES or is_binary(data):
+        return False
+    return name.endswith(".properties") or is_ycsb(decoded(data, name))

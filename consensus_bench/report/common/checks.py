@@ -6,6 +6,7 @@ from typing import Final
 
 from consensus_bench.experiments.runs.measure import ANSWERED, NO_ERROR
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
+from consensus_bench.experiments.upgrades.folders import this_release
 from consensus_bench.report.common.formatting import display_name, plural
 from consensus_bench.report.common.page import MISSING, Section, Table
 from consensus_bench.report.frames import records, split_by
@@ -47,7 +48,10 @@ def interrupted(manifest: AnyManifest) -> list[str]:
     if manifest.complete:
         return []
     done, planned = manifest.runs, manifest.planned_runs
-    return [f"Interrupted: the results cover {done} of {planned} runs. Run the same command to resume."]
+    advice = "Run the same command to resume."
+    if manifest.code.version != this_release():
+        advice = f"Release {manifest.code.version} wrote them, so run scenario.toml into a new folder."
+    return [f"Interrupted: the results cover {done} of {planned} runs. {advice}"]
 
 
 def tally(run: Run) -> str:

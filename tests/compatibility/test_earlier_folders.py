@@ -1,0 +1,197 @@
+"""What a command does with a folder that an earlier release, or earlier code, left behind."""
+
+import json
+import shlex
+import shutil
+from pathlib import Path
+
+import pandas as pd
+import pytest
+from blank_figures import skip_rendering
+from released import RELEASES, SNAPSHOTS, invoke, unpack
+
+import consensus_bench
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.scenario import load_scenario, read_toml
+from consensus_bench.experiments.runs.saved_settings import differences
+from consensus_bench.experiments.study import run as study_run
+from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.experiments.upgrades.folders import this_release
+from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
+from consensus_bench.experiments.workloads.sources import trace_of
+
+EXAMPLE = Path(__file__).parents[2] / "docs/examples/fixed_primary.py"
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    skip_rendering(monkeypatch)
+
+
+def command(release, kind):
+    return shlex.split(SNAPSHOTS[release]["runs"][kind]["command"])
+
+
+def advised(message):
+    """Return the arguments of the command that ends ``message``."""
+    return shlex.split(str(message).rpartition(": consensus-bench ")[2])
+
+
+def killed_study(release):
+    """Return the study of ``release`` as if it had been killed before its last run, and the table that it had."""
+    folder = unpack(release, "study", Path()).rename("old study")
+    table = pd.read_parquet(folder / "results")
+    for file in (folder / "results").iterdir():
+        file.unlink()
+    max((folder / "runs").glob("*.msgpack")).unlink()
+    manifest = json.loads((folder / "manifest.json").read_bytes())
+    (folder / "manifest.json").write_text(json.dumps(manifest | {"complete": False, "runs": 0}))
+    return folder, table
+
+
+@pytest.mark.slow
+def test_soak_tests_an_edited_protocol_in_its_own_folder():
+    protocol = Path(shutil.copy(EXAMPLE, "mine.py"))
+    first = consensus_bench.soak("mine.py:FixedPrimary", runs=1, jobs=1, out="soak")
+    protocol.write_text(protocol.read_text() + "# edited\n")
+    second = consensus_bench.soak("mine.py:FixedPrimary", runs=1, jobs=1, out="soak")
+    assert (first.reused, second.reused, second.ok) == (False, False, True)
+    with pytest.raises(ConfigError, match="differs in runs"):
+        consensus_bench.soak("mine.py:FixedPrimary", runs=2, jobs=1, out="soak")
+
+
+@pytest.mark.parametrize("kind", ["soak", "elections", "reproduce", "a future kind"])
+def test_a_run_without_clients_gains_no_settings(kind):
+    assert recorded_scenario({"kind": kind, "scenario": {"seed": 1}}) == {"seed": 1}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", RELEASES[1:])
+def test_soak_accepts_its_folder_of_a_release(release):
+    assert invoke(*command(release, "soak"), "--out", unpack(release, "soak", Path())).exit_code == 0
+
+
+@pytest.mark.parametrize("release", RELEASES[2:])
+def test_the_finished_runs_of_a_killed_study_are_read(release):
+    folder, table = killed_study(release)
+    found = consensus_bench.load(folder)
+    assert len(found) == len(table) * 5 // 6
+    pd.testing.assert_frame_equal(found, table.merge(found, how="right"))
+    assert len(table.merge(found)) == len(found)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", RELEASES[1:])
+def test_the_advice_for_a_killed_study_can_be_followed(release):
+    folder, table = killed_study(release)
+    with pytest.raises(ConfigError, match=r"release 0\.[123]\.0") as refused:
+        invoke(*command(release, "study"), "--out", folder)
+    for file in (folder / "runs").iterdir():
+        file.unlink()
+    with pytest.raises(ConfigError, match=r"release 0\.[123]\.0") as unreadable:
+        invoke("report", folder)
+    assert advised(refused.value) == advised(unreadable.value)
+    assert invoke(*advised(refused.value), "--jobs", "1").exit_code == 0
+    assert len(consensus_bench.load(f"old study-{this_release()}")) == len(table)
+
+
+def test_a_killed_study_is_read_without_its_code(monkeypatch):
+    def killed(*_):
+        raise SystemExit
+
+    settings = {"sites": "Virginia,Ohio,Montreal", "protocols": ["raft"], "runs": 1, "duration": 1.2, "jobs": 1}
+    with monkeypatch.context() as patch, pytest.raises(SystemExit):
+        patch.setattr(study_run, "write_results", killed)
+        consensus_bench.study({"clients": [1, 2]}, **settings, out="study")
+    partial = consensus_bench.load("study")
+    consensus_bench.study({"clients": [1, 2]}, **settings, out="study")
+    pd.testing.assert_frame_equal(partial, consensus_bench.load("study"))
+    assert [file.name for file in Path("study/results").iterdir()] == ["1-of-1.parquet"]
+
+
+@pytest.mark.parametrize("kind", ["failover", "elections", "reproduce"])
+@pytest.mark.slow
+def test_a_refused_folder_of_a_release_gets_a_command_that_works(kind, monkeypatch):
+    monkeypatch.chdir(unpack("0.2.0", "", Path()))
+    with pytest.raises(ConfigError, match=r"written by (release 0\.2\.0|an earlier release)") as refused:
+        invoke(*command("0.2.0", kind), "--out", kind)
+    assert invoke(*advised(refused.value)).exit_code == 0
+    assert Path(f"{kind}-{this_release()}/manifest.json").exists()
+
+
+def test_a_folder_of_this_release_is_refused_for_what_differs():
+    consensus_bench.elections(runs=1, jobs=1, out="out")
+    with pytest.raises(ConfigError, match="differs in seed"):
+        consensus_bench.elections(runs=1, seed=2, jobs=1, out="out")
+
+
+def test_a_killed_comparison_of_a_release_is_recognised():
+    old = unpack("0.2.0", "compare", Path())
+    Path("killed/.parts/staging").mkdir(parents=True)
+    shutil.copy(old / "scenario.toml", "killed/.parts/staging")
+    claim = {"scenario": json.loads((old / "manifest.json").read_bytes())["scenario"], "code": "0", "created": ""}
+    Path("killed/.parts/run.json").write_text(json.dumps(claim, separators=(",", ":")))
+    for line in (["report", "killed"], [*command("0.2.0", "compare"), "--out", "killed"]):
+        with pytest.raises(ConfigError, match="an earlier release") as refused:
+            invoke(*line)
+        expected = ["run", "killed/.parts/staging/scenario.toml", "--out", f"killed-{this_release()}"]
+        assert advised(refused.value) == expected
+
+
+# Release 0.2.0 replayed each row once, at exactly its time, and knew only a few column titles.
+
+SECONDS = [second for second in range(3) for _ in range(100)]
+TRACES = {
+    "whole seconds": {},
+    "a repeat count": {"op_count": 3},
+    "sizes and sites under other titles": {"request_bytes": 5000, "az": "nowhere"},
+    "a second time": {"end_time": [second + 7 for second in SECONDS]},
+    "a long pause": {"time": [*SECONDS[:-1], 80_000]},
+}
+
+
+def write_trace(columns):
+    pd.DataFrame({"time": SECONDS, "op": "put", "key": range(300)} | columns).to_csv("trace.csv", index=False)
+
+
+@pytest.mark.parametrize("name", TRACES)
+@pytest.mark.parametrize("workload", ['"trace.csv"', '{preset = "trace.csv", keys = "trace", rate = 0.0}'])
+def test_format_2_reads_a_trace_as_it_did(name, workload):
+    write_trace(TRACES[name])
+    Path("old.toml").write_text(f"version = 2\nworkload = {workload}")
+    trace = trace_of(load_scenario(Path("old.toml")).workload)
+    assert (trace.rows["time_ns"] / 1e9).tolist() == TRACES[name].get("time", SECONDS)
+    assert (trace.mean_size, trace.sites) == (None, {})
+
+
+def test_later_formats_spread_the_rows():
+    write_trace({})
+    Path("new.toml").write_text('version = 4\nworkload = "trace.csv"')
+    assert len({*trace_of(load_scenario(Path("new.toml")).workload).rows["time_ns"]}) == 300
+
+
+@pytest.mark.parametrize(
+    "design", ['vary.workload = ["ycsb-a", "trace.csv"]', 'workload = "trace.csv"\nvary.duration = [3]']
+)
+def test_a_study_of_format_2_reads_its_traces_as_it_did(design):
+    write_trace({})
+    Path("old.toml").write_text(f'version = 2\nprotocols = ["raft"]\n{design}')
+    *_, last = prepare_study(read_toml(Path("old.toml"))).runs.values()
+    assert len({*trace_of(last.work.run.settings.workload).rows["time_ns"]}) == 3
+
+
+@pytest.mark.slow
+def test_diff_says_whether_a_trace_was_read_as_it_was():
+    write_trace({"note": "unused"})
+    small = 'protocols = ["raft"]\nsites = ["Virginia", "Ohio", "Montreal"]\nseeds = 1\nload_rates = []\n'
+    for version in (2, 4):
+        Path("file.toml").write_text(f'version = {version}\nworkload = "trace.csv"\nconflict_levels = []\n{small}')
+        consensus_bench.compare("file.toml", jobs=1, out=str(version))
+    manifest = json.loads(Path("2/manifest.json").read_bytes())
+    del manifest["scenario"]["route"], manifest["scenario"]["method"]
+    manifest["scenario"]["workload"] = {"preset": "trace.csv", "keys": "trace", "rate": 0.0, "size": 16}
+    shutil.copytree("2", "old")
+    Path("old/manifest.json").write_text(json.dumps(manifest))
+    assert differences(Path("old"), Path("2")) == {}
+    assert differences(Path("old"), Path("4"))["workload.time_resolution"] == ("0", None)
