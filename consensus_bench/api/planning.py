@@ -17,6 +17,7 @@ from consensus_bench.api.settings import PlanSettings
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import check_output, images, writing
 from consensus_bench.contract.phases import phase
+from consensus_bench.experiments.config.ignored import ignored_fields, warn_of
 from consensus_bench.experiments.config.scenario import MIN_REPLICAS, merged, scenario_toml
 from consensus_bench.experiments.placement.results import Plan, Validation
 from consensus_bench.experiments.placement.role_effects import role_effects
@@ -150,6 +151,7 @@ def plan(
     if given.follower_reads and given.read_by not in ("index", "lease"):
         raise ConfigError("--follower-reads: needs --read-by index or lease")
     protocols = inputs.protocols(given.protocols, demand)
+    warn_of(ignored_fields(given, given).values())
     roles = inputs.roles(matrix, given.witnesses, given.learners, given.avoid)
     excluded = [name for name in protocols if name in LEADERLESS and (roles.witnesses or roles.learners)]
     if excluded == protocols:

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated, ClassVar, Final, Literal
 
 import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.experiments.config import shared_settings as shared
-from consensus_bench.experiments.config.fields import Config, Setting
+from consensus_bench.experiments.config.fields import Condition, Config, Setting
 from consensus_bench.experiments.config.flag_values import names
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route
+
+_READS: Final = Condition(lambda given: given.read_percent > 0, "reads; add --read-percent")
+_EPAXOS: Final = Condition(lambda given: "epaxos" in given.protocols, "epaxos")
+_LEADER: Final = Condition(lambda given: set(given.protocols) != {"epaxos"}, "protocols with a leader")
 
 
 class Planning(Config, frozen=True, kw_only=True):
@@ -43,7 +47,7 @@ class Planning(Config, frozen=True, kw_only=True):
     learners: Annotated[tuple[str, ...], replace(shared.LEARNERS, help=(
         "Add a read replica, which does not vote, at each of these sites. For `best`, any site outside --avoid may be "
         "chosen."))] = ()
-    route: Annotated[Route, shared.ROUTE] = DEFAULT_ROUTE
+    route: Annotated[Route, replace(shared.ROUTE, needs=(_LEADER,))] = DEFAULT_ROUTE
     protocols: Annotated[tuple[str, ...], Setting(
         "Plan for these protocols.", "NAME,...", "Protocols", common=True, aliases=("protocol",), parse=names,
     )] = shared.DEFAULT_PROTOCOLS
@@ -57,10 +61,11 @@ class Planning(Config, frozen=True, kw_only=True):
     read_percent: Annotated[float, replace(shared.READ_PERCENT, aliases=("reads",))] = 0.0
     read_by: Annotated[Literal["log", "index", "lease", "quorum", "local"], Setting(
         "Serve reads through the log, by ReadIndex, under a leader lease, from a quorum, or from the nearest replica's "
-        "possibly stale state.", "", "Load")] = "log"
+        "possibly stale state.", "", "Load", needs=(_READS,))] = "log"
     follower_reads: Annotated[bool, Setting(
-        "With --read-by index or lease, serve a read at the replica that the client contacts.", "", "Load")] = False
-    conflict: Annotated[float, replace(shared.CONFLICT, common=False)] = 2.0
+        "With --read-by index or lease, serve a read at the replica that the client contacts.", "", "Load",
+        needs=(_READS,))] = False
+    conflict: Annotated[float, replace(shared.CONFLICT, common=False, needs=(_EPAXOS,))] = 2.0
     client_timeout_ms: Annotated[float, Setting(
         "Retry a request at another replica after this time.", "MS", "Load", name="client_timeout", least=1,
         most=60_000)] = shared.FAILOVER_TIMEOUT_MS

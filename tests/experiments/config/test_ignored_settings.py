@@ -10,14 +10,17 @@ from click.testing import CliRunner
 import consensus_bench
 from consensus_bench import ConfigError
 from consensus_bench.cli import group
-from consensus_bench.experiments.config.ignored import ignored_settings
+from consensus_bench.experiments.config.ignored import ignored_fields, ignored_settings
 from consensus_bench.experiments.config.profile_tables import COST_KEYS
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario, merged
+from consensus_bench.experiments.elections.resolve import prepare as prepare_elections
+from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.notices import warn_once
+from consensus_bench.experiments.placement.settings import Planning
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.simulation.workload import PRESETS, Workload
@@ -171,6 +174,14 @@ def test_other_kinds_of_experiment():
     timed = prepare_failover({"faults": "crash:leader@3+2", "at": 4, "restart_after": 1, "sweep_runs": 2})
     assert ignored_settings(timed).keys() == {"at", "restart_after", "sweep_seeds"}
     assert ignored_settings(prepare_failover({"at": 4, "restart_after": 1, "rate": 50})) == {}
+
+
+def test_plan_and_elections():
+    given = Planning(protocols=("raft",), conflict=50, read_by="lease", route="leader")
+    assert ignored_fields(given, given).keys() == {"conflict", "read_by"}
+    for sites, expected in (("Virginia,Ohio,Oregon", {"zone_rtt_ms"}), ("Virginia:3", set())):
+        settings = Elections.of(Elections.stored({"sites": sites, "zone_rtt": 3}))
+        assert ignored_fields(settings, prepare_elections(settings)).keys() == expected
 
 
 @pytest.mark.parametrize("name", PRESETS)
