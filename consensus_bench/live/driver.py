@@ -1,8 +1,9 @@
 """Runs a replica's handlers and carries out their actions with real timers, a write-ahead log and a key-value store.
 
 As in the simulator and the model checker, sends (except the ``_unsynced`` variants), commits and responses are held
-until all earlier writes of the replica are durable. Commits and executions are then appended to a journal file, which
-the coordinator (the parent process) checks for safety violations after the run.
+until all earlier writes of the replica are durable. The response to a read is held only if its value could still be
+lost. Commits and executions are appended to a journal file when they are released, and the coordinator (the parent
+process) checks it for safety violations after the run.
 """
 
 from __future__ import annotations
@@ -63,6 +64,8 @@ class Driver:
         self._written = self._durable = 0  # record counts
         # Effects waiting for an fsync, each with the number of log records that must be durable before its release.
         self._held: deque[tuple[int, Effect]] = deque()
+        self._changed: dict[Key | None, int] = {}
+        """That number for the latest write of each key and, under None, for the latest snapshot."""
 
     def has_room(self) -> bool:
         """Return whether the backlog of unsynced writes is within bounds. If not, the server applies backpressure."""
@@ -74,11 +77,17 @@ class Driver:
         context.clock_ns = self._clock.now()
         feed(self.replica, event, context)
         record: list[Effect] = []
+        unsynced_read = None
         for effect in context.effects:
-            if effect[0] in (effects.PERSIST, effects.FORGET):
+            tag, a, _ = effect
+            if tag in (effects.PERSIST, effects.FORGET):
                 record.append(effect)
+            elif tag == effects.ANSWER and a is unsynced_read:
+                self._respond_at_once(a, self._results.of(a.client).get(a.sequence), context.clock_ns)
             elif held := self._apply(*effect):
-                self._held.append((self._written + bool(record), held))
+                self._hold(self._written + bool(record), held)
+            elif tag == effects.READ:
+                unsynced_read = None if self._may_lose_value(a.key) else a
         context.effects.clear()
         if record:
             self._written += 1
@@ -86,6 +95,18 @@ class Driver:
             self._unsynced_bytes += len(self._unsynced[-1])
             self._has_unsynced.set()
         self._release()
+
+    def _hold(self, records: int, effect: Effect) -> None:
+        self._held.append((records, effect))
+        if not self.replica.executes_only_chosen:
+            tag, a, _ = effect
+            if tag == effects.INSTALL:
+                self._changed[None] = records
+            elif tag == effects.EXECUTE and a.kind != "get":
+                self._changed[a.key] = records
+
+    def _may_lose_value(self, key: Key) -> bool:
+        return max(self._changed.get(key, 0), self._changed.get(None, 0)) > self._durable
 
     async def sync_forever(self) -> None:
         """Group commit: records that arrive during an fsync share the next one."""
@@ -140,6 +161,9 @@ class Driver:
     def _read_local(self, command: Command) -> None:
         now, result = self._clock.now(), (self._visible_store or {}).get(command.key)
         self._write_journal(now, [(effects.READ_LOCAL, command, result)])
+        self._respond_at_once(command, result, now)
+
+    def _respond_at_once(self, command: Command, result: int | None, now: int) -> None:
         response = Response(command.client, command.sequence, NEVER if result is None else result, now, now)
         self._send((COORDINATOR,), response)
 

@@ -75,6 +75,7 @@ class SimulatorContext(Context):
         "_batch_input",
         "_batch_ns",
         "_byte_ps",
+        "_changed_ns",
         "_clock",
         "_commit_times",
         "_committed",
@@ -92,11 +93,13 @@ class SimulatorContext(Context):
         "_env",
         "_execute_ns",
         "_executed",
+        "_executes_only_chosen",
         "_executions",
         "_fixed_sizes",
         "_follows_leader",
         "_handlers",
         "_incarnation",
+        "_installed_ns",
         "_known_leader",
         "_last_commit_ns",
         "_last_committed",
@@ -129,6 +132,7 @@ class SimulatorContext(Context):
         "_timers",
         "_to_relay",
         "_transfers",
+        "_unsynced_read",
         "_value_bytes",
         "_verifier",
         "_visible_stores",
@@ -195,6 +199,10 @@ class SimulatorContext(Context):
         self._contacted = machine.world.contacted
         self._received = self._sent = self._sent_bytes = self._executions = 0
         self._store: dict[Any, int] = {}
+        self._executes_only_chosen: bool = machine.world.protocol.executes_only_chosen
+        # By key, when its latest write takes effect. It is kept only if reads may have to wait for that.
+        may_wait = not self._executes_only_chosen and getattr(machine.world.options, "reads", "") != "log"
+        self._changed_ns: dict[Any, int] | None = {} if may_wait else None
         # Commit times by (client, sequence) of the commands that are not executed yet, except _last_committed.
         self._commit_times: dict[tuple[int, int], int] = {}
         self.boot(0)
@@ -218,11 +226,15 @@ class SimulatorContext(Context):
         self._applied: Command | None = None  # the latest command executed or read locally
         self._applied_result: int | None = None
         self._applied_commit_ns = self._applied_ns = 0
+        self._unsynced_read: Command | None = None  # the latest read, if its response need not wait for the disk
+        self._installed_ns = 0  # when the latest snapshot takes effect
+        if self._changed_ns is not None:
+            self._changed_ns.clear()
         self._store.clear()
         self._commit_times.clear()
         self._waiting: set[tuple[int, int]] = set()  # the (client, sequence) to which this replica owes a response
         self._to_relay: dict[int, Relayed] = {}  # the current handler's results, by the replica that responds
-        self._relay_ns = 0  # when the writes that precede those results are durable
+        self._relay_ns = -1  # when the writes that those results wait for are durable; -1 if they wait for none
         self._known_leader = KnownLeader(at_ns)
         if self._relays:
             self._handlers[Relayed] = self._on_relayed
@@ -657,17 +669,22 @@ class SimulatorContext(Context):
             self._applied_commit_ns = self._commit_times.pop((command.client, command.sequence), visible)
         if self._visible_stores is not None and command.kind != "get":
             self._visible_stores.change(self._incarnation, command, self._env.now, visible)
+        if self._changed_ns is not None and command.kind != "get":
+            self._changed_ns[command.key] = visible
         if command.kind == "put":
             self._store[command.key] = command.value
             self._applied_result = None
         else:
+            self._unsynced_read = None
             self._applied_result = result = apply(self._store, command)
             if result is not None:
                 self._results.add(command.client, command.sequence, result)
 
     def answer(self, command: Command) -> None:
+        synced = True
         if command is self._applied:
             result, committed_ns, executed_ns = self._applied_result, self._applied_commit_ns, self._applied_ns
+            synced = command is not self._unsynced_read
         else:
             earlier = self._results.of(command.client)
             if command.sequence not in earlier:
@@ -677,9 +694,9 @@ class SimulatorContext(Context):
         has_value = result is not None or (self._preloaded and command.kind != "put")
         size = RESPONSE_BYTES + self._value_bytes if has_value else RESPONSE_BYTES
         if not self._relays or self._owes_response(command):
-            self._respond(command, result, committed_ns, executed_ns, size, self._me, True)
+            self._respond(command, result, committed_ns, executed_ns, size, self._me, synced)
         else:
-            self._relay_result(command, result, committed_ns, executed_ns, size)
+            self._relay_result(command, result, committed_ns, executed_ns, size, synced)
 
     def read_local(self, command: Command) -> None:
         stores, at_ns = self._visible_stores, self._cpu_free
@@ -690,12 +707,12 @@ class SimulatorContext(Context):
         if not self._relays or self._owes_response(command):
             self._respond(command, result, at_ns, at_ns, size, self._me, False)
         else:
-            self._relay_result(command, result, at_ns, at_ns, size)
+            self._relay_result(command, result, at_ns, at_ns, size, False)
 
     def _relay_result(
-        self, command: Command, result: int | None, committed_ns: int, executed_ns: int, size: int
+        self, command: Command, result: int | None, committed_ns: int, executed_ns: int, size: int, synced: bool
     ) -> None:
-        """Queue a result for the replica that the client contacted."""
+        """Queue a result for the replica that the client contacted. If ``synced``, it waits for this replica's disk."""
         contact = self._contacted.get((command.client, command.sequence), self._me)
         if contact != self._me:  # otherwise no replica owes a response
             relayed = self._to_relay.get(contact)
@@ -703,13 +720,15 @@ class SimulatorContext(Context):
                 relayed = self._to_relay[contact] = Relayed([], FRAME_BYTES)
             relayed.results.append((command, result, committed_ns, executed_ns, size))
             relayed.size += size - FRAME_BYTES
-            self._relay_ns = self._durable
+            if synced:
+                self._relay_ns = self._durable
 
     def relay(self) -> None:
         """Send the results of the handler that has just returned, in one message to each replica that responds."""
         for contact, relayed in self._to_relay.items():
-            self._transmit((contact,), relayed, self._relay_ns, True)
+            self._transmit((contact,), relayed, self._relay_ns, self._relay_ns >= 0)
         self._to_relay.clear()
+        self._relay_ns = -1
 
     def _on_relayed(self, _context: Context, source: int, message: Relayed) -> None:
         for command, result, committed_ns, executed_ns, size in message.results:
@@ -763,8 +782,16 @@ class SimulatorContext(Context):
     def read(self, command: Command) -> None:
         self._applied = command
         self._applied_result = self._store.get(command.key)
-        self._applied_commit_ns = self._applied_ns = self._visible_ns()
+        waits = self._may_lose_value(command.key)
+        self._unsynced_read = None if waits else command
+        self._applied_commit_ns = self._applied_ns = self._visible_ns() if waits else self._cpu_free
         self._results.add(command.client, command.sequence, self._applied_result)
+
+    def _may_lose_value(self, key: Any) -> bool:
+        """Return whether the value of ``key`` may depend on a write that is not durable (docs/modelling.md#disk)."""
+        if self._changed_ns is None:
+            return not self._executes_only_chosen
+        return max(self._installed_ns, self._changed_ns.get(key, 0)) > self._cpu_free
 
     def take_snapshot(self, position: int) -> None:
         snapshot = Snapshot(position, image(self._store), self._results.found())
@@ -777,6 +804,7 @@ class SimulatorContext(Context):
         self._verifier.installed(self._me, snapshot)
         self._store.clear()
         self._store.update(snapshot.items)
+        self._installed_ns = self._visible_ns()
         if self._visible_stores is not None:
             self._visible_stores.change(self._incarnation, snapshot, self._env.now, self._visible_ns())
 

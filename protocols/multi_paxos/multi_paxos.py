@@ -183,6 +183,7 @@ class MultiPaxos(MultiPaxosCore):
         Poll, Reach, Reached, Ready, Attempted, PartialPromise,
     )  # fmt: skip
     repairs_disks = True
+    executes_only_chosen = True  # every vote, including the leader's own, is counted only once it is durable
 
     abstention_type: ClassVar[type[Abstention]] = Abstention
     elections_type: ClassVar[type[Elections]] = Elections

@@ -179,6 +179,7 @@ class Raft(RaftCore):
     name = "raft"
     options_type = RaftOptions
     repairs_disks = True
+    executes_only_chosen = True  # every vote, including the leader's own, is counted only once it is durable
     messages: ClassVar[tuple[type[Message], ...]] = (
         Forward, PreVote, PreVoteReply, RequestVote, Vote, AppendEntries, Appended, Conflict, Refused,
         Confirm, Confirmed, TimeoutNow, Declined, Durable, Resigned, HandOver, ChangeMembers, AskTerm, TermReply,

@@ -11,8 +11,9 @@ effects to the verifier:
 - ``restart``: start a new process that recovers from the disk.
 
 A *record* holds the writes of one handler call. A send, commit or response waits until all earlier writes of its
-replica are durable, whichever handler issued them (the *disk barrier*; see ``contract.context``). Only unsynced sends
-and local reads bypass the barrier. Executions wait in the same queue, so their results appear in order.
+replica are durable, whichever handler issued them (the *disk barrier*; see ``contract.context``). Only unsynced sends,
+local reads and reads of a value that cannot be lost bypass the barrier. Executions wait in the same queue, so their
+results appear in order.
 """
 
 from __future__ import annotations
@@ -36,8 +37,10 @@ from consensus_bench.contract import (
     Options,
     Replica,
     ReplicaId,
+    Snapshot,
     TimerName,
     View,
+    apply,
 )
 from consensus_bench.contract.context import (
     ANSWER,
@@ -338,6 +341,7 @@ class World:
         if context.wrote and server.lags:
             server.pending.append([effect for effect in effects if PERSIST <= effect[0] < SET_TIMER])
             server.issued += 1
+        unsynced_read = None
         for effect in effects:
             tag, a, b = effect
             if tag == SEND_UNSYNCED:
@@ -366,13 +370,34 @@ class World:
                     server.disk_view = None
             elif tag == READ_LOCAL:
                 self._read_local(me, a, server.store.get(a.key))
-            elif barrier > durable:
+            elif tag == READ and barrier > durable and self._read_unsynced(me, server, a):
+                unsynced_read = a
+            elif barrier > durable and not (tag == ANSWER and a is unsynced_read):
                 server.waiting.append((barrier, (tag, tuple(a), b) if tag == BROADCAST else effect))
             else:
                 self._release(me, server, effect)
         if effects:  # to save time, do not check the many steps without effects, which rarely change state
             assert server.replica is not None
             server.replica.check()
+
+    def _read_unsynced(self, me: ReplicaId, server: LaggingServer, read: Command) -> bool:
+        """Serve ``read`` ahead of the waiting effects, and return True, unless its value may depend on the disk."""
+        changes = [
+            a
+            for _, (tag, a, _) in server.waiting
+            if tag == INSTALL or (tag == EXECUTE and a.key == read.key and a.kind != "get")
+        ]
+        if changes and not self.protocol.executes_only_chosen:
+            return False
+        self._release(me, server, (READ, read, None))
+        store = dict(server.store)
+        for change in changes:
+            if isinstance(change, Snapshot):
+                store = dict(change.items)
+            else:
+                apply(store, change)
+        server.results[read.client, read.sequence] = store.get(read.key)
+        return True
 
     def _read_local(self, me: ReplicaId, command: Command, result: int | None) -> None:
         check_permitted(self.local_reads is not None, me, command)

@@ -1,0 +1,45 @@
+"""The live driver holds the response to a read only if its value could still be lost."""
+
+import asyncio
+import io
+import random
+from types import SimpleNamespace
+
+import pytest
+from live_protocols import SingleCopy
+
+from consensus_bench.contract import Cluster, Command, Options
+from consensus_bench.contract.steps import Request
+from consensus_bench.live.driver import Driver
+from consensus_bench.live.timing import Clock
+from consensus_bench.simulation.operations import NEVER
+
+
+class OneCopy(SingleCopy):
+    __slots__ = ()
+
+    def on_request(self, ctx, command):
+        if command.kind == "get":
+            ctx.read(command)
+        else:
+            ctx.persist(command.sequence, command)
+            ctx.commit(command.sequence, command)
+            ctx.execute(command)
+        ctx.answer(command)
+
+
+@pytest.mark.parametrize(("only_chosen", "expected"), [(False, {2: NEVER}), (True, {2: NEVER, 3: 7})])
+def test_reads_while_the_disk_stalls(only_chosen, expected, monkeypatch):
+    monkeypatch.setattr(OneCopy, "executes_only_chosen", only_chosen)
+    sent = []
+
+    async def main():
+        replica = OneCopy(0, Cluster(3), Options())
+        driver = Driver(
+            replica, SimpleNamespace(), io.BytesIO(), Clock(), random.Random(1), lambda _, m: sent.append(m)
+        )
+        for command in (Command(0, 1, "put", 5, 7), Command(0, 2, "get", 6), Command(0, 3, "get", 5)):
+            driver.step(Request(command))
+
+    asyncio.run(main())
+    assert {response.sequence: response.result for response in sent} == expected
