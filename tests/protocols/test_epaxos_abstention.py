@@ -7,8 +7,10 @@ import epaxos_mutants as mutants
 import pytest
 from epaxos_cluster import EPaxosCluster, get, put
 
+from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.contract import CORRUPT, Context, interferes
 from consensus_bench.contract.steps import Deliver
+from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.epaxos.abstention import KnownCommand, LostInstances
 from consensus_bench.protocols.epaxos.attributes import contains
@@ -346,3 +348,17 @@ def test_a_lost_record_is_not_compacted_although_a_local_snapshot_has_executed_i
     assert [replica.compacted_upto[0] for replica in cluster.replicas] == [2, 1, 2]
     assert recovers(cluster)
     assert_serves(cluster)
+
+
+@pytest.mark.slow
+@every_rule_set
+def test_a_simulated_cluster_serves_again_after_two_replicas_lose_their_newest_records(options):
+    scenario = make_scenario(
+        {
+            "protocols": ["epaxos"], "sites": ["us-east-1", "us-east-2", "us-west-2"], "seed": 4, "duration": 3,
+            "load_rates": "off", "conflict_levels": "off", "workload": {"clients": 2}, "options": {"epaxos": options},
+            "faults": ["corrupt-record:us-east-2,us-west-2@1.999,which=newest", "crash:all@2+0.5"],
+        }
+    )  # fmt: skip
+    outcome = run_scenario(scenario)
+    assert outcome.property == "" and outcome.simulated_s < 4

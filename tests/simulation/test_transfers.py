@@ -114,7 +114,7 @@ def test_values_from_a_trace_keep_their_own_sizes() -> None:
 
 
 def catch_up(
-    protocol: str, faults: list[str], monkeypatch: pytest.MonkeyPatch, **costs: float
+    protocol: str, faults: list[str], monkeypatch: pytest.MonkeyPatch, snapshot_every: int = 5, **costs: float
 ) -> tuple[World, float, int]:
     """Replica p4 returns at 8 s and needs a snapshot of 1 MB. Return the maximum latency (ms), and the number of
     snapshots that were sent in full."""
@@ -128,8 +128,8 @@ def catch_up(
     monkeypatch.setattr(Transfers, "start", record)
     world = loaded(
         protocol, faults, geography=geography(MATRIX, (0,)), workload=Workload(rate=10, size=15_000, conflict=0),
-        profile=msgspec.structs.replace(find_profile("m5-large"), **costs), options={"snapshot_every": 5},
-        duration_s=25.0,
+        profile=msgspec.structs.replace(find_profile("m5-large"), **costs), duration_s=25.0,
+        options={"snapshot_every": snapshot_every},
     )  # fmt: skip
     result, table = run_and_check("run", world, lambda: False)
     assert all(check.verdict != "violated" for check in result.checks)
@@ -160,6 +160,14 @@ def test_a_snapshot_gets_through_a_faulty_link(protocol: str, fault: str, monkey
     faults = ["crash:p4@5+3,disk=lose", f"{fault}:p4|*@8+12"]
     world, slowest_ms, _ = catch_up(protocol, faults, monkeypatch, link_mbps=6.0)
     assert (len(world.elections), world.facts["repaired"]) == (protocol != "epaxos", 1)
+    assert slowest_ms < 300
+
+
+@pytest.mark.slow
+def test_epaxos_replaces_compacted_corrupt_records_with_one_slow_snapshot(monkeypatch: pytest.MonkeyPatch) -> None:
+    faults = ["corrupt-record:p4@4.9,records=3", "crash:p4@5+3"]
+    world, slowest_ms, snapshots = catch_up("epaxos", faults, monkeypatch, snapshot_every=0, link_mbps=4.0)
+    assert (snapshots, world.facts["repaired"]) == (1, 1)
     assert slowest_ms < 300
 
 
