@@ -266,13 +266,13 @@ def check_folder_matches(folder: Path, scenario: dict[str, Any]) -> None:
     stored = claim.scenario if claim else manifest["scenario"] if manifest else scenario
     differs = different(stored, scenario)
     if differs and not (manifest and manifest.get("scenario") == stored and _is_upgraded(manifest, scenario)):
-        if release := _other_writer(folder):  # its settings are recorded differently, even for the same command
+        detail, advice = f" (it differs in {', '.join(differs)})", "choose another folder or remove this one"
+        if release := _other_writer(folder):
+            # The records of these kinds differ between releases even for the same input.
+            is_opaque = manifest is None or manifest.get("kind") in ("elections", "reproduce")
+            detail = f", written by {release}{'' if is_opaque else detail}"
             advice = how_to_continue(folder, manifest or {})
-            raise ConfigError(f"out '{folder}': holds a different run, written by {release}; {advice}")
-        raise ConfigError(
-            f"out '{folder}': holds a different run (it differs in {', '.join(differs)}); "
-            "choose another folder or remove this one"
-        )
+        raise ConfigError(f"out '{folder}': holds a different run{detail}; {advice}")
 
 
 def check_has_tables(folder: Path) -> None:
