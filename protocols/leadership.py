@@ -7,7 +7,7 @@ which servers are responsive.
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Sequence
-from typing import ClassVar, Final
+from typing import Any, ClassVar, Final
 
 from consensus_bench.contract import ReplicaId, State
 
@@ -17,6 +17,11 @@ NEVER: Final = 1 << 62
 """Greater than every log index and slot."""
 NO_LEASE: Final = -NEVER
 """The expiry time of a lease that is not held. It precedes every clock reading, even a negative one."""
+
+
+def gives_way(options: Any) -> bool:
+    """Return whether a leader with these options steps down in favour of a clearly faster follower (health.py)."""
+    return bool(options.check_quorum and options.transfer_on_step_down)
 
 
 class Leadership(State):
@@ -65,6 +70,14 @@ class Leadership(State):
     def is_active(self, server: ReplicaId) -> bool:
         """Whether ``server`` has responded recently. Without check-quorum, every server counts as active."""
         return self.heartbeats_since_response[server] <= ACTIVE_HEARTBEATS
+
+    def silent(self) -> int:
+        """Return the bit mask of the servers that have not responded for the minimum election timeout."""
+        silent = 0
+        for server, beats in enumerate(self.heartbeats_since_response):
+            if beats > self.election_timeout_heartbeats:
+                silent |= 1 << server
+        return silent
 
     def best_transferee(self, candidates: Iterable[ReplicaId], log_ends: Sequence[int] = ()) -> ReplicaId | None:
         """Choose a transfer target: prefer active servers, then the longest log in ``log_ends``, then list order."""

@@ -17,6 +17,7 @@ from collections.abc import Callable, Hashable, Sequence
 from typing import Any, Final, TypeAlias
 
 from consensus_bench.contract.control import Snapshot
+from consensus_bench.contract.load import Load
 from consensus_bench.contract.values import Command, Message, Position, ReplicaId, TimerName
 
 Effect: TypeAlias = tuple[int, Any, Any]
@@ -120,6 +121,14 @@ class Context:
         The driver takes the others back, and passes them to ``on_request`` as its backpressure allows.
         """
         return requests
+
+    def load(self) -> Load | None:
+        """Return this replica's current load, or None if the driver does not measure it. Only the simulator does.
+
+        A production server would time its event loop and read the lengths of its send buffers. Safety must not depend
+        on the result.
+        """
+        return None
 
     def snapshot_in_flight(self, to: ReplicaId) -> bool:
         """Return whether ``to``, which may be this replica, is receiving a large snapshot or has just received one.

@@ -18,12 +18,12 @@ MODULES: Final = tuple(
     for package, modules in {
         "contract": "context replica state store values",
         "protocols": (
-            "batching fifo flow_control follower_reads forwarded_reads leadership peers quorums roles sessions slots"
-            " succession"
+            "batching fifo flow_control follower_reads forwarded_reads health leadership peers quorums roles"
+            " round_trips sessions slots succession"
         ),
         "protocols.epaxos": (
-            "abstention attributes batching catch_up core epaxos fences graph isolation late_votes messages numbering"
-            " payloads quorum_reads recovery recovery_queue repair retransmission snapshots"
+            "abstention attributes batching catch_up core delegation epaxos fences graph isolation late_votes messages"
+            " numbering payloads quorum_reads recovery recovery_queue repair retransmission snapshots"
         ),
         "protocols.multi_paxos": "core elections epochs leases multi_paxos read_index thrifty transfer",
         "protocols.raft": "core elections inflights log membership raft reads snapshots thrifty transfer",

@@ -15,7 +15,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any, Final, NamedTuple
 
-from consensus_bench.contract import Command, Context, Message, Snapshot, apply, image
+from consensus_bench.contract import Command, Context, Load, Message, Snapshot, apply, image
 from consensus_bench.contract.context import FORGET, PERSIST, Effect
 from consensus_bench.contract.values import FRAME_BYTES, sizer
 from consensus_bench.simulation.clock import Clock
@@ -610,6 +610,13 @@ class SimulatorContext(Context):
         self._cpu_free = max(self._cpu_free, now) + cost
         self.message_ns += cost
         return self._cpu_free
+
+    def load(self) -> Load | None:
+        now = self._now
+        held_ns = now - self._queued_requests[0].arrive_ns if self._queued_requests else 0
+        busy_until = max(self._cpu_free, self._nic_free, self._disk_free, now)
+        queued_ns = tuple([max(busy_until, link.drained_ns()) - now for link in self._links])
+        return Load(self._received, self._receive_ns, held_ns + self._cpu_free - now, queued_ns)
 
     def snapshot_in_flight(self, to: int) -> bool:
         return self._transfers.in_flight(self._me, to)

@@ -700,7 +700,7 @@ class EPaxosCore(Replica):
 
         If that ballot's Recover arrives later, ``on_recover`` treats it as a retransmission and replies with RecoverOk.
         """
-        if message.instance in self.live:
+        if message.instance in self.live and not self.isolation.peers >> source & 1:
             instance = self._ensure_instance(message.instance)
             if instance.ballot < message.ballot:
                 instance.ballot = message.ballot

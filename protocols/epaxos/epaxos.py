@@ -9,6 +9,7 @@ here delegate to those modules, which cite the lines of the paper that they impl
     payloads.py      Accept and Commit without the payload
     queueing.py      timestamp-ordered queueing (Tollman et al., NSDI'21)
     quorum_reads.py  quorum reads, which use no instance
+    delegation.py    a slow replica lets a peer propose its requests
     snapshots.py     log compaction and snapshots
     abstention.py    running with corrupt instance records
     repair.py        the program that runs instead of the protocol after a disk loss
@@ -34,6 +35,7 @@ from consensus_bench.protocols.epaxos.batching import (
     PreAcceptBatchReply,
 )
 from consensus_bench.protocols.epaxos.core import CoreOptions, EPaxosCore
+from consensus_bench.protocols.epaxos.delegation import Delegate, Delegation
 from consensus_bench.protocols.epaxos.fences import RepairQuery, RepairReply
 from consensus_bench.protocols.epaxos.late_votes import LateVotes
 from consensus_bench.protocols.epaxos.messages import Accept, Commit, Leading, PreAccept, Recovery, Refused
@@ -52,7 +54,9 @@ from consensus_bench.protocols.epaxos.quorum_reads import QuorumReads, ReadQuery
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules, ValidateOk
 from consensus_bench.protocols.epaxos.repair import Repair
 from consensus_bench.protocols.epaxos.snapshots import Install, RepairFetch, Snapshots, Undecided
+from consensus_bench.protocols.health import Measure, Report
 from consensus_bench.protocols.peers import PeerRanking, Probe, ProbeReply
+from consensus_bench.protocols.round_trips import Ping, Pong
 
 
 class EPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -125,6 +129,7 @@ class EPaxos(EPaxosCore):
     __slots__ = (
         "batching",
         "compacted_upto",
+        "delegation",
         "filters_pre_accepts",
         "late_votes",
         "peers",
@@ -141,7 +146,7 @@ class EPaxos(EPaxosCore):
         *EPaxosCore.messages[:12], TryPreAccept, TryPreAcceptReply, *EPaxosCore.messages[12:], LostInstances,
         RepairQuery, RepairReply, RepairFetch, Snapshot, Install, ReadQuery, ReadReply, AcceptShort, CommitShort,
         PayloadMissing, Undecided, PreAcceptBatch, PreAcceptBatchReply, AcceptBatch, AcceptBatchOk, CommitBatch, Probe,
-        ProbeReply, KnownCommand, Restored,
+        ProbeReply, KnownCommand, Restored, Measure, Report, Ping, Pong, Delegate,
     )  # fmt: skip
     """Keep this order: seeded random runs depend on it."""
     repairs_disks = True
@@ -157,6 +162,7 @@ class EPaxos(EPaxosCore):
 
     def __init__(self, me: int, cluster: Cluster, options: EPaxosOptions) -> None:
         self.peers = PeerRanking(me, cluster)
+        self.delegation = Delegation(me, cluster, options)
         super().__init__(me, cluster, options)
         self.batching = self.batching_type()
         self.late_votes = self.late_votes_type(me, cluster, options)
@@ -179,7 +185,7 @@ class EPaxos(EPaxosCore):
 
     def _nearest(self) -> Sequence[int]:
         if not self.options.thrifty:
-            return super()._nearest()
+            return sorted(super()._nearest(), key=lambda r: (self.suspected | self.delegation.laggards) >> r & 1)
         return [self.me, *sorted(self.peers.ranked(), key=lambda r: self.suspected >> r & 1)]
 
     def _update_timing(self) -> None:
@@ -237,6 +243,10 @@ class EPaxos(EPaxosCore):
         super()._detect_failures()
         self._update_timing()
 
+    def _sweep(self, ctx: Context) -> None:
+        if not self.isolation.stands_aside:
+            super()._sweep(ctx)
+
     def _is_lagging(self) -> bool:
         return self.quorum_reads.is_lagging() or super()._is_lagging()
 
@@ -256,6 +266,7 @@ class EPaxos(EPaxosCore):
     def _retry(self, ctx: Context) -> None:
         super()._retry(ctx)
         self.quorum_reads.tick(self, ctx)
+        self.delegation.tick(self, ctx)
         self.batching.arm(self, ctx)
         if self.options.thrifty:
             self.peers.probe(ctx)
@@ -275,8 +286,21 @@ class EPaxos(EPaxosCore):
             self.quorum_reads.on_read(self, ctx, command)
         elif command.kind == "get" and self.options.reads == "local" and self.repair.is_restored():
             ctx.read_local(command)
+        elif self.delegation.delegate is not None:
+            self.delegation.pass_on(ctx, command)
         else:
             EPaxosCore.on_request(self, ctx, command)
+
+    def on_delegate(self, ctx: Context, source: int, message: Delegate) -> None:
+        """Handle a peer's request like a client's. To prevent loops, it is not delegated again."""
+        if self.delegation.delegate is None:
+            self.on_request(ctx, message.command)
+
+    def _resubmit(self, ctx: Context, command: Command) -> None:
+        if self.delegation.delegate is None:
+            super()._resubmit(ctx, command)
+        else:
+            self.delegation.pass_on(ctx, command)
 
     def _submit(self, ctx: Context, command: Command) -> None:
         if self.options.batch_size > 1 or self.batching.queue.items or len(self.leading) >= self.options.window:
@@ -444,6 +468,18 @@ class EPaxos(EPaxosCore):
 
     def on_probe_reply(self, ctx: Context, source: int, message: ProbeReply) -> None:
         self.peers.on_reply(ctx, source, message)
+
+    def on_measure(self, ctx: Context, source: int, message: Measure) -> None:
+        self.delegation.is_asked = True
+
+    def on_report(self, ctx: Context, source: int, message: Report) -> None:
+        self.delegation.on_report(self, ctx, source, message)
+
+    def on_ping(self, ctx: Context, source: int, message: Ping) -> None:
+        self.delegation.round_trips.on_ping(ctx, source, message)
+
+    def on_pong(self, ctx: Context, source: int, message: Pong) -> None:
+        self.delegation.round_trips.on_pong(ctx, source, message)
 
     def on_read_query(self, ctx: Context, source: int, message: ReadQuery) -> None:
         self.quorum_reads.on_read_query(self, ctx, source, message)

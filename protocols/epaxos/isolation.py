@@ -3,9 +3,9 @@
 A replica that can send but not receive still proposes commands and starts recoveries, and can finish neither. Other
 commands would depend on its instances, and its ballots would preempt their recovery. Its heartbeats therefore say that
 it is *isolated* once it has not heard from a majority for the maximum election timeout. Its peers then suspect it and
-ignore its PreAccept and Recover messages until a heartbeat says otherwise. That is equivalent to message loss, so it
-cannot affect safety. Isolated replicas still hear each other's heartbeats, so a healed partition ends the isolation.
-Heartbeats wait for the disk, so a shorter timeout would mistake slow disks for isolation.
+ignore its PreAccept, Recover and Refused messages until a heartbeat says otherwise. That is equivalent to message loss,
+so it cannot affect safety. Isolated replicas still hear each other's heartbeats, so a healed partition ends the
+isolation. Heartbeats wait for the disk, so a shorter timeout would mistake slow disks for isolation.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from consensus_bench.contract import Options, State
 class Isolation(State):
     """Tracks whether this replica is isolated, and which of its peers say that they are."""
 
-    __slots__ = ("heard", "majority", "peers", "quiet_ticks", "timeout_ticks")
+    __slots__ = ("heard", "majority", "peers", "quiet_ticks", "stands_aside", "timeout_ticks")
     constants: ClassVar[tuple[str, ...]] = ("majority", "timeout_ticks")
 
     def __init__(self, majority: int, options: Options) -> None:
@@ -31,10 +31,12 @@ class Isolation(State):
         """Bit mask of the peers that have sent a heartbeat since then."""
         self.peers = 0
         """Bit mask of the peers whose last heartbeat said that they are isolated."""
+        self.stands_aside = False
+        """Whether the others do clearly better without this replica's proposals (delegation.py)."""
 
     def is_isolated(self) -> bool:
-        """Whether this replica has not heard from a majority for the maximum election timeout."""
-        return self.quiet_ticks >= self.timeout_ticks
+        """Whether this replica stands aside, or has not heard from a majority for the maximum election timeout."""
+        return self.stands_aside or self.quiet_ticks >= self.timeout_ticks
 
     def tick(self) -> None:
         """Count a heartbeat interval."""

@@ -15,7 +15,8 @@ The replica extends the core protocol (core.py) and holds one component per exte
 
 protocols/roles.py and protocols/succession.py add witnesses, learners and preferred leaders. A learner is no acceptor:
 it is sent heartbeats and chosen values, but no request whose reply would count toward a quorum. A witness never
-campaigns, because phase 1 gives any candidate the values that only the witness has.
+campaigns, because phase 1 gives any candidate the values that only the witness has. protocols/health.py replaces a slow
+leader.
 
 This module calls the components and implements batching. Where it calls several components, correctness can depend on
 the order of the calls. docs/options.md describes the assumptions and costs of each option.
@@ -42,6 +43,7 @@ from consensus_bench.protocols.batching import BATCH_BYTES, ForwardBatch, Forwar
 from consensus_bench.protocols.flow_control import count_fitting
 from consensus_bench.protocols.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
 from consensus_bench.protocols.forwarded_reads import ReadsAnswered
+from consensus_bench.protocols.health import LeaderHealth, Measure, Report
 from consensus_bench.protocols.leadership import NEVER
 from consensus_bench.protocols.multi_paxos.abstention import Abstention, PartialPromise
 from consensus_bench.protocols.multi_paxos.core import (
@@ -69,6 +71,7 @@ from consensus_bench.protocols.multi_paxos.transfer import Alive, Declined, Dura
 from consensus_bench.protocols.peers import Probe, ProbeReply
 from consensus_bench.protocols.quorums import majority, require_intersection
 from consensus_bench.protocols.roles import Roles, validate_roles
+from consensus_bench.protocols.round_trips import Ping, Pong
 from consensus_bench.protocols.slots import CHOSEN
 from consensus_bench.protocols.succession import Attempted, Poll, Reach, Reached, Ready, Succession
 from consensus_bench.protocols.ticks import rounded_timeout, ticked_range, validate_ticks
@@ -119,8 +122,9 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
     periodic_quorum_check: bool = False
     """Run the quorum check once per minimum election timeout, as etcd does, instead of at every heartbeat."""
     transfer_on_step_down: bool = True
-    """A leader that fails the quorum check asks a follower to campaign at once. Otherwise the followers wait for their
-    election timeouts, as in etcd."""
+    """A leader that fails the quorum check asks a follower to campaign at once, and so does one that is clearly slower
+    than a follower would be. Otherwise the followers wait for their election timeouts and a slow leader stays, as in
+    etcd."""
     tick_timeouts: bool = False
     """Count election timeouts in heartbeat intervals, as etcd does. This shifts the range of timeouts down by up to one
     interval."""
@@ -168,8 +172,8 @@ class MultiPaxos(MultiPaxosCore):
 
     __slots__ = (
         "abstention", "acceptors", "batch_is_open", "batch_ns", "batches", "broadcasts_commit", "elections", "epochs",
-        "follower_reads", "forwarder", "learners", "leases", "quorum_reads", "read_index", "reads_bypass_log", "repair",
-        "roles", "snapshots", "succession", "thrifty", "transfer", "wake_at",
+        "follower_reads", "forwarder", "health", "learners", "leases", "quorum_reads", "read_index", "reads_bypass_log",
+        "repair", "roles", "snapshots", "succession", "thrifty", "transfer", "wake_at",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = (
         "acceptors", "batch_ns", "batches", "broadcasts_commit", "learners", "reads_bypass_log", "roles",
@@ -180,7 +184,7 @@ class MultiPaxos(MultiPaxosCore):
         *MultiPaxosCore.messages, RepairQuery, RepairReply, Install, Snapshot, Extend, Extended, ReadQuery, ReadReply,
         Fill, HandOver, TakeOver, Declined, Resigned, Durable, Outdated, Alive, PreVote, PreVoteReply, ReadsAnswered,
         ForwardBatch, Commit, Probe, ProbeReply, Confirm, Confirmed, ReadIndexRequest, ReadIndexReply,
-        Poll, Reach, Reached, Ready, Attempted, PartialPromise,
+        Poll, Reach, Reached, Ready, Attempted, PartialPromise, Measure, Report, Ping, Pong,
     )  # fmt: skip
     repairs_disks = True
     executes_only_chosen = True  # every vote, including the leader's own, is counted only once it is durable
@@ -230,6 +234,7 @@ class MultiPaxos(MultiPaxosCore):
         self.abstention = self.abstention_type()
         self.snapshots = self.snapshots_type(options.snapshot_every)
         self.transfer = self.transfer_type(cluster.size, quorum_timeout_ns, self.heartbeat_ns)
+        self.health = LeaderHealth(me, cluster, self.transfer.election_timeout_heartbeats, self.heartbeat_ns)
         self.succession = self.succession_type(
             me, cluster, options, self.roles, self.transfer.election_timeout_heartbeats, self.heartbeat_ns
         )
@@ -290,6 +295,7 @@ class MultiPaxos(MultiPaxosCore):
         return super()._has_enough_promises() and self.abstention.knows_every_slot(self)
 
     def become_leader(self, ctx: Context) -> None:
+        self.health.begin(ctx)
         if self.options.check_quorum:
             self.transfer.on_elected(self)
             if self.options.periodic_quorum_check:
@@ -371,6 +377,8 @@ class MultiPaxos(MultiPaxosCore):
         """Also mark the sender as active."""
         if message.ballot == self.promised:
             self.transfer.heartbeats_since_response[source] = 0
+            if self.health.is_measured:
+                self.transfer.accepted[source] = message.slot
             self._count_vote(ctx, source, message.slot)
 
     # --- learning chosen values ---------------------------------------------------------------------------------------
@@ -559,6 +567,8 @@ class MultiPaxos(MultiPaxosCore):
         self.read_index.on_heartbeat(self, ctx)
         self.leases.report_answered(self, ctx)
         self.succession.poll(ctx, self.slot_out)
+        if self.health.is_measured:
+            self.transfer.check_health(self, ctx)
         if self.transfer.offered:
             self.transfer.send_offer(self, ctx)
         if self.options.check_quorum:
@@ -626,10 +636,11 @@ class MultiPaxos(MultiPaxosCore):
         self.snapshots.on_install(self, ctx, source, message)
 
     def on_probe(self, ctx: Context, source: int, message: Probe) -> None:
-        if self._may_vote():
+        if not self.repair.lost_state:
             ctx.send(source, ProbeReply(message.sent_ns))
 
     def on_probe_reply(self, ctx: Context, source: int, message: ProbeReply) -> None:
+        self.transfer.on_probe_reply(self, ctx, source, message)
         if self.thrifty is not None:
             self.thrifty.rotation.on_reply(ctx, source, message)
 
@@ -651,6 +662,20 @@ class MultiPaxos(MultiPaxosCore):
 
     def on_ready(self, ctx: Context, source: int, message: Ready) -> None:
         self.transfer.on_ready(self, ctx, source, message)
+
+    def on_measure(self, ctx: Context, source: int, message: Measure) -> None:
+        if source == self.leader and self.transfer.may_take_over(self, ctx):
+            self.health.on_measure(ctx, source)
+
+    def on_report(self, ctx: Context, source: int, message: Report) -> None:
+        self.transfer.on_report(self, ctx, source, message)
+
+    def on_ping(self, ctx: Context, source: int, message: Ping) -> None:
+        if not self.repair.lost_state:
+            self.health.round_trips.on_ping(ctx, source, message)
+
+    def on_pong(self, ctx: Context, source: int, message: Pong) -> None:
+        self.health.round_trips.on_pong(ctx, source, message)
 
     def on_attempted(self, ctx: Context, source: int, message: Attempted) -> None:
         self.succession.on_attempted(ctx, message)

@@ -13,7 +13,8 @@ been re-elected in the meantime.
 *CheckQuorum.* Heartbeats show only that a leader can send. A leader that cannot receive, or whose disk has stalled,
 would remain leader forever. It therefore steps down if a phase-2 quorum or its own disk has not responded for the
 minimum election timeout. With the default options, it checks at every heartbeat and, on stepping down, asks another
-replica to campaign. The cluster then does not also have to wait for an election timeout.
+replica to campaign. The cluster then does not also have to wait for an election timeout. It also steps down in favour
+of a follower that would do clearly better (protocols/health.py).
 
 While the leader's disk is stalled, the other acceptors can choose its proposals, but its client responses wait for the
 disk. The leader therefore tells its successor which responses are outstanding. The old leader cannot be re-elected
@@ -25,9 +26,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, Context, HandOver, Message
-from consensus_bench.protocols.leadership import NEVER, Leadership
+from consensus_bench.protocols.health import Report
+from consensus_bench.protocols.leadership import NEVER, Leadership, gives_way
 from consensus_bench.protocols.multi_paxos.core import LEADER
-from consensus_bench.protocols.roles import cannot_lead
+from consensus_bench.protocols.peers import Probe, ProbeReply
+from consensus_bench.protocols.roles import cannot_lead, mask_of
 from consensus_bench.protocols.slots import FIRST_SLOT
 from consensus_bench.protocols.succession import Ready
 
@@ -74,11 +77,13 @@ class Alive(Message, frozen=True, gc=False):
 class Transfer(Leadership):
     """Tracks follower activity and both sides of a leadership transfer."""
 
-    __slots__ = ("heartbeats_as_leader", "offer", "offered", "waives")
+    __slots__ = ("accepted", "heartbeats_as_leader", "offer", "offered", "waives")
 
     def __init__(self, size: int, election_timeout_ns: int, heartbeat_ns: int) -> None:
         super().__init__(size, election_timeout_ns, heartbeat_ns)
         self.responded_upto = FIRST_SLOT
+        self.accepted = [0] * size
+        """If the leader's health is measured: the first slot of the proposal that each replica accepted last."""
         self.heartbeats_as_leader = 0
         """Heartbeats since this leader's election. This caps each follower's count of missed heartbeats, so that a new
         leader does not step down immediately."""
@@ -102,7 +107,9 @@ class Transfer(Leadership):
 
     def on_ready(self, paxos: MultiPaxos, ctx: Context, source: int, message: Ready) -> None:
         """Start a transfer if the sender should lead (protocols/succession.py)."""
-        if paxos.role == LEADER and self.transferee is None and paxos.succession.is_due(ctx, source, message):
+        if paxos.role != LEADER or self.transferee is not None:
+            return
+        if paxos.succession.is_due(ctx, source, message) and paxos.health.approves(source):
             paxos.succession.record_attempt(ctx, source)
             self.start(paxos, ctx, source)
 
@@ -216,10 +223,13 @@ class Transfer(Leadership):
         """Step down, unless no other replica can lead. With ``transfer_on_step_down``, ask a successor to campaign."""
         to = self.best_transferee(paxos.succession.candidates())
         if to is not None:
-            ctx.note("suspected")
-            paxos._follow(ctx, paxos.promised, None)
-            if paxos.options.transfer_on_step_down:
-                ctx.send_unsynced(to, Resigned(paxos.promised, self.responded_upto))
+            self._step_down(paxos, ctx, to)
+
+    def _step_down(self, paxos: MultiPaxos, ctx: Context, successor: int) -> None:
+        ctx.note("suspected")
+        paxos._follow(ctx, paxos.promised, None)
+        if paxos.options.transfer_on_step_down:
+            ctx.send_unsynced(successor, Resigned(paxos.promised, self.responded_upto))
 
     def on_resigned(self, paxos: MultiPaxos, ctx: Context, source: int, message: Resigned) -> None:
         """Campaign without catching up from the failed leader, and record its outstanding client responses."""
@@ -233,3 +243,39 @@ class Transfer(Leadership):
         for command in paxos.log.values(first, paxos.slot_out) if first < paxos.slot_out else ():
             if command.kind != "noop":
                 ctx.answer(command)
+
+    # --- health (protocols/health.py) ---------------------------------------------------------------------------------
+
+    def check_health(self, paxos: MultiPaxos, ctx: Context) -> None:
+        """Time the proposals, and check possible successors if they are late. Called at each heartbeat."""
+        successors: tuple[int, ...] = ()
+        if gives_way(paxos.options):
+            successors = paxos.roles.successors
+            self._time_proposals(paxos, ctx)
+            paxos.health.late |= self.silent()
+        paxos.health.check_peers(ctx, successors, list(paxos.succession.healthy))
+
+    def _time_proposals(self, paxos: MultiPaxos, ctx: Context) -> None:
+        """Time the replicas that acknowledge every proposal. The others are probed, as a thrifty leader does anyway."""
+        newest = max(next(reversed(paxos.proposed), 0), max(self.accepted))
+        for replica in paxos.learners if paxos.thrifty is None else paxos.others:
+            self.accepted[replica] = newest
+        paxos.health.time_commands(ctx, newest, self.accepted)
+        if paxos.learners and paxos.thrifty is None:
+            ctx.broadcast_unsynced(paxos.learners, Probe(ctx.clock_ns))
+
+    def on_probe_reply(self, paxos: MultiPaxos, ctx: Context, source: int, message: ProbeReply) -> None:
+        """Time a replica that does not acknowledge every proposal. A learner sends no other sign of life."""
+        if paxos.role == LEADER and paxos.health.is_measured:
+            paxos.health.record(source, ctx.clock_ns - message.sent_ns)
+            if source in paxos.learners:
+                self.heartbeats_since_response[source] = 0
+
+    def on_report(self, paxos: MultiPaxos, ctx: Context, source: int, message: Report) -> None:
+        """Step down if the sender would do clearly better."""
+        if paxos.role != LEADER:
+            return
+        quorum_ns = paxos.health.quorum_ns(message, paxos.everyone, max(paxos.phase1_quorum, paxos.phase2_quorum))
+        is_better = paxos.health.should_give_way(ctx, source, message, quorum_ns, ~mask_of(paxos.options.witnesses))
+        if is_better and gives_way(paxos.options) and self.transferee is None:
+            self._step_down(paxos, ctx, source)

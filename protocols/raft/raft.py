@@ -14,7 +14,8 @@ The server extends the core protocol (core.py) and holds one component per exten
     survey.py        release from lost entries that cannot be committed, without a leader
     barrier.py       repair without the servers that a membership change removed
 
-protocols/roles.py and protocols/succession.py add witnesses, learners and preferred leaders.
+protocols/roles.py and protocols/succession.py add witnesses, learners and preferred leaders, and protocols/health.py
+replaces a slow leader.
 
 This module calls the components and implements batching. Where it calls several components, correctness can depend on
 the order of the calls. Sections refer to the paper and the thesis cited in core.py.
@@ -44,6 +45,7 @@ from consensus_bench.protocols.batching import BATCH_BYTES, ForwardBatch, Forwar
 from consensus_bench.protocols.flow_control import count_fitting
 from consensus_bench.protocols.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
 from consensus_bench.protocols.forwarded_reads import ReadsAnswered
+from consensus_bench.protocols.health import LeaderHealth, Measure, Report
 from consensus_bench.protocols.leadership import NEVER
 from consensus_bench.protocols.peers import Probe, ProbeReply
 from consensus_bench.protocols.raft.barrier import AskBarrier, Barrier, BarrierCommitted
@@ -74,6 +76,7 @@ from consensus_bench.protocols.raft.survey import AskLog, LogReport, Survey
 from consensus_bench.protocols.raft.thrifty import AppendNoAck, Thrifty
 from consensus_bench.protocols.raft.transfer import Declined, Durable, Resigned, TimeoutNow, Transfer
 from consensus_bench.protocols.roles import Roles, mask_of, validate_roles
+from consensus_bench.protocols.round_trips import Ping, Pong
 from consensus_bench.protocols.succession import Attempted, Poll, Reach, Reached, Ready, Succession
 from consensus_bench.protocols.ticks import rounded_timeout, ticked_range, validate_ticks
 
@@ -95,8 +98,9 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     periodic_quorum_check: bool = False
     """Run the quorum check once per minimum election timeout, as etcd does, instead of at every heartbeat."""
     transfer_on_step_down: bool = True
-    """A leader that fails the quorum check asks a follower to campaign at once. Otherwise the followers wait for their
-    election timeouts, as in etcd."""
+    """A leader that fails the quorum check asks a follower to campaign at once, and so does one that is clearly slower
+    than a follower would be. Otherwise the followers wait for their election timeouts and a slow leader stays, as in
+    etcd."""
     tick_timeouts: bool = False
     """Count election timeouts in heartbeat intervals, as etcd does. This shifts the range of timeouts down by up to one
     interval."""
@@ -171,9 +175,9 @@ class Raft(RaftCore):
     """A Raft server with all extensions."""
 
     __slots__ = (
-        "barrier", "batch_ns", "batches", "broadcasts_commit", "elections", "follower_reads", "forwarder", "inflights",
-        "membership", "omits_ack", "queues", "reads", "repair", "roles", "salvage", "snapshots", "succession",
-        "survey", "term_start", "thrifty", "transfer", "wake_at",
+        "barrier", "batch_ns", "batches", "broadcasts_commit", "elections", "follower_reads", "forwarder", "health",
+        "inflights", "membership", "omits_ack", "queues", "reads", "repair", "roles", "salvage", "snapshots",
+        "succession", "survey", "term_start", "thrifty", "transfer", "wake_at",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("batch_ns", "batches", "broadcasts_commit", "queues", "roles", "wake_at")
     name = "raft"
@@ -185,7 +189,7 @@ class Raft(RaftCore):
         Confirm, Confirmed, TimeoutNow, Declined, Durable, Resigned, HandOver, ChangeMembers, AskTerm, TermReply,
         Snapshot, InstallSnapshot, ReadsAnswered, FetchGap, GapEntries, AskBarrier, BarrierCommitted, ForwardBatch,
         AppendNoAck, Probe, ProbeReply, ReadIndexRequest, ReadIndexReply, Poll, Reach, Reached, Ready, Attempted,
-        GapSnapshot, AskLog, LogReport,
+        GapSnapshot, AskLog, LogReport, Measure, Report, Ping, Pong,
     )  # fmt: skip
 
     elections_type: ClassVar[type[Elections]] = Elections
@@ -235,6 +239,7 @@ class Raft(RaftCore):
         self.salvage = self.salvage_type()
         self.survey = self.survey_type()
         self.barrier = self.barrier_type()
+        self.health = LeaderHealth(me, cluster, self.transfer.election_timeout_heartbeats, self.heartbeat_ns)
         self.succession = self.succession_type(
             me, cluster, options, self.roles, self.transfer.election_timeout_heartbeats, self.heartbeat_ns
         )
@@ -270,6 +275,8 @@ class Raft(RaftCore):
             self.reads.report_answered(ctx)
             self.membership.catch_up(self, ctx)
             self._poll_successors(ctx)
+            if self.health.is_measured:
+                self.transfer.check_health(self, ctx)
             if self.transfer.transferee is not None:
                 self.transfer.maybe_send_timeout_now(self, ctx, self.transfer.transferee)
             ctx.set_timer("heartbeat", self.heartbeat_ns)
@@ -392,6 +399,7 @@ class Raft(RaftCore):
         elif self.options.max_inflight:
             self.inflights = Inflights(self.cluster.size, self.options.max_inflight)
         self._plan_wake()
+        self.health.begin(ctx)
         if self.options.check_quorum:
             self.transfer.begin(voters, self.commit_index)
             if self.options.periodic_quorum_check:
@@ -724,6 +732,20 @@ class Raft(RaftCore):
 
     def on_ready(self, ctx: Context, source: int, message: Ready) -> None:
         self.transfer.on_ready(self, ctx, source, message)
+
+    def on_measure(self, ctx: Context, source: int, message: Measure) -> None:
+        if source == self.leader and self._may_campaign():
+            self.health.on_measure(ctx, source)
+
+    def on_report(self, ctx: Context, source: int, message: Report) -> None:
+        self.transfer.on_report(self, ctx, source, message)
+
+    def on_ping(self, ctx: Context, source: int, message: Ping) -> None:
+        if not self.repair.vote_lost:
+            self.health.round_trips.on_ping(ctx, source, message)
+
+    def on_pong(self, ctx: Context, source: int, message: Pong) -> None:
+        self.health.round_trips.on_pong(ctx, source, message)
 
     def on_attempted(self, ctx: Context, source: int, message: Attempted) -> None:
         self.succession.on_attempted(ctx, message)

@@ -9,6 +9,7 @@ to a non-member or an unresponsive server is rejected immediately.
 would remain leader forever. It therefore steps down if a majority or its own disk has not responded for the minimum
 election timeout. By default it checks at every heartbeat and, on stepping down, asks the most up-to-date active
 follower to campaign, so that the cluster does not also have to wait for an election timeout.
+It also steps down in favour of a follower that would do clearly better (protocols/health.py).
 
 While the leader's disk is stalled, the followers can commit its entries, but its client responses wait for the disk.
 The leader therefore tells its successor which responses are outstanding. The old leader cannot be re-elected during the
@@ -20,9 +21,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Context, HandOver, Message
-from consensus_bench.protocols.leadership import NEVER, Leadership
+from consensus_bench.protocols.health import Report
+from consensus_bench.protocols.leadership import NEVER, Leadership, gives_way
+from consensus_bench.protocols.quorums import majority
 from consensus_bench.protocols.raft.core import LEADER
-from consensus_bench.protocols.roles import cannot_lead
+from consensus_bench.protocols.roles import cannot_lead, mask_of
 from consensus_bench.protocols.succession import Ready
 
 if TYPE_CHECKING:
@@ -96,7 +99,8 @@ class Transfer(Leadership):
         if raft.role != LEADER or self.transferee is not None or not raft.membership.will_be_member(source):
             return
         is_due = raft.succession.is_due(ctx, source, message)
-        if is_due and (raft.roles.is_witness or not raft.membership.is_changing(raft)):
+        is_timely = raft.health.approves(source) and not raft.membership.is_changing(raft)
+        if is_due and (raft.roles.is_witness or is_timely):
             raft.succession.record_attempt(ctx, source)
             self.start(raft, ctx, source)
 
@@ -158,10 +162,13 @@ class Transfer(Leadership):
         """Step down, unless no other member can lead. With ``transfer_on_step_down``, ask a successor to campaign."""
         to = self.next_leader(raft)
         if to is not None:
-            ctx.note("suspected")
-            raft.become_follower(ctx)
-            if raft.options.transfer_on_step_down:
-                ctx.send_unsynced(to, Resigned(raft.current_term, self.responded_upto))
+            self._step_down(raft, ctx, to)
+
+    def _step_down(self, raft: Raft, ctx: Context, successor: int) -> None:
+        ctx.note("suspected")
+        raft.become_follower(ctx)
+        if raft.options.transfer_on_step_down:
+            ctx.send_unsynced(successor, Resigned(raft.current_term, self.responded_upto))
 
     def on_durable(self, raft: Raft, message: Durable) -> None:
         """Record that the leader's own disk is responsive."""
@@ -182,3 +189,27 @@ class Transfer(Leadership):
         for entry in raft.log.slice(first, raft.commit_index + 1 - first) if first <= raft.commit_index else ():
             if entry.command.kind != "noop":
                 ctx.answer(entry.command)
+
+    # --- health (protocols/health.py) ---------------------------------------------------------------------------------
+
+    def check_health(self, raft: Raft, ctx: Context) -> None:
+        """Time the replication of entries, and check possible successors if it is late. Called at each heartbeat."""
+        if raft.roles.is_witness:
+            return
+        successors: list[int] = []
+        if gives_way(raft.options):
+            successors = [server for server in raft.roles.successors if raft.membership.will_be_member(server)]
+            raft.health.time_commands(ctx, raft.log.last_index, raft.match_index)
+            raft.health.late |= self.silent()
+        raft.health.check_peers(ctx, successors, list(raft.succession.healthy))
+
+    def on_report(self, raft: Raft, ctx: Context, source: int, message: Report) -> None:
+        """Step down if the sender would do clearly better, and has been sent the whole log so that it can win."""
+        if raft.role != LEADER:
+            return
+        members = [server for server in raft.roles.voters if raft.membership.includes(server)]
+        quorum_ns = raft.health.quorum_ns(message, members, majority(len(members)))
+        is_better = raft.health.should_give_way(ctx, source, message, quorum_ns, ~mask_of(raft.options.witnesses))
+        is_free = self.transferee is None and not raft.membership.is_changing(raft)
+        if is_better and gives_way(raft.options) and is_free and source in raft.replicating:
+            self._step_down(raft, ctx, source)

@@ -62,6 +62,15 @@ class _Envelope(msgspec.Struct, frozen=True):
     event: Any
 
 
+class _ScriptedContext(SimulatorContext):
+    """Like the harness, it measures no load."""
+
+    __slots__ = ()
+
+    def load(self) -> None:
+        return None
+
+
 class ScriptedMachine(Machine):
     """A machine whose timers and disk stalls are controlled by the trace."""
 
@@ -78,7 +87,7 @@ class ScriptedMachine(Machine):
         disk.sample = lambda: 0 if self.disk_working else NEVER_NS
 
     def new_context(self) -> SimulatorContext:
-        return SimulatorContext(self, self.clock)
+        return _ScriptedContext(self, self.clock)
 
     def set_timer(self, name: Any, low_ns: int, high_ns: int, now: int) -> None:
         """Mark the timer as armed without scheduling it."""

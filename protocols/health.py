@@ -1,0 +1,293 @@
+"""Decides whether the other replicas would do clearly better without a proposer. All three protocols use this rule.
+
+Heartbeats and replies show only that a replica is alive. Its health is judged by how long its work takes:
+
+1. The proposer times its ordinary commands. While they complete on time, it sends and writes nothing for this module.
+2. If they are late, or a leader is idle, it starts a *health check*. In each round, it and some peers measure their
+   round trips to all replicas (round_trips.py), and the peers report theirs.
+3. A peer is *better* if it reaches a quorum without the proposer, is clearly faster for some replica, and is clearly
+   slower for none. "Clearly" means more than twice as long, plus a margin. A uniformly slow cluster therefore has no
+   better peer, and neither has one with a slow or crashed follower.
+4. The proposer gives way to a peer that is better in several rounds in a row. A leader steps down in its favour, and an
+   EPaxos replica lets it propose instead (epaxos/delegation.py).
+
+A saturated proposer's queues would move to its successor, so they count against it only if the peer's CPU is several
+times as fast. A preferred leader takes over only if it is *comparable*: clearly slower for no replica, and with a CPU
+that would not be the bottleneck.
+
+This module only chooses the time at which a replica stops proposing, so it cannot affect safety. It is inactive under a
+driver that does not measure its load.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import ClassVar, Final
+
+from consensus_bench.contract import Cluster, Context, Load, Message, State, ns
+from consensus_bench.protocols.round_trips import UNREACHED, RoundTrips, expected_round_trip_ns
+
+_NOISE_NS: Final = ns(20)
+"""Differences are ignored up to this time plus a quarter of the expected round trip."""
+_SLOWER_CPU: Final = 4
+"""A CPU is clearly slower than another if it needs more than this many times as long for a message."""
+_HEADROOM: Final = 8
+"""A slower CPU is good enough if it could receive this many times as many messages as arrive."""
+_ROUNDS_PER_TIMEOUT: Final = 3
+"""The rounds of a health check per minimum election timeout."""
+ROUNDS: Final = 4
+"""The consecutive rounds that must give the same verdict. They span an election timeout."""
+_IDLE_ROUNDS: Final = 6
+"""An idle leader starts a health check after the time of this many rounds."""
+_MAX_DOUBLINGS: Final = 3
+"""A health check that finds no better peer, for example while a replica is down, doubles its interval this often."""
+_USUAL_WRITES: Final = 4
+"""The writes that a round trip can wait for: at either end, the one in progress and the next."""
+_CANDIDATES: Final = 2
+"""The possible successors that a leader checks."""
+
+
+class Measure(Message, frozen=True, gc=False):
+    """Asks the receiver to take part in a round of a health check."""
+
+
+class Report(Message, frozen=True, gc=False):
+    """The sender's excess for each replica as of the previous round, and its CPU time for receiving a message."""
+
+    excess_ns: tuple[int, ...]
+    receive_ns: int
+
+
+class Health(State):
+    """A replica's part in health checks, and the verdicts of its own."""
+
+    __slots__ = (
+        "beats", "better", "cluster", "comparable", "fruitless", "judged", "last_late", "late", "me", "message_gap_ns",
+        "received", "round_beats", "round_ns", "round_trips",
+    )  # fmt: skip
+    constants: ClassVar[tuple[str, ...]] = ("cluster", "me", "round_beats")
+
+    def __init__(self, me: int, cluster: Cluster, timeout_beats: int, heartbeat_ns: int) -> None:
+        self.me = me
+        self.cluster = cluster
+        self.round_beats = max(1, timeout_beats // _ROUNDS_PER_TIMEOUT)
+        """The heartbeats between two rounds."""
+        self.round_trips = RoundTrips(me, cluster, self.round_beats * heartbeat_ns)
+        self.late = 0
+        """Bit mask of the replicas at which work has been late since the last round."""
+        self.last_late = 0
+        """The value of ``late`` when a round was last considered; 0 if no health check is in progress."""
+        self.beats = self.round_beats
+        """The heartbeats since the last round began."""
+        self.fruitless = 0
+        """The rounds since a peer was better or the late replicas changed."""
+        self.round_ns = self.received = 0
+        """The local time and ``Load.received`` at the start of this round."""
+        self.message_gap_ns = 0
+        """The mean time between received messages in the round before."""
+        self.judged = 0
+        """Bit mask of the peers whose report has been judged in this round. Delayed reports can arrive together."""
+        self.better: dict[int, int] = {}
+        """The consecutive rounds in which each peer was better."""
+        self.comparable: dict[int, int] = {}
+        """The consecutive rounds in which each peer was comparable."""
+
+    # --- rounds -------------------------------------------------------------------------------------------------------
+
+    def allowed_ns(self, round_trip_ns: int) -> int:
+        """Return the time after which work is late if the network should delay it by ``round_trip_ns``."""
+        return round_trip_ns + _noise_ns(round_trip_ns) + _USUAL_WRITES * self.cluster.write_ns
+
+    def needs_round(self, ctx: Context, load: Load) -> bool:
+        """Count a heartbeat, and return whether this replica's own health check is due for a round."""
+        self.beats += 1
+        if load.waiting_ns > _NOISE_NS:
+            self.late |= 1 << self.me
+        if not self.may_begin_round():
+            return False
+        if self.last_late:  # commands can be too rare to keep a health check going
+            for replica, expected_ns in enumerate(self.round_trips.expected_ns):
+                if expected_ns + self.round_trips.at_least_ns(ctx, replica) > self.allowed_ns(expected_ns):
+                    self.late |= 1 << replica
+        if self.better or self.late != self.last_late:
+            self.fruitless = 0
+        self.last_late = self.late
+        interval = self.round_beats << min(self.fruitless // ROUNDS, _MAX_DOUBLINGS)
+        return bool(self.late or self.better) and self.beats >= interval
+
+    def may_begin_round(self) -> bool:
+        """Return whether the last round is over."""
+        return self.beats >= self.round_beats
+
+    def begin_round(self, ctx: Context, load: Load) -> None:
+        """Measure the round trips again."""
+        self.fruitless += 1
+        self.beats = self.late = self.judged = 0
+        self.message_gap_ns = (ctx.clock_ns - self.round_ns) // max(1, load.received - self.received)
+        self.round_ns, self.received = ctx.clock_ns, load.received
+        self.round_trips.ping(ctx, load)
+
+    def report(self, ctx: Context, load: Load) -> Report:
+        """Return this replica's measurements."""
+        excess_ns = [self.round_trips.at_most_ns(ctx, replica) for replica in range(self.cluster.size)]
+        return Report(tuple(excess_ns), load.receive_ns)
+
+    # --- verdicts -----------------------------------------------------------------------------------------------------
+
+    def quorum_ns(self, report: Report, voters: Sequence[int], quorum: int) -> int:
+        """Return the excess with which the sender of ``report`` reaches ``quorum`` voters other than this replica."""
+        fastest_first = sorted([report.excess_ns[voter] for voter in voters if voter != self.me])
+        return fastest_first[quorum - 1] if quorum <= len(fastest_first) else UNREACHED
+
+    def slower_for(self, peer: int, theirs: Report, other: Report) -> int:
+        """Return the bit mask of the other replicas for which ``theirs``, the report of ``peer``, is clearly slower
+        than ``other``."""
+        is_busy = _HEADROOM * theirs.receive_ns > self.message_gap_ns
+        has_slower_cpu = is_busy and _is_slower_cpu(theirs.receive_ns, other.receive_ns)
+        slower = 0
+        for replica, excess_ns in enumerate(theirs.excess_ns):
+            noise_ns = _noise_ns(expected_round_trip_ns(self.cluster, peer, replica))
+            if has_slower_cpu or excess_ns > 2 * other.excess_ns[replica] + noise_ns:
+                slower |= 1 << replica
+        return slower & ~(1 << self.me)
+
+    def gains(self, ctx: Context, load: Load, peer: int, report: Report, quorum_ns: int) -> int:
+        """Return the bit mask of the replicas that would do clearly better if ``peer`` proposed instead of this one.
+
+        Each would wait for the peer's quorum, whose excess is ``quorum_ns``. The gain must also pay for the detour.
+        """
+        cpu_ns = 0
+        if _is_slower_cpu(load.receive_ns, report.receive_ns):
+            cpu_ns = load.waiting_ns + self.cluster.size * load.receive_ns
+        expected_ns = self.round_trips.expected_ns
+        gains = 0
+        for replica, excess_ns in enumerate(report.excess_ns):
+            margin_ns = 2 * _noise_ns(expected_ns[replica]) + expected_ns[peer]
+            if self.round_trips.at_least_ns(ctx, replica) + cpu_ns > 2 * max(excess_ns, quorum_ns) + margin_ns:
+                gains |= 1 << replica
+        return gains & ~(1 << self.me)
+
+    def judge(self, ctx: Context, load: Load, peer: int, report: Report, is_gain: bool) -> None:
+        """Count this round's verdict on ``peer``. ``is_gain`` says whether its ``gains`` would justify giving way."""
+        if self.judged >> peer & 1:
+            return
+        self.judged |= 1 << peer
+        is_comparable = not self.slower_for(peer, report, self.report(ctx, load))
+        _count(self.comparable, peer, is_comparable)
+        _count(self.better, peer, is_comparable and is_gain)
+
+    def forget_except(self, peers: Sequence[int]) -> None:
+        """Drop the verdicts on all replicas but ``peers``."""
+        self.better = {peer: rounds for peer, rounds in self.better.items() if peer in peers}
+        self.comparable = {peer: rounds for peer, rounds in self.comparable.items() if peer in peers}
+
+
+class LeaderHealth(Health):
+    """The health rule of Raft and Multi-Paxos."""
+
+    __slots__ = ("checked", "end", "idle_beats", "is_measured", "samples")
+
+    def __init__(self, me: int, cluster: Cluster, timeout_beats: int, heartbeat_ns: int) -> None:
+        super().__init__(me, cluster, timeout_beats, heartbeat_ns)
+        self.is_measured = False
+        """Whether this replica leads, and its driver measures the load."""
+        self.checked: list[int] = []
+        """The peers in this round, the most desirable leader first."""
+        self.end = self.idle_beats = 0
+        """The last log position sent, and the heartbeats since it changed or an idle leader last probed."""
+        self.samples: dict[int, tuple[int, int]] = {}
+        """For each replica that is behind: a log position that it has yet to acknowledge, and a time by which the
+        position had been sent."""
+
+    def begin(self, ctx: Context) -> None:
+        """Start afresh after an election."""
+        self.is_measured = ctx.load() is not None
+        self.checked, self.samples = [], {}
+        self.late = self.last_late = 0
+        self.forget_except(())
+
+    def time_commands(self, ctx: Context, end: int, acknowledged: Sequence[int]) -> None:
+        """Note the replicas that are late, given the log position that each has acknowledged and the last one sent."""
+        self.idle_beats = self.idle_beats + 1 if end == self.end else 0
+        self.end = end
+        if self.idle_beats >= _IDLE_ROUNDS * self.round_beats:  # there is nothing to time, so probe
+            self.idle_beats = 0
+            self.late |= 1 << self.me
+        for replica, position in enumerate(acknowledged):
+            awaited, sent_ns = self.samples.get(replica, (0, 0))
+            if position < awaited:
+                self.record(replica, ctx.clock_ns - sent_ns)
+            else:
+                self.samples[replica] = (end, ctx.clock_ns)
+
+    def record(self, replica: int, round_trip_ns: int) -> None:
+        """Note that work has taken at least ``round_trip_ns`` at ``replica``."""
+        if round_trip_ns > self.allowed_ns(self.round_trips.expected_ns[replica]):
+            self.late |= 1 << replica
+
+    def check_peers(self, ctx: Context, successors: Sequence[int], preferred: Sequence[int]) -> None:
+        """Start a round if one is due. Called at each heartbeat.
+
+        ``successors`` are the replicas that could replace this leader, best first. ``preferred`` are those that are
+        about to do so anyway.
+        """
+        load = ctx.load()
+        if load is None:
+            return
+        is_needed = self.needs_round(ctx, load) and bool(successors)
+        if not (is_needed or (preferred and self.may_begin_round())):
+            if not preferred:
+                self.comparable.clear()
+            return
+        peers = list(preferred)
+        if is_needed:
+            punctual_first = sorted(successors, key=self._is_doubtful)
+            peers += [peer for peer in punctual_first[:_CANDIDATES] if peer not in peers]
+        self.checked = peers
+        self.forget_except(peers)
+        ctx.broadcast_unsynced(peers, Measure())
+        self.begin_round(ctx, load)
+
+    def _is_doubtful(self, peer: int) -> bool:
+        """Return whether ``peer`` is late itself, and has not been found better."""
+        return bool(self.last_late >> peer & 1) and peer not in self.better
+
+    def on_measure(self, ctx: Context, source: int) -> None:
+        """Report the previous round to the leader, and measure again."""
+        load = ctx.load()
+        if load is not None:
+            ctx.send_unsynced(source, self.report(ctx, load))
+            self.round_trips.ping(ctx, load)
+
+    def should_give_way(self, ctx: Context, source: int, report: Report, quorum_ns: int, serving: int) -> bool:
+        """Judge a report, and return whether its sender should lead.
+
+        ``serving`` is the bit mask of the replicas that serve clients.
+        """
+        load = ctx.load()
+        if load is None or source not in self.checked:
+            return False
+        gains = self.gains(ctx, load, source, report, quorum_ns)
+        self.judge(ctx, load, source, report, bool(gains & serving))
+        has_rival = any(peer in self.better for peer in self.checked[: self.checked.index(source)])
+        return self.better.get(source, 0) >= (2 * ROUNDS if has_rival else ROUNDS)
+
+    def approves(self, preferred: int) -> bool:
+        """Return whether the replica ``preferred`` has shown that it would lead about as well as this one."""
+        return not self.is_measured or self.comparable.get(preferred, 0) >= ROUNDS
+
+
+def _noise_ns(round_trip_ns: int) -> int:
+    return _NOISE_NS + round_trip_ns // 4
+
+
+def _is_slower_cpu(receive_ns: int, other_ns: int) -> bool:
+    return receive_ns > _SLOWER_CPU * other_ns
+
+
+def _count(rounds: dict[int, int], peer: int, holds: bool) -> None:
+    """Extend or end the run of ``peer`` in ``rounds``."""
+    if holds:
+        rounds[peer] = rounds.get(peer, 0) + 1
+    else:
+        rounds.pop(peer, None)

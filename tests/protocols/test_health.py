@@ -1,0 +1,248 @@
+"""A proposer gives way if the others would do clearly better without it, and only then."""
+
+from __future__ import annotations
+
+import numpy as np
+import pytest
+
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.metrics.latency import column
+from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.simulation.recorder import Recorder
+from consensus_bench.simulation.world import World
+
+A, B, C, D, E = FIVE = ("us-east-1", "us-east-2", "us-west-2", "ca-central-1", "eu-west-1")
+THREE = FIVE[:3]
+LEADER_BASED = ("raft", "multi-paxos")
+ALL = (*LEADER_BASED, "epaxos")
+slow = pytest.mark.slow
+
+
+class Run:
+    """One simulation, in which A is the first leader unless the settings name another."""
+
+    def __init__(self, protocol, *faults, sites=THREE, options=None, record=False, **settings):
+        settings = {"leader": A, "duration": 8, "rate": 20, "conflict": 25, "client_timeout": 30_000} | settings
+        if "clients" in settings:
+            del settings["rate"]
+        scenario = {"version": 4, "protocols": [protocol], "sites": list(sites), "faults": list(faults), "seed": 1}
+        scenario["no_sweeps"] = True
+        [run] = plan(prepare(make_scenario(scenario | settings | {"options": {protocol: options or {}}})))
+        self.sites, self.world = sites, World(run.settings)
+        self.recorder = Recorder(self.world) if record else None
+        result, self.table = run_and_check(run.key, self.world, lambda: False)
+        assert [check.property for check in result.checks if check.verdict == "violated"] == []
+
+    @property
+    def leaders(self):
+        return [self.sites[replica] for _, replica in self.world.elections]
+
+    @property
+    def aside(self):
+        replicas = [machine.replica for machine in self.world.machines]
+        return [site for site, replica in zip(self.sites, replicas, strict=True) if replica.isolation.stands_aside]
+
+    def worst_ms(self, *sites, since=5):
+        """The longest latency of the operations that ``sites`` start after ``since`` seconds."""
+        due, answered = column(self.table, "due_ns"), column(self.table, "answered_ns")
+        chosen = np.isin(column(self.table, "site"), [self.sites.index(site) for site in sites]) & (due > since * 1e9)
+        assert (answered[chosen] >= 0).all()
+        return (answered - due)[chosen].max() / 1e6
+
+
+# --- a bad leader -----------------------------------------------------------------------------------------------------
+
+BAD_PROPOSER = {
+    "cpu": f"slow-cpu:{A}@1,factor=1,delay=30 ms",
+    "disk": f"slow-fsync:{A}@1,factor=1,delay=100 ms",
+    "outgoing links": f"slow-link:{A}>{B},{C}@1,delay=400 ms",
+    "incoming links": f"slow-link:{B},{C}>{A}@1,delay=400 ms",
+}
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+@pytest.mark.parametrize("fault", [*BAD_PROPOSER.values(), f"partition:{A}>{C}@1", f"partition:{C}>{A}@1"])
+def test_a_bad_leader_is_replaced_once(protocol, fault):
+    run = Run(protocol, fault)
+    assert run.leaders == [A, B]
+    assert run.worst_ms(B, C) < 150
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+def test_a_cpu_that_keeps_up_with_heartbeats_but_not_with_the_load_is_replaced(protocol):
+    run = Run(protocol, f"slow-cpu:{A}@1,factor=1,delay=5 ms", rate=100, duration=6)
+    assert run.leaders == [A, B]
+    assert run.worst_ms(B, C) < 150
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+@pytest.mark.parametrize(
+    "options", [{"thrifty": True}, {"batch_size": 8}, {"reads": "lease"}, {"snapshot_every": 10}], ids=str
+)
+def test_the_rule_works_with_other_options(protocol, options):
+    assert Run(protocol, BAD_PROPOSER["outgoing links"], options=options, duration=5).leaders == [A, B]
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+@pytest.mark.parametrize("fault", [f"partition:{A}>{D}@1", f"slow-link:{A}>{D}@1,delay=400 ms"])
+def test_a_learner_counts_like_any_site(protocol, fault):
+    run = Run(protocol, fault, sites=FIVE[:4], learners=[D])
+    assert run.leaders == [A, B]
+    assert run.worst_ms(D) < 150
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+@pytest.mark.parametrize("fault", [BAD_PROPOSER["disk"], f"stalling-disk:{A}@1"])
+def test_a_leader_without_writes_probes_its_disk(protocol, fault):
+    assert Run(protocol, fault, read_percent=100, read_by="lease", client_sites=[B]).leaders == [A, B]
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+def test_the_only_fast_disk_is_the_better_leader_although_its_quorum_is_slow(protocol):
+    fault = f"slow-fsync:{A},{B}@1,factor=1,delay=300 ms"
+    moved, stayed = Run(protocol, fault, duration=10), Run(protocol, fault, options={"transfer_on_step_down": False})
+    assert (moved.leaders, stayed.leaders) == ([A, C], [A])
+    assert moved.worst_ms(*THREE, since=7) < 0.75 * stayed.worst_ms(*THREE)
+
+
+@pytest.mark.parametrize(
+    ("protocol", "options"),
+    [
+        ("raft", {"check_quorum": False}),
+        ("multi-paxos", {"check_quorum": False}),
+        ("multi-paxos", {"transfer_on_step_down": False}),
+        ("raft-etcd", {}),
+    ],
+)
+def test_the_rule_can_be_off(protocol, options):
+    assert Run(protocol, BAD_PROPOSER["disk"], options=options, duration=5).leaders == [A]
+
+
+# --- nobody would do better -------------------------------------------------------------------------------------------
+
+NOT_THE_PROPOSER = {
+    "all disks": ["slow-fsync:all@1,factor=1,delay=300 ms"],
+    "all links": ["slow-link:all@1,delay=300 ms"],
+    "all CPUs": ["slow-cpu:all@1,factor=1,delay=10 ms"],
+    "a follower is down": [f"crash:{C}@1"],
+    "no quorum without it": [f"crash:{C}@1", BAD_PROPOSER["disk"]],
+    "a short slowdown": [f"slow-fsync:{A}@1+0.6,factor=1,delay=300 ms"],
+    "clock steps": [f"clock-skew:{A}@1+2,offset=5 s", f"clock-skew:{B}@2+2,offset=-5 s"],
+}
+
+
+@pytest.mark.parametrize("protocol", ALL)
+@pytest.mark.parametrize("case", NOT_THE_PROPOSER)
+def test_a_proposer_stays_if_nobody_would_do_better(protocol, case):
+    run = Run(protocol, *NOT_THE_PROPOSER[case], duration=6, rate=10, client_sites=[A, B], record=True)
+    if protocol == "epaxos":
+        assert run.aside == [] and "Delegate" not in {each.kind for each in run.recorder.messages}
+    else:
+        assert run.leaders == [A]
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+@pytest.mark.parametrize("fault", [f"slow-fsync:{B}@1,factor=1,delay=800 ms", f"slow-cpu:{B}@1,factor=1,delay=50 ms"])
+def test_a_slow_follower_does_not_depose_the_leader(protocol, fault):
+    assert Run(protocol, fault, duration=6).leaders == [A]
+
+
+@slow
+@pytest.mark.parametrize("protocol", ALL)
+@pytest.mark.parametrize(
+    ("profile", "size"),
+    [
+        ({"receive_us": 300.0, "send_us": 300.0}, 16),
+        ({"receive_us": 300.0, "send_us": 300.0, "backlog_ms": 0.0}, 16),
+        ({"bandwidth_mbps": 10.0}, 10_000),
+        ({"link_mbps": 5.0}, 10_000),
+    ],
+    ids=str,
+)
+def test_a_saturated_proposer_stays(protocol, profile, size):
+    profile = {"base": "m5-large"} | profile
+    run = Run(protocol, profile=profile, size=size, clients=60 if size > 16 else 300, client_sites=[A], duration=6)
+    assert run.worst_ms(A, since=2) > 250
+    if protocol == "epaxos":
+        assert run.aside == []
+    else:
+        assert run.leaders == [A]
+
+
+@pytest.mark.parametrize("protocol", ALL)
+def test_a_healthy_cluster_sends_no_probes(protocol):
+    run = Run(protocol, sites=FIVE, leader=E, conflict=0, duration=3, record=True)
+    kinds = {each.kind for each in run.recorder.messages}
+    assert kinds and kinds.isdisjoint({"Measure", "Ping"})
+
+
+# --- preferred leaders ------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+@pytest.mark.parametrize("fault", [*BAD_PROPOSER.values(), f"partition:{A}>{C}@1", f"partition:{C}>{A}@1"])
+def test_a_bad_preferred_leader_does_not_take_over(protocol, fault):
+    assert Run(protocol, fault, leader=B, preferred_leaders=[A], duration=6).leaders == [B]
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+def test_the_disk_of_a_preferred_leader_is_tested_even_without_writes(protocol):
+    fault = f"slow-fsync:{A}@0.5,factor=1,delay=900 ms"
+    assert Run(protocol, fault, leader=B, preferred_leaders=[A], read_percent=100, read_by="lease").leaders == [B]
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+@pytest.mark.parametrize("case", ["a follower is down", "all disks"])
+def test_a_preferred_leader_need_only_be_as_good_as_the_leader(protocol, case):
+    [fault] = NOT_THE_PROPOSER[case]
+    fault = fault.replace("300 ms", "50 ms")
+    assert Run(protocol, fault, leader=B, preferred_leaders=[A], client_sites=[A, B]).leaders == [B, A]
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+def test_a_preferred_leader_returns_only_once_it_is_healthy(protocol):
+    run = Run(protocol, f"slow-fsync:{A}@1+8,factor=1,delay=200 ms", preferred_leaders=[A], duration=14, rate=10)
+    assert run.leaders == [A, B, A]
+    assert run.world.elections[-1][0] > 9e9
+
+
+# --- EPaxos -----------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    "options", [{}, *(pytest.param(each, marks=slow) for each in ({"rules": "sosp13"}, {"batch_size": 8}))], ids=str
+)
+@pytest.mark.parametrize(
+    "fault",
+    [
+        f"partition:{A}>{C},{D},{E}@1",
+        pytest.param(f"partition:{A}>{D},{E}@1", marks=slow),
+        f"slow-fsync:{A}@1,factor=1,delay=800 ms",
+        pytest.param(f"stalling-disk:{A}@1", marks=slow),
+        pytest.param(f"slow-link:{A}>{C},{D},{E}@1,delay=600 ms", marks=slow),
+    ],
+)
+def test_a_bad_epaxos_replica_delegates_its_requests(fault, options):
+    run = Run("epaxos", fault, sites=FIVE, options=options, duration=10, conflict=100, rate=10)
+    assert run.aside == [A]
+    assert run.worst_ms(*FIVE, since=7) < 450
+
+
+def test_an_epaxos_replica_that_hears_and_reaches_different_peers_stands_aside():
+    run = Run("epaxos", f"partition:{A}>{B},{C}@1", f"partition:{D},{E}>{A}@1", sites=FIVE, duration=10, rate=10)
+    assert run.aside == [A]
+
+
+def test_an_epaxos_replica_proposes_again_after_the_fault():
+    run = Run("epaxos", f"slow-fsync:{A}@1+5,factor=1,delay=500 ms", duration=12, rate=10, record=True)
+    assert any(each.kind == "Delegate" for each in run.recorder.messages)
+    assert run.aside == []
+
+
+@slow
+def test_a_fixed_fast_quorum_avoids_a_replica_whose_heartbeats_are_late_too():
+    fault = f"slow-cpu:{A}@1,factor=1,delay=80 ms"
+    run = Run("epaxos", fault, sites=FIVE, options={"rules": "sosp13"}, rate=40, conflict=0, client_sites=list(FIVE))
+    assert run.worst_ms(B, C, D, E) < 300
