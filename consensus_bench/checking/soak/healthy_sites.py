@@ -55,7 +55,7 @@ REQUIREMENTS: Final = {
     "backlog-after-outage": _Requirement(backlog=True),
     "catch-up-of-small-commands": _Requirement(catches_up=True, no_election=True),
 }
-"""By scenario name."""
+"""By scenario name. The first two are not drawn, but saved scenarios can name them."""
 
 
 def patience_ns(scenario: Scenario, options: Options) -> int:

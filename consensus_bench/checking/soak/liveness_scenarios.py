@@ -1,5 +1,5 @@
-"""Generates scenarios that target liveness bugs. In a soak test, every third seed runs a liveness scenario after its
-random scenario. Liveness scenarios that do not apply to the protocol are skipped.
+"""Generates scenarios that target liveness bugs. In a soak test, two of three seeds run a liveness scenario after
+their random scenario. Those that do not apply to the protocol are skipped.
 
 Random faults under a light load hide liveness bugs: clients retry dropped requests, a disk repair finishes once the
 load is low, and every partition heals. Most scenarios here rule out one of these ways to recover. The result is an
@@ -11,10 +11,17 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from itertools import combinations
 from random import Random
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, TypeAlias
 
 import msgspec
 
+from consensus_bench.checking.soak.bad_replica import (
+    BAD_LINKS,
+    BAD_MACHINE,
+    SETTLING_TIMEOUTS,
+    draw_bad_links,
+    draw_bad_machine,
+)
 from consensus_bench.checking.soak.checks import SETTLE_TIMEOUTS, SLOW_RETRY_RTTS
 from consensus_bench.checking.soak.faults import changes_members
 from consensus_bench.checking.soak.roles import ROLES
@@ -31,8 +38,6 @@ from consensus_bench.simulation.faults.kinds import (
     CorruptRecord,
     Crash,
     Partition,
-    SlowFsync,
-    SlowLink,
 )
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.randomness import plain_stream
@@ -40,7 +45,7 @@ from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology import load_topology
 
 EVERY: Final = 3
-"""Only seeds that are a multiple of this can have a liveness scenario."""
+"""Seeds that are a multiple of this cycle through ``KINDS``. The seed after each has a bad replica."""
 LIMITS: Final = frozenset(
     {"window", "queue_limit", "phase1_quorum", "phase2_quorum", "first_members", "epochs", "execution_order", *ROLES}
 )
@@ -60,6 +65,10 @@ _MESSAGE_BYTES: Final = 150
 _PERIOD_RTTS: Final = 15
 """The minimum election timeout of the scenarios that check the healthy sites, in round trips. It is long, so that a
 wait for a timer or for a faulty replica stands out from ordinary latency."""
+_JUDGED_TIMEOUTS: Final = 3
+"""How long the load continues once the others have had time to settle with a bad replica, in maximum timeouts."""
+
+_DrawFaults: TypeAlias = Callable[[Random, Sequence[str], dict[str, Any]], list[AnyFault]]
 
 
 class _ScenarioBuilder:
@@ -89,6 +98,12 @@ class _ScenarioBuilder:
     def tolerates_gray_failures(self) -> bool:
         """Whether the protocol is leaderless, or supports PreVote and CheckQuorum."""
         return self.protocol.decides == "graph" or _GUARDS.keys() <= set(self.protocol.options_type.__struct_fields__)
+
+    @property
+    def has_health_rule(self) -> bool:
+        """Whether the protocol is leaderless, or its leader steps down in favour of a faster follower."""
+        default = getattr(self.protocol.options_type(), "transfer_on_step_down", False)
+        return self.protocol.decides == "graph" or self.fixed.options.get("transfer_on_step_down", default)
 
     def time(self, rtts: float) -> str:
         return f"{round(rtts * self.rtt_ms)} ms"
@@ -242,17 +257,26 @@ def _repair_under_load(builder: _ScenarioBuilder) -> Scenario | None:
 
 
 def _unreadable_records(builder: _ScenarioBuilder) -> Scenario | None:
-    """A majority restarts, each replica with one unreadable log record that the others hold."""
+    """A majority or the whole cluster restarts, and a majority has one unreadable log record that the others hold.
+
+    The newest of these records may have been written just before the crash. A long retry interval keeps a replica from
+    recording that the others are decided.
+    """
     if not builder.protocol.repairs_disks:
         return None
-    sites = builder.random.sample(builder.sites, len(builder.sites) // 2 + 1)
+    random = builder.random
+    sites = random.sample(builder.sites, len(builder.sites) // 2 + 1)
     faults: list[AnyFault] = [
         CorruptRecord(target=site, at=builder.time(FAULT_RTTS + 2 * turn), which="newest")
         for turn, site in enumerate(sites)
     ]
-    crash = 2 * len(sites) + 3
-    faults.append(Crash(target=",".join(sites), at=builder.time(FAULT_RTTS + crash), duration=builder.time(1)))
-    return builder.scenario(faults, builder.open_loop(4, 0.0), builder.sites[:2], crash + 4, snapshot_every=0)
+    crash = 2 * (len(sites) - 1) + random.choice((0, random.uniform(0, 5)))
+    restarted = random.choice((sites, list(builder.sites)))
+    faults.append(Crash(target=",".join(restarted), at=builder.time(FAULT_RTTS + crash), duration=builder.time(1)))
+    retry_ms = float(random.choice((TIMEOUT_RTTS[0], FAULT_RTTS - 1)) * builder.rtt_ms)
+    retry_ms = builder.fixed.options.get("retry_ms", retry_ms)
+    workload = builder.open_loop(4, 0.0)
+    return builder.scenario(faults, workload, builder.sites[:2], crash + 4, snapshot_every=0, retry_ms=retry_ms)
 
 
 def _repair_after_membership_change(builder: _ScenarioBuilder) -> Scenario | None:
@@ -271,26 +295,62 @@ def _repair_after_membership_change(builder: _ScenarioBuilder) -> Scenario | Non
     return builder.scenario(faults, builder.open_loop(3, 0.3), members[-1:], 20, first_members=random.choice((0, 1, 3)))
 
 
-def _deaf_replica(builder: _ScenarioBuilder) -> Scenario | None:
-    """One replica, often the leader, can send but receives nothing from its peers. It has clients until the end."""
-    site = builder.random.choice(builder.sites[:2])
-    fault = Partition(target=f"replicas>{site}", at=builder.time(FAULT_RTTS), duration=builder.time(8 * builder.period))
-    workload = builder.writes(25, conflict=builder.random.choice((25.0, 50.0)))
-    return builder.at_healthy_sites(fault, workload, builder.sites[:4], 7)
+def _bad_links(builder: _ScenarioBuilder) -> Scenario | None:
+    """Some directed links of one replica are cut or slow."""
+    return _bad_replica(builder, draw_bad_links)
 
 
-def _slow_replica(builder: _ScenarioBuilder) -> Scenario | None:
-    """A replica without clients has a disk or links so slow that it barely avoids being suspected. It is often the one
-    that is closest to the others."""
-    random = builder.random
-    site = builder.central if random.random() < 0.7 else random.choice(builder.sites)
-    when: dict[str, Any] = {"at": builder.time(FAULT_RTTS), "duration": builder.time(8 * builder.period)}
-    delay = builder.time(random.uniform(0.4, 0.7) * builder.period)
-    disk = SlowFsync(target=site, factor=1.0, delay=delay, **when)
-    faults: list[AnyFault] = [disk, disk, SlowLink(target=f"replicas>{site}", delay=delay, **when)]
-    fault = random.choice(faults)
-    clients = [other for other in builder.sites if other != site]
-    return builder.at_healthy_sites(fault, builder.writes(40, conflict=25.0), clients[:3], 7)
+def _bad_machine(builder: _ScenarioBuilder) -> Scenario | None:
+    """One replica has a slow CPU or disk."""
+    return _bad_replica(builder, draw_bad_machine)
+
+
+def _bad_replica(builder: _ScenarioBuilder, draw_faults: _DrawFaults) -> Scenario | None:
+    """Build a scenario for bad_replica.py, with the default timers. The bad replica may have clients and any role.
+
+    A leader that lacks the health rule need step down only if it hears nobody, so it gets no other fault.
+    """
+    if not builder.tolerates_gray_failures:
+        return None
+    random, (bad, *healthy) = builder.random, builder.sites
+    defaults = builder.protocol.options_type()
+    timers = {name: getattr(defaults, name) for name in ("election_timeout_ms", "heartbeat_ms", "retry_ms")}
+    timeout_ms = defaults.election_timeout_ms[1]
+    lasting = (SETTLING_TIMEOUTS + _JUDGED_TIMEOUTS) * timeout_ms / builder.rtt_ms
+    when = {"at": builder.time(FAULT_RTTS), "duration": builder.time(lasting)}
+    faults = draw_faults(random, builder.sites, when)
+    leads = random.random() < 0.5
+    if leads and not builder.has_health_rule:
+        faults = [Partition(target=f"replicas>{bad}", at=when["at"], duration=when["duration"])]
+    clients = healthy + [bad] * random.choice((0, 1, 1))
+    workload = Workload(rate=8.0 * len(clients), reads=random.choice((0.0, 0.5)), conflict=random.choice((0.0, 25.0)))
+    required = _GUARDS | timers | {"resubmit_requests": True}
+    scenario = builder.scenario(faults, workload, clients, lasting, 2.5 * timeout_ms, **required)
+    if scenario is None:
+        return None
+    scenario = msgspec.structs.replace(scenario, leader=bad if leads else healthy[0])
+    return _with_any_roles(scenario, builder) if builder.has_health_rule else scenario
+
+
+def _with_any_roles(scenario: Scenario, builder: _ScenarioBuilder) -> Scenario:
+    """Often prefer the bad replica as leader. Sometimes make it or the last replica a witness or a learner."""
+    random, sites = builder.random, scenario.sites
+    followers = [replica for replica in (0, len(sites) - 1) if sites[replica] != scenario.leader]
+    role = random.choice(("witnesses", "learners", "", "", ""))
+    special = random.choice(followers)
+    roles: dict[str, tuple[int, ...]] = {}
+    if has_role(builder.protocol, role) and (role == "witnesses" or len(sites) > 3):
+        roles[role] = (special,)
+    preferred = random.choice((0, 0, 1))
+    is_free = not roles or preferred != special
+    if has_role(builder.protocol, "preferred_leaders") and is_free and random.random() < 0.6:
+        roles["preferred_leaders"] = (preferred,)
+    witnesses = [sites[replica] for replica in roles.get("witnesses", ())]
+    return msgspec.structs.replace(
+        scenario,
+        client_sites=tuple(site for site in scenario.client_sites if site not in witnesses),
+        options={builder.label: scenario.options[builder.label] | roles},
+    )
 
 
 def _catch_up_on_slow_link(builder: _ScenarioBuilder) -> Scenario | None:
@@ -325,12 +385,11 @@ def _large_snapshot(builder: _ScenarioBuilder) -> Scenario | None:
 
 
 def _backlog_after_outage(builder: _ScenarioBuilder) -> Scenario | None:
-    """A majority is down while large requests queue at the leader. They would fill its NIC for many timeouts.
+    """A majority is down while large requests queue at their proposer. They would fill its NIC for many timeouts.
 
-    A leaderless protocol has no such queue, because each request is proposed when it arrives. A host cannot limit
-    its messages by size, because its payloads omit the values (docs/hosts.md#limits).
+    A host cannot limit its messages by size, because its payloads omit the values (docs/hosts.md#limits).
     """
-    if builder.protocol.decides == "graph" or builder.protocol.host_spec:
+    if builder.protocol.host_spec:
         return None
     down = ",".join(builder.sites[-builder.minority - 1 :])
     fault = Crash(target=down, at=builder.time(FAULT_RTTS), duration=builder.time(24 * builder.period))
@@ -365,8 +424,8 @@ KINDS: Final[dict[str, Callable[[_ScenarioBuilder], Scenario | None]]] = {
     "repair-under-load": _repair_under_load,
     "unreadable-records": _unreadable_records,
     "repair-after-membership-change": _repair_after_membership_change,
-    "deaf-replica": _deaf_replica,
-    "slow-replica": _slow_replica,
+    BAD_LINKS: _bad_links,
+    BAD_MACHINE: _bad_machine,
     "catch-up-on-slow-link": _catch_up_on_slow_link,
     "large-snapshot": _large_snapshot,
     "backlog-after-outage": _backlog_after_outage,
@@ -406,9 +465,11 @@ def _with_roles(scenario: Scenario, builder: _ScenarioBuilder) -> Scenario:
 
 
 def draw_liveness(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario | None:
-    """Return the liveness scenario of ``seed``, named after its kind, or None. Seeds cycle through the kinds."""
-    kind = list(KINDS)[seed // EVERY % len(KINDS)]
-    if seed % EVERY or (LIMITS.difference(ROLES) if kind == "leases" else LIMITS) & fixed.options.keys():
+    """Return the liveness scenario of ``seed``, named after its kind, or None."""
+    turn, place = divmod(seed, EVERY)
+    kinds = list(KINDS) if place == 0 else [BAD_LINKS, BAD_MACHINE]
+    kind = kinds[turn % len(kinds)]
+    if place > 1 or (LIMITS.difference(ROLES) if kind == "leases" else LIMITS) & fixed.options.keys():
         return None
     random = plain_stream(seed, "soak", "liveness")
     builder = _ScenarioBuilder(protocol, seed, fixed, random, _SMALL_SIZES.get(kind, _SIZES))

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from consensus_bench.checking.soak.bad_replica import check_bad_replica, with_dead_replica
 from consensus_bench.checking.soak.checks import (
     check_convergence,
     check_leadership,
@@ -27,7 +28,8 @@ from consensus_bench.experiments.runs.measure import ANSWERED, Result, run_and_c
 from consensus_bench.simulation.faults.effects import NO_EFFECT
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.recorder import Recorded, Recorder
-from consensus_bench.simulation.world import SECOND_NS, Settings
+from consensus_bench.simulation.world import SECOND_NS, Settings, World
+from consensus_bench.verification import Check
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
@@ -118,6 +120,16 @@ def _world(scenario: Scenario, settings: Settings) -> SoakWorld:
     return world
 
 
+def _check_sites(scenario: Scenario, world: SoakWorld, table: Table) -> Check:
+    """Check the healthy sites. With a bad replica, this takes a second run in which it is dead."""
+    control = with_dead_replica(scenario, world)
+    if control is None:
+        return check_healthy_sites(scenario, world, table)
+    [run] = plan(prepare(control))
+    _, dead = run_and_check(run.key, World(run.settings), lambda: False)
+    return check_bad_replica(scenario, world, table, dead)
+
+
 def _verdict(scenario: Scenario, world: SoakWorld, result: Result, table: Table) -> Verdict:
     effective = {fault.line for fault in world.fault_log if fault.outcome != NO_EFFECT}
     faults = [fault for fault in world.settings.faults if fault_line(fault) in effective]
@@ -145,7 +157,7 @@ def _verdict(scenario: Scenario, world: SoakWorld, result: Result, table: Table)
         check_leadership(world),
     )
     violated = next((check for check in checks if check.verdict == "violated"), None)
-    if violated is None and (sites := check_healthy_sites(scenario, world, table)).verdict == "violated":
+    if violated is None and (sites := _check_sites(scenario, world, table)).verdict == "violated":
         violated = sites
     undecided = [c for c in result.checks if c.verdict == "not decided" and c.property != ANSWERED]
     return verdict_with(

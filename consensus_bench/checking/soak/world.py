@@ -11,6 +11,7 @@ from consensus_bench.contract import CORRUPT, LOST, Message, Position, PropertyV
 from consensus_bench.contract.errors import position_of
 from consensus_bench.contract.registry import replicas_in
 from consensus_bench.simulation.events import NORMAL, Alarm
+from consensus_bench.simulation.faults.disk import NEVER_NS
 from consensus_bench.simulation.faults.kinds import Partition
 from consensus_bench.simulation.world import DRAIN_STEP_NS, SECOND_NS, Settings, World
 from consensus_bench.verification.online import Verifier
@@ -106,12 +107,17 @@ class SoakWorld(World):
         while not self._has_converged():
             slowest = min(self.verifier.executions(replica) for replica in self.live())
             if slowest > slowest_before:
-                slowest_before, deadline = slowest, max(self.heal_ns(), self.env.now) + _BOUND_NS + self.patience_ns
+                slowest_before, deadline = slowest, self._caught_up_ns() + _BOUND_NS + self.patience_ns
             elif self.env.now >= deadline:
                 return
             self.env.run(until=self.env.now + DRAIN_STEP_NS)
             self.verifier.check_durable()
         self.converged_ns = self.env.now
+
+    def _caught_up_ns(self) -> int:
+        """Return when the faults have ended and the machines have done the work that piled up at a slow CPU."""
+        durable = [self.machines[me].disk.durable_ns for me in self.live()]
+        return max(self.heal_ns(), self.env.now, *(at_ns for at_ns in durable if at_ns < NEVER_NS))
 
     def _await_leader(self) -> None:
         """Run until a witness has handed over and the preferred leader has returned."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import tomllib
-from itertools import count
 from typing import Any
 
 import pytest
@@ -11,6 +10,7 @@ from checking_helpers import slow_if
 from msgspec.structs import replace
 
 from consensus_bench.checking.soak import failures
+from consensus_bench.checking.soak.bad_replica import BAD_LINKS, BAD_MACHINE
 from consensus_bench.checking.soak.healthy_sites import HEALTHY_SITES, REQUIREMENTS
 from consensus_bench.checking.soak.liveness_scenarios import EVERY, KINDS, draw_liveness
 from consensus_bench.checking.soak.run import run_scenario
@@ -18,6 +18,10 @@ from consensus_bench.checking.soak.scenarios import Fixed
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 from consensus_bench.simulation.faults.parsing import parse_fault
+
+CHECKED = [BAD_LINKS, BAD_MACHINE, *(kind for kind in REQUIREMENTS if kind in KINDS)]
+DEAF = "partition:replicas>us-east-1@0.5+8"
+SLOW = "slow-fsync:us-west-2@0.5+8,factor=1,delay=500 ms"
 
 
 def of_kind(kind: str, protocol: str, number: int = 0) -> Any:
@@ -31,21 +35,64 @@ def with_fault(scenario: Scenario, fault: str, at: float, lasting: float, more: 
     return replace(scenario, faults=(*scenario.faults, added))
 
 
+def saved(name: str, protocol: str, fault: str, **options: Any) -> Scenario:
+    """A scenario of a kind that is no longer drawn."""
+    sites = ["us-east-1", "us-east-2", "us-west-2"]
+    options |= {"election_timeout_ms": (1000.0, 2000.0)}
+    settings = {"sites": sites, "client_sites": sites, "leader": sites[0], "rate": 20, "conflict": 25, "duration": 8}
+    return make_scenario(
+        {"version": 4, "name": name, "protocols": [protocol], "options": {protocol: options}, "faults": [fault]}
+        | settings
+        | {"seed": 1, "no_sweeps": True, "client_timeout": 14_000}
+    )
+
+
 def deaf_leader_without_check_quorum() -> Scenario:
-    drawn = (of_kind("deaf-replica", "raft", number) for number in count())
-    scenario = next(each for each in drawn if each.faults[0].target.endswith(each.leader))
-    options = scenario.options["raft"] | {"check_quorum": False, "reads": "log"}
-    return replace(scenario, options={"raft": options})
+    return saved("deaf-replica", "raft", DEAF, check_quorum=False)
+
+
+def bad_leader(fault: str, protocol: str = "raft", **options: Any) -> Scenario:
+    return replace(saved(BAD_MACHINE, protocol, fault, **options), duration=14.0)
 
 
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos"])
-@pytest.mark.parametrize("kind", [slow_if(kind != "slow-replica", kind) for kind in REQUIREMENTS])
+@pytest.mark.parametrize(("name", "fault"), [("deaf-replica", DEAF), ("slow-replica", SLOW)])
+def test_correct_protocols_pass_the_kinds_that_are_no_longer_drawn(name: str, fault: str, protocol: str) -> None:
+    verdict = run_scenario(saved(name, protocol, fault))
+    assert name not in KINDS and (verdict.property, verdict.detail) == ("", "") and verdict.faults
+
+
+@pytest.mark.parametrize(
+    "fault", ["slow-fsync:us-east-1@1+13,factor=1,delay=300 ms", "partition:us-east-1>us-west-2@1+13"]
+)
+def test_a_bad_leader_must_not_slow_the_others_more_than_a_dead_one(fault: str) -> None:
+    assert run_scenario(bad_leader(fault)).property == ""
+    assert run_scenario(bad_leader(fault, transfer_on_step_down=False)).property == HEALTHY_SITES
+
+
+def test_bad_replicas_vary_in_fault_role_and_clients() -> None:
+    drawn = [draw_liveness("raft", seed) for seed in range(1, 150, EVERY)]
+    assert {each.name for each in drawn} == {BAD_LINKS, BAD_MACHINE}
+    assert {each.faults[0].kind for each in drawn} == {"partition", "slow-link", "slow-cpu", "slow-fsync"}
+    assert {(each.leader == each.sites[0], each.sites[0] in each.client_sites) for each in drawn} == {
+        (leads, serves) for leads in (False, True) for serves in (False, True)
+    }
+    for role in ("witnesses", "learners", "preferred_leaders"):
+        assert any(each.options["raft"].get(role) == (0,) for each in drawn)
+    assert {each.options["raft"]["election_timeout_ms"] for each in drawn} == {(1000.0, 2000.0)}
+
+
+def test_a_leader_without_the_health_rule_is_only_made_deaf() -> None:
+    drawn = [draw_liveness("raft-etcd", seed) for seed in range(1, 60, EVERY)]
+    leading = [each for each in drawn if each.leader == each.sites[0]]
+    assert leading and all([fault.target for fault in each.faults] == [f"replicas>{each.leader}"] for each in leading)
+
+
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos"])
+@pytest.mark.parametrize("kind", [slow_if(kind != BAD_LINKS, kind) for kind in CHECKED])
 def test_correct_protocols_serve_every_healthy_site(kind: str, protocol: str) -> None:
-    scenario = of_kind(kind, protocol)
-    assert (scenario is None) == ((kind, protocol) == ("backlog-after-outage", "epaxos"))
-    if scenario is not None:
-        verdict = run_scenario(scenario)
-        assert (verdict.property, verdict.detail) == ("", "") and verdict.faults and verdict.operations > 100
+    verdict = run_scenario(of_kind(kind, protocol))
+    assert (verdict.property, verdict.detail) == ("", "") and verdict.faults and verdict.operations > 100
 
 
 def test_a_deaf_leader_must_not_stall_the_others() -> None:
@@ -53,7 +100,7 @@ def test_a_deaf_leader_must_not_stall_the_others() -> None:
 
 
 def test_responses_at_other_sites_do_not_hide_a_stall() -> None:
-    scenario = of_kind("slow-replica", "raft")
+    scenario = saved("slow-replica", "raft", "slow-fsync:us-west-2@0.5+8,factor=2")
     site = next(site for site in scenario.client_sites if site != scenario.leader)
     verdict = run_scenario(with_fault(scenario, f"pause:{site}", 1, 6))
     assert verdict.property == HEALTHY_SITES and site in verdict.detail
