@@ -243,8 +243,7 @@ class StudyResult(BenchmarkResult, frozen=True):
     @property
     def results(self) -> DataFrame:
         """A row per combination, protocol, seed, site and metric. Runs with a violation have no rows."""
-        frame: DataFrame = self.run.results
-        return frame
+        return self.run.results
 
     def figure(self) -> Figure:
         """Draw the first figure of the report. Use ``plot`` for any other."""

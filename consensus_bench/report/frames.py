@@ -6,8 +6,10 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, TypeAlias, cast
 
 if TYPE_CHECKING:
-    Frame: TypeAlias = Any
-    Series: TypeAlias = Any
+    import pandas as pd
+
+    Frame: TypeAlias = pd.DataFrame
+    Series: TypeAlias = pd.Series[Any]
     Row: TypeAlias = Series | Mapping[str, Any]
 else:
     Frame = Series = Row = Any

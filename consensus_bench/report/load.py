@@ -131,7 +131,8 @@ class Run:
         rows: list[tables.Row] = []
         for protocol in self.protocols:
             operations = self.operations[self.operations["protocol"] == protocol]
-            runs = [(seed, window, self._as_numbers(found)) for seed, found in operations.groupby("seed")]
+            by_seed = split_by(operations, "seed")
+            runs = [(seed, window, self._as_numbers(by_seed[seed])) for seed in sorted(by_seed)]
             if runs:
                 rows += tables.summary_rows(protocol, runs, self.client_sites, open_loop=rate > 0)
         frame = pd.DataFrame(rows, columns=list(tables.SUMMARY))
@@ -353,12 +354,13 @@ class _OneKind(Run):
     conflict_published = _latencies_of_kind("conflict_published")
     scorecard = _latencies_of_kind("scorecard")
 
-    @cached_property
-    def scorecard_samples(self) -> Frame:
+    def _samples(self) -> Frame:
         rows, prefix = self.whole.scorecard_samples, prefixed(self.operation_kind, "")
         if not len(rows):
             return rows
         return rows.assign(metric=rows["metric"].str.removeprefix(prefix))[rows["metric"].str.startswith(prefix)]
+
+    scorecard_samples = cached_property(_samples)
 
     @cached_property
     def operations(self) -> Frame:

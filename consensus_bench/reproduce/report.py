@@ -53,7 +53,7 @@ class Reproduction(Folder):
         return [
             f"{name}, {case.name}: {result['violation']}"
             for name, experiment in self.experiments.items()
-            for case, result in zip(experiment.cases, self.manifest["simulated"][name], strict=True)
+            for case, result in zip(experiment.cases, self.recorded.simulated[name], strict=True)
             if "violation" in result
         ]
 
@@ -71,7 +71,7 @@ class Reproduction(Folder):
         if not all(value.measured for value in self.compared):
             text.append("Other references are counted separately: agreement with them says less about real systems.")
         tables = [table for table in self.category_tables() if table.rows]
-        notes = [f"Command: {self.manifest['command']}"]
+        notes = [f"Command: {self.recorded.command}"]
         return Section("summary", "Summary", text, [self.experiment_table()], headline=tables, notes=notes)
 
     def category_tables(self) -> list[Table]:

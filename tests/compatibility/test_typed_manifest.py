@@ -64,3 +64,13 @@ def test_an_rtt_that_was_not_measured_is_nan():
 def test_a_value_of_the_wrong_type_is_named(data, key):
     with pytest.raises(ConfigError, match=rf"manifest\.json: {key}"):
         Manifest.of(data)
+
+
+@pytest.mark.parametrize(
+    ("kind", "key"), [("failover", "violations"), ("study", "violations"), ("compare", "workload")]
+)
+def test_a_key_that_every_release_wrote_has_no_default(kind, key):
+    data = saved("0.3.0", kind)
+    del data[key]
+    with pytest.raises(ConfigError, match=f"missing {key}"):
+        Manifest.of(data)

@@ -24,7 +24,7 @@ from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import display_name, filled
 from consensus_bench.report.common.page import Section
 from consensus_bench.report.common.style import BOUND, PALETTE, RC, save
-from consensus_bench.report.load import Frame
+from consensus_bench.report.frames import Frame
 from consensus_bench.simulation.faults.kinds import KINDS, LinkFault
 from consensus_bench.simulation.recorder import Recorded
 
@@ -50,13 +50,13 @@ class Soak(Folder):
     def summary_section(self) -> Section:
         """Return the summary, and each violation with the command that reproduces it."""
         violated = [
-            f"{each['property']}: {show_violation(each['detail'])}; to reproduce: {each['replay']}{_view_hint(each)}"
-            for each in self.manifest["violations"]
+            f"{each.property}: {show_violation(each.detail)}; to reproduce: {each.replay}{_view_hint(each.file)}"
+            for each in self.recorded.violations
         ]
         return Section(
             "soak",
-            f"Soak of {display_name(self.manifest['scenario']['protocol'])}",
-            [summary_sentence(self.manifest["summary"]), *violated],
+            f"Soak of {display_name(self.recorded.scenario.protocol)}",
+            [summary_sentence(self.recorded.summary), *violated],
         )
 
     @cached_property
@@ -67,9 +67,10 @@ class Soak(Folder):
         return pd.read_csv(self.folder / "runs.csv")
 
 
-def _view_hint(violation: dict[str, Any]) -> str:
-    file = str(violation.get("file"))
-    return f"; to step through it, in this folder: consensus-bench view {file}" * file.endswith((".toml", ".json"))
+def _view_hint(file: str | None) -> str:
+    if file and file.endswith((".toml", ".json")):
+        return f"; to step through it, in this folder: consensus-bench view {file}"
+    return ""
 
 
 def draw_failure(file: Path) -> Path | None:

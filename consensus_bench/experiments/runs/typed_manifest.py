@@ -21,6 +21,15 @@ _DEFAULT: Final = Scenario()
 _RESOLVED_KINDS: Final = ("compare", "throughput", "failover", "elections")
 """The kinds that record resolved settings. A study records them as the user wrote them, in any accepted form."""
 _ALWAYS_TYPED: Final = ("kind", "protocol", "duration", "warmup", "vary")
+_CLUSTER: Final = ("command", "scenario", "protocols", "sites", "client_sites", "topology", "workload", "profile")
+_NEVER_MISSING: Final = {
+    "compare": _CLUSTER,
+    "throughput": _CLUSTER,
+    "failover": (*_CLUSTER, "violations", "runs"),
+    "elections": ("command", "scenario"),
+    "study": ("command", "scenario", "violations", "undecided"),
+}
+"""Keys that every release wrote. A default would misreport the run, for example as one without violations."""
 
 
 class RecordedScenario(msgspec.Struct, frozen=True):
@@ -210,16 +219,24 @@ class Manifest(msgspec.Struct, frozen=True):
     fault_kinds: dict[str, str] = {}
     faults_without_effect: list[str] = msgspec.field(default=[], name="struck_nobody")
     live: RecordedLive | None = None
+    summary: dict[str, Any] = {}
+    """The totals of a soak, or the statistics of election times."""
+    simulated: dict[str, list[dict[str, Any]]] = {}
+    """The results of ``reproduce``: by experiment, the values of each case."""
 
     @staticmethod
     def of(manifest: AnyManifest) -> Manifest:
-        """Convert the contents of ``manifest.json``. Raises ``ConfigError`` if a value has the wrong type."""
+        """Convert the contents of ``manifest.json``. Raises ``ConfigError`` if they are damaged."""
         if isinstance(manifest, Manifest):
             return manifest
         try:
-            return msgspec.convert(_rearranged(manifest), Manifest)
+            typed = msgspec.convert(_rearranged(manifest), Manifest)
         except msgspec.ValidationError as error:
             raise ConfigError(f"manifest.json: {readable_error(error)}; repeat the run") from error
+        missing = [key for key in _NEVER_MISSING.get(typed.kind, ()) if key not in manifest]
+        if missing and "format" in manifest:  # otherwise the caller passed only the keys that a function needs
+            raise ConfigError(f"manifest.json: missing {', '.join(missing)}; repeat the run")
+        return typed
 
     def sites_with(self, role: str) -> list[str]:
         """Return the sites of the "witnesses", "learners" or "preferred_leaders"."""
