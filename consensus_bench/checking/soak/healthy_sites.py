@@ -108,7 +108,9 @@ def _slow_site(scenario: Scenario, required: _Requirement, world: SoakWorld, tab
     for number, site in enumerate(scenario.client_sites):
         here = column(table, "site") == number
         due, answered = column(table, "due_ns")[here], column(table, "answered_ns")[here]
-        if required.backlog:  # the table is in order of completion
+        if required.backlog:
+            in_order = np.argsort(answered, kind="stable")
+            due, answered = due[in_order], answered[in_order]
             due = np.maximum(np.maximum(due, world.heal_ns()), np.concatenate(([0], answered[:-1])))
         for since, limit in () if site in faulty else limits:
             longest = int((answered - due)[due >= since].max(initial=0))
