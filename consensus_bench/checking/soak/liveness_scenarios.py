@@ -271,9 +271,9 @@ def _unreadable_records(builder: _ScenarioBuilder) -> Scenario | None:
         for turn, site in enumerate(sites)
     ]
     crash = 2 * (len(sites) - 1) + random.choice((0, random.uniform(0, 5)))
-    restarted = random.choice((sites, list(builder.sites)))
+    restarted = sites if random.random() < 0.25 else builder.sites
     faults.append(Crash(target=",".join(restarted), at=builder.time(FAULT_RTTS + crash), duration=builder.time(1)))
-    retry_ms = float(random.choice((TIMEOUT_RTTS[0], FAULT_RTTS - 1)) * builder.rtt_ms)
+    retry_ms = float((TIMEOUT_RTTS[0] if random.random() < 0.25 else FAULT_RTTS - 1) * builder.rtt_ms)
     retry_ms = builder.fixed.options.get("retry_ms", retry_ms)
     workload = builder.open_loop(4, 0.0)
     return builder.scenario(faults, workload, builder.sites[:2], crash + 4, snapshot_every=0, retry_ms=retry_ms)
