@@ -135,3 +135,10 @@ def test_the_load_before_a_large_snapshot_leaves_the_nic_room() -> None:
     assert (scenario.name, scenario.workload.size) == ("large-snapshot", 0)
     verdict = run_scenario(scenario)
     assert verdict.property == "" and verdict.longest_wait_ms < 3000
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("number", [1, 2, 3])
+def test_a_backlog_may_be_answered_out_of_order(number: int) -> None:
+    verdict = run_scenario(of_kind("backlog-after-outage", "epaxos", number))
+    assert (verdict.property, verdict.detail) == ("", "") and verdict.operations > 100
