@@ -7,6 +7,7 @@ from consensus_bench.contract import NOOP
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.epaxos.messages import PreAccept
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules
+from consensus_bench.protocols.epaxos.repair import Repair
 
 
 def test_a_replica_method_can_be_overridden_under_its_former_name():
@@ -39,3 +40,22 @@ def test_a_recovery_rule_can_be_overridden_under_its_former_name():
         cluster.recover_with(2, (0, 0), 1)
         cluster.settle()
         assert cluster.committed[2] == {(0, 0): decided}
+
+
+def test_a_repair_method_can_be_overridden_under_its_former_name_although_it_has_moved_to_a_base_class():
+    @with_part(EPaxos)
+    class Skips(Repair):
+        __slots__ = ()
+
+        def highest_heard(self, epaxos, row):
+            return super().highest_heard(epaxos, row) + (row == 1)
+
+        def answers_needed(self, epaxos):
+            return 1
+
+    cluster = EPaxosCluster(3, Skips)
+    cluster.crash(2)
+    cluster.lose_disk(1)
+    cluster.timer(1, "tick")
+    cluster.settle()
+    assert cluster.replicas[1].repair.bound == [-1, 0, -1]
