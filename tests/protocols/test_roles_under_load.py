@@ -109,7 +109,11 @@ def test_no_transfer_goes_to_the_nearest_replica_if_it_cannot_lead(protocol: str
 def test_a_learner_keeps_up_and_serves_reads(protocol: str, reads: str, fault: str) -> None:
     world = run(protocol, [fault], 8, 4, learners=(3,), reads=reads, snapshot_every=4)
     assert world.verifier.executions(3) >= world.verifier.executions(1) - 2 > 50, "only the last writes are in flight"
-    assert 3 not in leaders(world) and len(leaders(world)) == (2 if fault.startswith("crash:p0") else 1)
+    assert 3 not in leaders(world)
+    if not fault.startswith("partition") or protocol == "raft-etcd":
+        assert len(leaders(world)) == (2 if fault.startswith("crash:p0") else 1)
+    else:  # the health rule may move the leadership to a replica that reaches the learner, if it acts before the heal
+        assert leaders(world) in ([0], [0, 1])
     assert longest_wait(world, 7) < 0.5
 
 
@@ -164,12 +168,14 @@ def test_leadership_goes_straight_to_the_first_healthy_replica_of_the_list(proto
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
 def test_an_unhealthy_preferred_replica_is_not_tried(protocol: str, fault: str) -> None:
     world = run(protocol, [fault], 12, preferred_leaders=(4,), rate=10)
-    assert leaders(world) == [0] and not world.machines[0].replica.succession.attempts  # type: ignore[attr-defined]
+    only_the_leader_is_cut = fault.startswith(("partition:p4>p0@", "partition:p0>p4@"))  # so p1 serves more sites
+    assert leaders(world) == ([0, 1] if only_the_leader_is_cut else [0])
+    assert not any(machine.replica.succession.attempts for machine in world.machines)  # type: ignore[attr-defined]
 
 
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
 @pytest.mark.parametrize(
-    ("faults", "options"), [(["slow-link:p4|p2,p3@0+9,delay=1500 ms"], {}), ([], {"heartbeat_ms": 20.0})]
+    ("faults", "options"), [(["slow-link:p0,p1,p4|p2,p3@0+9,delay=1500 ms"], {}), ([], {"heartbeat_ms": 20.0})]
 )
 def test_rehearsals_may_overlap(protocol: str, faults: list[str], options: dict[str, Any]) -> None:
     assert leaders(run(protocol, faults, 4, preferred_leaders=(4,), rate=2, **options)) == [0, 4]
