@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
     from pandas import DataFrame
 
+    from consensus_bench.checking.harness.manual import ManualNetwork
     from consensus_bench.checking.harness.trace import Trace
 
 
@@ -69,7 +70,7 @@ class ViewResult(msgspec.Struct, frozen=True):
 
 
 def view(
-    source: str | Path | Trace | type[Replica],
+    source: str | Path | Trace | ManualNetwork | type[Replica],
     *,
     protocols: str | Sequence[str] = (),
     seed: int | None = None,
@@ -135,10 +136,11 @@ def _write(file: Path, content: bytes) -> None:
         (stage / file.name).write_bytes(content)
 
 
-def _single_scene(source: str | Path | Trace | type[Replica], has_options: bool) -> Scene:
+def _single_scene(source: str | Path | Trace | ManualNetwork | type[Replica], has_options: bool) -> Scene:
+    from consensus_bench.checking.harness.manual import ManualNetwork
     from consensus_bench.checking.harness.trace import Trace
     from consensus_bench.checking.report.trace_scene import trace_scene
-    from consensus_bench.checking.report.trace_views import lesson_scene, replayed_scene
+    from consensus_bench.checking.report.trace_views import lesson_scene, network_scene, replayed_scene
 
     is_file = isinstance(source, str | Path) and Path(source).exists()
     is_protocol = source in protocol_names() or ":" in str(source) or is_hosted(str(source))
@@ -148,6 +150,8 @@ def _single_scene(source: str | Path | Trace | type[Replica], has_options: bool)
         raise ConfigError("only --out applies to a trace or a protocol; the other options select from a run folder")
     if isinstance(source, Trace):
         return trace_scene(source)
+    if isinstance(source, ManualNetwork):
+        return network_scene(source)
     if isinstance(source, type):
         return call_uncompiled(partial(lesson_scene, spec_of(source)))
     return call_uncompiled(partial(replayed_scene, Path(source)) if is_file else partial(lesson_scene, str(source)))

@@ -59,7 +59,7 @@ class Deposed(msgspec.Struct, frozen=True):
         return msgspec.structs.replace(found, detail=f"the request is committed; {found.detail}")
 
     def _network(self, settings: dict[str, Any]) -> ManualNetwork:
-        return ManualNetwork(self.spec, settings, 3, (swap(0),))
+        return ManualNetwork(self.spec, settings, 3, (swap(0),), warn=False)
 
     def _livelock(self, network: ManualNetwork, begins: int, ends: int) -> Finding:
         found = finding(network)
@@ -76,7 +76,7 @@ class Deposed(msgspec.Struct, frozen=True):
 
     def _picture(self) -> Trace | None:
         """Return a trace of the first iteration that omits the irrelevant messages of server 2."""
-        network = ManualNetwork(self.spec, NO_PRE_VOTE, 3, (swap(0),))
+        network = ManualNetwork(self.spec, NO_PRE_VOTE, 3, (swap(0),), warn=False)
         network.fire(LEADER, "election")
         network.exchange((LEADER, BRIDGE))
         network.submit(LEADER, swap(0))

@@ -80,7 +80,7 @@ class Duel(msgspec.Struct, frozen=True):
         return finding(network).trace
 
     def _network(self) -> ManualNetwork:
-        return ManualNetwork(self.spec, SETTINGS, 3, (swap(0), swap(1)))
+        return ManualNetwork(self.spec, SETTINGS, 3, (swap(0), swap(1)), warn=False)
 
 
 def _deliver_prepares(network: ManualNetwork, proposer: int) -> None:

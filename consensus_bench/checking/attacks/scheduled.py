@@ -84,7 +84,7 @@ class Scheduled(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFiel
         return found
 
     def _play(self, spec: str, settings: dict[str, Any]) -> Finding:
-        network = ManualNetwork(spec, settings, self.replicas, self.commands)
+        network = ManualNetwork(spec, settings, self.replicas, self.commands, warn=False)
         with suppress(ViolationFound):
             self.script(network)
         return finding(network, self.extra_check(network.execution))

@@ -57,7 +57,7 @@ class _Turns:
         self.commands = tuple(
             Command(turn % PERIOD, turn // PERIOD + 1, "swap", KEY, turn + 1) for turn in range(turns + 1)
         )
-        self.network = ManualNetwork("epaxos", settings, REPLICAS, self.commands)
+        self.network = ManualNetwork("epaxos", settings, REPLICAS, self.commands, warn=False)
         self.execution = self.network.execution
         self.with_timers = with_timers
         self.submit(0)

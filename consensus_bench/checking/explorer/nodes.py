@@ -11,7 +11,7 @@ history). A step of replica r depends only on r's node and, for a delivery, on t
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -25,7 +25,7 @@ from consensus_bench.checking.explorer.observations import Broken, Observations
 from consensus_bench.checking.harness.events import Event, NotEnabled
 from consensus_bench.checking.harness.trace import Damage, StepKind
 from consensus_bench.compat.structs import RenamedFields
-from consensus_bench.contract import CORRUPT, LOST, ConfigError
+from consensus_bench.contract import CORRUPT, LOST, ConfigError, Message
 from consensus_bench.contract.context import ANSWER, COMMIT, DECIDE, EXECUTE, INSTALL, READ, READ_LOCAL, TAKE_SNAPSHOT
 from consensus_bench.contract.replica import checked_view
 from consensus_bench.verification.online import VALIDITY
@@ -192,6 +192,15 @@ class Nodes:
             return None
         moves = self._moves(me, node, *found)
         return next((move for move in moves if move.choice.lagging == (not event.durable)), None)
+
+    def without(self, me: int, node: int, gone: Collection[tuple[int, int, Message]]) -> int:
+        """Return the node in which each (source, receiver, message) of ``gone`` has left the network."""
+        before, kept = self.nodes[me][node], set()
+        for number in before.sent:
+            envelope = self.handlers.envelopes[number]
+            if (envelope.source, envelope.to, without_tag(envelope.message)) not in gone:
+                kept.add(number)
+        return self._intern(me, msgspec.structs.replace(before, sent=frozenset(kept)))
 
     def _argument(self, nodes: Sequence[int], event: Event) -> tuple[StepKind, Any] | None:
         if event.kind == "deliver":

@@ -1,7 +1,7 @@
 """Lets the model checker start after the first steps of a recorded trace, the *prefix*.
 
 This reaches states that are too deep for a search from the initial state. The prefix does not count against the search
-bounds, and all its messages can still be delivered.
+bounds, and its messages can still be delivered, except those that it drops.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from consensus_bench.checking.explorer.bounds import round_of
 from consensus_bench.checking.harness.events import Event, event_of
 from consensus_bench.checking.harness.replay import own_at_once
 from consensus_bench.checking.harness.trace import Trace, read_trace
-from consensus_bench.contract import Cluster, Command, ConfigError, Replica
+from consensus_bench.contract import Cluster, Command, ConfigError, Message, Replica
 
 
 class Prefix(msgspec.Struct, frozen=True):
@@ -22,6 +22,7 @@ class Prefix(msgspec.Struct, frozen=True):
 
     ``commands`` lists everything that clients may submit, during or after the prefix. ``last_round`` is the highest
     ballot round or Raft term in the messages sent during the prefix. ``where`` names the prefix in error messages.
+    ``gone`` holds the (source, receiver, message) that cannot be delivered afterwards, unless they are sent again.
     """
 
     cluster: Cluster
@@ -29,6 +30,7 @@ class Prefix(msgspec.Struct, frozen=True):
     events: tuple[Event, ...]
     last_round: int
     where: str = "the prefix"
+    gone: frozenset[tuple[int, int, Message]] = frozenset()
 
 
 def split_prefix(where: str) -> tuple[Path, int | None]:
@@ -72,6 +74,8 @@ def prefix_of(
         last = step.number
         if counts or (step.own and own_messages):
             events.append(event_of(trace, step, protocol))
-    sent = [envelope.decode(protocol) for envelope in trace.messages if envelope.step <= last]
-    last_round = max(map(round_of, sent), default=0)
-    return Prefix(trace.cluster, trace.commands, tuple(events), last_round, where)
+    sent = {e.number: (e.source, e.to, e.decode(protocol)) for e in trace.messages if e.step <= last}
+    last_round = max((round_of(message) for _, _, message in sent.values()), default=0)
+    dropped = {each.message for each in trace.dropped or () if each.after <= last}
+    gone = set(sent.values()) - {content for number, content in sent.items() if number not in dropped}
+    return Prefix(trace.cluster, trace.commands, tuple(events), last_round, where, frozenset(gone))

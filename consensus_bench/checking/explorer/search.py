@@ -12,6 +12,8 @@ first appears, instead of checking every state.
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
@@ -48,6 +50,10 @@ class _DiskStallsNeeded(Exception):
 
 class _StateTooWide(Exception):
     """A state no longer fits into ``STATE_BITS``."""
+
+
+class _OutOfTime(Exception):
+    """The deadline has passed."""
 
 
 class Search:
@@ -87,6 +93,8 @@ class Search:
         self.levels: list[States] = []
         """The states at each depth, sorted."""
         self.result = Result()
+        self.deadline = math.inf
+        """The value of ``time.monotonic()`` at which the search ends as if it were interrupted."""
         self._own: dict[tuple[int, int], Moves] = {}
         self._received: list[dict[tuple[int, int], Moves]] = [{} for _ in range(bounds.replicas)]
         size = bounds.replicas
@@ -146,7 +154,7 @@ class Search:
             nodes[me], environment = move.node, self.environments.unbounded(environment, move.change)
             if (broken := self.broken(nodes, environment, me)) is not None:
                 raise ConfigError(f"{prefix.where}: step {number} already violates {broken[0]}: use a shorter prefix")
-        return nodes, environment
+        return [self.nodes.without(me, node, prefix.gone) for me, node in enumerate(nodes)], environment
 
     def steps(self, nodes: Sequence[int], environment: int) -> Iterator[tuple[Move, int]]:
         """Yield each state-changing transition with the resulting environment."""
@@ -198,6 +206,8 @@ class Search:
                 new = self.expand(self.levels[-1])
                 if not len(new):
                     break
+                if time.monotonic() > self.deadline:
+                    raise _OutOfTime
                 full = (
                     len(self.visited) >= self.bounds.states
                     or len(self.visited) + len(new) > MAX_OVERSHOOT * self.bounds.states
@@ -208,8 +218,8 @@ class Search:
                 self.visited = np.concatenate([self.visited, new])
                 self.visited.sort(kind="stable")  # fast, because both parts are already sorted
                 self.levels.append(new)
-        except (KeyboardInterrupt, _StateTooWide) as stop:
-            result.interrupted = isinstance(stop, KeyboardInterrupt)
+        except (KeyboardInterrupt, _OutOfTime, _StateTooWide) as stop:
+            result.interrupted = isinstance(stop, KeyboardInterrupt | _OutOfTime)
             result.full = isinstance(stop, _StateTooWide)
             result.frontier = len(self.levels[-1])
         result.states = len(self.visited)
@@ -276,6 +286,8 @@ class Search:
                 differences: list[list[int]] = []
                 try:
                     for content in contents:
+                        if time.monotonic() > self.deadline:
+                            raise _OutOfTime
                         differences.append(self._differences(table, content))
                         if self.result.violation is not None:
                             found = self.levels[-1][self.levels[-1] & table.mask == content]

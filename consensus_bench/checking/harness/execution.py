@@ -21,6 +21,7 @@ from consensus_bench.checking.harness.observer import Observer
 from consensus_bench.checking.harness.trace import (
     AdminCommand,
     Committed,
+    Dropped,
     Envelope,
     Response,
     StepKind,
@@ -96,6 +97,7 @@ class Execution(Observer):
         self._commands = tuple(commands)
         self._effects = StepEffects(list)
         self._delivered: set[int] = set()
+        self._dropped: list[Dropped] = []
         self._self_addressed: deque[int] = deque()
         self._sent_before_crash = [0] * cluster.size
         """The last envelope number at each replica's latest crash. Self-addressed messages up to it are lost."""
@@ -128,6 +130,10 @@ class Execution(Observer):
             number, durable = self._self_addressed.popleft(), not self.servers[replica].lags
             self.call("deliver", replica, number, own=True, durable=durable, clock_ns=clock_ns)
 
+    def drop(self, number: int) -> None:
+        """Record in the trace that an envelope is lost from now on."""
+        self._dropped.append(Dropped(message=number, after=len(self.steps)))
+
     def _find(self, source: int, to: int, message: Message) -> int:
         """Return the number of the first undelivered envelope with ``message``, or of the last if all are delivered."""
         found = [
@@ -153,6 +159,7 @@ class Execution(Observer):
             commands=self._commands,
             violation=violation,
             length=length_of(self.steps),
+            dropped=tuple(self._dropped) or msgspec.UNSET,
             messages=tuple(self.envelopes),
             steps=tuple(self.steps),
         )

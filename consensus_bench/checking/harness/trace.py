@@ -51,7 +51,7 @@ from consensus_bench.experiments.upgrades.releases import (
 
 VERSION: Final = 4
 """Version 1 records only the options that were set, so its meaning depends on the release that wrote it. Version 3 adds
-``cycle``, and version 4 the typed values, which older_traces.py infers for the others."""
+``cycle``, and version 4 ``dropped`` and the typed values, which older_traces.py infers for the others."""
 _CYCLE_VERSION: Final = 3
 MAX_BYTES: Final = 256_000_000
 MAX_REPLICAS: Final = 1000
@@ -207,6 +207,13 @@ class Cycle(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     changed: str
 
 
+class Dropped(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The envelope number ``message`` is lost after the step number ``after``."""
+
+    message: int
+    after: int
+
+
 class Trace(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A recorded execution."""
 
@@ -233,6 +240,8 @@ class Trace(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     """The cycle of a livelock."""
     length: int
     """The number of steps, excluding starts, restarts and self-addressed messages."""
+    dropped: tuple[Dropped, ...] | msgspec.UnsetType = msgspec.UNSET
+    """The messages that the schedule loses on purpose. Any other may still arrive after the last step."""
     messages: tuple[Envelope, ...] = ()
     steps: tuple[TraceStep, ...]
 
@@ -363,6 +372,9 @@ def _check(path: Path, trace: Trace) -> None:
         raise ConfigError(f"{path}: delay_ns: expected a {trace.replicas} by {trace.replicas} matrix")
     if trace.cycle and not 1 <= trace.cycle.first <= trace.cycle.last <= len(trace.steps):
         raise ConfigError(f"{path}: the cycle from step {trace.cycle.first} to {trace.cycle.last} is not in the trace")
+    for dropped in trace.dropped or ():
+        if not 1 <= dropped.message <= len(trace.messages):
+            raise ConfigError(f"{path}: message {dropped.message} is dropped, but there are {len(trace.messages)}")
     by_id = {(command.client, command.sequence): command for command in trace.commands}
     for command in trace.commands:
         if by_id[command.client, command.sequence] != command:

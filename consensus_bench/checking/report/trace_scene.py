@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 import textwrap
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from functools import partial
 from itertools import chain
 from typing import Final
 
@@ -37,12 +38,15 @@ _MAX_UNSYNCED: Final = 4
 _PASSAGE: Final = re.compile(r"(\d+)(?:-(\d+))?: (.*)", re.DOTALL)
 
 
-def trace_scene(trace: Trace, title: str = "", subtitle: str = "", story: Sequence[str] = ()) -> Scene:
+def trace_scene(
+    trace: Trace, title: str = "", subtitle: str = "", story: Sequence[str] = (), in_flight: Collection[int] = ()
+) -> Scene:
     """Build the scene. A paragraph of ``story`` that starts like ``3-4: ...`` is shown at those steps.
 
     Steps are numbered as in the text of a trace: a restart or a self-addressed message joins the preceding step.
+    ``in_flight`` holds the numbers of the envelopes that may still arrive after the last step.
     """
-    panel = _Narrator(upgraded(trace)).panel()
+    panel = _Narrator(upgraded(trace)).panel(in_flight)
     passages = filter(None, map(_PASSAGE.fullmatch, story))
     panel.story = [Passage(int(found[1]), int(found[2] or found[1]), found[3]) for found in passages]
     return Scene(title or display_name(trace.protocol.rpartition(":")[2]), "step", [panel], subtitle)
@@ -92,13 +96,13 @@ class _Narrator:
         self._chosen: dict[str, tuple[Command, int]] = {}
         self._panel = Panel(self._lanes)
 
-    def panel(self) -> Panel:
+    def panel(self, in_flight: Collection[int]) -> Panel:
         trace, panel = self._trace, self._panel
         self._apply(self._groups[0])
         panel.initial = [state.since(State(), lane) for lane, state in enumerate(self._states)]
         for t, group in enumerate(self._groups[1:], 1):
             panel.steps.append(self._step(t, group))
-        panel.arrows = [*self._arrows()]
+        self._add_arrows(in_flight)
         if trace.cycle:
             first, last = self._number[trace.cycle.first], self._number[trace.cycle.last]
             text = f"Livelock: steps {first} to {last} repeat forever, each time with {trace.cycle.changed}."
@@ -210,7 +214,7 @@ class _Narrator:
                 step.mark, step.tag = "commit", f"{text} chosen"
         return names
 
-    def _arrows(self) -> Iterator[Arrow]:
+    def _add_arrows(self, in_flight: Collection[int]) -> None:
         for envelope in self._trace.messages:
             if envelope.source == envelope.to or envelope.step not in self._number:
                 continue
@@ -218,5 +222,9 @@ class _Narrator:
             tone, payload = max(tones, default=0), payload_label(envelope)
             t0 = self._number[envelope.step]
             ends: list[int | None] = [self._number[number] for number in self._arrivals[envelope.number]]
-            for t1 in ends or [None]:
-                yield Arrow(envelope.source, envelope.to, t0, t1, envelope.kind, payload, tone)
+            arrow = partial(Arrow, envelope.source, envelope.to, t0, kind=envelope.kind, fields=payload, tone=tone)
+            if envelope.number in in_flight:
+                self._panel.flying.append(arrow(t1=None))
+            elif not ends:
+                ends = [None]
+            self._panel.arrows += [arrow(t1=t1) for t1 in ends]

@@ -7,6 +7,7 @@ from pathlib import Path
 from consensus_bench.checking.attacks.attack import Attack
 from consensus_bench.checking.attacks.registry import ATTACKS, run_extra_check
 from consensus_bench.checking.harness.lesson import correct_run
+from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.checking.harness.replay import rerun
 from consensus_bench.checking.harness.trace import Trace, read_trace
 from consensus_bench.checking.report.trace_scene import trace_scene
@@ -50,6 +51,11 @@ def _divergence(trace: Trace) -> str:
     if (violation is None) != (trace.violation is None):
         return f"The replay diverges from this recording: it takes the same steps, but finds {outcome}."
     return ""
+
+
+def network_scene(network: ManualNetwork) -> Scene:
+    """Show the moves so far, and the messages in flight."""
+    return trace_scene(network.trace(), in_flight={envelope.number for envelope in network.in_flight()})
 
 
 def lesson_scene(spec: str) -> Scene:

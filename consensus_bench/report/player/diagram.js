@@ -7,9 +7,9 @@ const SHORTENED = 146; // the width of a long idle period
 
 // --- axes: `x` maps a position to pixels, and `total` is the width, which may exceed the visible part ---
 
-function stepAxis({ stops, last }, width, narrow) {
-  const column = clamp((width - 70) / Math.max(last, 1), narrow ? 50 : 62, 110);
-  return { x: (t) => 14 + t * column, ticks: stops.slice(1), idle: [], total: 70 + last * column };
+function stepAxis({ stops, end }, width, narrow) {
+  const column = clamp((width - 70) / Math.max(end, 1), narrow ? 50 : 62, 110);
+  return { x: (t) => 14 + t * column, ticks: stops.slice(1), idle: [], total: 70 + end * column };
 }
 
 function timeAxis({ stops, first, last, compact }, width, narrow) {
@@ -96,6 +96,7 @@ class Diagram {
         ${this.drawPlayhead(t)}
         ${current?.t === t && html`<circle class="ring" cx="${x(t)}" cy="${this.y(current.lane)}" r="12"/>`}
         ${panel.path.map((leg) => this.drawLeg(leg, t))}
+        ${panel.flying.map((arrow) => t >= arrow.t0 && this.drawFlying(arrow))}
         ${arrows.map((arrow) => this.drawArrow(arrow, t, arrow === arriving))}
         ${scene.compact && this.drawFinish(t)}
         ${labelled.map((arrow) => this.drawLabel(arrow, arrow.kind, `label ${this.tone(arrow)}`))}
@@ -181,6 +182,11 @@ class Diagram {
     const head = html`<path stroke="none" transform="translate(${px} ${py}) rotate(${angle})" d="M-3 0l-9-4v8z"/>`;
     const shaft = curve(1 - 7 / Math.hypot(dx, dy * (1 - bow)));
     return group(isArriving && "current", [shaft, arrow.lost ? cross(px, py) : head]);
+  }
+
+  // Draw a message that has not arrived by the last step.
+  drawFlying(arrow) {
+    return html`<g class="flying" data-flying="${arrow.index}">${this.drawArrow(arrow, arrow.t1, false)}</g>`;
   }
 
   // Highlight the label of the message that arrives in the current step.

@@ -36,7 +36,7 @@ function drawMessages(scene, panel, t) {
     ${panel.lanes[arrow.source]} → ${panel.lanes[arrow.to]} <b>${arrow.kind}</b> ${arrow.fields}
     ${count > 1 && `×${count}`}</button>`;
   const row = (name, parts) => html`<small>${name}</small><div>${parts.some(Boolean) ? parts : "nothing"}</div>`;
-  const sent = panel.arrows.filter((arrow) => arrow.t0 <= t);
+  const sent = [...panel.arrows, ...panel.flying].filter((arrow) => arrow.t0 <= t);
   const flying = sent.filter((arrow) => arrow.t1 !== null && t < arrow.t1);
   const alike = new Map(); // messages with the same label share a chip, which leads to the first arrival
   for (const arrow of flying.sort((a, b) => a.t1 - b.t1)) {

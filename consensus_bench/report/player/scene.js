@@ -26,10 +26,12 @@ function applied(states, changes = []) {
 
 // Add the defaults to a panel, and `history`: the states of all lanes after each number of steps.
 function readPanel(data, timed) {
-  const panel = { initial: [], path: [], story: [], tone: 1, ...data };
+  const panel = { initial: [], path: [], story: [], cuts: [], tone: 1, ...data };
   panel.steps = (data.steps ?? []).map((step) => ({ mark: "", tag: "", changes: [], ...step }));
   panel.arrows = (data.arrows ?? []).map(arrowOf).sort((a, b) => a.hot - b.hot);
   for (const arrow of panel.arrows) arrow.bow = timed ? 0 : bowOf(panel, arrow);
+  panel.flying = (data.flying ?? []).map((each, index) =>
+    ({ ...arrowOf(each), t1: panel.steps.length + 1, bow: 0, index }));
   panel.history = [applied(panel.lanes.map(() => EMPTY), panel.initial)];
   for (const step of panel.steps) panel.history.push(applied(panel.history.at(-1), step.changes));
   const changes = [...panel.initial, ...panel.steps.flatMap((step) => step.changes)];
@@ -74,7 +76,8 @@ function readScene(data) {
   const panels = data.panels.map((panel) => readPanel(panel, timed));
   const times = panels.flatMap((panel) => panel.steps.map((step) => step.t));
   const stops = [...new Set(timed && !data.compact && times.length ? times : [0, ...times])].sort((a, b) => a - b);
-  return { key: "", ...data, timed, panels, stops, first: stops[0], last: stops.at(-1) };
+  const end = stops.at(-1) + (panels.some((panel) => panel.flying.length) ? 0.5 : 0); // leaves room for their arrows
+  return { key: "", ...data, timed, panels, stops, first: stops[0], last: stops.at(-1), end };
 }
 
 const stepsUntil = (panel, t) => panel.steps.findLastIndex((step) => step.t <= t) + 1;
