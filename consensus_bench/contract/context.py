@@ -9,6 +9,9 @@ handler form one atomic record. ``send``, ``commit`` and ``answer`` take effect 
 replica is durable, so a handler must persist before it sends. This includes the writes of earlier handlers. For
 example, the handler of a duplicate Prepare writes nothing. Without this rule, its reply could be sent before the
 promise is durable, and a crash could then allow two values to be chosen.
+
+The ``answer`` to a ``read`` acknowledges no write, so it waits only if its value could still be lost.
+docs/modelling.md#disk explains why it remains linearizable.
 """
 
 from __future__ import annotations
@@ -186,7 +189,8 @@ class Context:
     def read(self, command: Command) -> None:
         """Serve a get from the current state machine, bypassing the log, and keep the result for ``answer``.
 
-        The protocol must ensure that the read is not stale; the client history is checked for this.
+        The protocol must ensure that the read is not stale; the client history is checked for this. An ``answer`` that
+        follows at once does not wait for writes on which the value does not depend.
         """
         self._record((READ, command, None))
 

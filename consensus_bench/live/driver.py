@@ -77,7 +77,7 @@ class Driver:
         context.clock_ns = self._clock.now()
         feed(self.replica, event, context)
         record: list[Effect] = []
-        unsynced_read = None
+        unsynced_read: Any = None
         for effect in context.effects:
             tag, a, _ = effect
             if tag in (effects.PERSIST, effects.FORGET):

@@ -90,6 +90,7 @@ SHARED: dict[str, list[Sample]] = {
     "--clients": ["1", "2"],
     "--rate": [None, "20"],
     "--conflict": [None, "100"],
+    "--zipf-constant": [None, "1.2"],
     "--read-percent": [None, "50"],
     "--reads": [None, "0.5"],
     "--read-by": [None, "lease"],
@@ -295,7 +296,7 @@ MODES = {
         rejects=f"{SWEEPS} --no-sweeps --nemesis scenario --client-sites --leader --workload --clients --rate "
         "--conflict --read-percent --reads --size --duration --warmup --jitter --profile --local-rtt "
         "--client-timeout --fault --precision --process --route --method --read-by --witnesses --learners "
-        "--preferred-leaders",
+        "--preferred-leaders --zipf-constant",
     ),
     "elections": Mode(
         "elections",

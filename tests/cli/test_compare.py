@@ -239,7 +239,8 @@ def test_a_user_protocol_runs_beside_a_built_in_one(tmp_path: Path) -> None:
 
 @pytest.mark.usefixtures("_no_report")
 def test_a_violation_exits_with_1_and_prints_a_replay_command(tmp_path: Path) -> None:
-    args = [*QUICK, "--protocols", f"{PRIMARY},{BROKEN}:Selfish", "--out", str(tmp_path / "run")]
+    args = [f"{PRIMARY},{BROKEN}:Selfish" if word == PRIMARY else word for word in QUICK]
+    args += ["--out", str(tmp_path / "run")]
     result = invoke(*args)
     assert result.exit_code == 1
     (line,) = result.stderr.splitlines()
