@@ -131,7 +131,7 @@ class Command(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         ctx.meta["short_help"] = "-h" in args and "--help" not in args
         try:
-            _, _, occurrences = self.make_parser(ctx).parse_args(list(args))
+            values, _, occurrences = self.make_parser(ctx).parse_args(list(args))
             rest = super().parse_args(ctx, args)
         except click.NoSuchOption as error:
             shown = {name for flag in self.params if not getattr(flag, "hidden", False) for name in flag.opts}
@@ -143,7 +143,7 @@ class Command(click.Command):
             similar = [name for name in error.possibilities or () if name in shown]
             raise click.NoSuchOption(error.option_name, error.message, similar, ctx) from None
         if not ctx.resilient_parsing:
-            _warn_of_repeated_lists(occurrences)
+            _warn_of_repeated_lists(occurrences, values)
         return rest
 
     def invoke(self, ctx: click.Context) -> Any:
@@ -159,10 +159,12 @@ class Command(click.Command):
             formatter.write_text(f"--help shows {omitted} more flags.")
 
 
-def _warn_of_repeated_lists(occurrences: list[click.Parameter]) -> None:
+def _warn_of_repeated_lists(occurrences: list[click.Parameter], values: Mapping[str, Any]) -> None:
     """Users may expect a repeated list to accumulate. A flag's placeholder shows whether it takes a list."""
     for flag, count in Counter(occurrences).items():
-        if count > 1 and not flag.multiple and ",..." in (flag.metavar or ""):
+        placeholder = flag.metavar or ""
+        is_count = placeholder.startswith("COUNT|") and "," not in str(values.get(str(flag.name)))
+        if count > 1 and not flag.multiple and ",..." in placeholder and not is_count:
             hint = "separate the items with commas"
             click.echo(f"warning: {flag.opts[0]} is repeated, and only its last value counts; {hint}", err=True)
 

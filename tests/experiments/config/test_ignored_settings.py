@@ -246,6 +246,11 @@ def test_another_repeated_list_gets_a_warning(command, first, second):
     assert parsed(command, second, "a,b")[1] == ""
 
 
+def test_a_number_of_runs_is_not_a_list():
+    assert parsed("compare", "--runs", "1", "--runs", "6")[1] == ""
+    assert parsed("compare", "--runs", "1,2", "--runs", "3,4")[1].startswith("warning: --runs ")
+
+
 def test_the_default_zipf_constant_is_not_saved():
     assert "zipf_constant" not in make_scenario({"workload": "zipf"}).identity()["workload"]
     changed = make_scenario({"workload": "zipf", "zipf_constant": 1})
