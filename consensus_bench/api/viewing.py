@@ -140,7 +140,7 @@ def _single_scene(source: str | Path | Trace | ManualNetwork | type[Replica], ha
     from consensus_bench.checking.harness.manual import ManualNetwork
     from consensus_bench.checking.harness.trace import Trace
     from consensus_bench.checking.report.trace_scene import trace_scene
-    from consensus_bench.checking.report.trace_views import lesson_scene, network_scene, replayed_scene
+    from consensus_bench.checking.report.trace_views import lesson_scene, network_scene
 
     is_file = isinstance(source, str | Path) and Path(source).exists()
     is_protocol = source in protocol_names() or ":" in str(source) or is_hosted(str(source))
@@ -154,7 +154,15 @@ def _single_scene(source: str | Path | Trace | ManualNetwork | type[Replica], ha
         return network_scene(source)
     if isinstance(source, type):
         return call_uncompiled(partial(lesson_scene, spec_of(source)))
-    return call_uncompiled(partial(replayed_scene, Path(source)) if is_file else partial(lesson_scene, str(source)))
+    return call_uncompiled(partial(_file_scene, Path(source)) if is_file else partial(lesson_scene, str(source)))
+
+
+def _file_scene(path: Path) -> Scene:
+    from consensus_bench.checking.game.files import play_file
+    from consensus_bench.checking.game.moves import holds_moves
+    from consensus_bench.checking.report.trace_views import replayed_scene
+
+    return play_file(path).scene() if holds_moves(path) else replayed_scene(path)
 
 
 def _selection(

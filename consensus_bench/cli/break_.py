@@ -23,7 +23,13 @@ if TYPE_CHECKING:
     type=click.Path(file_okay=False, path_type=Path),
     help="Write a report with diagrams and traces to DIR.",
 )
-def command(name: str | None, as_list: bool, run_all: bool, out: Path | None) -> None:
+@click.option(
+    "--moves",
+    metavar="FILE",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="Play the moves in FILE, and exit with 0 if they reach the goal. NAME replaces the file's level or protocol.",
+)
+def command(name: str | None, as_list: bool, run_all: bool, out: Path | None, moves: Path | None) -> int:
     """Run a broken variant of a protocol that lacks one rule or assumption, and show which property it violates.
 
     As a control, the same check then runs on the intact protocol. The exit status is 1 if a variant does not give its
@@ -33,11 +39,16 @@ def command(name: str | None, as_list: bool, run_all: bool, out: Path | None) ->
     consensus-bench break --list
     consensus-bench break promise-not-on-disk
     consensus-bench break --all --out results/break
+    consensus-bench break --moves my-attack.txt
     """  # fmt: skip
     from consensus_bench.api.broken_variants import break_
     from consensus_bench.checking.attacks.registry import ATTACKS
     from consensus_bench.report.common.formatting import display_name
 
+    if moves is not None:
+        if as_list or run_all or out is not None:
+            raise ConfigError("--moves cannot be combined with --list, --all or --out")
+        return _play_moves(moves, name)
     if sum((as_list, run_all, name is not None)) != 1:
         raise ConfigError("break: specify exactly one of NAME, --all and --list")
     if as_list:
@@ -47,7 +58,7 @@ def command(name: str | None, as_list: bool, run_all: bool, out: Path | None) ->
         for attack in ATTACKS.values():
             protocol = display_name(attack.protocol)
             click.echo(f"{attack.name:<{width}}  {protocol:<11}  {attack.expected:<15}  {attack.assumption}")
-        return
+        return 0
     result = break_(name, out=out, done=_print_verdict if run_all else _print_details)
     if run_all:
         click.echo(f"\n{result}")
@@ -56,6 +67,27 @@ def command(name: str | None, as_list: bool, run_all: bool, out: Path | None) ->
     unexpected = [outcome.attack.name for outcome in result.outcomes if not outcome.as_expected]
     if unexpected:
         raise PropertyViolated("attack", f"unexpected verdict or failed control: {', '.join(unexpected)}")
+    return 0
+
+
+def _play_moves(file: Path, name: str | None) -> int:
+    """Print the verdict, and then the rule that prevents a win or a hint towards one."""
+    from consensus_bench.checking.game.comparison import contrast_of
+    from consensus_bench.checking.game.files import play_file
+    from consensus_bench.checking.game.hints import find_hint
+    from consensus_bench.checking.game.stages import stage_of
+
+    game = play_file(file, None if name is None else stage_of(name))
+    click.echo(f"{game.stage.level.title}: goal {'reached' if game.is_won else 'not reached'}. {game.verdict()}")
+    if not game.is_won:
+        hint = find_hint(game)
+        click.echo(f"{hint.text} Next: {hint.moves[0]}" if hint.moves else hint.text)
+        return 1
+    if contrast := contrast_of(game):
+        click.echo(f"{contrast.text} {game.stage.level.lesson}".rstrip())
+        for title, side in zip(("Without the rule", "With the rule"), contrast.sides, strict=False):
+            click.echo(f"\n{title}: {side.text}\n{side.code}".rstrip())
+    return 0
 
 
 def _print_verdict(outcome: AttackResult) -> None:

@@ -10,6 +10,7 @@ from typing import Final, Literal, Protocol, TypeAlias
 
 import msgspec
 
+from consensus_bench.checking.attacks.level import Level
 from consensus_bench.checking.harness.trace import Trace
 from consensus_bench.compat.structs import RenamedFields
 
@@ -76,6 +77,8 @@ class Attack(msgspec.Struct, frozen=True, kw_only=True):
     """Known occurrences in real systems."""
     story: tuple[str, ...] = ()
     """A walkthrough of the diagram. A paragraph about specific steps starts with their numbers, as in ``3-4: ...``."""
+    level: Level | None = None
+    """Makes the attack a level of the game."""
 
 
 class AttackResult(msgspec.Struct, frozen=True, kw_only=True):

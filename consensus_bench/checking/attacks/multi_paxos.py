@@ -8,6 +8,7 @@ import msgspec
 
 from consensus_bench.checking.attacks.attack import HOLDS, Attack
 from consensus_bench.checking.attacks.explored import NO_PRE_VOTE, Explored
+from consensus_bench.checking.attacks.level import HintBounds, Level
 from consensus_bench.checking.attacks.scheduled import Scheduled, swap
 from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.harness.execution import Execution
@@ -139,6 +140,17 @@ ATTACKS: Final = (
         guarantee="the chosen value of a slot never changes",
         change="_highest_accepted returns no values",
         source=MADE_SIMPLE,
+        level=Level(
+            number=5, title="New leader",
+            goal="Make two replicas commit different values in one slot.",
+            situation="In this Multi-Paxos, a new leader ignores the values that the promises report. R0 leads now.",
+            lesson="A new leader cannot tell whether a reported value is chosen, so it must propose the value again.",
+            setup="timeout 0 election; settle",
+            solution="request 0 x=1; deliver 0 2 Accept; deliver 2 0 Accepted; timeout 1 election; "
+            "deliver 1 2 Prepare; deliver 2 1 Promise; request 1 x=2; deliver 1 2 Accept; deliver 2 1 Accepted",
+            hint_bounds=(HintBounds(), HintBounds(timeouts=1), HintBounds(timeouts=2)),
+            timers=("election",), lost=FEWER_MESSAGES.lost,
+        ),
     ),
     _attack(
         "new-leader-leaves-gaps", "UnsafeGapsClosed", LEADER_CHANGE,

@@ -10,6 +10,7 @@ from typing import Any, Final
 from consensus_bench.checking.attacks.attack import HOLDS, LIVENESS, Attack
 from consensus_bench.checking.attacks.duel import Duel
 from consensus_bench.checking.attacks.explored import Explored
+from consensus_bench.checking.attacks.level import HintBounds, Level
 from consensus_bench.checking.explorer.bounds import Bounds
 
 RULES: Final = "consensus_bench.checking.attacks.rules.basic_paxos:"
@@ -24,8 +25,9 @@ PAXOS_IN_SHORT: Final = (
     "at the same ballot. Each proposer is also an acceptor."
 )
 CRASH: Final = Bounds(crashes=1)
-THREE_BALLOTS: Final = Bounds(ballots=3, rounds=2, timeouts=1, lost=("Nack", "Decided", "Query"))
-"""Allows three ballots in two rounds, and drops rejections and learner messages."""
+UNHELPFUL: Final = ("Nack", "Decided", "Query")
+"""Rejections and learner messages, which no shortest counterexample needs."""
+THREE_BALLOTS: Final = Bounds(ballots=3, rounds=2, timeouts=1, lost=UNHELPFUL)
 
 
 def _attack(name: str, rule: str, bounds: Bounds, **fields: Any) -> Attack:
@@ -52,6 +54,16 @@ ATTACKS: Final = (
             "11-12: Replica 1 retries with ballot 4.1. The pattern can repeat forever without choosing a value.",
         ),
         runner=Duel(),
+        level=Level(
+            number=1, title="Duel",
+            goal="Keep R0 and R1 proposing forever, with no value chosen.",
+            situation="This Paxos is intact, and R2 is down. Every message must arrive in the end, but you choose "
+            "when, and when a proposer times out. You win when a position recurs with higher ballots, after about "
+            "five rejected proposals.",
+            lesson="One uninterrupted ballot chooses a value. A leader or a randomized backoff makes that likely.",
+            solution="request 0 x=1; inbox 1; request 1 x=2; inbox 0"
+            + "; timeout 0 retry; inbox 1; timeout 1 retry; inbox 0" * 2 + "; timeout 0 retry; inbox 1",
+        ),
     ),
     _attack(
         "promise-not-on-disk", "UnsafePromiseNotOnDisk", CRASH,
@@ -72,6 +84,16 @@ ATTACKS: Final = (
         ),
         incident="scylladb issue 6154 (2020): a replica whose Paxos state had been pruned forgot a ballot and accepted "
         "a lower one, so two conflicting transactions succeeded",
+        level=Level(
+            number=4, title="Lost promise",
+            situation="This Paxos keeps promises only in memory. Accepted values still reach the disk.",
+            lesson="A Promise in flight outlives a crash of its sender, so the sender's memory of it must too.",
+            solution="request 0 x=1; request 1 x=2; deliver 1 2 Prepare; crash 2; deliver 0 2 Prepare; "
+            "deliver 2 0 Promise; deliver 0 2 Accept; deliver 2 0 Accepted; deliver 2 1 Promise; deliver 1 2 Accept; "
+            "deliver 2 1 Accepted",
+            hint_bounds=(HintBounds(0, 1, rounds=1), HintBounds(1, 1, rounds=1), HintBounds(2, 1, rounds=2)),
+            lost=UNHELPFUL,
+        ),
     ),
     _attack(
         "acceptance-not-on-disk", "UnsafeAcceptanceNotOnDisk", CRASH,
@@ -97,6 +119,14 @@ ATTACKS: Final = (
         change="_choose_proposal returns the client's value",
         source=f"{MADE_SIMPLE}, section 2.2, P2c",
         incident="CASSANDRA-12126: a lightweight transaction missed an accepted value that a later one replayed",
+        level=Level(
+            number=3, title="Own value",
+            situation="This Paxos always proposes its client's value, whatever the promises report.",
+            lesson="A reported value may be chosen, so the proposer must adopt the one with the highest ballot.",
+            solution="request 0 x=1; request 1 x=2; deliver 0 2 Prepare; deliver 2 0 Promise; deliver 0 2 Accept; "
+            "deliver 1 2 Prepare; deliver 2 1 Promise; deliver 1 2 Accept; deliver 2 0 Accepted; deliver 2 1 Accepted",
+            lost=UNHELPFUL,
+        ),
     ),
     _attack(
         "any-reported-value", "UnsafeAnyReportedValue", THREE_BALLOTS,
@@ -151,6 +181,14 @@ ATTACKS: Final = (
         guarantee="any two decisions share an acceptor",
         change="on_accepted decides on the first vote",
         source=f"{MADE_SIMPLE}, section 2.2",
+        level=Level(
+            number=2, title="One vote",
+            situation="This Paxos commits a value as soon as one acceptor has accepted it, even the proposer itself.",
+            lesson="A decision needs a majority, because any two majorities share an acceptor.",
+            solution="request 0 x=1; request 1 x=2; deliver 0 2 Prepare; deliver 1 2 Prepare; deliver 2 0 Promise; "
+            "deliver 2 1 Promise",
+            lost=UNHELPFUL,
+        ),
     ),
     _attack(
         "disjoint-quorums", "UnsafeHalves", Bounds(replicas=4),

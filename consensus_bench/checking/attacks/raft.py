@@ -10,6 +10,7 @@ from typing import Any, Final
 from consensus_bench.checking.attacks.attack import LIVENESS, Attack
 from consensus_bench.checking.attacks.deposed import Deposed
 from consensus_bench.checking.attacks.explored import NO_PRE_VOTE, Explored
+from consensus_bench.checking.attacks.level import HintBounds, Level
 from consensus_bench.checking.attacks.scheduled import Scheduled, swap
 from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.harness.manual import ManualNetwork
@@ -117,6 +118,21 @@ ATTACKS: Final = (
         runner=Scheduled(
             unsafe=RULES + "UnsafeOldTermsCounted", safe="raft", script=figure_8, commands=(swap(0),),
             settings={**NO_PRE_VOTE, "window": 1},
+        ),
+        level=Level(
+            number=6, title="Figure 8",
+            goal="Get x=1 committed, and then replaced.",
+            situation="This Raft commits any entry that a majority stores, even one of an earlier term. "
+            "R0 has x=1 from term 1 at index 2, where R1 has a no-op from term 2.",
+            lesson="A majority does not protect an old entry: a candidate whose log ends in a later term can win.",
+            commands=1,
+            setup="timeout 0 election; settle; request 0 x=1; drop all; timeout 1 election; inbox 0; inbox 2; inbox 1; "
+            "drop all",
+            solution="timeout 0 election; deliver 0 1 RequestVote; deliver 0 2 RequestVote; deliver 2 0 Vote; "
+            "deliver 0 2 AppendEntries; deliver 2 0 Conflict; deliver 0 2 AppendEntries; deliver 2 0 Appended; "
+            "timeout 1 election; settle 1 2",
+            hint_bounds=(HintBounds(), HintBounds(timeouts=1), HintBounds(timeouts=2)),
+            timers=("election",),
         ),
     ),
     Attack(

@@ -107,15 +107,6 @@ class Passage(_Record):
     text: str
 
 
-class Cut(_Record):
-    """From ``t0`` to ``t1``, a partition cuts off the ``lanes`` from others. ``t1`` is None if it does not heal."""
-
-    t0: float
-    t1: float | None
-    lanes: list[int]
-    text: str
-
-
 class Panel(_Record):
     """One execution. ``initial`` holds the changes from empty states."""
 
@@ -135,9 +126,6 @@ class Panel(_Record):
     """The position at which the property is violated. The cards always show it."""
     flying: list[Arrow] = []
     """The messages that are still in flight after the last step, in the order sent."""
-    rule: Passage | None = None
-    """The first step at which a broken variant departs from the intact protocol."""
-    cuts: list[Cut] = []
 
 
 class Scene(_Record):

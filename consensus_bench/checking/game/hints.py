@@ -1,0 +1,187 @@
+"""Searches for a win from the current position. Each win is confirmed by playing it."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from contextlib import suppress
+from typing import Any, Final, Literal
+
+import msgspec
+
+from consensus_bench.checking.attacks.level import HintBounds
+from consensus_bench.checking.explorer.bounds import Bounds
+from consensus_bench.checking.explorer.counterexample import choices_along, event_of, path_to
+from consensus_bench.checking.explorer.prefix import Prefix, prefix_of
+from consensus_bench.checking.explorer.properties import find_properties
+from consensus_bench.checking.explorer.search import Search
+from consensus_bench.checking.game.game import Game
+from consensus_bench.checking.game.moves import MAX_MOVES, Move, moves_in
+from consensus_bench.checking.harness.events import Event
+from consensus_bench.checking.report.labels import command_label
+from consensus_bench.contract import ConfigError
+from consensus_bench.contract.registry import make_options
+from consensus_bench.report.common.formatting import joined, plural
+
+_HINT_SECONDS: Final = 1.8
+_PROPOSERS: Final = 2
+"""The search sends requests to, and fires timers at, only the first replicas."""
+_DUEL_MOVES: Final = 80
+
+
+class _Hint(msgspec.Struct, frozen=True):
+    """``moves`` lead to a win, if one was found. The outcome "none" holds only within the bounds in ``text``."""
+
+    outcome: Literal["win", "none", "unfinished"]
+    text: str
+    moves: list[Move] = []
+
+
+class _SearchWithoutStalls(Search):
+    def disks_must_lag(self) -> bool:
+        """The game has no move that stalls a disk."""
+        return False
+
+
+def find_hint(game: Game, seconds: float = _HINT_SECONDS) -> _Hint:
+    """Ask the model checker for a shortest win. If it finds none in ``seconds``, try the level's own solution."""
+    if game.referee:
+        return _duel_hint(game)
+    hint = _searched(game, time.monotonic() + seconds)
+    if hint.outcome != "win" and (moves := _rest_of_solution(game)):
+        return _Hint("win", f"A win is at most {plural(len(moves), 'move')} away.", moves)
+    return hint
+
+
+# --- the model checker ------------------------------------------------------------------------------------------------
+
+
+def _searched(game: Game, deadline: float) -> _Hint:
+    """Widen the bounds step by step."""
+    prefix, covered = _position(game), ""
+    for bounds in game.stage.level.hint_bounds:
+        search = _search(game, prefix, bounds)
+        search.deadline = deadline
+        result = search.run()
+        if result.violating_state is not None:
+            path = choices_along(search, path_to(search, result.violating_state))
+            if moves := _confirmed(game, [event_of(search, choice) for choice in path]):
+                return _Hint("win", f"A win is {plural(len(moves), 'move')} away.", moves)
+            return _Hint("unfinished", "The search found a violation that these moves cannot reproduce: use explore.")
+        if not result.closed:
+            reason = "ran out of time" if result.interrupted else "reached its size limit"
+            checked = f" It had checked {covered}." if covered else ""
+            return _Hint("unfinished", f"The search {reason}, so it cannot tell whether you can win.{checked}")
+        covered = f"all {plural(result.states, 'state')} within {_limits(bounds)}"
+    advice = "" if game.stage.is_free else " Try Undo."
+    return _Hint("none", f"No win: the model checker tried {covered}.{advice} It left out {_left_out(game)}.")
+
+
+def _position(game: Game) -> Prefix:
+    """Return the moves so far as a prefix after which only the messages in flight can arrive."""
+    execution, trace = game.network.execution, game.trace()
+    sent = [(e.source, e.to, message) for e, message in zip(execution.envelopes, execution.messages, strict=True)]
+    flying = {sent[envelope.number - 1] for envelope in game.network.in_flight()}
+    requested = {step.command for step in trace.steps}
+    commands = tuple(each for number, each in enumerate(trace.commands) if number < _PROPOSERS or each in requested)
+    prefix = prefix_of(trace, execution.protocol)
+    return msgspec.structs.replace(prefix, commands=commands, gone=frozenset(sent) - flying)
+
+
+def _search(game: Game, prefix: Prefix, limits: HintBounds) -> Search:
+    stage, protocol = game.stage, game.network.execution.protocol
+    bounds = Bounds(
+        replicas=stage.replicas, proposers=min(_PROPOSERS, stage.replicas), ballots=MAX_MOVES, rounds=limits.rounds,
+        timeouts=limits.timeouts, crashes=limits.crashes, timers=stage.level.timers, lost=stage.level.lost,
+    )  # fmt: skip
+    options = make_options(protocol, stage.settings, stage.replicas)
+    return _SearchWithoutStalls(protocol, options, bounds, find_properties((), 0, protocol.decides), prefix)
+
+
+def _limits(bounds: HintBounds) -> str:
+    limits = [plural(bounds.timeouts, "more timeout"), f"{bounds.crashes} more crash{'es' * (bounds.crashes != 1)}"]
+    if bounds.rounds:
+        limits.append(plural(bounds.rounds, "more round"))
+    return joined(limits)
+
+
+def _left_out(game: Game) -> str:
+    level, parts = game.stage.level, ["requests and timeouts except at R0 and R1"]
+    if level.timers:
+        parts.append(f"timers other than {joined(level.timers)}")
+    if level.lost:
+        parts.append(f"the messages {joined(level.lost)}")
+    return ", and ".join(parts)
+
+
+def _confirmed(game: Game, events: list[Event]) -> list[Move]:
+    """Play ``events`` on a copy, and return them as moves if they win."""
+    copy = Game(game.stage, game.played)
+    with suppress(ConfigError):
+        for number, event in enumerate(events):
+            copy.play(_move_for(copy, event, is_needed_again=event in events[number + 1 :]))
+    return _winning_moves(game, copy)
+
+
+def _move_for(game: Game, event: Event, is_needed_again: bool) -> Move:
+    replicas = (event.replica,)
+    if event.kind == "request":
+        return Move("request", replicas, command_label(event.argument))
+    if event.kind == "crash":
+        return Move("crash", replicas)
+    if event.kind == "timer":
+        names = {timer: name for name, timer in game.timers(event.replica).items()}
+        return Move("timeout", replicas, names.get(event.argument, ""))
+    for envelope in game.network.in_flight():
+        message = game.network.execution.messages[envelope.number - 1]
+        if envelope.to == event.replica and (envelope.source, message) == event.argument:
+            return game.move_of("duplicate" if is_needed_again else "deliver", envelope)
+    raise ConfigError("the message is not in flight")
+
+
+def _winning_moves(game: Game, continued: Game) -> list[Move]:
+    return continued.played[len(game.played) :] if continued.is_won else []
+
+
+# --- known strategies -------------------------------------------------------------------------------------------------
+
+
+def _rest_of_solution(game: Game) -> list[Move]:
+    """Play those moves of the level's solution that are still possible, and return them if they win."""
+    copy, done = Game(game.stage, game.played), Counter(game.played)
+    for move in Game(game.stage, moves_in(game.stage.level.solution)).played:
+        if done[move]:
+            done[move] -= 1
+        else:
+            with suppress(ConfigError):
+                copy.play(move)
+    return _winning_moves(game, copy)
+
+
+def _duel_hint(game: Game) -> _Hint:
+    """Follow a strategy, because the search for livelocks cannot start from a position."""
+    copy = Game(game.stage, game.played)
+    assert game.referee and copy.referee
+    if game.referee.chosen():
+        return _Hint("none", "No win: a value is chosen, and stays chosen. Try Undo.")
+    while not (copy.is_won or copy.referee.chosen()):
+        if len(copy.played) >= min(len(game.played) + _DUEL_MOVES, MAX_MOVES):
+            break
+        copy.play(_duel_move(copy))
+    advice = "Let a replica time out just before it would accept its rival's value."
+    if moves := _winning_moves(game, copy):
+        return _Hint("win", f"A win is at most {plural(len(moves), 'move')} away. {advice}", moves)
+    return _Hint("unfinished", f"The usual strategy fails from here, so try Undo. {advice}")
+
+
+def _duel_move(game: Game) -> Move:
+    replicas: dict[int, Any] = {me: game.network.replica(me) for me in game.running}
+    for me, replica in replicas.items():
+        if replica.client_command is None:
+            return Move("request", (me,), [*game.commands][me])
+    oldest = next(iter(game.network.in_flight()), None)
+    if oldest is None:
+        return Move("timeout", (0,), "retry")
+    if oldest.kind == "Accept" and tuple(oldest.fields["ballot"]) >= replicas[oldest.to].promised:
+        return Move("timeout", (oldest.to,), "retry")
+    return game.move_of("deliver", oldest)

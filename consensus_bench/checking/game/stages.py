@@ -1,0 +1,111 @@
+"""Lists what can be played: the levels that the attacks declare, and free play on any protocol."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cache
+from importlib.metadata import entry_points
+from typing import Any, Final
+
+import msgspec
+
+from consensus_bench.checking.attacks import multi_paxos, paxos, raft
+from consensus_bench.checking.attacks.attack import Attack
+from consensus_bench.checking.attacks.duel import SETTINGS, Duel
+from consensus_bench.checking.attacks.explored import NO_PRE_VOTE, Explored
+from consensus_bench.checking.attacks.level import HintBounds, Level
+from consensus_bench.checking.attacks.scheduled import Scheduled
+from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.contract.registry import GROUP, find_protocol, make_options, refuse_hosted
+from consensus_bench.report.common.formatting import display_name
+
+_FIRST_STAGE: Final = paxos.PAXOS
+OWN_STAGE: Final = "yours"
+"""The name of the protocol that the command line supplies."""
+_SHIPPED: Final = "consensus_bench.protocols."
+_FREE_COMMANDS: Final = 9
+_FREE_BOUNDS: Final = (HintBounds(), HintBounds(timeouts=1), HintBounds(timeouts=2), HintBounds(timeouts=3, crashes=1))
+
+
+class Stage(msgspec.Struct, frozen=True, kw_only=True):
+    """A level or free play, with the protocol ``spec`` and its options."""
+
+    name: str
+    level: Level
+    spec: str
+    settings: dict[str, Any]
+    replicas: int = 3
+    is_duel: bool = False
+
+    @property
+    def is_free(self) -> bool:
+        """Whether this is free play."""
+        return self.level.number == 0
+
+    def intact(self) -> Stage | None:
+        """Return this stage on the nearest shipped class that its protocol extends, or None if it extends none."""
+        protocol = find_protocol(self.spec)
+        base = next((each for each in protocol.__mro__ if each.__module__.startswith(_SHIPPED)), None)
+        if base is None or base is protocol:
+            return None
+        spec = f"{base.__module__}:{base.__name__}"
+        return msgspec.structs.replace(self, spec=spec, settings=_supported(spec, self.settings))
+
+
+@cache
+def shipped_stages() -> Mapping[str, Stage]:
+    """Return the stages by name, in the order of play. Only these can be named in a file or a request."""
+    levels = [_level(each, each.level) for each in (*paxos.ATTACKS, *multi_paxos.ATTACKS, *raft.ATTACKS) if each.level]
+    levels.sort(key=lambda stage: stage.level.number)
+    names = sorted(point.name for point in entry_points(group=GROUP) if point.module.startswith(_SHIPPED))
+    others = [_free_play(name, name) for name in names if name != _FIRST_STAGE]
+    return {stage.name: stage for stage in (_intact_paxos(), *levels, *others)}
+
+
+def stage_of(name: str) -> Stage:
+    """Return a level, or free play on any protocol. This may import ``name``, so it must come from the user."""
+    stages = shipped_stages()
+    if name in stages:
+        return stages[name]
+    refuse_hosted(name, "the game")
+    if ":" not in name and name not in entry_points(group=GROUP).names:
+        raise ConfigError(f"level or protocol '{name}' is unknown{did_you_mean(name, [*stages, 'FILE.py:CLASS'])}")
+    stage = _free_play(OWN_STAGE, name)
+    make_options(find_protocol(name), stage.settings, stage.replicas)
+    return stage
+
+
+def _level(attack: Attack, level: Level) -> Stage:
+    runner = attack.runner
+    if isinstance(runner, Duel):
+        return Stage(name=attack.name, level=level, spec=runner.spec, settings=SETTINGS, is_duel=True)
+    assert isinstance(runner, Explored | Scheduled), f"{attack.name} cannot be played"
+    return Stage(name=attack.name, level=level, spec=runner.unsafe, settings=runner.settings | runner.unsafe_settings)
+
+
+def _intact_paxos() -> Stage:
+    level = Level(
+        title="Intact Paxos",
+        goal="Try to make two replicas commit different values.",
+        situation="This Paxos has all its rules, so you cannot succeed. Try, and then go on to level 1.",
+        commands=_FREE_COMMANDS,
+        hint_bounds=(HintBounds(crashes=1, rounds=1),),
+        lost=paxos.UNHELPFUL,
+    )
+    return Stage(name=_FIRST_STAGE, level=level, spec=_FIRST_STAGE, settings={})
+
+
+def _free_play(name: str, spec: str) -> Stage:
+    level = Level(
+        title=display_name(spec.rpartition(":")[2]),
+        goal="Try to make any check fail.",
+        situation="This is your own protocol." if name == OWN_STAGE else "No rule is missing, so none should.",
+        commands=_FREE_COMMANDS,
+        hint_bounds=_FREE_BOUNDS,
+    )
+    return Stage(name=name, level=level, spec=spec, settings=_supported(spec, NO_PRE_VOTE))
+
+
+def _supported(spec: str, settings: dict[str, Any]) -> dict[str, Any]:
+    known = find_protocol(spec).options_type.__struct_fields__
+    return {name: value for name, value in settings.items() if name in known}
