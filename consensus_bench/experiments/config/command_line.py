@@ -10,7 +10,7 @@ import msgspec
 from consensus_bench.experiments.config.fields import as_text
 from consensus_bench.experiments.config.profile_tables import profile_flags
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.workloads.sources import layout_of, parse_workload, with_default_clients
+from consensus_bench.experiments.workloads.sources import parse_workload, source_table, with_default_clients
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.nemesis import SAFE
 
@@ -53,7 +53,7 @@ def _workload(scenario: Scenario, default_clients: int) -> list[str]:
     """Return the flags that select the workload and override its values."""
     workload = scenario.workload
     args = [] if workload.name == "conflict" else ["--workload", workload.name]
-    given: dict[str, Any] = {"preset": workload.name, **layout_of(workload)}
+    given = source_table(workload)
     preset, implied = parse_workload(given), parse_workload(with_default_clients(given, default_clients))
     implied = msgspec.structs.replace(implied, think_ms=scenario.default_think_ms())
     for field in (f for f in workload.__struct_fields__ if f not in ("name", "swaps", "layout")):

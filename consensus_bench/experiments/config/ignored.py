@@ -10,7 +10,7 @@ from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.upgrades.releases import default_values
-from consensus_bench.experiments.workloads.sources import layout_of, parse_workload
+from consensus_bench.experiments.workloads.sources import parse_workload, source_table
 from consensus_bench.simulation.profiles import find_profile, profile_names
 
 _OPTION_NEEDS: Final[Mapping[str, tuple[str, tuple[object, ...]]]] = {
@@ -82,7 +82,7 @@ def _is_changed(setup: Setup, table: str, entry: str) -> bool:
         name = setup.profile.name
         return name in profile_names() and getattr(setup.profile, entry) != getattr(find_profile(name), entry)
     workload = scenario.workload
-    preset = parse_workload({"preset": workload.name, **layout_of(workload)})
+    preset = parse_workload(source_table(workload))
     implied = {"clients": scenario.declared()["clients"].default, "think_ms": scenario.default_think_ms()}
     return getattr(workload, entry) not in (getattr(preset, entry), implied.get(entry))
 

@@ -384,6 +384,8 @@ def read_toml(
         data = load_toml(path, "a scenario in TOML")
     except ConfigError as error:
         raise ConfigError(f"scenario {error}") from error
+    if not data:
+        note(f"scenario {path} is empty, so every setting has its default")
     try:
         for key in ("options", "defaults"):
             _require_tables(data.get(key, {}), key)

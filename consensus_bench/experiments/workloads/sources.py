@@ -65,7 +65,8 @@ def parse_workload(given: Any) -> Workload:
     if "keys" in changes and changes["keys"] not in _KEY_DISTRIBUTIONS:
         raise ConfigError(f"workload.keys = {changes['keys']!r}: choose from {', '.join(_KEY_DISTRIBUTIONS)}")
     name = str(table.get("preset", "conflict"))
-    base = _from_file(name, layout, "size" in changes) if is_workload_file(name) else preset(name)
+    records = str(changes.get("records", ""))
+    base = _from_file(name, layout, "size" in changes, records) if is_workload_file(name) else preset(name)
     for key in () if base.from_trace else layout:
         raise ConfigError(f"workload.{key}: applies only to a trace; pass one with --workload FILE")
     try:
@@ -117,6 +118,17 @@ def without_preset_values(table: Any, successor: Any) -> Any:
     return {key: value for key, value in table.items() if value != implied.get(key)}
 
 
+def source_table(workload: Workload) -> dict[str, Any]:
+    """The keys that are needed to read the preset or file of ``workload``, without any other override."""
+    table: dict[str, Any] = {"preset": workload.name, **layout_of(workload)}
+    if ycsb_of(workload):
+        try:
+            parse_workload(table)
+        except ConfigError:  # the file leaves recordcount to the command line
+            table["records"] = workload.records
+    return table
+
+
 def layout_of(workload: Workload) -> dict[str, str]:
     """The keys of ``workload`` that say how to read its trace."""
     return {} if workload.layout is msgspec.UNSET else dict(workload.layout)
@@ -157,24 +169,24 @@ def trace_end_s(workload: Workload, warmup_s: float) -> float:
 def ycsb_of(workload: Workload) -> tuple[Workload, list[str]] | None:
     """The result of ``parse_ycsb`` for the file that ``workload`` names, or None if it names no YCSB file."""
     is_file = workload.name not in PRESETS and not workload.from_trace and Path(workload.name).is_file()
-    return found if is_file and isinstance(found := _read(workload), tuple) else None
+    return found if is_file and isinstance(found := _read(workload, str(workload.records)), tuple) else None
 
 
-def _from_file(name: str, layout: Mapping[str, str], has_size: bool) -> Workload:
+def _from_file(name: str, layout: Mapping[str, str], has_size: bool, records: str) -> Workload:
     TraceLayout(**layout).validate()
     workload = with_layout(Workload(name=name, keys="trace"), **layout)
     if has_size and "size_column" not in layout:  # the user's size is better evidence than a word in a title
-        found = _read(without := with_layout(workload, size_column=NONE))
+        found = _read(without := with_layout(workload, size_column=NONE), records)
         if isinstance(found, TraceFile) and "size" in found.loose:
             return without
-    found = _read(workload)
+    found = _read(workload, records)
     if not isinstance(found, TraceFile):
         return found[0]
     return workload if found.mean_size is None else msgspec.structs.replace(workload, size=found.mean_size)
 
 
-def _read(workload: Workload) -> tuple[Workload, list[str]] | TraceFile:
-    return _parse(workload.name, TraceLayout(**layout_of(workload)), _file_version(workload.name))
+def _read(workload: Workload, records: str = "") -> tuple[Workload, list[str]] | TraceFile:
+    return _parse(workload.name, TraceLayout(**layout_of(workload)), records, _file_version(workload.name))
 
 
 def _file_version(name: str) -> tuple[int, ...]:
@@ -186,10 +198,14 @@ def _file_version(name: str) -> tuple[int, ...]:
 
 
 @lru_cache(maxsize=8)
-def _parse(name: str, layout: TraceLayout, _version: tuple[int, ...]) -> tuple[Workload, list[str]] | TraceFile:
+def _parse(
+    name: str, layout: TraceLayout, records: str, _version: tuple[int, ...]
+) -> tuple[Workload, list[str]] | TraceFile:
     """Parse a workload file. ``_version`` is only part of the cache key, so that a changed file is parsed again."""
     data = read_bytes(Path(name))
-    return parse_ycsb(decoded(data, name), name) if _is_properties(data, name) else parse_trace(data, name, layout)
+    if _is_properties(data, name):
+        return parse_ycsb(decoded(data, name), name, records)
+    return parse_trace(data, name, layout)
 
 
 @lru_cache(maxsize=8)

@@ -63,6 +63,12 @@ class _Properties:
             name, value = (" ".join(_ESCAPE.sub(_unescaped, part).split()) for part in match.groups())
             self.values[name], self._lines[name] = value, number
 
+    def set_record_count(self, records: str) -> None:
+        """An ``insertcount`` that covered all records still does."""
+        if "insertcount" in self.values and self.values["insertcount"] == self.values.get("recordcount"):
+            self.values["insertcount"] = records
+        self.values["recordcount"] = records
+
     def error(self, name: str, reason: str) -> ConfigError:
         if name not in self.values:
             return ConfigError(f"{self.file}: {name} is not set: {reason}")
@@ -84,9 +90,16 @@ class _Properties:
         return int(text)
 
 
-def parse_ycsb(text: str, file: str) -> tuple[Workload, list[str]]:
-    """The workload that ``text`` describes, and the names of the properties that have no effect."""
+def parse_ycsb(text: str, file: str, records: str = "") -> tuple[Workload, list[str]]:
+    """The workload that ``text`` describes, and the names of the properties that have no effect.
+
+    ``records`` overrides ``recordcount``, like YCSB's ``-p``, if it is a valid count.
+    """
     properties = _Properties(text, file)
+    if re.fullmatch(r"[1-9]\d{0,17}", records) and int(records) <= MAX_RECORDS:
+        properties.set_record_count(records)
+    if "recordcount" not in properties.values:
+        raise properties.error("recordcount", f"add it, or --set workload.records=N, from 1 to {MAX_RECORDS}")
     _refuse_unsupported(properties)
     size = properties.count("fieldcount", 10, MAX_SIZE) * properties.count("fieldlength", 100, MAX_SIZE)
     if size > MAX_SIZE:

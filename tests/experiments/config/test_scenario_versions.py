@@ -163,3 +163,9 @@ def test_a_subclass_keeps_its_own_defaults_over_those_recorded_for_its_base(file
     file.write_text(scenario_toml({"protocols": ["raft"]}))
     assert find_protocol(spec).options_type().reads != find_protocol("raft").options_type().reads
     assert make_scenario(merged(read_toml(file), {"protocols": [f"etcd={spec}"]})).options == {}
+
+
+def test_an_empty_scenario_gets_a_note(file, capsys):
+    file.write_text("")
+    assert load_scenario(file) == make_scenario({"name": "mine"})
+    assert "is empty" in capsys.readouterr().err

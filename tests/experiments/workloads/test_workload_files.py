@@ -10,6 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, merged, scenario_toml
 from consensus_bench.experiments.workloads.sources import parse_workload, trace_of
 from consensus_bench.experiments.workloads.trace_file import parse_trace
@@ -150,6 +152,19 @@ def test_ycsb_core_workloads_equal_the_presets(name, mix, distribution):
     lines = [f"{operation}proportion={share}" for operation, share in mix.items()]
     Path("mine").write_text("\n".join(["recordcount=1000", f"requestdistribution={distribution}", *lines]))
     assert parse_workload("mine") == replace(preset(f"ycsb-{name}"), name="mine")
+
+
+@pytest.mark.parametrize("lines", ["", "recordcount=0", "recordcount=10\ninsertcount=10"])
+def test_the_number_of_records_may_come_from_a_flag(lines):
+    Path("mine").write_text(f"readproportion=0.5\nrequestdistribution=hotspot\n{lines}")
+    scenario = prepare(make_scenario({"workload": {"preset": "mine", "records": "5000"}})).scenario
+    assert (scenario.workload.records, scenario.workload.hot_keys) == (5000, 1000)
+    assert "workload.records=5000" in command_line(scenario)
+
+
+def test_a_missing_number_of_records_names_the_flag():
+    with pytest.raises(ConfigError, match=r"workload\.records"):
+        parse_ycsb("readproportion=0.5", "file")
 
 
 def test_java_properties_syntax():
