@@ -40,6 +40,7 @@ class ThroughputTables:
     )
     capacity = _table("A row per search for the maximum throughput.")
     probes = _table("A row per run of those searches.")
+    lag = _table("How far each replica was behind, and whether it kept falling behind.")
     load = _table("Latency and throughput by offered load.")
     checks = _table("Verdicts by protocol, seed, purpose of the run and property.")
 

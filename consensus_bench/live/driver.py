@@ -77,12 +77,12 @@ class Driver:
         context.clock_ns = self._clock.now()
         feed(self.replica, event, context)
         record: list[Effect] = []
-        unsynced_read: Any = None
+        unsynced_read: Command | None = None
         for effect in context.effects:
             tag, a, _ = effect
             if tag in (effects.PERSIST, effects.FORGET):
                 record.append(effect)
-            elif tag == effects.ANSWER and a is unsynced_read:
+            elif tag == effects.ANSWER and unsynced_read is not None and a is unsynced_read:
                 self._respond_at_once(a, self._results.of(a.client).get(a.sequence), context.clock_ns)
             elif held := self._apply(*effect):
                 self._hold(self._written + bool(record), held)

@@ -36,14 +36,16 @@ CAMPAIGNS = [(name, settings) for name in [*PROTOCOLS, EXAMPLE] for settings in 
 CHUNKS = [(3, range(100)), (5, range(200, 250))]
 REQUIRED_NOTES = {"epaxos": {"fast_path", "slow_path"}, "multi-paxos": {"elected"}, "raft": {"elected"}}
 """The events that each protocol must report with ``ctx.note``."""
+HEALTH = ("Measure", "Report", "Ping", "Pong")
+"""These need a driver that measures its load; see test_health.py."""
 TESTED_ELSEWHERE: dict[str, set[str]] = {
-    "epaxos": {"Snapshot", "Install", "ReadQuery", "ReadReply", "Restored"},
+    "epaxos": {"Snapshot", "Install", "ReadQuery", "ReadReply", "Restored", "Delegate", *HEALTH},
     "multi-paxos": {
         *("RepairQuery", "RepairReply", "Snapshot", "Install"),
         *("Extend", "Extended", "ReadQuery", "ReadReply", "Fill", "HandOver", "TakeOver", "Outdated", "Alive"),
-        *("Declined", "Attempted"),
+        *("Declined", "Attempted", *HEALTH),
     },
-    "raft": {"Declined", "AskBarrier", "BarrierCommitted", "Attempted"},
+    "raft": {"Declined", "AskBarrier", "BarrierCommitted", "Attempted", *HEALTH},
 }
 """Messages that need admin commands, options, faults or a whole probation. The protocols' own tests cover them."""
 BATCHED = {"batch_size": 2, "thrifty": True}
