@@ -58,7 +58,7 @@ lint: $(STAMP) lint-hosts ## Check style, types and import layers
 	@test -x $(ESLINT) || npm install --silent --no-audit --no-fund --ignore-scripts --prefix $(VENV)/node \
 		$(ESLINT_PACKAGES) 2>/dev/null || true
 	@if $(ESLINT) --version >/dev/null 2>&1; \
-	then echo eslint; NODE_PATH=$(VENV)/node/node_modules $(ESLINT) consensus_bench/report/player \
+	then echo eslint; NODE_PATH=$(VENV)/node/node_modules $(ESLINT) consensus_bench/report/player consensus_bench/checking/game/page \
 		consensus_bench/report/templates/charts.js tests/report; \
 	else echo "SKIPPED: ESLint needs npm and a current Node.js"; fi
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -29,7 +30,8 @@ if TYPE_CHECKING:
     type=click.Path(dir_okay=False, path_type=Path),
     help="Play the moves in FILE, and exit with 0 if they reach the goal. NAME replaces the file's level or protocol.",
 )
-def command(name: str | None, as_list: bool, run_all: bool, out: Path | None, moves: Path | None) -> int:
+@click.option("--play", is_flag=True, help="Serve the game. NAME is a level, a protocol or FILE.py:CLASS.")
+def command(name: str | None, as_list: bool, run_all: bool, out: Path | None, moves: Path | None, play: bool) -> int:
     """Run a broken variant of a protocol that lacks one rule or assumption, and show which property it violates.
 
     As a control, the same check then runs on the intact protocol. The exit status is 1 if a variant does not give its
@@ -39,12 +41,17 @@ def command(name: str | None, as_list: bool, run_all: bool, out: Path | None, mo
     consensus-bench break --list
     consensus-bench break promise-not-on-disk
     consensus-bench break --all --out results/break
+    consensus-bench break --play
     consensus-bench break --moves my-attack.txt
     """  # fmt: skip
     from consensus_bench.api.broken_variants import break_
     from consensus_bench.checking.attacks.registry import ATTACKS
     from consensus_bench.report.common.formatting import display_name
 
+    if play:
+        if as_list or run_all or out is not None or moves is not None:
+            raise ConfigError("--play cannot be combined with --list, --all, --out or --moves")
+        return _serve(name)
     if moves is not None:
         if as_list or run_all or out is not None:
             raise ConfigError("--moves cannot be combined with --list, --all or --out")
@@ -67,6 +74,17 @@ def command(name: str | None, as_list: bool, run_all: bool, out: Path | None, mo
     unexpected = [outcome.attack.name for outcome in result.outcomes if not outcome.as_expected]
     if unexpected:
         raise PropertyViolated("attack", f"unexpected verdict or failed control: {', '.join(unexpected)}")
+    return 0
+
+
+def _serve(name: str | None) -> int:
+    from consensus_bench.checking.game.server import GameServer
+    from consensus_bench.checking.game.stages import FIRST_STAGE, stage_of
+
+    stage = stage_of(name or FIRST_STAGE)
+    with GameServer(stage) as server, suppress(KeyboardInterrupt):
+        click.echo(f"Open http://127.0.0.1:{server.server_port}/#{stage.name} to play. Ctrl-C stops the server.")
+        server.serve_forever()
     return 0
 
 

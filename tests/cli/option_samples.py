@@ -400,7 +400,7 @@ MODES = {
             "--set": [None, "retry_ms=400"],
         },
     ),
-    "break": Mode("break", {"name": ["raft-figure-8"], "--moves": [None]}, rejects="--list --all"),
+    "break": Mode("break", {"name": ["raft-figure-8"], "--moves": [None], "--play": [None]}, rejects="--list --all"),
     "check-history": Mode(
         "check-history",
         {

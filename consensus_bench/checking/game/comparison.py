@@ -18,7 +18,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.report.common.formatting import display_name
 
 
-class _Side(msgspec.Struct, frozen=True):
+class Side(msgspec.Struct, frozen=True):
     """What one version of the protocol does, and its ``code``."""
 
     text: str
@@ -30,7 +30,7 @@ class _Contrast(msgspec.Struct, frozen=True):
 
     game: Game
     text: str
-    sides: tuple[_Side, ...] = ()
+    sides: tuple[Side, ...] = ()
 
 
 def contrast_of(won: Game) -> _Contrast | None:
@@ -46,7 +46,7 @@ def contrast_of(won: Game) -> _Contrast | None:
     intact = _played(stage, won.played, departure.step)
     broken_class, intact_class = won.network.execution.protocol, intact.network.execution.protocol
     names = _overridden(broken_class, intact_class)
-    sides = (_Side(departure.broken, _code(broken_class, names)), _Side(departure.intact, _code(intact_class, names)))
+    sides = (Side(departure.broken, _code(broken_class, names)), Side(departure.intact, _code(intact_class, names)))
     title = display_name(intact_class.name.removesuffix("-core"))
     return _Contrast(intact, f"Intact {title} does something else at step {departure.step}.", sides)
 

@@ -19,7 +19,7 @@ from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import GROUP, find_protocol, make_options, refuse_hosted
 from consensus_bench.report.common.formatting import display_name
 
-_FIRST_STAGE: Final = paxos.PAXOS
+FIRST_STAGE: Final = paxos.PAXOS
 OWN_STAGE: Final = "yours"
 """The name of the protocol that the command line supplies."""
 _SHIPPED: Final = "consensus_bench.protocols."
@@ -58,7 +58,7 @@ def shipped_stages() -> Mapping[str, Stage]:
     levels = [_level(each, each.level) for each in (*paxos.ATTACKS, *multi_paxos.ATTACKS, *raft.ATTACKS) if each.level]
     levels.sort(key=lambda stage: stage.level.number)
     names = sorted(point.name for point in entry_points(group=GROUP) if point.module.startswith(_SHIPPED))
-    others = [_free_play(name, name) for name in names if name != _FIRST_STAGE]
+    others = [_free_play(name, name) for name in names if name != FIRST_STAGE]
     return {stage.name: stage for stage in (_intact_paxos(), *levels, *others)}
 
 
@@ -92,7 +92,7 @@ def _intact_paxos() -> Stage:
         hint_bounds=(HintBounds(crashes=1, rounds=1),),
         lost=paxos.UNHELPFUL,
     )
-    return Stage(name=_FIRST_STAGE, level=level, spec=_FIRST_STAGE, settings={})
+    return Stage(name=FIRST_STAGE, level=level, spec=FIRST_STAGE, settings={})
 
 
 def _free_play(name: str, spec: str) -> Stage:

@@ -26,11 +26,19 @@ def player(scenes: Sequence[Scene], fallback: str = "", mode: str = "section") -
     return f"<trace-player data-mode=\"{mode}\" data-scenes='{data}'>{fallback or _NO_SCRIPT}</trace-player>"
 
 
+def _read(name: str) -> str:
+    return (files("consensus_bench.report.player") / name).read_text(encoding="utf-8")
+
+
+def drawing_files() -> tuple[str, str]:
+    """Return the style sheet and the script that draw a scene."""
+    return _read("player.css"), "\n".join(map(_read, _DRAWING))
+
+
 def player_script() -> str:
     """Return the script element that brings the players of a page to life."""
-    folder = files("consensus_bench.report.player")
-    style = (folder / "player.css").read_text(encoding="utf-8")
-    script = "\n".join((folder / name).read_text(encoding="utf-8") for name in (*_DRAWING, "player.js"))
+    style, drawing = drawing_files()
+    script = f"{drawing}\n{_read('player.js')}"
     return f"<script>\n(() => {{\nconst STYLE = `{style}`;\n{script}}})();\n</script>"
 
 

@@ -1,0 +1,172 @@
+"""Answers the page. A request holds the whole game as text, so nothing is kept between requests."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+
+from consensus_bench.checking.game.comparison import Side, contrast_of
+from consensus_bench.checking.game.game import Game, named_stage, play_script
+from consensus_bench.checking.game.hints import find_hint
+from consensus_bench.checking.game.moves import LineError, Move, Script, parse_script
+from consensus_bench.checking.game.stages import FIRST_STAGE, OWN_STAGE, Stage
+from consensus_bench.checking.game.tallies import Tally, tallies_of
+from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.player.scene import Scene, tone_of
+
+_IN_MENU: Final = (FIRST_STAGE, "multi-paxos", "raft", "epaxos", OWN_STAGE)
+
+
+class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Asks for the position after the moves in ``text``, or for a ``hint`` there."""
+
+    text: str
+    hint: bool = False
+
+
+class _Button(msgspec.Struct):
+    label: str
+    move: str
+    verb: str
+    tone: int = 0
+
+
+class _Replica(msgspec.Struct):
+    is_up: bool
+    tallies: list[Tally]
+    buttons: list[_Button]
+
+
+class _Board(msgspec.Struct):
+    """``messages`` has the possible moves, by verb, for each of the scene's messages in flight."""
+
+    scene: Scene
+    replicas: list[_Replica]
+    messages: list[dict[str, str]]
+
+
+class _Intact(msgspec.Struct):
+    board: _Board
+    text: str
+    sides: tuple[Side, ...]
+
+
+class _Entry(msgspec.Struct):
+    name: str
+    number: int
+    title: str
+
+
+class _Position(msgspec.Struct, kw_only=True):
+    """``header`` and ``moves`` are the lines that lead here. They end before the line that ``error`` is about."""
+
+    menu: list[_Entry]
+    name: str
+    goal: str
+    situation: str
+    lesson: str
+    is_duel: bool
+    header: list[str]
+    moves: list[str]
+    error: str
+    news: str
+    verdict: str
+    is_won: bool
+    is_lost: bool
+    board: _Board
+    intact: _Intact | None
+
+
+def answer(stages: Mapping[str, Stage], question: Question) -> bytes:
+    """Return the position or the hint as JSON."""
+    game, script, error = _played(stages, question.text)
+    if question.hint and not game.is_won:
+        hint = find_hint(game)
+        return msgspec.json.encode({"outcome": hint.outcome, "text": hint.text, "moves": [*map(str, hint.moves)]})
+    stage, board = game.stage, _board(game)
+    contrast = contrast_of(game) if game.is_won else None
+    shown = [each for each in stages.values() if each.name in (*_IN_MENU, stage.name) or not each.is_free]
+    position = _Position(
+        menu=[_Entry(each.name, each.level.number, each.level.title) for each in shown],
+        name=stage.name,
+        goal=stage.level.goal,
+        situation=stage.level.situation,
+        lesson=stage.level.lesson,
+        is_duel=stage.is_duel,
+        header=[f"level {stage.name}", *([f"replicas {stage.replicas}"] if script.replicas else [])],
+        moves=[str(move) for _, move in script.moves],
+        error=error,
+        news=_news(game, script, board.scene),
+        verdict=game.verdict(),
+        is_won=game.is_won,
+        is_lost=bool(game.referee and game.referee.chosen()),
+        board=board,
+        intact=_Intact(_board(contrast.game), contrast.text, contrast.sides) if contrast else None,
+    )
+    return msgspec.json.encode(position)
+
+
+def _played(stages: Mapping[str, Stage], text: str) -> tuple[Game, Script, str]:
+    """Play ``text`` up to its first bad line, and return the error in that line, if any."""
+    try:
+        script = parse_script(text)
+        stage = named_stage(script, stages) if script.name else stages[FIRST_STAGE]
+        return play_script(script, stage), script, ""
+    except LineError as error:
+        game, script, earlier = _played(stages, error.line.text_before(text))
+        return game, script, earlier or str(error)
+
+
+def _news(game: Game, script: Script, scene: Scene) -> str:
+    """Say what the last move did."""
+    steps, played = scene.panels[0].steps, game.last_played
+    if not script.moves and steps:
+        return "The diagram shows how this position came about. It is your move."
+    if not script.moves:
+        return "You are the network: nothing happens until you click. Send a request or fire a timeout, then deliver."
+    if not played:
+        return "Nothing happens."
+    if played[-1].verb == "drop":
+        return f"The network loses {plural(len(played), 'message')}."
+    return steps[-1].caption if len(played) == 1 else f"{len(played)} messages arrive. Last, {steps[-1].caption}"
+
+
+def _board(game: Game) -> _Board:
+    trace = game.trace()
+    verbs = ("deliver",) if game.stage.is_duel else ("deliver", "duplicate", "drop")
+    messages = []
+    for envelope in game.network.in_flight():
+        move = game.move_of("deliver", envelope)
+        messages.append({verb: str(msgspec.structs.replace(move, verb=verb)) for verb in verbs})
+    replicas = [
+        _Replica(me in game.running, tallies_of(trace, me), _buttons(game, me) if me in game.running else [])
+        for me in range(game.stage.replicas)
+    ]
+    return _Board(game.scene(), replicas, messages)
+
+
+def _buttons(game: Game, me: int) -> list[_Button]:
+    buttons = []
+    if value := _next_request(game, me):
+        tone = tone_of([*game.commands].index(value))
+        buttons.append(_Button(f"request {value}", str(Move("request", (me,), value)), "request", tone))
+    buttons += [_Button(f"{name} timeout", str(Move("timeout", (me,), name)), "timeout") for name in game.timers(me)]
+    if not game.stage.is_duel:
+        buttons.append(_Button("crash", str(Move("crash", (me,))), "crash"))
+    return buttons
+
+
+def _next_request(game: Game, me: int) -> str | None:
+    """Offer replica i the value i + 1 and, where a log has room for more, further values that no other is offered."""
+    execution, values = game.network.execution, [*game.commands][me :: game.stage.replicas]
+    received: set[object] = set()
+    for step in execution.steps:
+        if step.replica == me and step.kind == "crash":
+            received.clear()
+        elif step.replica == me:
+            received.add(step.command)
+    if execution.protocol.decides == "single":
+        values = values[:1]
+    return next((value for value in values if game.commands[value] not in received), None)

@@ -1,0 +1,122 @@
+// Runs the game's page. Its whole state is the address, #LEVEL/move,move,... Python plays the moves.
+/* global Diagram, TOP, drawLegend, drawLevels, drawNews, drawReplica, drawRule, drawTools, fill, html, readScene, stepAxis */
+
+const $ = (selector) => document.querySelector(selector);
+const game = { position: null, undone: [], hint: null, showsIntact: false };
+let queue = Promise.resolve();
+
+async function ask(question) {
+  const headers = { "Content-Type": "application/json" };
+  const response = await fetch("answer", { method: "POST", headers, body: JSON.stringify(question) });
+  if (!response.ok) throw new Error(await response.text());
+  return response.json();
+}
+
+// Run tasks in order, so that a quick second click builds on the first.
+function enqueue(task) {
+  queue = queue.then(task).catch((error) => fill($(".news"), html`<p class="violation">No answer: ${error.message}</p>`));
+}
+
+const textOf = (moves) => [...game.position.header, ...moves, ""].join("\n");
+
+async function show(text) {
+  const position = await ask({ text });
+  Object.assign(game, { position, hint: null, showsIntact: false });
+  const lines = [...position.header.slice(1), ...position.moves];
+  history.replaceState(null, "", `#${position.name}/${lines.join(",").replaceAll(" ", "+")}`);
+  draw();
+}
+
+function followAddress() {
+  const [name, lines = ""] = decodeURIComponent(location.hash.slice(1)).split("/");
+  game.undone = [];
+  return show(name && [`level ${name}`, ...lines.replaceAll("+", " ").split(",")].join("\n"));
+}
+
+function draw() {
+  const { position, hint, showsIntact } = game;
+  const { board } = showsIntact ? position.intact : position;
+  const [scene, narrow] = [readScene(board.scene), document.body.clientWidth < 900];
+  const focused = document.activeElement;
+  const lane = [...$(".replicas").children].indexOf(focused.closest(".replica"));
+  document.body.className = `player ${narrow ? "narrow" : ""} ${position.is_won ? "over" : ""}`;
+  fill($("nav"), drawLevels(position));
+  fill($("h1"), position.goal);
+  fill($(".flaw"), position.situation);
+  fill($(".tools"), drawTools(game, scene.panels[0].flying));
+  fill($(".news"), drawNews(game));
+  fill($(".rule"), showsIntact && drawRule(position.intact));
+  fill($(".replicas"), board.replicas.map((_, each) => drawReplica(board, scene, each, position.is_won)));
+  fill($(".legend"), [drawLegend(scene).slice(0, -1), html`<span>A replica's messages to itself arrive at once. Keys: ← undo, → redo.</span>`]);
+  const text = textOf(position.moves);
+  if (!position.error || !$(".record").open) $("textarea").value = text; // keep a mistyped line for correction
+  Object.assign($(".record a"), { href: `data:text/plain,${encodeURIComponent(text)}`, download: `${position.name}.txt` });
+  $("nav").scrollLeft = $("nav [aria-current=true]").offsetLeft - 140;
+  if (hint?.isShown) $(`.replicas [data-move="${CSS.escape(hint.moves[0])}"]`)?.classList.add("hinted");
+  if (!focused.isConnected) {
+    const heir = $(`[data-do="${focused.dataset.do}"]:enabled`) ?? $(".replicas").children[lane]?.querySelector("button");
+    ($(".hinted") ?? heir ?? $(".news button"))?.focus({ preventScroll: !hint?.isShown });
+  }
+  drawDiagram(scene, narrow);
+}
+
+function drawDiagram(scene, narrow) {
+  const [svg, [panel], gutter] = [$(".diagram"), scene.panels, 24];
+  const pitch = narrow ? 46 : $(".replica").offsetHeight;
+  svg.style.height = `${TOP + panel.lanes.length * pitch}px`;
+  const width = Math.max(200, svg.clientWidth - gutter);
+  const axis = stepAxis({ stops: scene.stops, end: Math.max(scene.last + 1, 6) }, width + 50, true);
+  const diagram = new Diagram(scene, panel, { ...axis, narrow, gutter, width, pitch });
+  fill(svg, diagram.draw(scene.last, scene.last, Math.max(0, axis.x(scene.last + 1) + 12 - width)));
+}
+
+function takeBack(count) {
+  const { moves } = game.position;
+  game.undone.push(...moves.slice(-count).reverse());
+  return show(textOf(moves.slice(0, -count)));
+}
+
+const ACTIONS = {
+  undo: () => takeBack(1),
+  restart: () => takeBack(Infinity),
+  redo: () => show(textOf([...game.position.moves, ...game.undone.splice(-1)])),
+  async hint() {
+    game.hint = { text: "Searching …" };
+    draw();
+    game.hint = await ask({ text: textOf(game.position.moves), hint: true });
+    draw();
+  },
+  reveal() {
+    game.hint.isShown = true;
+    draw();
+  },
+  intact() {
+    game.showsIntact = !game.showsIntact;
+    draw();
+  },
+  replay() {
+    game.undone = [];
+    return show($("textarea").value);
+  },
+};
+
+function play(line) {
+  game.undone = [];
+  return show(textOf([...game.position.moves, line]));
+}
+
+document.addEventListener("click", ({ target }) => {
+  const { move: line, do: action } = target.closest("button")?.dataset ?? {};
+  if (action || line) enqueue(action ? ACTIONS[action] : () => play(line));
+});
+document.addEventListener("keydown", (event) => {
+  const action = { ArrowLeft: "undo", ArrowRight: "redo" }[event.key];
+  if (action && !event.altKey && !event.metaKey && !event.target.matches("textarea")) enqueue(ACTIONS[action]);
+});
+document.addEventListener("pointerover", ({ target }) => {
+  const index = target.closest(".chip")?.dataset.flying;
+  for (const arrow of document.querySelectorAll(".flying")) arrow.classList.toggle("lit", arrow.dataset.flying === index);
+});
+window.addEventListener("hashchange", () => enqueue(followAddress));
+window.addEventListener("resize", () => game.position && draw());
+enqueue(followAddress);
