@@ -268,9 +268,16 @@ class LeaderHealth(Health):
         if load is None or source not in self.checked:
             return False
         gains = self.gains(ctx, load, source, report, quorum_ns)
+        if gains == 1 << source and self._is_slower_for_me(ctx, source, report):
+            gains = 0  # only the link between the two is slow, so the peer would give way in turn
         self.judge(ctx, load, source, report, bool(gains & serving))
         has_rival = any(peer in self.better for peer in self.checked[: self.checked.index(source)])
         return self.better.get(source, 0) >= (2 * ROUNDS if has_rival else ROUNDS)
+
+    def _is_slower_for_me(self, ctx: Context, peer: int, report: Report) -> bool:
+        """Return whether this replica's own site would do clearly worse if ``peer`` led."""
+        noise_ns = _noise_ns(self.round_trips.expected_ns[peer])
+        return report.excess_ns[self.me] > 2 * self.round_trips.at_most_ns(ctx, self.me) + noise_ns
 
     def approves(self, preferred: int) -> bool:
         """Return whether the replica ``preferred`` has shown that it would lead about as well as this one."""

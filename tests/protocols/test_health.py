@@ -120,6 +120,12 @@ def test_the_rule_can_be_off(protocol, options):
     assert Run(protocol, BAD_PROPOSER["disk"], options=options, duration=5).leaders == [A]
 
 
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+@pytest.mark.parametrize(("delay_ms", "leaders"), [(100, [A]), (400, [A, C])])
+def test_the_ends_of_one_slow_link_do_not_take_turns(protocol, delay_ms, leaders):
+    assert Run(protocol, f"slow-link:{A}>{B}@1,delay={delay_ms} ms").leaders == leaders
+
+
 # --- nobody would do better -------------------------------------------------------------------------------------------
 
 NOT_THE_PROPOSER = {
