@@ -117,6 +117,8 @@ class Delegation(Health):
         elif self.calm_rounds >= ROUNDS:
             epaxos.isolation.stands_aside = False
         before = self.delegate
+        if before is not None and epaxos.isolation.peers >> before & 1:
+            self.delegate = None  # it still replies to pings, but proposes nothing
         self.delegate = self._choose_delegate(ctx) if epaxos.isolation.stands_aside else None
         if self.delegate is not None and before is None:
             self._delegate_pending(epaxos, ctx)

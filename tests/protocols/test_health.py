@@ -241,6 +241,13 @@ def test_an_epaxos_replica_that_hears_and_reaches_different_peers_stands_aside()
     assert run.aside == [A]
 
 
+def test_an_epaxos_replica_leaves_a_delegate_that_stands_aside_too():
+    faults = f"slow-fsync:{A}@1,factor=1,delay=800 ms", f"slow-fsync:{D}@5,factor=1,delay=200 ms"
+    run = Run("epaxos", *faults, sites=FIVE, duration=12, rate=10, client_timeout=3000)
+    assert run.aside == [A, D]
+    assert run.worst_ms(*FIVE, since=9) < 450
+
+
 def test_an_epaxos_replica_proposes_again_after_the_fault():
     run = Run("epaxos", f"slow-fsync:{A}@1+5,factor=1,delay=500 ms", duration=12, rate=10, record=True)
     assert any(each.kind == "Delegate" for each in run.recorder.messages)
