@@ -58,7 +58,8 @@ class RoundTrips(State):
         ctx.forget(_RECORD)
         for replica, queued_ns in enumerate(load.queued_ns):
             leaves_ns = ctx.clock_ns + queued_ns
-            self.unanswered_ns.setdefault(replica, leaves_ns)
+            first_ns = self.unanswered_ns.get(replica, leaves_ns)
+            self.unanswered_ns[replica] = min(first_ns, leaves_ns)  # the clock may have stepped back
             ctx.send(replica, Ping(leaves_ns))
 
     def on_ping(self, ctx: Context, source: int, message: Ping) -> None:

@@ -126,6 +126,11 @@ def test_the_ends_of_one_slow_link_do_not_take_turns(protocol, delay_ms, leaders
     assert Run(protocol, f"slow-link:{A}>{B}@1,delay={delay_ms} ms").leaders == leaders
 
 
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+def test_a_clock_that_steps_back_does_not_hide_a_silent_replica(protocol):
+    assert Run(protocol, f"partition:{A}>{C}@1", f"clock-skew:{A}@1.8,offset=-60 s").leaders == [A, B]
+
+
 # --- nobody would do better -------------------------------------------------------------------------------------------
 
 NOT_THE_PROPOSER = {
