@@ -44,7 +44,7 @@ _MAX_DOUBLINGS: Final = 3
 _USUAL_WRITES: Final = 4
 """The writes that a round trip can wait for: at either end, the one in progress and the next."""
 _CANDIDATES: Final = 2
-"""The possible successors that a leader checks."""
+"""The possible successors that a leader checks at a time."""
 
 
 class Measure(Message, frozen=True, gc=False):
@@ -185,7 +185,7 @@ class Health(State):
 class LeaderHealth(Health):
     """The health rule of Raft and Multi-Paxos."""
 
-    __slots__ = ("checked", "end", "idle_beats", "is_measured", "samples")
+    __slots__ = ("checked", "end", "idle_beats", "is_measured", "rounds", "samples")
 
     def __init__(self, me: int, cluster: Cluster, timeout_beats: int, heartbeat_ns: int) -> None:
         super().__init__(me, cluster, timeout_beats, heartbeat_ns)
@@ -195,6 +195,8 @@ class LeaderHealth(Health):
         """The peers in this round, the most desirable leader first."""
         self.end = self.idle_beats = 0
         """The last log position sent, and the heartbeats since it changed or an idle leader last probed."""
+        self.rounds = 0
+        """The rounds of the health check in progress."""
         self.samples: dict[int, tuple[int, int]] = {}
         """For each replica that is behind: a log position that it has yet to acknowledge, and a time by which the
         position had been sent."""
@@ -235,22 +237,28 @@ class LeaderHealth(Health):
         if load is None:
             return
         is_needed = self.needs_round(ctx, load) and bool(successors)
+        if not (self.last_late or self.better):
+            self.rounds = 0
         if not (is_needed or (preferred and self.may_begin_round())):
             if not preferred:
                 self.comparable.clear()
             return
         peers = list(preferred)
         if is_needed:
-            punctual_first = sorted(successors, key=self._is_doubtful)
-            peers += [peer for peer in punctual_first[:_CANDIDATES] if peer not in peers]
+            peers += [peer for peer in self._candidates(successors) if peer not in peers]
         self.checked = peers
         self.forget_except(peers)
         ctx.broadcast_unsynced(peers, Measure())
         self.begin_round(ctx, load)
 
-    def _is_doubtful(self, peer: int) -> bool:
-        """Return whether ``peer`` is late itself, and has not been found better."""
-        return bool(self.last_late >> peer & 1) and peer not in self.better
+    def _candidates(self, successors: Sequence[int]) -> list[int]:
+        """Choose the successors for this round. The punctual ones take their turn first, and a better one stays."""
+        punctual_first = sorted(successors, key=lambda peer: self.last_late >> peer & 1)
+        turn = self.rounds // ROUNDS * _CANDIDATES % len(successors)
+        self.rounds += 1
+        in_turn = punctual_first[turn:] + punctual_first[:turn]
+        chosen = sorted(in_turn, key=lambda peer: peer not in self.better)[:_CANDIDATES]
+        return [peer for peer in successors if peer in chosen]
 
     def on_measure(self, ctx: Context, source: int) -> None:
         """Report the previous round to the leader, and measure again."""

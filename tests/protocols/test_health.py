@@ -100,6 +100,12 @@ def test_a_leader_without_writes_probes_its_disk(protocol, fault):
 
 
 @pytest.mark.parametrize("protocol", LEADER_BASED)
+def test_further_successors_are_checked_if_the_nearest_would_be_worse(protocol):
+    run = Run(protocol, f"slow-fsync:{A}@1,factor=1,delay=300 ms", f"partition:{B}>{D}@1", sites=FIVE, rate=10)
+    assert run.leaders in ([A, C], [A, E])
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
 def test_the_only_fast_disk_is_the_better_leader_although_its_quorum_is_slow(protocol):
     fault = f"slow-fsync:{A},{B}@1,factor=1,delay=300 ms"
     moved, stayed = Run(protocol, fault, duration=10), Run(protocol, fault, options={"transfer_on_step_down": False})
