@@ -63,7 +63,7 @@ class Health(State):
 
     __slots__ = (
         "beats", "better", "cluster", "comparable", "fruitless", "judged", "last_late", "late", "me", "message_gap_ns",
-        "received", "round_beats", "round_ns", "round_trips",
+        "peer_receive_ns", "received", "round_beats", "round_ns", "round_trips",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("cluster", "me", "round_beats")
 
@@ -85,6 +85,9 @@ class Health(State):
         """The local time and ``Load.received`` at the start of this round."""
         self.message_gap_ns = 0
         """The mean time between received messages in the round before."""
+        self.peer_receive_ns = 0
+        """The lowest CPU time per message in the latest round with a report. Saturation alone needs no further round
+        once this shows that no peer is clearly faster."""
         self.judged = 0
         """Bit mask of the peers whose report has been judged in this round. Delayed reports can arrive together."""
         self.better: dict[int, int] = {}
@@ -101,7 +104,7 @@ class Health(State):
     def needs_round(self, ctx: Context, load: Load) -> bool:
         """Count a heartbeat, and return whether this replica's own health check is due for a round."""
         self.beats += 1
-        if load.waiting_ns > _NOISE_NS:
+        if load.waiting_ns > _NOISE_NS and _is_slower_cpu(load.receive_ns, self.peer_receive_ns):
             self.late |= 1 << self.me
         if not self.may_begin_round():
             return False
@@ -171,6 +174,8 @@ class Health(State):
         """Count this round's verdict on ``peer``. ``is_gain`` says whether its ``gains`` would justify giving way."""
         if self.judged >> peer & 1:
             return
+        if not self.judged or report.receive_ns < self.peer_receive_ns:
+            self.peer_receive_ns = report.receive_ns
         self.judged |= 1 << peer
         is_comparable = not self.slower_for(peer, report, self.report(ctx, load))
         _count(self.comparable, peer, is_comparable)
@@ -218,13 +223,16 @@ class LeaderHealth(Health):
         for replica, position in enumerate(acknowledged):
             awaited, sent_ns = self.samples.get(replica, (0, 0))
             if position < awaited:
-                self.record(replica, ctx.clock_ns - sent_ns)
+                self.record(ctx, replica, ctx.clock_ns - sent_ns)
             else:
                 self.samples[replica] = (end, ctx.clock_ns)
 
-    def record(self, replica: int, round_trip_ns: int) -> None:
-        """Note that work has taken at least ``round_trip_ns`` at ``replica``."""
-        if round_trip_ns > self.allowed_ns(self.round_trips.expected_ns[replica]):
+    def record(self, ctx: Context, replica: int, round_trip_ns: int) -> None:
+        """Note that work has taken at least ``round_trip_ns`` at ``replica``. It is not late if this leader's queue,
+        which may have been twice as long, explains the time."""
+        allowed_ns = self.allowed_ns(self.round_trips.expected_ns[replica])
+        load = ctx.load() if round_trip_ns > allowed_ns else None
+        if load is not None and round_trip_ns > allowed_ns + 2 * load.queued_ns[replica]:
             self.late |= 1 << replica
 
     def check_peers(self, ctx: Context, successors: Sequence[int], preferred: Sequence[int]) -> None:

@@ -267,7 +267,7 @@ class Transfer(Leadership):
     def on_probe_reply(self, paxos: MultiPaxos, ctx: Context, source: int, message: ProbeReply) -> None:
         """Time a replica that does not acknowledge every proposal. A learner sends no other sign of life."""
         if paxos.role == LEADER and paxos.health.is_measured:
-            paxos.health.record(source, ctx.clock_ns - message.sent_ns)
+            paxos.health.record(ctx, source, ctx.clock_ns - message.sent_ns)
             if source in paxos.learners:
                 self.heartbeats_since_response[source] = 0
 

@@ -188,6 +188,12 @@ def test_a_saturated_proposer_stays(protocol, profile, size):
         assert run.leaders == [A]
 
 
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+def test_a_saturated_leader_stops_probing_once_it_knows_that_no_cpu_is_faster(protocol):
+    run = Run(protocol, profile={"base": "m5-large", "receive_us": 5000.0}, clients=20, duration=5, record=True)
+    assert sum(each.kind == "Measure" for each in run.recorder.messages) <= 4
+
+
 @pytest.mark.parametrize("protocol", ALL)
 def test_a_healthy_cluster_sends_no_probes(protocol):
     run = Run(protocol, sites=FIVE, leader=E, conflict=0, duration=3, record=True)
