@@ -242,8 +242,10 @@ class Repair(Abstention):
 
     def fetch_below_bound(self, epaxos: EPaxos, ctx: Context) -> bool:
         """Request the first missing decision of each row, and return whether none is missing."""
-        for row, last in enumerate(self.bound):
-            self.skip_gaps_below(epaxos, Context(), (row, last))
+        incoming = epaxos.snapshots.incoming
+        executed = () if incoming is None else incoming.image.upto  # a late snapshot can exceed the bounds
+        for instance_id in (*enumerate(self.bound), *enumerate(executed)):
+            self.skip_gaps_below(epaxos, Context(), instance_id)
         return epaxos.snapshots.fetch_missing(epaxos, ctx, tuple(self.bound))
 
     def rejoin(self, epaxos: EPaxos, ctx: Context) -> None:
