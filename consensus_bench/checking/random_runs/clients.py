@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Container, Iterable
 from random import Random
 
+import msgspec
+
 from consensus_bench.checking.random_runs.faults import Load
 from consensus_bench.contract import Command, PropertyViolated, ReplicaId
 from consensus_bench.verification import History, HistoryCheck
@@ -46,6 +48,10 @@ class Clients:
     def may_submit(self) -> bool:
         """Whether a client has a new command to submit."""
         return self._submitted < self._load.commands and len(self.open) < self._load.clients * self._load.outstanding
+
+    def add_commands(self, count: int) -> None:
+        """Extend the workload by ``count`` commands."""
+        self._load = msgspec.structs.replace(self._load, commands=self._load.commands + count)
 
     def new_request(self, step: int, reads: float | None = None) -> _Request:
         """Create a request to a random replica from a client that is below its limit of outstanding requests.

@@ -8,7 +8,8 @@ In an *episode*, a request, admin command or timeout triggers one replica, the *
 within a *group* of replicas that includes the initiator, until no message is left or the episode is cut short. The next
 leader and its voters are usually replicas outside the previous group. In leaderless protocols two replicas often
 recover commands concurrently. Any message may be delivered again in a later episode. Between episodes, replicas crash
-and disks stall. Some runs also have longer episodes (see ``storylines``).
+and disks stall. Some runs also have longer episodes (see ``storylines`` and
+``competing_recoveries``).
 
 A run can *branch* from another run: it repeats the first episodes, then continues with a new seed (see ``coverage``).
 Some events, such as a crash right after a disk repair, are generated only in branches, because they seldom find a bug
@@ -21,10 +22,10 @@ from collections.abc import Callable
 from random import Random
 from typing import Any, Final, TypeAlias
 
+from consensus_bench.checking.random_runs.competing_recoveries import CompetingRecoveries
 from consensus_bench.checking.random_runs.faults import EpisodeFaults, Load
 from consensus_bench.checking.random_runs.group_run import JUMP_NS
 from consensus_bench.checking.random_runs.random_run import STEP_NS
-from consensus_bench.checking.random_runs.storylines import Storylines
 from consensus_bench.contract import Cluster, HandOver, ReplicaId, TimerName, ns
 
 Turns: TypeAlias = tuple[tuple[int, int], ...]
@@ -75,6 +76,9 @@ TIMERS_EVERY: Final = 64
 """The number of steps between timer checks in the stabilization phase while messages are in flight."""
 _STORYLINES: Final = 0.35
 """The fraction of runs with storylines, and with late messages from earlier ballots in the middle of an exchange."""
+_COMPETITIONS: Final = 0.5
+"""The fraction of leaderless runs with competing recoveries, at the start and after each branch point."""
+_COMPETITIONS_IN_A_ROW: Final = 3
 _REPLAYS: Final = 0.4
 """The fraction of runs with the storyline of replayed reads, if reads bypass the log."""
 _REPLAY_RATE: Final = 0.1
@@ -83,7 +87,7 @@ _SEVERAL_KEYS: Final = 0.3
 """The fraction of leaderless runs with more than one key. Only they have commands that commute without being reads."""
 
 
-class Episodes(Storylines):
+class Episodes(CompetingRecoveries):
     """A random run made of episodes.
 
     ``turns`` lists branch points as (episodes, seed). The run switches to ``seed`` that many episodes after the
@@ -121,6 +125,7 @@ class Episodes(Storylines):
             (self._repeated_recovery, faults.take_over / 2 if storylines and self._is_leaderless else 0),
             (self._forgotten_proposal, faults.request * faults.crash if storylines and self._is_leaderless else 0),
             (self._snapshot_behind_log, faults.request if storylines and compacts else 0),
+            (self._unreadable_records, faults.unreadable if self.protocol.repairs_disks else 0),
         )
         self._triggers = [trigger for trigger, weight in triggers if weight]
         self._weights = [weight for _, weight in triggers if weight]
@@ -137,7 +142,8 @@ class Episodes(Storylines):
         """Draw a few commands, usually on one key, with more reads if reads bypass the log."""
         keys = 2 if self._is_leaderless and Random(f"keys {self.seed}").random() < _SEVERAL_KEYS else 1
         reads = 0.2 if getattr(self.options, "reads", "log") == "log" else 0.5
-        return Load(commands=self.random.choice((8, 16, 32)), clients=8, keys=keys, reads=reads)
+        clients = 16 if self._has_competitions else 8
+        return Load(commands=self.random.choice((8, 16, 32)), clients=clients, keys=keys, reads=reads)
 
     def _draw_cluster(self) -> Cluster:
         """Draw the cluster description. Its link delays are unknown or zero, because episodes do not model latency."""
@@ -152,6 +158,11 @@ class Episodes(Storylines):
         """Whether each command has its own leader."""
         return self.protocol.decides == "graph"
 
+    @property
+    def _has_competitions(self) -> bool:
+        """Whether the run has competing recoveries."""
+        return self._is_leaderless and self.size > 2 and Random(f"competitions {self.seed}").random() < _COMPETITIONS
+
     # --- fault phase --------------------------------------------------------------------------------------------------
 
     def disturb(self, length: int | None = None) -> None:
@@ -163,16 +174,28 @@ class Episodes(Storylines):
         if self._has_storylines and self._is_leaderless and self.faults.damage:  # it works best while no replica lags
             self._forgotten_proposal()
             self._exchange()
+        self._run_competitions()
         for episodes, seed in self.turns:
             self._run_episodes(episodes)
             self.random.seed(seed)
             self._branched = True
             self.faults = self._given[0] or self._draw_faults()
             self._draw_biases()
+            self._run_competitions()
         episodes = self.faults.episodes // BRANCH_DIVISOR if self.turns else self.faults.episodes
         if self._has_storylines and self._is_leaderless:
             episodes = 2 * episodes // 3  # a storyline is as long as several episodes
         self._run_episodes(episodes if length is None else length, self.watch)
+
+    def _run_competitions(self) -> None:
+        """Run competing recoveries, if this run has them. Their commands come on top of a drawn workload."""
+        if not self._has_competitions:
+            return
+        for _ in range(_COMPETITIONS_IN_A_ROW):
+            self._archive.episode += 1
+            if self._given[1] is None:
+                self.clients.add_commands(2)
+            self._competing_recoveries()
 
     def _run_episodes(self, episodes: int, watch: Callable[[int], None] | None = None) -> None:
         random, faults = self.random, self.faults

@@ -15,7 +15,7 @@ _RATES = ("request", "retry", "sync", "timer", "drop", "duplicate", "late", "cra
           "order")  # fmt: skip
 
 
-_TRIGGERS = ("request", "retry", "take_over", "timer", "order")
+_TRIGGERS = ("request", "retry", "take_over", "timer", "order", "unreadable")
 _EPISODE_PROBABILITIES = (
     "late",
     "crash",
@@ -40,7 +40,7 @@ class AnyFaults(msgspec.Struct, frozen=True, kw_only=True):
     damage: float = 0.0
     """The fraction of restarts that find the disk lost or some records corrupt."""
     damaged_at_most: int = 1
-    """The maximum number of disks that are damaged at the same time."""
+    """The maximum number of disks that ``damage`` affects at the same time."""
     skew_ms: float = 100.0
     """The maximum clock skew between replicas."""
 
@@ -136,8 +136,8 @@ class EpisodeFaults(AnyFaults, frozen=True, kw_only=True):
     """Fault rates for ``Episodes``. In an episode, one replica (the initiator) exchanges messages with a group of
     others.
 
-    The fields from ``request`` to ``order`` are the relative weights of the events that start an episode. Those from
-    ``late`` to ``unanswered`` are probabilities. ``lag``, ``jump`` and ``goes_on`` are drawn once per episode;
+    The fields from ``request`` to ``unreadable`` are the relative weights of the events that start an episode. Those
+    from ``late`` to ``unanswered`` are probabilities. ``lag``, ``jump`` and ``goes_on`` are drawn once per episode;
     ``breaks_off``, ``in_order`` and ``unanswered`` once per exchange; ``late`` and ``crash`` several times per episode.
     """
 
@@ -151,6 +151,8 @@ class EpisodeFaults(AnyFaults, frozen=True, kw_only=True):
     """A random timer fires."""
     order: float = 0.3
     """An admin command requests a leadership transfer or a membership change."""
+    unreadable: float = 0.0
+    """Several replicas restart, and each of the newest log records is unreadable on a minority of them."""
     late: float = 0.3
     """Messages from earlier episodes are delivered."""
     crash: float = 0.2
@@ -194,13 +196,14 @@ class EpisodeFaults(AnyFaults, frozen=True, kw_only=True):
         def optional(*rates: float) -> float:
             return pick(rates) if random.random() < PRESENT else 0.0
 
-        damage = pick((0.0, 0.0, 0.5, 1.0))
+        damage, unreadable = pick(((0.0, 0.0), (0.0, 1.0), (0.5, 0.5), (1.0, 0.0)))
         return EpisodeFaults(
             episodes=pick((10, 20, 40, 80)),
             retry=optional(0.7),
             take_over=pick((0.5, 1.0, 2.0)),
             timer=pick((0.5, 1.0, 4.0)),
             order=pick((0.0, 0.5, 1.5)),
+            unreadable=unreadable,
             late=pick((0.0, 0.3, 0.6)),
             crash=pick((0.2, 0.5)) if damage else optional(0.1, 0.4),
             lag=optional(0.1, 0.3, 0.6),

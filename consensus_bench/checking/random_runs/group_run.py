@@ -13,7 +13,7 @@ from consensus_bench.checking.harness.world import Packet
 from consensus_bench.checking.random_runs.faults import EpisodeFaults
 from consensus_bench.checking.random_runs.message_archive import MessageArchive
 from consensus_bench.checking.random_runs.random_run import STEP_NS, RandomRun
-from consensus_bench.contract import ReplicaId, Snapshot, ns
+from consensus_bench.contract import Replica, ReplicaId, Snapshot, ns
 
 MAX_DELIVERIES: Final = 120
 """The delivery limit per exchange, since some exchanges never end."""
@@ -283,13 +283,21 @@ class GroupRun(RandomRun[EpisodeFaults]):
     def _crash(self, me: ReplicaId, erases: bool = False) -> None:
         """Crash ``me`` and restart it immediately. A longer outage is modelled by leaving the replica out of later
         groups. With ``erases``, any disk damage is the loss of the whole disk."""
+        before_crash = self._stop(me)
+        if self.random.random() < self.faults.damage and self._may_be_damaged(me):
+            self._damage(me, erases)
+        self._restart(me, before_crash)
+
+    def _stop(self, me: ReplicaId) -> Replica | None:
+        """Crash ``me``, and return the state that it must recover, if that is known."""
         random = self.random
         pending, before_crash = len(self.world.servers[me].pending), self.invariants.before_crash(me)
         self.world.crash(me, 0 if random.random() < UNSYNCED else random.randint(0, pending))
         self._stalled.discard(me)
         self._snapshots = [packet for packet in self._snapshots if packet[0] != me]
-        if random.random() < self.faults.damage and self._may_be_damaged(me):
-            self._damage(me, erases)
+        return before_crash
+
+    def _restart(self, me: ReplicaId, before_crash: Replica | None) -> None:
         self.world.restart(me)
         self._archive.restarted(me)
         self.invariants.check_recovery(me, before_crash)

@@ -136,7 +136,8 @@ class RandomRun(ABC, Generic[F]):
         self._late: list[Packet] = []
         """Messages that are being held back."""
         self.most_damaged = 0
-        """The peak number of simultaneously damaged disks."""
+        """The peak number of simultaneously damaged disks. It ignores damage that leaves each record intact at a
+        majority."""
         self.fewest_members = size
         """The size of the smallest membership requested so far. Below three members, no more disks are damaged."""
         self.world = World(
@@ -334,6 +335,7 @@ class RandomRun(ABC, Generic[F]):
         if (self.faults.damage or self._damaged_disks()) and len(members) <= 2 * MAX_DAMAGED_DISKS:
             return  # such a small configuration could not survive a lost disk
         self.fewest_members = min(self.fewest_members, len(members))
+        self.most_damaged = max(self.most_damaged, self._damaged_disks())  # they may be most of the new members
         self.world.in_flight.append((OPERATOR, receiver, ChangeMembers(members)))
         self._on_membership_change(members)
 

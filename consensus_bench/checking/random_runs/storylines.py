@@ -8,20 +8,23 @@
   without its disk.
 - *Replayed reads*: a minority, usually with the leader, is cut off and misses a write. It gets a new read, and then
   duplicates of the requests and replies that completed earlier reads.
+- *Unreadable records*: a request is under way when several replicas, or all, restart. Each of the newest log records
+  is unreadable on a minority of them.
 
 None depends on a protocol's message types or timers.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from consensus_bench.checking.harness.world import Packet
 from consensus_bench.checking.random_runs.group_run import GroupRun
 from consensus_bench.checking.random_runs.message_archive import ballot_of
-from consensus_bench.contract import HandOver, ReplicaId, Snapshot
+from consensus_bench.checking.random_runs.random_run import MAX_DAMAGED_DISKS
+from consensus_bench.contract import HandOver, ReplicaId, Snapshot, View
 
 _MAX_TIMEOUTS: Final = 16
 """How often a replica's timers may fire before it must react. A recovery can take a dozen timeouts to start."""
@@ -41,6 +44,12 @@ _READER_RESTARTS: Final = 0.5
 """The probability that a follower restarts before its new read, and so may reuse the identifier of an earlier one."""
 _REPLAYED_IN_ORDER: Final = 0.7
 """The probability that a replay has all messages in their original order, instead of a random selection."""
+_NEWEST: Final = 4
+"""The number of log records, undecided ones first, that can become unreadable at once."""
+_POWER_FAILURE: Final = 0.7
+"""The probability that all replicas restart, and not only those with unreadable records."""
+_ANY_MINORITY: Final = 0.25
+"""The probability that records become unreadable even if no majority is left with a copy. Progress is then optional."""
 
 
 class Storylines(GroupRun):
@@ -224,6 +233,71 @@ class Storylines(GroupRun):
         self._deliver_archived(packets)
         self._relay(_MAX_ROUNDS)
         self._defer_all()
+
+    def _unreadable_records(self) -> bool:
+        """Interrupt up to two requests, and restart replicas with different unreadable records."""
+        if self._damaged_disks() or not self._may_be_damaged(self._initiator):
+            return False
+        random, replicas = self.random, range(self.size)
+        for _ in range(random.randint(0, 2)):
+            proposer = self._latest_leader() if self.world.leaders() else random.choice(replicas)
+            self._form_group(proposer, random.choice((self.size, self.size, self._draw_group_size())))
+            self._propose(proposer)
+            self._relay(random.choice((1, 1, 2, 3)))
+            self._defer_all()
+        for me in sorted(self._stalled):
+            self._stalled.discard(me)
+            self._flush(me)
+        self._defer_all()
+        self.invariants.check()
+        unreadable, must_recover = self._draw_unreadable_records()
+        restarting = replicas if random.random() < _POWER_FAILURE else sorted(unreadable)
+        before_crash = {me: self._stop(me) for me in restarting}
+        for me, positions in unreadable.items():
+            self.world.damage(me, tuple(positions))
+        if not must_recover:
+            self.most_damaged = max(self.most_damaged, len(unreadable), MAX_DAMAGED_DISKS + 1)
+        for me in restarting:
+            self._restart(me, before_crash[me])
+        self._form_group(random.choice(replicas), self._draw_group_size())
+        return True
+
+    def _draw_unreadable_records(self) -> tuple[dict[ReplicaId, list[Any]], bool]:
+        """Return the records to corrupt on each replica, and whether each stays intact at a majority."""
+        random, views, servers = self.random, self.world.views(), self.world.servers
+        undecided = {at for view in views.values() for at, entry in view.entries.items() if not entry.is_decided}
+        positions: set[Any] = {at for view in views.values() for at in view.entries}
+        newest = sorted(positions, key=lambda at: (at in undecided, at))[-_NEWEST:]
+        any_minority = random.random() < _ANY_MINORITY
+        unreadable: dict[ReplicaId, list[Any]] = {}
+        all_intact = True
+        for position in newest:
+            holders = [me for me in views if position in views[me].entries and position in servers[me].disk]
+            victims = random.sample(holders, min(len(holders), random.randint(1, (self.size - 1) // 2 or 1)))
+            intact = all(self._stays_intact(views, position, me, victims) for me in victims)
+            if intact or any_minority:
+                all_intact &= intact
+                for me in victims:
+                    unreadable.setdefault(me, []).append(position)
+        return unreadable, all_intact
+
+    def _stays_intact(self, views: dict[ReplicaId, View], position: Any, me: ReplicaId, victims: list[int]) -> bool:
+        """Whether a majority of each configuration has the vote or decision of ``me`` at ``position``, apart from the
+        ``victims``.
+
+        Small phase-2 quorums need votes of one ballot, which later ballots can split, so they never count as intact.
+        """
+        lost, copies = views[me].entries[position], 0
+        for other, view in views.items():
+            entry = view.entries.get(position)
+            is_copy = entry is not None and entry.command == lost.command
+            if entry is not None and is_copy and other not in victims and entry.ballot in (None, lost.ballot):
+                copies |= 1 << other
+        voters = self.world.voters
+        if 0 < 2 * getattr(self.options, "phase2_quorum", 0) <= voters.bit_count():
+            return False
+        configurations = {members for view in views.values() for members in view.members or (voters,)}
+        return all(2 * (copies & members).bit_count() > members.bit_count() for members in configurations)
 
     # --- acts ---------------------------------------------------------------------------------------------------------
 

@@ -135,7 +135,9 @@ def test_a_progress_violation_has_no_trace() -> None:
 
 
 def test_a_trace_that_violates_another_property_is_discarded() -> None:
-    violated_run = violation_of(importlib.import_module("raft_mutants").TermNotDurable, Episodes)
+    violated_run = violation_of(
+        importlib.import_module("raft_mutants").TermNotDurable, Episodes, None, "own invariants"
+    )
     assert violated_run.name == "own invariants"
     assert execution_of(violated_run) is not None
     assert execution_of(ScheduleViolated("agreement", "", violated_run.run)) is None

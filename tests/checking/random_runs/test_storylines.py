@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from itertools import islice
 from typing import Any
 
@@ -14,6 +15,7 @@ from consensus_bench.checking.random_runs.recorder import execution_of
 from consensus_bench.checking.soak.run import Verdict
 from consensus_bench.checking.soak.scenarios import Fixed, draw
 from consensus_bench.checking.soak.schedules import with_schedules
+from consensus_bench.contract.registry import find_protocol, make_options
 
 SUBJECTS = ROOT / "tests" / "checking" / "soak_subjects.py"
 REUSES = mutant("ReusesNumbersOfDependencies", "epaxos")
@@ -44,7 +46,7 @@ def test_a_storyline_exposes_its_kind_of_bug(
 
 
 @pytest.mark.parametrize(
-    ("settings", "runs", "broken"), [({"reads": "index"}, 20, "durability"), slow({}, 80, "linearizability")]
+    ("settings", "runs", "broken"), [({"reads": "index"}, 20, "durability"), slow({}, 160, "linearizability")]
 )
 def test_replayed_reads_make_a_deposed_leader_serve_a_stale_one(
     settings: dict[str, Any], runs: int, broken: str, monkeypatch: pytest.MonkeyPatch
@@ -90,3 +92,26 @@ def test_a_replica_with_only_a_snapshot_is_not_taken_for_one_with_an_empty_log(s
     """In these schedules, a removed server holds only a snapshot. It would not vote for a server with a stale log."""
     verdict = with_schedules(Verdict(seed), draw("raft", seed), Fixed())
     assert (verdict.property, verdict.schedules) == ("", 10)
+
+
+@pytest.mark.parametrize("bug", ["ReportsPromiseAsVoteBallot", "RecoversAnyAcceptedValue", "LateRefusalLowersPromise"])
+def test_competing_recoveries_alone_expose_a_wrong_ballot(bug: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(episodes, "_COMPETITIONS", 1.0)
+    spec = f"{ROOT / 'tests' / 'mutants' / 'epaxos_recovery_mutants.py'}:{bug}"
+    run = partial(violation_in, style=Episodes, faults=EpisodeFaults(episodes=0))
+    found = first_hit(f"competition {bug}", lambda seed: run(spec, seed), range(40))
+    assert run("epaxos", found.run.seed) is None
+
+
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos"])
+def test_fresh_records_become_unreadable_on_several_replicas_and_are_repaired(protocol: str) -> None:
+    replica, faults = find_protocol(protocol), EpisodeFaults(episodes=1, unreadable=50.0, crash=0.0)
+    had_to_recover = 0
+    for seed in range(12):
+        run = Episodes(replica, make_options(replica, {}, 5), 5, seed, faults=faults)
+        run.world.start()
+        run.disturb()
+        had_to_recover += run.most_damaged == 0 and sum(server.damaged for server in run.world.servers) >= 2
+        run.settle()
+        run.check()
+    assert had_to_recover >= 2
