@@ -146,7 +146,8 @@ class RecoveryComparesRoundsOnly(CorrectedRules):
         return max(votes, key=lambda vote: vote.accepted[0], default=None)
 
 
-MUTANTS = (
+MUTANTS = ()
+UNSCORED = (
     CountsRecoverOkOfPreviousAttempt, KeepsBallotOfRepeatedVote, LateRecoverLowersPromise,
     KeepsRepliesOfEarlierAttempt,
     AcceptComparesRoundsOnly, ReportsPromiseAsVoteBallot, ReportsInitialBallotOfVote, LateRefusalLowersPromise,

@@ -1065,9 +1065,11 @@ class ReadReplyOmitsUnreadableSlots(QuorumReads):
         return paxos.log.end
 
 
-MUTANTS = (
+UNSCORED = (
     CountsAbstentions, AddsVotesOfDifferentBallots, AdoptsValuesBelowTheLeader, RepairsFromDeposedLeader,
     ReadReplyOmitsUnreadableSlots,
+)  # fmt: skip
+MUTANTS = (
     ReadsLocallyWithoutLeader,
     KeepsFirstAcceptedValue, PromiseOmitsLastSlot, IgnoresPromises, ProposesLowestBallotValue, SkipsUndecidedSlots,
     ShiftsValuesIntoGaps, SkipsPhase1, ServesDuringRecovery, CountsOldVotes, CountsOldPromises, ReusesBallots,

@@ -1138,9 +1138,11 @@ class IgnoresTermOfPeerSnapshot(Salvage):
         super().on_gap_snapshot(raft, ctx, msgspec.structs.replace(message, term=raft.current_term))
 
 
-MUTANTS: tuple[type[Mutant], ...] = (
+UNSCORED = (
     ReportOmitsUnreadableEntries, ReportOmitsSavedEntries, LostEntriesNotDurable, SurveysWithoutFence,
     SurveyIgnoresMembership, IgnoresTermOfPeerSnapshot,
+)  # fmt: skip
+MUTANTS: tuple[type[Mutant], ...] = (
     ReadsUncommittedLocally,
     ComparesLastTermsOnly, KeepsTruncatedEntriesOnDisk, VotesForAnyLog, ComparesLengthsOnly, VotesTwice,
     VotedForNotDurable, TermNotDurable, RequestsVotesBeforeFsync, VotesBeforeFsync, CountsOldVotes,

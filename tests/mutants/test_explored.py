@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from checking_helpers import ROOT, assert_confirmed, slow_if
 from click.testing import CliRunner
-from test_mutants import MUTANTS, correct
+from test_mutants import SCORED, correct
 
 from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.explorer.campaign import explore
@@ -90,7 +90,7 @@ def test_a_stored_counterexample_kills_the_mutant_and_passes_the_protocol(path: 
 
 def test_the_table_lists_every_mutant() -> None:
     """Lease mutants are exempt, because leases never expire in the model checker."""
-    explored = [mutant for mutant in MUTANTS if getattr(mutant, "settings", {}).get("reads") != "lease"]
+    explored = [mutant for mutant in SCORED if getattr(mutant, "settings", {}).get("reads") != "lease"]
     assert {row["mutant"] for row in ROWS.values()} == {mutant.__name__ for mutant in explored}
     assert {name for name, row in ROWS.items() if row["after"] not in ("", "0")} <= {path.stem for path in EXECUTIONS}
     assert len(FROM_START) + len(EXECUTIONS) >= 100

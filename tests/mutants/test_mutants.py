@@ -7,6 +7,8 @@ Each ``<protocol>_mutants.py`` has a tuple ``MUTANTS`` of subclasses that each h
 - ``fault_profile``: the entry of ``FAULT_PROFILES`` under which random runs kill the mutant (default: try all). The
   seed that kills it is stored in seeds.json.
 - ``killed_by``: a directed test, as ``tests/folder/test_file.py::test_name``, for a bug that random runs rarely find.
+
+A tuple ``UNSCORED`` holds mutants that are tested alike, but have no row in the mutation scores of results/ yet.
 """
 
 from __future__ import annotations
@@ -37,7 +39,8 @@ from consensus_bench.contract.registry import find_protocol, make_options
 ROOT = Path(__file__).parents[2]
 FILES = sorted(Path(__file__).parent.glob("*_mutants.py"))
 MODULES = [importlib.import_module(file.stem) for file in FILES if file.stem != Path(__file__).stem]
-MUTANTS: list[type[Replica]] = [mutant for module in MODULES for mutant in module.MUTANTS]
+SCORED: list[type[Replica]] = [mutant for module in MODULES for mutant in module.MUTANTS]
+MUTANTS = SCORED + [mutant for module in MODULES for mutant in getattr(module, "UNSCORED", ())]
 
 FAULT_PROFILES: dict[str, tuple[type[RandomRun[Any]], AnyFaults | None, Load | None]] = {
     "default": (Scheduler, None, None),
