@@ -65,7 +65,7 @@ class Delegation(Health):
         load = ctx.load()
         if load is None:
             return
-        self._time_request(epaxos, ctx)
+        self._time_request(epaxos, ctx, load)
         self.late |= (epaxos.suspected | self.laggards) & ~epaxos.isolation.peers
         stands_aside = epaxos.isolation.stands_aside
         is_needed = self.needs_round(ctx, load) or (stands_aside and self.may_begin_round())
@@ -80,11 +80,12 @@ class Delegation(Health):
             ctx.broadcast_unsynced(epaxos.others, self.report(ctx, load))
         self.begin_round(ctx, load)
 
-    def _time_request(self, epaxos: EPaxos, ctx: Context) -> None:
+    def _time_request(self, epaxos: EPaxos, ctx: Context, load: Load) -> None:
         """Note whether the sampled request is late, or sample another if it has had its response."""
         client, sequence = self.sample
         if sequence in epaxos.requests.get(client, ()):
-            if ctx.clock_ns - self.sample_ns > self.request_ns:
+            queued_ns = 2 * _ROUND_TRIPS * (load.waiting_ns + load.queued_ns[self.me])  # at either end of each trip
+            if ctx.clock_ns - self.sample_ns > self.request_ns + queued_ns:
                 self.late |= 1 << self.me
         elif epaxos.requests:
             client = next(iter(epaxos.requests))
