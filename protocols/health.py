@@ -39,6 +39,8 @@ ROUNDS: Final = 4
 """The consecutive rounds that must give the same verdict. They span an election timeout."""
 _IDLE_ROUNDS: Final = 6
 """An idle leader starts a health check after the time of this many rounds."""
+_SLOW_LINKS_NS: Final = ns(3600)
+"""How long slow links must last. Jitter keeps a delay for about a second, whatever the timeouts are."""
 _MAX_DOUBLINGS: Final = 3
 """A health check that finds no better peer, for example while a replica is down, doubles its interval this often."""
 _USUAL_WRITES: Final = 4
@@ -181,6 +183,14 @@ class Health(State):
         _count(self.comparable, peer, is_comparable)
         _count(self.better, peer, is_comparable and is_gain)
 
+    def rounds_to_give_way(self, ctx: Context, load: Load) -> int:
+        """Return the consecutive rounds in which a peer must be better. Unless this replica's own disk or CPU is slow,
+        its links are the cause, and their delays often pass by themselves."""
+        has_slow_disk = self.round_trips.at_least_ns(ctx, self.me) > self.allowed_ns(0)
+        if has_slow_disk or _is_slower_cpu(load.receive_ns, self.peer_receive_ns):
+            return ROUNDS
+        return max(2 * ROUNDS, _SLOW_LINKS_NS // self.round_trips.patience_ns)
+
     def forget_except(self, peers: Sequence[int]) -> None:
         """Drop the verdicts on all replicas but ``peers``."""
         self.better = {peer: rounds for peer, rounds in self.better.items() if peer in peers}
@@ -288,7 +298,7 @@ class LeaderHealth(Health):
             gains = 0  # only the link between the two is slow, so the peer would give way in turn
         self.judge(ctx, load, source, report, bool(gains & serving))
         has_rival = any(peer in self.better for peer in self.checked[: self.checked.index(source)])
-        return self.better.get(source, 0) >= (2 * ROUNDS if has_rival else ROUNDS)
+        return self.better.get(source, 0) >= self.rounds_to_give_way(ctx, load) + (ROUNDS if has_rival else 0)
 
     def _is_slower_for_me(self, ctx: Context, peer: int, report: Report) -> bool:
         """Return whether this replica's own site would do clearly worse if ``peer`` led."""

@@ -72,7 +72,7 @@ class Delegation(Health):
         if not (is_needed or (self.is_asked and self.may_begin_round())):
             return
         self.is_asked = False
-        self._decide(epaxos, ctx)
+        self._decide(epaxos, ctx, load)
         self._find_laggards(epaxos, ctx)
         if is_needed:
             ctx.broadcast_unsynced(epaxos.others, Measure())
@@ -109,11 +109,11 @@ class Delegation(Health):
         with_quorum = tuple([max(excess_ns, quorum_ns) for excess_ns in report.excess_ns])
         return self.slower_for(self.me, self.report(ctx, load), Report(with_quorum, report.receive_ns))
 
-    def _decide(self, epaxos: EPaxos, ctx: Context) -> None:
+    def _decide(self, epaxos: EPaxos, ctx: Context, load: Load) -> None:
         """Stand aside or return, and choose the delegate."""
         self.forget_except([peer for peer in epaxos.others if not epaxos.suspected >> peer & 1])
         self.calm_rounds = 0 if self.better else self.calm_rounds + 1
-        if max(self.better.values(), default=0) >= ROUNDS:
+        if max(self.better.values(), default=0) >= self.rounds_to_give_way(ctx, load):
             epaxos.isolation.stands_aside = True
         elif self.calm_rounds >= ROUNDS:
             epaxos.isolation.stands_aside = False

@@ -44,7 +44,7 @@ class Run:
         replicas = [machine.replica for machine in self.world.machines]
         return [site for site, replica in zip(self.sites, replicas, strict=True) if replica.isolation.stands_aside]
 
-    def worst_ms(self, *sites, since=5):
+    def worst_ms(self, *sites, since=6):
         """The longest latency of the operations that ``sites`` start after ``since`` seconds."""
         due, answered = column(self.table, "due_ns"), column(self.table, "answered_ns")
         chosen = np.isin(column(self.table, "site"), [self.sites.index(site) for site in sites]) & (due > since * 1e9)
@@ -72,7 +72,7 @@ def test_a_bad_leader_is_replaced_once(protocol, fault):
 
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 def test_a_cpu_that_keeps_up_with_heartbeats_but_not_with_the_load_is_replaced(protocol):
-    run = Run(protocol, f"slow-cpu:{A}@1,factor=1,delay=5 ms", rate=100, duration=6)
+    run = Run(protocol, f"slow-cpu:{A}@1,factor=1,delay=5 ms", rate=100, duration=7)
     assert run.leaders == [A, B]
     assert run.worst_ms(B, C) < 150
 
@@ -82,7 +82,7 @@ def test_a_cpu_that_keeps_up_with_heartbeats_but_not_with_the_load_is_replaced(p
     "options", [{"thrifty": True}, {"batch_size": 8}, {"reads": "lease"}, {"snapshot_every": 10}], ids=str
 )
 def test_the_rule_works_with_other_options(protocol, options):
-    assert Run(protocol, BAD_PROPOSER["outgoing links"], options=options, duration=5).leaders == [A, B]
+    assert Run(protocol, BAD_PROPOSER["outgoing links"], options=options, duration=7).leaders == [A, B]
 
 
 @pytest.mark.parametrize("protocol", LEADER_BASED)
@@ -192,6 +192,12 @@ def test_a_saturated_proposer_stays(protocol, profile, size):
 def test_a_saturated_leader_stops_probing_once_it_knows_that_no_cpu_is_faster(protocol):
     run = Run(protocol, profile={"base": "m5-large", "receive_us": 5000.0}, clients=20, duration=5, record=True)
     assert sum(each.kind == "Measure" for each in run.recorder.messages) <= 4
+
+
+@slow
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+def test_heavy_jitter_on_all_links_deposes_no_leader(protocol):
+    assert Run(protocol, sites=FIVE, jitter="lognormal:1.0", duration=60, rate=5).leaders == [A]
 
 
 @pytest.mark.parametrize("protocol", ALL)

@@ -109,11 +109,7 @@ def test_no_transfer_goes_to_the_nearest_replica_if_it_cannot_lead(protocol: str
 def test_a_learner_keeps_up_and_serves_reads(protocol: str, reads: str, fault: str) -> None:
     world = run(protocol, [fault], 8, 4, learners=(3,), reads=reads, snapshot_every=4)
     assert world.verifier.executions(3) >= world.verifier.executions(1) - 2 > 50, "only the last writes are in flight"
-    assert 3 not in leaders(world)
-    if not fault.startswith("partition") or protocol == "raft-etcd":
-        assert len(leaders(world)) == (2 if fault.startswith("crash:p0") else 1)
-    else:  # the health rule may move the leadership to a replica that reaches the learner, if it acts before the heal
-        assert leaders(world) in ([0], [0, 1])
+    assert 3 not in leaders(world) and len(leaders(world)) == (2 if fault.startswith("crash:p0") else 1)
     assert longest_wait(world, 7) < 0.5
 
 
