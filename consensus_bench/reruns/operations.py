@@ -85,7 +85,12 @@ def by_number(table: Frame, protocols: Sequence[str], client: int, sequence: int
 def operation_scene(stored: StoredRun, chosen: Sequence[Operation], percentile: float | None) -> Scene:
     """Show the operations on one axis, which starts when each is issued."""
     span_ns = max(each.answered_ns - each.due_ns for each in chosen)
-    which = "One" if percentile is None else "A median" if percentile == 50 else f"A p{percentile:g}"
+    if percentile is None:
+        which = "One"
+    elif percentile == 50:
+        which = "A median"
+    else:
+        which = f"A p{percentile:g}"
     title = f"{which} {'read' if chosen[0].kind == 'get' else 'write'} from {stored.city(chosen[0].site)}"
     sources = (f"{each.client}:{each.sequence} with seed {each.seed} at {each.due_ns / 1e9:.3f} s" for each in chosen)
     footnote = f"Other traffic is simulated but not drawn. Operations (client:sequence): {joined(sources)}."

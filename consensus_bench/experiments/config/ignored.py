@@ -95,6 +95,10 @@ def _idle_options(setup: Setup) -> Iterator[tuple[str, str]]:
             if values.get(name) != defaults.get(name) and values.get(other, choices[0]) not in choices:
                 required = " or ".join(map(as_text, choices))
                 yield f"{entry.label}.{name}", f"{name} has no effect on {entry.label} unless {other}={required}"
+        serves_reads = values.get("follower_reads") or setup.learners
+        if values.get("one_read_batch") and not defaults.get("one_read_batch") and not serves_reads:
+            name = "one_read_batch"
+            yield f"{entry.label}.{name}", f"{name} has no effect on {entry.label} unless follower_reads=true"
         has_no_reads = not setup.workload.reads and not setup.scenario.processes
         delays_elections = values.get("reads") == "lease" and bool(setup.scenario.faults or setup.scenario.nemesis)
         if values.get("reads") != defaults.get("reads") and has_no_reads and not delays_elections:

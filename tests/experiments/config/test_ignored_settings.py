@@ -263,3 +263,10 @@ def test_a_flag_overrides_the_zipf_constant_of_a_ycsb_file(tmp_path):
     assert make_scenario({"workload": "skewed.properties"}).workload.zipf_constant == 1.2
     overridden = make_scenario({"workload": "skewed.properties", "zipf_constant": 0.99})
     assert make_scenario(overridden.identity()).workload.zipf_constant == 0.99
+
+
+@pytest.mark.parametrize("follower_reads", [False, True])
+def test_one_read_batch_needs_a_replica_that_serves_reads(follower_reads):
+    options = {"raft": {"reads": "lease", "one_read_batch": True, "follower_reads": follower_reads}}
+    scenario = make_scenario({"version": 4, "protocols": ["raft"], "read_percent": 50, "options": options})
+    assert ("raft.one_read_batch" in ignored_settings(prepare(scenario))) is not follower_reads
