@@ -39,7 +39,7 @@ ROUNDS: Final = 4
 """The consecutive rounds that must give the same verdict. They span an election timeout."""
 _IDLE_ROUNDS: Final = 6
 """An idle leader starts a health check after the time of this many rounds."""
-_SLOW_LINKS_NS: Final = ns(3600)
+_SLOW_LINKS_NS: Final = ns(4200)
 """How long slow links must last. Jitter keeps a delay for about a second, whatever the timeouts are."""
 _MAX_DOUBLINGS: Final = 3
 """A health check that finds no better peer, for example while a replica is down, doubles its interval this often."""
@@ -200,7 +200,7 @@ class Health(State):
 class LeaderHealth(Health):
     """The health rule of Raft and Multi-Paxos."""
 
-    __slots__ = ("checked", "end", "idle_beats", "is_measured", "rounds", "samples")
+    __slots__ = ("checked", "end", "has_slower_cpu", "idle_beats", "is_measured", "rounds", "samples")
 
     def __init__(self, me: int, cluster: Cluster, timeout_beats: int, heartbeat_ns: int) -> None:
         super().__init__(me, cluster, timeout_beats, heartbeat_ns)
@@ -212,6 +212,8 @@ class LeaderHealth(Health):
         """The last log position sent, and the heartbeats since it changed or an idle leader last probed."""
         self.rounds = 0
         """The rounds of the health check in progress."""
+        self.has_slower_cpu = False
+        """Whether the latest report of this health check came from a clearly faster CPU."""
         self.samples: dict[int, tuple[int, int]] = {}
         """For each replica that is behind: a log position that it has yet to acknowledge, and a time by which the
         position had been sent."""
@@ -219,7 +221,7 @@ class LeaderHealth(Health):
     def begin(self, ctx: Context) -> None:
         """Start afresh after an election."""
         self.is_measured = ctx.load() is not None
-        self.checked, self.samples = [], {}
+        self.checked, self.samples, self.has_slower_cpu = [], {}, False
         self.late = self.last_late = 0
         self.forget_except(())
 
@@ -256,7 +258,7 @@ class LeaderHealth(Health):
             return
         is_needed = self.needs_round(ctx, load) and bool(successors)
         if not (self.last_late or self.better):
-            self.rounds = 0
+            self.rounds, self.has_slower_cpu = 0, False
         if not (is_needed or (preferred and self.may_begin_round())):
             if not preferred:
                 self.comparable.clear()
@@ -293,6 +295,7 @@ class LeaderHealth(Health):
         load = ctx.load()
         if load is None or source not in self.checked:
             return False
+        self.has_slower_cpu = _is_slower_cpu(load.receive_ns, report.receive_ns)
         gains = self.gains(ctx, load, source, report, quorum_ns)
         if gains == 1 << source and self._is_slower_for_me(ctx, source, report):
             gains = 0  # only the link between the two is slow, so the peer would give way in turn
@@ -304,6 +307,12 @@ class LeaderHealth(Health):
         """Return whether this replica's own site would do clearly worse if ``peer`` led."""
         noise_ns = _noise_ns(self.round_trips.expected_ns[peer])
         return report.excess_ns[self.me] > 2 * self.round_trips.at_most_ns(ctx, self.me) + noise_ns
+
+    def is_overwhelmed(self, ctx: Context) -> bool:
+        """Return whether a clearly slower CPU has queued an election timeout of work. The leader must then resign at
+        once, because further rounds would wait in that queue, and so would the resignation after them."""
+        load = ctx.load() if self.has_slower_cpu else None
+        return load is not None and load.queued_ns[self.me] > _ROUNDS_PER_TIMEOUT * self.round_trips.patience_ns
 
     def approves(self, preferred: int) -> bool:
         """Return whether the replica ``preferred`` has shown that it would lead about as well as this one."""

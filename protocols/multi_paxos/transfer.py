@@ -197,7 +197,9 @@ class Transfer(Leadership):
         self.heartbeats_as_leader += 1
         self.tick()
         ctx.send(paxos.me, Durable(paxos.promised, paxos.slot_out))
-        if not paxos.options.periodic_quorum_check:
+        if paxos.health.is_overwhelmed(ctx) and gives_way(paxos.options):
+            self.resign(paxos, ctx)
+        elif not paxos.options.periodic_quorum_check:
             self.require_quorum(paxos, ctx, self.election_timeout_heartbeats)
 
     def require_quorum(self, paxos: MultiPaxos, ctx: Context, max_silence: int) -> None:

@@ -147,7 +147,9 @@ class Transfer(Leadership):
         does so."""
         self.tick()
         ctx.send(raft.me, Durable(raft.current_term, raft.commit_index))
-        if not raft.options.periodic_quorum_check:
+        if raft.health.is_overwhelmed(ctx) and gives_way(raft.options):
+            self.resign(raft, ctx)
+        elif not raft.options.periodic_quorum_check:
             self.require_quorum(raft, ctx, self.election_timeout_heartbeats)
 
     def require_quorum(self, raft: Raft, ctx: Context, max_silence: int) -> None:

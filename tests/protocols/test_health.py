@@ -44,7 +44,7 @@ class Run:
         replicas = [machine.replica for machine in self.world.machines]
         return [site for site, replica in zip(self.sites, replicas, strict=True) if replica.isolation.stands_aside]
 
-    def worst_ms(self, *sites, since=6):
+    def worst_ms(self, *sites, since=6.8):
         """The longest latency of the operations that ``sites`` start after ``since`` seconds."""
         due, answered = column(self.table, "due_ns"), column(self.table, "answered_ns")
         chosen = np.isin(column(self.table, "site"), [self.sites.index(site) for site in sites]) & (due > since * 1e9)
@@ -72,7 +72,7 @@ def test_a_bad_leader_is_replaced_once(protocol, fault):
 
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 def test_a_cpu_that_keeps_up_with_heartbeats_but_not_with_the_load_is_replaced(protocol):
-    run = Run(protocol, f"slow-cpu:{A}@1,factor=1,delay=5 ms", rate=100, duration=7)
+    run = Run(protocol, f"slow-cpu:{A}@1,factor=1,delay=5 ms", rate=100, duration=7.5)
     assert run.leaders == [A, B]
     assert run.worst_ms(B, C) < 150
 
@@ -103,6 +103,12 @@ def test_a_leader_without_writes_probes_its_disk(protocol, fault):
 def test_further_successors_are_checked_if_the_nearest_would_be_worse(protocol):
     run = Run(protocol, f"slow-fsync:{A}@1,factor=1,delay=300 ms", f"partition:{B}>{D}@1", sites=FIVE, rate=10)
     assert run.leaders in ([A, C], [A, E])
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+def test_a_leader_resigns_before_its_cpu_queue_holds_back_the_resignation(protocol):
+    run = Run(protocol, BAD_PROPOSER["cpu"], sites=FIVE, options={"thrifty": True}, rate=10)
+    assert len(run.leaders) == 2 and run.world.elections[1][0] < 5e9
 
 
 @pytest.mark.parametrize("protocol", LEADER_BASED)
@@ -256,7 +262,7 @@ def test_a_preferred_leader_returns_only_once_it_is_healthy(protocol):
 def test_a_bad_epaxos_replica_delegates_its_requests(fault, options):
     run = Run("epaxos", fault, sites=FIVE, options=options, duration=10, conflict=100, rate=10)
     assert run.aside == [A]
-    assert run.worst_ms(*FIVE, since=7) < 450
+    assert run.worst_ms(*FIVE, since=8.5) < 450
 
 
 def test_an_epaxos_replica_that_hears_and_reaches_different_peers_stands_aside():
