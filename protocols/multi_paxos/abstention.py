@@ -23,17 +23,11 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, State
-from consensus_bench.protocols.multi_paxos.core import Promise
+from consensus_bench.protocols.multi_paxos.core import PartialPromise, Promise
 from consensus_bench.protocols.slots import CHOSEN
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos
-
-
-class PartialPromise(Promise, frozen=True, gc=False):
-    """A Promise whose sender may have accepted any value in the slots ``unreadable``."""
-
-    unreadable: tuple[int, ...] = ()
 
 
 class Abstention(State):

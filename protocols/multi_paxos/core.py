@@ -116,6 +116,12 @@ class Promise(Message, frozen=True, gc=False):
     incarnation: int = 0
 
 
+class PartialPromise(Promise, frozen=True, gc=False):
+    """A Promise whose sender may have accepted any value in the slots ``unreadable`` (abstention.py)."""
+
+    unreadable: tuple[int, ...] = ()
+
+
 class Accept(Message, frozen=True, gc=False):
     """Phase 2a: ``commands`` for consecutive slots from ``slot`` on. All slots below ``committed`` are chosen."""
 

@@ -45,7 +45,7 @@ from consensus_bench.protocols.follower_reads import FollowerReads, ReadIndexRep
 from consensus_bench.protocols.forwarded_reads import ReadsAnswered
 from consensus_bench.protocols.health import LeaderHealth, Measure, Report
 from consensus_bench.protocols.leadership import NEVER
-from consensus_bench.protocols.multi_paxos.abstention import Abstention, PartialPromise
+from consensus_bench.protocols.multi_paxos.abstention import Abstention
 from consensus_bench.protocols.multi_paxos.core import (
     FOLLOWER,
     LEADER,
@@ -56,6 +56,7 @@ from consensus_bench.protocols.multi_paxos.core import (
     Heartbeat,
     MultiPaxosCore,
     Nack,
+    PartialPromise,
     Prepare,
     Promise,
 )

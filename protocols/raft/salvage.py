@@ -24,10 +24,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from consensus_bench.contract import CORRUPT, Context, Message, State
+from consensus_bench.contract import CORRUPT, Context, Message, Snapshot, State
 from consensus_bench.protocols.flow_control import chunk_bytes, count_fitting
 from consensus_bench.protocols.raft.log import LogEntry
-from consensus_bench.protocols.raft.snapshots import InstallSnapshot
+from consensus_bench.protocols.raft.membership import Members
+from consensus_bench.protocols.sessions import SessionsImage
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.raft import Raft
@@ -50,8 +51,14 @@ class GapEntries(Message, frozen=True, gc=False):
     entries: tuple[LogEntry, ...]
 
 
-class GapSnapshot(InstallSnapshot, frozen=True, gc=False):
+class GapSnapshot(Message, frozen=True, gc=False):
     """The response to FetchGap if the entries are compacted. The sender need not be a leader."""
+
+    term: int
+    snapshot: Snapshot
+    sessions: SessionsImage
+    last_term: int
+    members: Members
 
 
 class Salvage(State):
