@@ -8,7 +8,7 @@
   without its disk.
 - *Replayed reads*: a minority, usually with the leader, is cut off and misses a write. It gets a new read, and then
   duplicates of the requests and replies that completed earlier reads.
-- *Unreadable records*: a request is under way when several replicas, or all, restart. Each of the newest log records
+- *Unreadable records*: a request is in flight when several replicas, or all, restart. Each of the newest log records
   is unreadable on a minority of them.
 
 None depends on a protocol's message types or timers.
