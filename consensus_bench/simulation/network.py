@@ -241,7 +241,7 @@ class Link:
         return self._granted - self.credit
 
     def grant(self, credit: int) -> None:
-        """Let the sender send ``credit`` bytes before it asks again."""
+        """Allow ``credit`` more bytes before the next check of the TCP window."""
         self.credit = self._granted = credit
 
     def await_window(self, at_ns: int, window: int, rtt_ns: int, catch_up_bytes: int) -> int:
