@@ -17,13 +17,7 @@ HOSTS := consensus_bench/hosted/hosts
 NEEDS = command -v $(1) >/dev/null || { echo "SKIPPED: there is no $(1) to check its hosts"; exit 0; }
 EACH_CRATE = set -e; for crate in $(wildcard $(HOSTS)/*/Cargo.toml); do echo "cargo: $$crate"; (cd $$(dirname $$crate) && $(1)); done
 
-GENERATE := $(BIN)/python -m benchmarks.reports
-COMPRESS := $(GENERATE).compress
-RESULTS := reference break-even notebook plan reproduce live failover reads protection break liveness speed \
-	soak track-record explored state-counts libraries sensitivity
-
-.PHONY: compare help test test-slow readme lint lint-hosts test-hosts format docs bench fast tlc results lock clean \
-	elections quepaxa throughput conflicts $(RESULTS)
+.PHONY: compare help test test-slow readme lint lint-hosts test-hosts format docs bench fast tlc lock clean
 
 ##@ Use and develop
 
@@ -31,7 +25,7 @@ compare: $(STAMP) ## Run the default comparison and write its report
 	$(BIN)/consensus-bench compare
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 test: $(STAMP) ## Run the fast tests
 	$(BIN)/python -m pytest -rfEs -m "not slow"
@@ -48,7 +42,7 @@ readme: $(STAMP) ## Run every command in the README, including the slow ones
 
 docs: $(STAMP) ## Regenerate the reference pages in docs/ and the figures in the README
 	$(BIN)/python docs/generate.py
-	$(GENERATE).readme
+	$(BIN)/python -m benchmarks.reports.readme
 
 lint: $(STAMP) lint-hosts ## Check style, types and import layers
 	$(BIN)/ruff check .
@@ -103,100 +97,5 @@ lock: $(STAMP) ## Pin every dependency with hashes
 clean: ## Remove the virtual environment and the caches
 	rm -rf $(VENV) .pytest_cache .mypy_cache .ruff_cache .hypothesis .import_linter_cache
 
-##@ Regenerate results/
-
-results: ## Regenerate by name: make results NAME="reads plan" [ARGS=...]
-	$(if $(filter-out $(RESULTS),$(or $(NAME),none)),$(error NAME must be one or more of: $(RESULTS)))
-	@$(MAKE) --no-print-directory $(NAME)
-
-reference: $(STAMP) ## The default comparison
-	rm -rf results/reference
-	$(BIN)/consensus-bench compare --out results/reference
-	$(COMPRESS)
-
-break-even: $(STAMP) ## The conflict rate at which EPaxos loses its latency advantage
-	rm -rf results/break-even/runs
-	$(BIN)/consensus-bench study results/break-even/scenario.toml --out results/break-even
-	$(COMPRESS)
-
-notebook: $(STAMP) ## Execute the notebooks, which read reference and break-even
-	$(GENERATE).notebook $(ARGS)
-
-plan: $(STAMP) ## An example replica placement and its map
-	rm -rf results/plan
-	$(BIN)/consensus-bench plan --users Frankfurt,Virginia,Tokyo --today Frankfurt,Virginia,Tokyo --replicas 3 \
-		--protocols raft --out results/plan
-	$(COMPRESS)
-
-reproduce: $(STAMP) ## Published against simulated results, and their tables in docs/validation.md
-	test -d results/reproduce/.parts || rm -rf results/reproduce
-	$(BIN)/consensus-bench reproduce --all --out results/reproduce
-	$(GENERATE).validation
-	$(COMPRESS)
-
-live: $(STAMP) ## Simulated against measured results (needs etcd)
-	$(GENERATE).live $(ARGS)
-	$(COMPRESS)
-
-failover: $(STAMP) ## Leader crashes, gray failures and election timeouts
-	$(GENERATE).failover $(ARGS)
-	$(COMPRESS)
-
-reads: $(STAMP) ## Log reads, ReadIndex, leases and quorum reads
-	$(GENERATE).reads $(ARGS)
-	$(COMPRESS)
-
-protection: $(STAMP) ## The cost of each safety rule
-	$(GENERATE).protection $(ARGS)
-
-break: $(STAMP) ## Every broken variant with its counterexample and control
-	rm -rf results/break
-	$(BIN)/consensus-bench break --all --out results/break
-	$(COMPRESS)
-
-liveness: $(STAMP) ## Livelocks, and how backoff ends them
-	$(GENERATE).liveness $(ARGS)
-	rm -rf results/liveness/duel results/liveness/split-vote results/liveness/chain
-	$(BIN)/consensus-bench liveness --network fifo --window 3 --out results/liveness/duel
-	$(BIN)/consensus-bench liveness raft --proposers 3 --out results/liveness/split-vote
-	$(BIN)/consensus-bench liveness epaxos --out results/liveness/chain
-	$(COMPRESS)
-
-speed: $(STAMP) ## CPU time of the simulator and the checkers
-	$(GENERATE).speed $(ARGS)
-	$(COMPRESS)
-
-soak: $(STAMP) ## Randomized fault injection, 2,000 runs per protocol
-	$(GENERATE).soak $(ARGS)
-
-track-record: $(STAMP) ## Mutation score of randomized fault injection
-	$(GENERATE).track_record $(ARGS)
-
-explored: $(STAMP) ## Mutation score of the model checker
-	$(GENERATE).explored $(ARGS)
-
-state-counts: $(STAMP) ## State counts of the correct protocols
-	$(GENERATE).state_counts $(ARGS)
-
-libraries: $(STAMP) ## The libraries' scorecard and soaks (needs Go and Rust)
-	$(GENERATE).libraries $(ARGS)
-
-sensitivity: $(STAMP) ## The scorecard under other client settings, in docs/measures.md
-	$(GENERATE).sensitivity
-
-# These subclass or inspect the protocols, so they need the uncompiled code even after `make fast`.
-protection soak explored state-counts track-record libraries: export CONSENSUS_BENCH_PURE = 1
-
-##@ Reproduce published experiments into results/runs/
-
-elections: $(STAMP) ## Raft's election times
-	$(BIN)/consensus-bench reproduce raft-elections-wan raft-elections-lan
-
-quepaxa: $(STAMP) ## QuePaxa's leader timeouts
-	$(BIN)/consensus-bench reproduce quepaxa
-
-throughput: $(STAMP) ## Maximum throughput
-	$(BIN)/consensus-bench reproduce epaxos-throughput scalable-but-wasteful frankenpaxos etcd-performance
-
-conflicts: $(STAMP) ## EPaxos' fast path by conflict rate
-	$(BIN)/consensus-bench reproduce fantoch-conflicts
+# The source distribution has no results.
+-include results/Makefile

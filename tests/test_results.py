@@ -55,7 +55,7 @@ def test_committed_results_are_small_and_every_figure_is_linked() -> None:
 
 
 def test_every_make_target_has_help_and_every_generator_exists() -> None:
-    makefile = (ROOT / "Makefile").read_text(encoding="utf-8")
+    makefile = "".join((ROOT / name).read_text(encoding="utf-8") for name in ("Makefile", "results/Makefile"))
     assert re.findall(r"^([a-z-]+):(?!.*## )", makefile, re.MULTILINE) == []
     modules = {path.stem for path in ROOT.glob("benchmarks/reports/*.py")}
     assert {"reads"} < set(re.findall(r"\$\(GENERATE\)\.(\w+)", makefile)) <= modules

@@ -1,0 +1,109 @@
+# The targets that generate results. The top-level Makefile includes this file, and all paths start there.
+ifndef STAMP
+$(error run make in the top-level folder)
+endif
+
+GENERATE := $(BIN)/python -m benchmarks.reports
+COMPRESS := $(GENERATE).compress
+RESULTS := reference break-even notebook plan reproduce live failover reads protection break liveness speed \
+	soak track-record explored state-counts libraries sensitivity
+
+.PHONY: results elections quepaxa throughput conflicts $(RESULTS)
+
+##@ Regenerate results/
+
+results: ## Regenerate by name: make results NAME="reads plan" [ARGS=...]
+	$(if $(filter-out $(RESULTS),$(or $(NAME),none)),$(error NAME must be one or more of: $(RESULTS)))
+	@$(MAKE) --no-print-directory $(NAME)
+
+reference: $(STAMP) ## The default comparison
+	rm -rf results/reference
+	$(BIN)/consensus-bench compare --out results/reference
+	$(COMPRESS)
+
+break-even: $(STAMP) ## The conflict rate at which EPaxos loses its latency advantage
+	rm -rf results/break-even/runs
+	$(BIN)/consensus-bench study results/break-even/scenario.toml --out results/break-even
+	$(COMPRESS)
+
+notebook: $(STAMP) ## Execute the notebooks, which read reference and break-even
+	$(GENERATE).notebook $(ARGS)
+
+plan: $(STAMP) ## An example replica placement and its map
+	rm -rf results/plan
+	$(BIN)/consensus-bench plan --users Frankfurt,Virginia,Tokyo --today Frankfurt,Virginia,Tokyo --replicas 3 \
+		--protocols raft --out results/plan
+	$(COMPRESS)
+
+reproduce: $(STAMP) ## Published against simulated results, and their tables in docs/validation.md
+	test -d results/reproduce/.parts || rm -rf results/reproduce
+	$(BIN)/consensus-bench reproduce --all --out results/reproduce
+	$(GENERATE).validation
+	$(COMPRESS)
+
+live: $(STAMP) ## Simulated against measured results (needs etcd)
+	$(GENERATE).live $(ARGS)
+	$(COMPRESS)
+
+failover: $(STAMP) ## Leader crashes, gray failures and election timeouts
+	$(GENERATE).failover $(ARGS)
+	$(COMPRESS)
+
+reads: $(STAMP) ## Log reads, ReadIndex, leases and quorum reads
+	$(GENERATE).reads $(ARGS)
+	$(COMPRESS)
+
+protection: $(STAMP) ## The cost of each safety rule
+	$(GENERATE).protection $(ARGS)
+
+break: $(STAMP) ## Every broken variant with its counterexample and control
+	rm -rf results/break
+	$(BIN)/consensus-bench break --all --out results/break
+	$(COMPRESS)
+
+liveness: $(STAMP) ## Livelocks, and how backoff ends them
+	$(GENERATE).liveness $(ARGS)
+	rm -rf results/liveness/duel results/liveness/split-vote results/liveness/chain
+	$(BIN)/consensus-bench liveness --network fifo --window 3 --out results/liveness/duel
+	$(BIN)/consensus-bench liveness raft --proposers 3 --out results/liveness/split-vote
+	$(BIN)/consensus-bench liveness epaxos --out results/liveness/chain
+	$(COMPRESS)
+
+speed: $(STAMP) ## CPU time of the simulator and the checkers
+	$(GENERATE).speed $(ARGS)
+	$(COMPRESS)
+
+soak: $(STAMP) ## Randomized fault injection, 2,000 runs per protocol
+	$(GENERATE).soak $(ARGS)
+
+track-record: $(STAMP) ## Mutation score of randomized fault injection
+	$(GENERATE).track_record $(ARGS)
+
+explored: $(STAMP) ## Mutation score of the model checker
+	$(GENERATE).explored $(ARGS)
+
+state-counts: $(STAMP) ## State counts of the correct protocols
+	$(GENERATE).state_counts $(ARGS)
+
+libraries: $(STAMP) ## The libraries' scorecard and soaks (needs Go and Rust)
+	$(GENERATE).libraries $(ARGS)
+
+sensitivity: $(STAMP) ## The scorecard under other client settings, in docs/measures.md
+	$(GENERATE).sensitivity
+
+# These subclass or inspect the protocols, so they need the uncompiled code even after `make fast`.
+protection soak explored state-counts track-record libraries: export CONSENSUS_BENCH_PURE = 1
+
+##@ Reproduce published experiments into results/runs/
+
+elections: $(STAMP) ## Raft's election times
+	$(BIN)/consensus-bench reproduce raft-elections-wan raft-elections-lan
+
+quepaxa: $(STAMP) ## QuePaxa's leader timeouts
+	$(BIN)/consensus-bench reproduce quepaxa
+
+throughput: $(STAMP) ## Maximum throughput
+	$(BIN)/consensus-bench reproduce epaxos-throughput scalable-but-wasteful frankenpaxos etcd-performance
+
+conflicts: $(STAMP) ## EPaxos' fast path by conflict rate
+	$(BIN)/consensus-bench reproduce fantoch-conflicts
