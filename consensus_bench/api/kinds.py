@@ -31,6 +31,10 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     """Returns what ``load`` returns."""
     write_report: Callable[[Path], Path]
     print_summary: Callable[[Path, Console], None]
+    print_details: Callable[[Path, Console], None] | None = None
+    """Prints what ``--details`` adds to the summary."""
+    next_command: Callable[[Path], str] | None = None
+    """Returns the arguments of a command to try next."""
 
 
 class Experiment(Kind, frozen=True, kw_only=True):

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import click
 
-from consensus_bench.cli.running import print_folder, show_progress
+from consensus_bench.cli.options import details_option
+from consensus_bench.cli.running import closing_lines, print_folder, show_progress, summary_printer
 
 
 @click.command("report")
@@ -16,7 +17,8 @@ from consensus_bench.cli.running import print_folder, show_progress
 @click.option("--out", metavar="DIR", help="Write the report to DIR. This is required for several runs.")
 @click.option("--json", "as_json", is_flag=True, help="Print the paths as JSON.")
 @click.option("--quiet", is_flag=True, help="Print only the report's path.")
-def command(folders: tuple[str, ...], out: str | None, as_json: bool, quiet: bool) -> None:
+@details_option
+def command(folders: tuple[str, ...], out: str | None, as_json: bool, quiet: bool, details: bool = False) -> None:
     """Regenerate the report of a finished run, or report several comparisons side by side.
 
     \b
@@ -46,6 +48,9 @@ def command(folders: tuple[str, ...], out: str | None, as_json: bool, quiet: boo
     if as_json:
         click.echo(json.dumps({"report": str(path), "runs": [str(Path(folder)) for folder in folders]}))
         return
-    if not quiet and len(folders) == 1:
-        print_folder(first, kind_at(first).print_summary)
-    click.echo(str(path))
+    if quiet or len(folders) > 1:
+        click.echo(str(path))
+        return
+    kind = kind_at(first)
+    print_folder(first, summary_printer(kind, details))
+    click.echo(closing_lines(path, kind.next_command(first)) if kind.next_command else str(path))

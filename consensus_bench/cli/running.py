@@ -23,6 +23,7 @@ from consensus_bench.contract.phases import showing_phases
 if TYPE_CHECKING:
     from rich.console import Console
 
+    from consensus_bench.api.kinds import Kind
     from consensus_bench.api.results import BenchmarkResult
     from consensus_bench.api.scenarios import ScenarioLike
     from consensus_bench.experiments.runs.limits import Limit
@@ -60,14 +61,35 @@ def resumable(hidden: bool, has_report: bool = False) -> Iterator[Progress]:
 
 
 def run_command(kind: str | None, scenario: ScenarioLike, flags: dict[str, Any], as_json: bool, quiet: bool) -> int:
-    """Run an experiment, print its outcome and return the exit status. Without a ``kind``, the scenario selects it."""
+    """Run an experiment, print its outcome and return the exit status. Without a ``kind``, the scenario selects it.
+
+    ``flags`` has the settings and, if the command has ``details_option``, its value.
+    """
     from consensus_bench.api.kinds import kind_at
     from consensus_bench.api.running import run_experiment
 
-    overrides = given_flags(flags)
+    overrides = given_flags({name: value for name, value in flags.items() if name != "details"})
     with resumable(quiet or as_json, has_report=True) as progress:
         result = run_experiment(kind, scenario, overrides, progress, None if quiet else print_error, report=True)
-    return _print_result(result, kind_at(result.folder).print_summary, as_json, quiet)
+    found = kind_at(result.folder)
+    print_summary = summary_printer(found, flags.get("details", False))
+    return _print_result(result, print_summary, as_json, quiet, found.next_command)
+
+
+def summary_printer(kind: Kind, details: bool) -> Callable[[Path, Console], None]:
+    """Return a function that prints the summary of a run folder, and then its details if they are wanted."""
+
+    def print_summary(folder: Path, console: Console) -> None:
+        kind.print_summary(folder, console)
+        if details and kind.print_details:
+            kind.print_details(folder, console)
+
+    return print_summary
+
+
+def closing_lines(report: object, next_command: str) -> str:
+    """Return the lines that end a summary. ``next_command`` lacks the program's name."""
+    return f"Report: {report}\nNext:   consensus-bench {next_command}"
 
 
 def run_benchmark(
@@ -95,12 +117,21 @@ def report_result(
 
 
 def _print_result(
-    result: BenchmarkResult, print_summary: Callable[[Path, Console], None], as_json: bool, quiet: bool
+    result: BenchmarkResult,
+    print_summary: Callable[[Path, Console], None],
+    as_json: bool,
+    quiet: bool,
+    next_command: Callable[[Path], str] | None = None,
 ) -> int:
     """Print the outcome of a benchmark and return the exit status."""
     if not (as_json or quiet):
         print_folder(result.folder, print_summary)
-    click.echo(json.dumps(result.to_dict(), indent=1) if as_json else result._output(quiet))
+    if as_json:
+        click.echo(json.dumps(result.to_dict(), indent=1))
+    elif next_command and not quiet:
+        click.echo(closing_lines(f"{result.report}{CACHED if result.reused else ''}", next_command(result.folder)))
+    else:
+        click.echo(result._output(quiet))
     for each in result.limits:
         if each.verdict in ("exceeded", "inconclusive"):
             print_error(f"limit {each.verdict}: {each}")

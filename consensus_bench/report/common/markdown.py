@@ -26,6 +26,7 @@ def page_markdown(title: str, parts: Sequence[Section]) -> str:
     lines = [f"# {escaped(title)}", ""]
     for part in parts:
         lines += [f"## {escaped(part.title)}", ""]
+        lines += _paragraphs(part.warnings)
         for table in part.headline:
             lines += table_markdown(table)
         lines += _paragraphs(part.text)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from rich.console import Console
 
 WIDTH: Final = 100
-"""The width of terminal output, in characters."""
+"""The greatest width of terminal text, in characters."""
 MISSING: Final = "n/a"
 _FLAG: Final = re.compile(r"(?<![\w-])--[a-z][a-z-]{0,30}")
 """A command-line flag, which a browser would otherwise wrap after any of its hyphens."""
@@ -62,6 +62,7 @@ class Section(msgspec.Struct):
     """A report section.
 
     ``figures`` holds (name, caption) pairs. ``headline`` tables precede the text, and ``notes`` are collapsed.
+    ``warnings`` come first, and stand out. A figure of ``NARROW_INCHES`` or more takes the page's full width.
 
     ``player`` is the HTML of a step-through player, which leads the section and needs ``script``. The figures
     ``stills`` stand in for it in Markdown and without JavaScript.
@@ -77,6 +78,7 @@ class Section(msgspec.Struct):
     player: str = ""
     script: str = ""
     stills: list[tuple[str, str]] = []
+    warnings: list[str] = []
 
 
 def number(value: float | None, digits: int = 1, infinite: str = "unbounded") -> str:
@@ -88,6 +90,7 @@ def number(value: float | None, digits: int = 1, infinite: str = "unbounded") ->
 
 def print_table(table: Table, console: Console) -> None:
     """Print the caption, the table and an empty line. No cell is read as markup or cut short."""
+    from rich.padding import Padding
     from rich.table import Table as Grid
     from rich.text import Text
 
@@ -96,7 +99,9 @@ def print_table(table: Table, console: Console) -> None:
         grid.add_column(Text(name), justify="left" if index < table.texts else "right", overflow="fold")
     for number, row in enumerate(table.shown_rows):
         cells = (table.marked(number, column, cell) for column, cell in enumerate(row))
-        grid.add_row(*(Text.assemble(*((text, "bold" if is_best else "") for text, is_best in cell)) for cell in cells))
+        label, *values = (Text.assemble(*((text, "bold" * is_best) for text, is_best in cell)) for cell in cells)
+        indent = len(label) - len(label.plain.lstrip(" "))  # as padding, it also applies to a wrapped line
+        grid.add_row(Padding(label[indent:], (0, 0, 0, indent)) if indent else label, *values)
     print_lines([table.caption], console)
     if not console.is_terminal:  # in a pipe or a file, each row is one line
         grid.width = console.measure(grid, options=console.options.update_width(10 * WIDTH)).maximum
@@ -109,17 +114,23 @@ def print_section(section: Section, console: Console) -> None:
     """Print the headline tables, the text and the tables that are not collapsed."""
     for table in section.headline:
         print_table(table, console)
-    print_lines(section.text, console)
+    print_lines([*section.warnings, *section.text], console)
     console.print()
     for table in section.tables:
         if not table.collapsed:
             print_table(table, console)
 
 
-def print_lines(lines: Iterable[str], console: Console) -> None:
-    """Print each line that is not empty, wrapped and without markup."""
+def text_width(console: Console) -> int:
+    """Return the number of columns that text and bars may use."""
+    return min(console.width, WIDTH)
+
+
+def print_lines(lines: Iterable[str], console: Console, width: int | None = None) -> None:
+    """Print each line that is not empty, without markup. By default, a terminal's lines wrap at its width."""
+    width = width or (text_width(console) if console.is_terminal else WIDTH)
     for line in filter(None, lines):
-        console.print(filled(line, WIDTH), markup=False, highlight=False)
+        console.print(filled(line, width), markup=False, highlight=False)
 
 
 def page_html(title: str, parts: list[Section], drawn: dict[str, str]) -> str:
