@@ -149,6 +149,12 @@ class RecordedWorld(World):
         self._start()
         self.env.run(until=self.env.before(at_ns))
 
+    def close(self) -> None:
+        """Also discard the links' delays, which take most of the memory of a large cluster. The records stay."""
+        super().close()
+        for _, link in self._links():
+            link.delays = []
+
     def site_of(self, command: Command) -> int:
         """Return the client site that issued ``command``."""
         return self.population.clients[command.client].site.index
