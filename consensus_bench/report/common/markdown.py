@@ -26,17 +26,24 @@ def page_markdown(title: str, parts: Sequence[Section]) -> str:
     lines = [f"# {escaped(title)}", ""]
     for part in parts:
         lines += [f"## {escaped(part.title)}", ""]
-        lines += _paragraphs(part.warnings)
+        lines += _paragraphs([*part.warnings, *filter(None, [part.result])])
         for table in part.headline:
             lines += table_markdown(table)
-        lines += _paragraphs(part.text)
+        lines += _paragraphs([*part.text, *part.setup])
+        for card in part.cards:
+            lines += [f"### {escaped(card.title)}", "", *table_markdown(card.table)]
+            lines += _image(card.figure, card.caption) if card.figure else []
         for table in part.tables:
             lines += table_markdown(table)
         for name, caption in (*part.figures, *part.stills):
-            lines += [f"![{escaped(caption)}](figures/{quote(name)}.png)", ""]
+            lines += _image(name, caption)
         if part.notes:
             lines += ["<details><summary>Notes</summary>", "", *_paragraphs(part.notes), "</details>", ""]
     return "\n".join(lines)
+
+
+def _image(name: str, caption: str) -> list[str]:
+    return [f"![{escaped(caption)}](figures/{quote(name)}.png)", ""]
 
 
 def _paragraphs(texts: Sequence[str]) -> list[str]:

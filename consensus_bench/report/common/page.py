@@ -58,11 +58,24 @@ class Table(msgspec.Struct, frozen=True):
         return [[display_name(cell) if i == at else cell for i, cell in enumerate(row)] for row in self.rows]
 
 
+class Card(msgspec.Struct, frozen=True):
+    """A few numbers and the figure that explains them. The title links to the section ``key``, if the page has it."""
+
+    title: str
+    table: Table
+    figure: str = ""
+    caption: str = ""
+    key: str = ""
+
+
 class Section(msgspec.Struct):
     """A report section.
 
     ``figures`` holds (name, caption) pairs. ``headline`` tables precede the text, and ``notes`` are collapsed.
     ``warnings`` come first, and stand out. A figure of ``NARROW_INCHES`` or more takes the page's full width.
+
+    ``result`` is the sentence that opens the section. In a page's first section it is the main conclusion, and the
+    ``text``, the ``setup`` and the ``cards`` follow it.
 
     ``player`` is the HTML of a step-through player, which leads the section and needs ``script``. The figures
     ``stills`` stand in for it in Markdown and without JavaScript.
@@ -79,6 +92,19 @@ class Section(msgspec.Struct):
     script: str = ""
     stills: list[tuple[str, str]] = []
     warnings: list[str] = []
+    result: str = ""
+    setup: list[str] = []
+    cards: list[Card] = []
+
+    @property
+    def figure_names(self) -> list[str]:
+        """The names of the figures in the cards and below them."""
+        return [*(card.figure for card in self.cards if card.figure), *(name for name, _ in self.figures)]
+
+
+def collapsed(table: Table, label: str) -> Table:
+    """Hide ``table`` behind ``label``, unless it has a label of its own."""
+    return msgspec.structs.replace(table, collapsed=table.collapsed or label)
 
 
 def number(value: float | None, digits: int = 1, infinite: str = "unbounded") -> str:
@@ -112,9 +138,10 @@ def print_table(table: Table, console: Console) -> None:
 
 def print_section(section: Section, console: Console) -> None:
     """Print the headline tables, the text and the tables that are not collapsed."""
-    for table in section.headline:
+    print_lines(section.setup, console)
+    for table in (*section.headline, *(card.table for card in section.cards)):
         print_table(table, console)
-    print_lines([*section.warnings, *section.text], console)
+    print_lines([*section.warnings, section.result, *section.text], console)
     console.print()
     for table in section.tables:
         if not table.collapsed:
@@ -135,7 +162,7 @@ def print_lines(lines: Iterable[str], console: Console, width: int | None = None
 
 def page_html(title: str, parts: list[Section], drawn: dict[str, str]) -> str:
     """Render a page. ``drawn`` maps figure names to SVG."""
-    has_charts = any(' class="chart">' in drawn.get(name, "") for part in parts for name, _ in part.figures)
+    has_charts = any(' class="chart">' in drawn.get(name, "") for part in parts for name in part.figure_names)
     keys = {part.key for part in parts}
     return _rendered("report.html.j2", drawn, title=title, sections=parts, keys=keys, has_charts=has_charts)
 

@@ -41,7 +41,7 @@ def write_run_report(
 
 def _ignored_sections(recorded: Manifest) -> list[Section]:
     warnings = [f"Warning: {sentence}." for sentence in recorded.ignored_settings]
-    return [Section("ignored", "Ignored settings", warnings)] if warnings else []
+    return [Section("ignored", "Ignored settings", warnings=warnings)] if warnings else []
 
 
 def write_summary(run: Folder) -> Path:
@@ -54,6 +54,7 @@ def write_page(folder: Path, title: str, parts: list[Section], drawn: dict[str, 
     """Write ``report.html`` and ``report.md``, and return the former's path. ``drawn`` maps figure names to SVG."""
     for part in parts:
         part.figures = [(name, caption) for name, caption in part.figures if name in drawn]
+        part.cards = [card if card.figure in drawn else msgspec.structs.replace(card, figure="") for card in part.cards]
         part.stills = [(name, caption) for name, caption in part.stills if name in drawn]
     html = folder / "report.html"
     html.write_text(page_html(title, parts, drawn), encoding="utf-8")
