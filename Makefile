@@ -17,7 +17,7 @@ HOSTS := consensus_bench/hosted/hosts
 NEEDS = command -v $(1) >/dev/null || { echo "SKIPPED: there is no $(1) to check its hosts"; exit 0; }
 EACH_CRATE = set -e; for crate in $(wildcard $(HOSTS)/*/Cargo.toml); do echo "cargo: $$crate"; (cd $$(dirname $$crate) && $(1)); done
 
-.PHONY: compare help test test-slow readme lint lint-hosts test-hosts format docs bench fast tlc lock clean
+.PHONY: compare help test test-slow readme lint lint-hosts test-hosts format docs bench game fast tlc lock clean
 
 ##@ Use and develop
 
@@ -64,9 +64,13 @@ format: $(STAMP) ## Format the code and apply lint fixes
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
 
-bench: $(STAMP) ## Measure the speed of the simulator and the model checker
+bench: $(STAMP) ## Measure the speed of the simulator, the model checker and the game
 	$(BIN)/python -m benchmarks
 	$(BIN)/python -m benchmarks.exploration
+	$(BIN)/python -m benchmarks.game
+
+game: $(STAMP) ## Build the game as a static folder, build/game (needs npm)
+	$(BIN)/python -m consensus_bench.checking.game.static build/game
 
 fast: $(STAMP) ## Compile the simulator and the protocols with mypyc (needs a C compiler)
 	@$(UV) pip install --quiet --python $(BIN)/python setuptools==84.2.1

@@ -29,7 +29,7 @@ class GameServer(ThreadingHTTPServer):
         self._stages, self._seconds = {**shipped_stages(), stage.name: stage}, seconds
         self._lock = threading.Lock()
         self._worker: Pool | None = None
-        self.files = _page_files()
+        self.files = page_files()
         super().__init__(("127.0.0.1", port), _Handler)
 
     def answer(self, question: Question) -> bytes:
@@ -57,14 +57,15 @@ def _ignore_interrupts() -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
 
 
-def _page_files() -> dict[str, tuple[str, str]]:
-    """Return the content type and the text of each address."""
+def page_files(worker: str = "") -> dict[str, tuple[str, str]]:
+    """Return the content type and the text of each address. The script ``worker`` answers in place of a server."""
     folder, (style, script) = files("consensus_bench.checking.game") / "page", drawing_files()
     own = {
         name: (folder / name).read_text(encoding="utf-8") for name in ("index.html", "game.css", "board.js", "game.js")
     }
+    page = own["index.html"].replace("PAXOS_IN_SHORT", escape(PAXOS_IN_SHORT)).replace("WORKER", worker)
     return {
-        "/": ("text/html", own["index.html"].replace("PAXOS_IN_SHORT", escape(PAXOS_IN_SHORT))),
+        "/": ("text/html", page),
         "/game.js": ("text/javascript", script + own["board.js"] + own["game.js"]),
         "/game.css": ("text/css", style.replace(":host", ":root") + own["game.css"]),
     }

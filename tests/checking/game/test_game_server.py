@@ -2,56 +2,44 @@
 
 from __future__ import annotations
 
-import json
+import os
 import re
+import shutil
+import signal
+import subprocess
+import sys
 import threading
 from contextlib import closing, contextmanager
+from functools import partial
 from http.client import HTTPConnection
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import urlsplit
 
 import pytest
-from browser import BROWSER, browse
+from browser import BROWSER
+from live_browser import opened_tab
 
 from consensus_bench.checking.game import server as serving
+from consensus_bench.checking.game import static
 from consensus_bench.checking.game.stages import shipped_stages
 
 STAGES = shipped_stages()
-CLICKS = """
-const [errors, wins] = [[], []];
-for (const width of [1280, 390]) for (const [name, lines] of Object.entries(SOLUTIONS)) {
-  const frame = Object.assign(document.createElement("iframe"), { src: `/#${name}`, width, height: 800 });
-  await new Promise((resolve) => document.body.appendChild(frame).addEventListener("load", resolve));
-  frame.contentWindow.addEventListener("error", (event) => errors.push(event.message));
-  const find = async (selector) => {
-    while (!frame.contentDocument.querySelector(selector)) await new Promise((resolve) => setTimeout(resolve, 10));
-    return frame.contentDocument.querySelector(selector);
-  };
-  for (const line of lines) {
-    const choice = line.startsWith("inbox") ? `, .replica:nth-child(${Number(line[6]) + 1}) .deliver` : "";
-    const target = await find(`[data-move="${line}"]${choice}`);
-    target.click();
-    while (target.isConnected) await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-  (await find("[data-do=intact]")).click();
-  await find(".news .caption b:not(.won)");
-  if (frame.contentDocument.documentElement.scrollWidth <= width) wins.push(name);
-  frame.remove();
-}
-document.body.textContent = `won ${wins.length}, errors ${errors.length}`;
-"""
+LEVELS = [name for name, stage in STAGES.items() if not stage.is_free]
+needs_browser = pytest.mark.skipif(BROWSER is None or os.name != "posix", reason="Chromium is not installed")
 
 
 @contextmanager
-def running(seconds=300):
-    with serving.GameServer(STAGES["basic-paxos"], seconds=seconds) as server:
+def running(seconds=300, server=None):
+    with server or serving.GameServer(STAGES["basic-paxos"], seconds=seconds) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         try:
-            yield server
+            yield server.server_address
         finally:
             server.shutdown()
 
 
-def status(server, path="/answer", body=b'{"text": ""}', **headers):
-    with closing(HTTPConnection(*server.server_address)) as connection:
+def status(address, path="/answer", body=b'{"text": ""}', **headers):
+    with closing(HTTPConnection(*address)) as connection:
         headers = {"Content-Type": "application/json"} | headers
         connection.request("GET" if body is None else "POST", path, body, headers)
         with connection.getresponse() as response:
@@ -59,29 +47,134 @@ def status(server, path="/answer", body=b'{"text": ""}', **headers):
 
 
 def test_each_refusal():
-    with running() as server:
-        assert (server.server_address[0], status(server, "/", None)) == ("127.0.0.1", 200)
-        assert [status(server, "/", None, Host="localhost:1"), status(server, Host="localhost:1")] == [403, 403]
-        assert status(server, Origin="null") == 403
-        assert status(server, "/server.py", None) == 404
-        assert [status(server, body=b"", **{"Content-Length": size}) for size in ("32001", "-1")] == [413, 413]
-        assert [status(server, "/other"), status(server, **{"Content-Type": "text/plain"})] == [400, 400]
-        assert [status(server, body=body) for body in (b"{", b'{"text": "", "spec": "a.py:A"}')] == [400, 400]
+    with running() as address:
+        assert (address[0], status(address, "/", None)) == ("127.0.0.1", 200)
+        assert [status(address, "/", None, Host="localhost:1"), status(address, Host="localhost:1")] == [403, 403]
+        assert status(address, Origin="null") == 403
+        assert status(address, "/server.py", None) == 404
+        assert [status(address, body=b"", **{"Content-Length": size}) for size in ("32001", "-1")] == [413, 413]
+        assert [status(address, "/other"), status(address, **{"Content-Type": "text/plain"})] == [400, 400]
+        assert [status(address, body=body) for body in (b"{", b'{"text": "", "spec": "a.py:A"}')] == [400, 400]
 
 
 @pytest.mark.slow
 def test_a_request_that_exceeds_its_time_is_refused():
-    with running(seconds=0) as server:
-        assert status(server) == 503
+    with running(seconds=0) as address:
+        assert status(address) == 503
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(BROWSER is None, reason="Chromium is not installed")
-def test_clicking_wins_every_level(monkeypatch):
-    monkeypatch.setattr(serving, "_POLICY", serving._POLICY.replace("'none'", "'self'"))  # frames set the width
-    solutions = {name: stage.level.solution.split("; ") for name, stage in STAGES.items() if not stage.is_free}
-    with running() as server:
-        server.files["/test"] = ("text/html", '<body><script type="module" src="test.js"></script>')
-        server.files["/test.js"] = ("text/javascript", f"const SOLUTIONS = {json.dumps(solutions)};{CLICKS}")
-        dom = browse(f"http://127.0.0.1:{server.server_port}/test", "--virtual-time-budget=60000")
-    assert re.findall(r"won (\d+), errors (\d+)", dom) == [("12", "0")]
+@pytest.mark.skipif(os.name != "posix", reason="needs process groups")
+def test_ctrl_c_stops_the_server_and_its_worker():
+    start = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler); import consensus_bench.cli as c"
+    command = [sys.executable, "-c", f"{start}; c.main()", "break", "--play", "own-value"]
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    with subprocess.Popen(command, text=True, start_new_session=True, **pipes) as process:
+        try:
+            url = urlsplit(re.search(r"http\S+", process.stdout.readline())[0])
+            assert (url.hostname, url.fragment, status((url.hostname, url.port))) == ("127.0.0.1", "own-value", 200)
+        finally:
+            os.killpg(process.pid, signal.SIGINT)  # as a terminal does
+        assert process.communicate(timeout=60) == ("", "")  # a surviving worker would keep the pipes open
+    assert process.returncode == 0
+
+
+# --- the page ---------------------------------------------------------------------------------------------------------
+
+
+@pytest.fixture(scope="module")
+def tab(tmp_path_factory):
+    with opened_tab(tmp_path_factory.mktemp("profile")) as tab:
+        yield tab
+        assert tab.errors == []
+
+
+@pytest.fixture(scope="module")
+def page():
+    with running() as (host, port):
+        yield f"http://{host}:{port}/"
+
+
+def moves(tab):
+    return tab.value("document.querySelector('textarea').value").splitlines()[1:]
+
+
+def click_solution(tab, name):
+    for line in STAGES[name].level.solution.split("; "):
+        assert not tab.has(".won")
+        selector = f'[data-move="{line}"]'
+        if line.startswith("inbox") and not tab.has(selector):  # a single message has no "deliver all"
+            selector = f".replica:nth-child({int(line.split()[1]) + 1}) .deliver"
+        tab.click(selector)
+    assert tab.has(".won")
+
+
+def follow_hints(tab):
+    for _ in range(12):
+        if not tab.has(".won"):
+            for selector in ("[data-do=hint]", "[data-do=reveal]", ".hinted"):
+                tab.click(selector)
+    assert tab.has(".won")
+
+
+@pytest.mark.slow
+@needs_browser
+@pytest.mark.parametrize("width", [1280, 390])
+def test_clicking_wins_every_level(tab, page, width):
+    for name in LEVELS:
+        tab.open(f"{page}#{name}", width)
+        click_solution(tab, name)
+        assert tab.value("document.documentElement.scrollWidth") <= width
+        tab.click("[data-do=intact]")
+        versions = tab.value("document.querySelectorAll('.rule pre').length")
+        assert (tab.has(".won"), versions) == (False, 0 if STAGES[name].is_duel else 2)
+        assert tab.value("document.documentElement.scrollWidth") <= width
+    assert tab.errors == []
+
+
+@pytest.mark.slow
+@needs_browser
+def test_the_hint_button_leads_to_a_win(tab, page):
+    tab.open(f"{page}#one-vote", 390)
+    follow_hints(tab)
+    assert len(moves(tab)) == 6
+
+
+@pytest.mark.slow
+@needs_browser
+def test_the_keyboard_plays_undoes_and_redoes_and_the_address_keeps_the_position(tab, page):
+    tab.open(f"{page}#one-vote")
+    solution = STAGES["one-vote"].level.solution.split("; ")
+    for line in solution:
+        for _ in range(100):
+            if tab.value("document.activeElement.dataset.move") != line:
+                tab.press("Tab")
+            else:
+                tab.press("Enter")
+                break
+    assert (moves(tab), tab.value("document.activeElement.dataset.do")) == (solution, "intact")
+    for key, count in (("ArrowLeft", 5), ("ArrowLeft", 4), ("ArrowRight", 5)):
+        tab.press(key)
+        assert moves(tab) == solution[:count]
+    tab.open(tab.value("location.href"))
+    assert moves(tab) == solution[:5]
+
+
+@pytest.mark.slow
+@needs_browser
+@pytest.mark.skipif(shutil.which("npm") is None, reason="npm is not installed")
+def test_the_static_folder_plays_without_another_host(tab, tmp_path):
+    class Files(SimpleHTTPRequestHandler):
+        def end_headers(self):
+            self.send_header("Content-Security-Policy", "default-src 'self' data: 'unsafe-inline' 'wasm-unsafe-eval'")
+            super().end_headers()
+
+    static._build(tmp_path / "class")
+    with running(server=ThreadingHTTPServer(("127.0.0.1", 0), partial(Files, directory=tmp_path))) as (host, port):
+        tab.open(f"http://{host}:{port}/class/#one-vote")
+        follow_hints(tab)
+        tab.click("[data-do=intact]")
+        assert tab.has(".rule pre")
+        tab.click("nav [href='#raft-figure-8']")
+        tab.until("location.hash === '#raft-figure-8/'")
+        click_solution(tab, "raft-figure-8")

@@ -4,17 +4,35 @@
 const $ = (selector) => document.querySelector(selector);
 const game = { position: null, undone: [], hint: null, showsIntact: false };
 let queue = Promise.resolve();
+let worker = null;
 
-async function ask(question) {
-  const headers = { "Content-Type": "application/json" };
-  const response = await fetch("answer", { method: "POST", headers, body: JSON.stringify(question) });
+async function askServer(body) {
+  const request = { method: "POST", headers: { "Content-Type": "application/json" }, body };
+  const response = await fetch("answer", request).catch(() => null);
+  if (!response) throw new Error("the server has stopped.");
   if (!response.ok) throw new Error(await response.text());
-  return response.json();
+  return response.text();
 }
+
+function askWorker(body) {
+  if (!worker) {
+    fill($(".news"), "Loading Python into your browser (20 MB, once) …");
+    worker = new Worker(document.body.dataset.worker, { type: "module" });
+  }
+  return new Promise((resolve, reject) => {
+    worker.onmessage = ({ data }) => (data.error ? reject(new Error(data.error)) : resolve(data.reply));
+    worker.onerror = () => reject(new Error("Python did not start in this browser."));
+    worker.postMessage(body);
+  });
+}
+
+const ask = (question) => (document.body.dataset.worker ? askWorker : askServer)(JSON.stringify(question)).then(JSON.parse);
 
 // Run tasks in order, so that a quick second click builds on the first.
 function enqueue(task) {
-  queue = queue.then(task).catch((error) => fill($(".news"), html`<p class="violation">No answer: ${error.message}</p>`));
+  const complain = (error) => fill($(".news"), html`<p class="violation">No answer: ${error.message}</p>`);
+  const done = queue.then(task).catch(complain).then(() => (document.body.ariaBusy = String(queue !== done)));
+  [queue, document.body.ariaBusy] = [done, "true"];
 }
 
 const textOf = (moves) => [...game.position.header, ...moves, ""].join("\n");
