@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 
 __all__ = [
     "BreakResult", "Comparison", "ComparisonResult", "ConfigError", "DiffResult", "ElectionsResult", "ExploreResult",
-    "FailoverResult", "HistoryResult", "LivenessResult", "PlanResult", "Plot", "ReplayResult", "Scenario", "Simulation",
-    "SoakResult", "StudyResult", "ThroughputResult", "ViewResult", "break_", "check_history", "compare", "diff",
-    "elections", "explore", "failover", "liveness", "load", "load_topology", "plan", "plot", "replay", "run_live",
-    "soak", "study", "throughput", "view", "write_report",
+    "FailoverResult", "HistoryResult", "LivenessResult", "MovesResult", "PlanResult", "Plot", "ReplayResult",
+    "Scenario", "Simulation", "SoakResult", "StudyResult", "ThroughputResult", "ViewResult", "break_", "check_history",
+    "compare", "diff", "elections", "explore", "failover", "liveness", "load", "load_topology", "plan", "play_moves",
+    "plot", "replay", "run_live", "soak", "study", "throughput", "view", "write_report",
 ]  # fmt: skip
 
 _MODULES = {
@@ -24,6 +24,7 @@ _MODULES = {
     "api.livelocks": ("LivenessResult", "liveness"),
     "api.loading": ("load", "write_report"),
     "api.model_checking": ("ExploreResult", "explore"),
+    "api.moves": ("MovesResult", "play_moves"),
     "api.planning": ("PlanResult", "plan"),
     "api.regressions": ("DiffResult", "diff"),
     "api.results": ("Comparison", "FailoverResult", "ThroughputResult"),
@@ -47,6 +48,7 @@ if TYPE_CHECKING:
     from consensus_bench.api.livelocks import LivenessResult, liveness
     from consensus_bench.api.loading import load, write_report
     from consensus_bench.api.model_checking import ExploreResult, explore
+    from consensus_bench.api.moves import MovesResult, play_moves
     from consensus_bench.api.planning import PlanResult, plan
     from consensus_bench.api.regressions import DiffResult, diff
     from consensus_bench.api.results import Comparison, FailoverResult, ThroughputResult

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
     from pandas import DataFrame
 
+    from consensus_bench.checking.attacks.attack import AttackResult
     from consensus_bench.checking.harness.manual import ManualNetwork
     from consensus_bench.checking.harness.trace import Trace
 
@@ -70,7 +71,7 @@ class ViewResult(msgspec.Struct, frozen=True):
 
 
 def view(
-    source: str | Path | Trace | ManualNetwork | type[Replica],
+    source: str | Path | Trace | ManualNetwork | AttackResult | type[Replica],
     *,
     protocols: str | Sequence[str] = (),
     seed: int | None = None,
@@ -83,7 +84,7 @@ def view(
     format: Literal["html", "perfetto"] = "html",
     out: str | Path | None = None,
 ) -> ViewResult:
-    """Open a trace, a scenario saved by ``soak``, a correct run of a protocol or a run folder in the player.
+    """Open a trace, moves, an attack, a scenario saved by ``soak``, a correct run or a run folder in the player.
 
     The other keywords select a part of a comparison or of the failover trials of ``fault``, which is rerun: an
     operation by ``site``, ``percentile`` and ``only`` or as (client, sequence), or all ``between`` two simulated
@@ -136,7 +137,11 @@ def _write(file: Path, content: bytes) -> None:
         (stage / file.name).write_bytes(content)
 
 
-def _single_scene(source: str | Path | Trace | ManualNetwork | type[Replica], has_options: bool) -> Scene:
+def _single_scene(
+    source: str | Path | Trace | ManualNetwork | AttackResult | type[Replica], has_options: bool
+) -> Scene:
+    from consensus_bench.checking.attacks.attack import AttackResult
+    from consensus_bench.checking.attacks.registry import ATTACKS
     from consensus_bench.checking.harness.manual import ManualNetwork
     from consensus_bench.checking.harness.trace import Trace
     from consensus_bench.checking.report.trace_scene import trace_scene
@@ -144,17 +149,31 @@ def _single_scene(source: str | Path | Trace | ManualNetwork | type[Replica], ha
 
     is_file = isinstance(source, str | Path) and Path(source).exists()
     is_protocol = source in protocol_names() or ":" in str(source) or is_hosted(str(source))
-    if isinstance(source, str | Path) and not (is_file or is_protocol):
-        raise ConfigError(f"{source}: there is no such trace, run folder or protocol")
+    is_attack = isinstance(source, str) and source in ATTACKS and not is_file
+    if isinstance(source, str | Path) and not (is_file or is_protocol or is_attack):
+        raise ConfigError(f"{source}: there is no such trace, run folder, protocol or attack")
     if has_options:
         raise ConfigError("only --out applies to a trace or a protocol; the other options select from a run folder")
     if isinstance(source, Trace):
         return trace_scene(source)
     if isinstance(source, ManualNetwork):
         return network_scene(source)
+    if isinstance(source, AttackResult) or is_attack:
+        return call_uncompiled(partial(_attack_scene, source if isinstance(source, AttackResult) else str(source)))
     if isinstance(source, type):
         return call_uncompiled(partial(lesson_scene, spec_of(source)))
     return call_uncompiled(partial(_file_scene, Path(source)) if is_file else partial(lesson_scene, str(source)))
+
+
+def _attack_scene(source: AttackResult | str) -> Scene:
+    from consensus_bench.checking.attacks.registry import ATTACKS
+    from consensus_bench.checking.report.trace_views import attack_scene
+
+    attack = ATTACKS[source] if isinstance(source, str) else source.attack
+    found = attack.runner.attack() if isinstance(source, str) else source.found
+    if found.trace is None:
+        raise ConfigError(f"{attack.name}: has no single execution to show; `break {attack.name}` writes its report")
+    return attack_scene(attack, found.trace)
 
 
 def _file_scene(path: Path) -> Scene:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     "--out",
     metavar="DIR",
     type=click.Path(file_okay=False, path_type=Path),
-    help="Write a report with diagrams and traces to DIR.",
+    help="Write a report with diagrams and traces to DIR.  [default: for NAME, a page in results/runs/views]",
 )
 @click.option(
     "--moves",
@@ -69,7 +69,9 @@ def command(name: str | None, as_list: bool, run_all: bool, out: Path | None, mo
     result = break_(name, out=out, done=_print_verdict if run_all else _print_details)
     if run_all:
         click.echo(f"\n{result}")
-    if result.report:
+    if not run_all:
+        _print_ending(result.outcomes[0], result.report)
+    elif result.report:
         click.echo(result.report)
     unexpected = [outcome.attack.name for outcome in result.outcomes if not outcome.as_expected]
     if unexpected:
@@ -89,23 +91,36 @@ def _serve(name: str | None) -> int:
 
 
 def _play_moves(file: Path, name: str | None) -> int:
-    """Print the verdict, and then the rule that prevents a win or a hint towards one."""
-    from consensus_bench.checking.game.comparison import contrast_of
-    from consensus_bench.checking.game.files import play_file
-    from consensus_bench.checking.game.hints import find_hint
-    from consensus_bench.checking.game.stages import stage_of
+    from consensus_bench.api.moves import play_moves
 
-    game = play_file(file, None if name is None else stage_of(name))
-    click.echo(f"{game.stage.level.title}: goal {'reached' if game.is_won else 'not reached'}. {game.verdict()}")
-    if not game.is_won:
-        hint = find_hint(game)
-        click.echo(f"{hint.text} Next: {hint.moves[0]}" if hint.moves else hint.text)
-        return 1
-    if contrast := contrast_of(game):
-        click.echo(f"{contrast.text} {game.stage.level.lesson}".rstrip())
-        for title, side in zip(("Without the rule", "With the rule"), contrast.sides, strict=False):
-            click.echo(f"\n{title}: {side.text}\n{side.code}".rstrip())
-    return 0
+    result = play_moves(file, name)
+    click.echo(result)
+    return 0 if result.is_won else 1
+
+
+def _print_ending(outcome: AttackResult, report: Path | None) -> None:
+    """Name a page to open, and invite to play. The path of a ``report`` is the last line, which scripts read."""
+    attack = outcome.attack
+    invitation = f"try it:     consensus-bench break --play {attack.name if attack.level else ''}".rstrip()
+    if report:
+        click.echo(f"{invitation}\n{report}")
+        return
+    try:
+        click.echo(f"open:       {_write_page(outcome)}")
+    except ConfigError as error:
+        click.echo(f"note: no page was written: {error}", err=True)
+    click.echo(invitation)
+
+
+def _write_page(outcome: AttackResult) -> Path | None:
+    """Write the player, or a report if the result is not a single execution."""
+    from consensus_bench.api.viewing import view
+    from consensus_bench.checking.report.attacks import write_attack_report
+    from consensus_bench.cli.view import VIEWS
+
+    if outcome.found.trace is None:
+        return write_attack_report([outcome], VIEWS / outcome.attack.name)
+    return view(outcome, out=VIEWS / f"{outcome.attack.name}.html").file
 
 
 def _print_verdict(outcome: AttackResult) -> None:

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
 
 from consensus_bench.cli.options import number
 
+VIEWS: Final = Path("results/runs/views")
+
 
 @click.command("view")
-@click.argument("source", metavar="TRACE|RUN_FOLDER|PROTOCOL")
+@click.argument("source", metavar="TRACE|MOVES|RUN_FOLDER|PROTOCOL|ATTACK")
 @click.option("--site", metavar="SITE", help="Show operations from this site.  [default: where protocols differ most]")
 @click.option(
     "--percentile", type=float, metavar="P", help="Show an operation at this latency percentile.  [default: 50 and 99]"
@@ -36,14 +38,14 @@ from consensus_bench.cli.options import number
     help="Write to FILE.  [default: results/runs/views/NAME.html or NAME.perfetto.json]",
 )
 def command(source: str, out: Path | None, **flags: Any) -> None:
-    """Write an offline page that steps through a trace, a correct run of a protocol, or a part of a simulation.
+    """Write an offline page that steps through a trace, an attack, a correct run, or a part of a simulation.
 
     The folder of compare or failover is rerun up to the chosen operation or window. By default, the page shows a median
     and a tail operation under each protocol with their critical paths, and the leader crash or the fault. For a
     scenario that soak saved, it shows the last events before the violation.
 
     \b
-    consensus-bench view results/break/traces/raft-figure-8.json
+    consensus-bench view raft-figure-8
     consensus-bench view raft
     consensus-bench view results/reference --site Tokyo --percentile 99.9
     consensus-bench view results/reference --between 2:2.1 --format perfetto
@@ -53,7 +55,7 @@ def command(source: str, out: Path | None, **flags: Any) -> None:
     if out is None:
         path = Path(source).resolve()
         name = re.sub(r"[^\w.-]+", "-", path.stem if path.is_file() else path.name)
-        out = Path("results/runs/views") / f"{name}.{'html' if flags['format'] == 'html' else 'perfetto.json'}"
+        out = VIEWS / f"{name}.{'html' if flags['format'] == 'html' else 'perfetto.json'}"
     result = view(source, out=out, **flags)
     for scene in result.scenes:
         if scene.notice:

@@ -298,7 +298,10 @@ def run_command(*arguments: str) -> None:
     break_.command.main(list(arguments), standalone_mode=False)
 
 
-def test_the_command_prints_the_counterexample(capsys: pytest.CaptureFixture[str], golden: Any) -> None:
+def test_the_command_prints_the_counterexample(
+    capsys: pytest.CaptureFixture[str], golden: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
     run_command("no-phase-1")
     golden("break_output.txt", capsys.readouterr().out)
 

@@ -81,9 +81,25 @@ def test_a_typed_file_is_graded_and_viewed(tmp_path):
         file.write_bytes("\r\n".join(["\ufeff# mine", "", "Level One-Vote # easy", *moves[:count]]).encode())
         assert invoke("break", "--moves", str(file)).exit_code == status
         assert len(consensus_bench.view(file).scenes[0].panels[0].steps) == count
-    assert not play_file(file, stage_of("basic-paxos")).is_won
+    graded = [consensus_bench.play_moves(file, level) for level in (None, "own-value")]
+    assert [(each.is_won, each.trace.length) for each in graded] == [(True, 6), (False, 6)]
     file.write_text("protocol raft\nreplicas 5\ntimeout R4 election\nsettle")
     assert play_file(file).network.replica(0).view().leader == 4
+
+
+def test_break_ends_with_a_page_and_an_invitation(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    *_, page, invitation = invoke("break", "one-vote").output.splitlines()
+    assert invitation.split()[-2:] == ["--play", "one-vote"]
+    viewed = consensus_bench.view("one-vote", out="viewed.html").file
+    assert Path(page.split()[-1]).read_bytes() == viewed.read_bytes()
+
+
+def test_break_succeeds_where_it_cannot_write_its_page(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("results").touch()
+    result = invoke("break", "one-vote")
+    assert (result.exit_code, "results" in result.stderr, ".html" in result.stdout) == (0, True, False)
 
 
 @pytest.mark.parametrize(

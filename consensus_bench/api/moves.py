@@ -1,0 +1,62 @@
+"""``play_moves``: grade a file of moves."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+
+import msgspec
+
+from consensus_bench.api.uncompiled import call_uncompiled
+from consensus_bench.checking.harness.trace import Trace
+from consensus_bench.contract import Replica
+from consensus_bench.experiments.runs.user_protocols import spec_of
+
+
+class MovesResult(msgspec.Struct, frozen=True):
+    """The result of ``play_moves``."""
+
+    is_won: bool
+    """Whether the moves reach the goal."""
+    verdict: str
+    explanation: str
+    """After a win, what the intact protocol does instead. Otherwise a hint."""
+    trace: Trace
+    """The execution, which ``view`` opens."""
+
+    def __str__(self) -> str:
+        return f"{self.verdict}\n{self.explanation}".rstrip()
+
+    def __repr__(self) -> str:
+        return f"<MovesResult {self.verdict}>"
+
+
+def play_moves(file: str | Path, level: str | type[Replica] | None = None) -> MovesResult:
+    """Play a file of moves, like ``break --moves``. A level or protocol in ``level`` replaces the file's.
+
+    Raises ``ConfigError`` with the line number at an impossible move.
+
+    >>> with open("moves.txt", "w") as file:
+    ...     print("level one-vote", "request 0 x=1", "settle", sep="\\n", file=file)
+    >>> consensus_bench.play_moves("moves.txt").is_won
+    False
+    """
+    return call_uncompiled(partial(_play, Path(file), spec_of(level) if isinstance(level, type) else level))
+
+
+def _play(file: Path, name: str | None) -> MovesResult:
+    from consensus_bench.checking.game.comparison import contrast_of
+    from consensus_bench.checking.game.files import play_file
+    from consensus_bench.checking.game.hints import find_hint
+    from consensus_bench.checking.game.stages import stage_of
+
+    game, parts = play_file(file, None if name is None else stage_of(name)), []
+    if not game.is_won:
+        hint = find_hint(game)
+        parts.append(f"{hint.text} Next: {hint.moves[0]}" if hint.moves else hint.text)
+    elif contrast := contrast_of(game):
+        parts.append(f"{contrast.text} {game.stage.level.lesson}")
+        for title, side in zip(("Without the rule", "With the rule"), contrast.sides, strict=False):
+            parts.append(f"{title}: {side.text}\n{side.code}")
+    verdict = f"{game.stage.level.title}: goal {'reached' if game.is_won else 'not reached'}. {game.verdict()}"
+    return MovesResult(game.is_won, verdict, "\n\n".join(map(str.rstrip, parts)), game.trace())
