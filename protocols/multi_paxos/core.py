@@ -25,6 +25,8 @@ Every replica is an acceptor and a learner. The leader is the only proposer.
 The papers leave the following choices open.
 
 - *Leader election.* The leader sends heartbeats. A replica campaigns after a randomized timeout without one.
+- *Lagging candidates.* An acceptor sends chosen values instead of a promise to a candidate that is far behind (option
+  ``max_behind``). This is safe because an acceptor may ignore any Prepare (PMS section 2.2).
 - *Learning.* Accept and Heartbeat carry the leader's ``slot_out`` in the field ``committed``. A follower fetches
   missing values (Fetch, Chosen) at one chunk per round trip. A chunk is a fixed number of bytes
   (protocols/flow_control.py).
@@ -78,8 +80,7 @@ LEADER: Final = "leader"
 MAX_COMMANDS: Final = 256
 """Maximum number of commands in one Accept with which a new leader re-proposes values."""
 MAX_BEHIND: Final = 256
-"""The maximum number of chosen slots that a candidate may lack and still get a promise. A candidate that lacks more
-slots, or more than one chunk of data, must catch up first."""
+"""The default of the option ``max_behind``, at which a candidate may lack one chunk of data."""
 MAX_CHOSEN: Final = 4096
 """Maximum number of slots in one Chosen. A lagging replica receives one such message per round trip."""
 
@@ -182,6 +183,9 @@ class CoreOptions(Options, frozen=True, kw_only=True, forbid_unknown_fields=True
     fast_retransmit: bool = True
     """Retransmit a proposal as soon as a later one is chosen, as Raft does when a follower reports a gap. If false,
     retransmission starts only when the retry timer fires (every ``retry_ms``)."""
+    max_behind: int = MAX_BEHIND
+    """A candidate that lacks more chosen slots than this, or more than this many times 8 KiB of commands, must catch up
+    before it gets a promise. With 0 there is no limit, as in the papers: a promise carries all that it lacks."""
 
     def validate(self, size: int) -> None:
         """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""
@@ -189,6 +193,8 @@ class CoreOptions(Options, frozen=True, kw_only=True, forbid_unknown_fields=True
         for name in ("window", "queue_limit"):
             if getattr(self, name) < 1:
                 raise ConfigError(f"{name} = {getattr(self, name)}: must be at least 1")
+        if self.max_behind < 0:
+            raise ConfigError(f"max_behind = {self.max_behind}: must not be negative (0 means no limit)")
 
 
 class MultiPaxosCore(Replica):
@@ -406,7 +412,8 @@ class MultiPaxosCore(Replica):
     def _is_far_behind(self, first: int) -> bool:
         """Return whether a candidate that has learned only the slots below ``first`` must catch up before it gets a
         promise."""
-        return self._exceeds_chunk(first, self.slot_out, MAX_BEHIND)
+        slots: int = self.options.max_behind
+        return slots > 0 and self._exceeds_chunk(first, self.slot_out, slots, CHUNK_BYTES * slots // MAX_BEHIND)
 
     def _exceeds_chunk(self, first: int, end: int, max_slots: int, budget: int = CHUNK_BYTES) -> bool:
         """Return whether the slots in [``first``, ``end``) are too many or too large for one message."""

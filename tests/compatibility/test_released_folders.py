@@ -32,7 +32,9 @@ TABLES = {
     "live-compare": "summary",
     "live-failover": "failover",
 }
-NEUTRAL_OPTIONS = set()
+NEUTRAL_OPTIONS = {
+    "max_behind",  # its default is the constant of the earlier releases
+}
 """Options added since the last release that need no former value, although their default is not zero or false. Give
 the reason next to each: it has no effect unless another option is set, or it belongs to the correction of a bug."""
 

@@ -193,6 +193,38 @@ def test_a_lagging_candidate_catches_up_before_it_gets_a_promise() -> None:
     assert network.replica(2).slot_out == 2 * MAX_BEHIND + 50
 
 
+@pytest.mark.parametrize(
+    ("max_behind", "slots", "size", "promises"),
+    [
+        (3, 3, 0, True), (3, 4, 0, False), (3, 2, 16_000, False), (0, 300, 0, True), (0, 5, 1 << 20, True),
+        (MAX_BEHIND, 5, 1 << 20, False), (1000, 5, 1 << 20, True),
+    ],
+)  # fmt: skip
+def test_max_behind_limits_what_a_promise_carries(max_behind: int, slots: int, size: int, promises: bool) -> None:
+    paxos = replica(max_behind=max_behind)
+    commands = tuple(Command(0, sequence, "put", "x", sequence, size) for sequence in range(1, slots + 1))
+    step(paxos, Deliver(2, Chosen(OLD_BALLOT, 1, commands, slots + 1)))
+    effects = step(paxos, Deliver(1, Prepare((2, 1), 1)))
+    assert [len(promise.accepted) for _, promise in sent(effects, Promise)] == [slots] * promises
+    assert bool(sent(effects, Chosen)) is not promises
+    assert paxos.promised == ((2, 1) if promises else OLD_BALLOT)
+
+
+def test_without_max_behind_a_lagging_candidate_wins_in_one_round_trip() -> None:
+    network = Network(MultiPaxos, first_leader=0, max_behind=0)
+    network.exchange()
+    for sequence in range(1, MAX_BEHIND + 10):
+        network.submit(0, put(sequence))
+    network.exchange(among={0, 1})
+    network.fire(2, "election")
+    for acceptor in (0, 2):
+        network.deliver(2, acceptor, Prepare)
+        network.deliver(acceptor, 2, Promise)
+    assert (network.replica(2).role, network.replica(2).slot_out) == ("leader", MAX_BEHIND + 10)
+    with pytest.raises(ConfigError, match="max_behind"):
+        make_options(MultiPaxos, {"max_behind": -1}, 3)
+
+
 # --- phase 2 ----------------------------------------------------------------------------------------------------------
 
 

@@ -20,8 +20,8 @@ from consensus_bench.simulation.faults.kinds import Crash
 DISK_LOSS: Final = "disk-loss"
 """A crash that erases the disk. It counts as a kind of its own."""
 _THRESHOLDS: Final = {
-    "batch_size": 1, "first_members": 0, "inline_bytes": 0, "phase1_quorum": 0, "queue_limit": 3, "snapshot_every": 0,
-    "window": 16,
+    "batch_size": 1, "first_members": 0, "inline_bytes": 0, "max_behind": 0, "phase1_quorum": 0, "queue_limit": 3,
+    "snapshot_every": 0, "window": 16,
 }  # fmt: skip
 """The numeric options that switch a mechanism on or off, with the highest value of their lower class."""
 _ENOUGH: Final = 2

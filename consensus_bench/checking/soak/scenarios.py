@@ -323,6 +323,8 @@ def _options(protocol: type[Replica], draw: Random, size: int, timing: Timing) -
         switches = [name for name, value in defaults.items() if type(value) is bool and "unsafe_" not in name]
         drawn = {name: draw.random() < 0.5 for name in switches} | drawn
     known = protocol.options_type.__struct_fields__
+    if "max_behind" in known and not protocol.host_spec:  # drawn only here, so that other protocols' seeds stay valid
+        drawn["max_behind"] = draw.choice((256, 256, 2, 0))
     return {name: value for name, value in drawn.items() if name in known}
 
 
