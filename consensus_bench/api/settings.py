@@ -126,6 +126,7 @@ class StudySettings(CompareSettings, ThroughputSettings, FailoverSettings, total
     replicas: int | None
     down: int
     one_way: str | None
+    timer_resolution: float
     logs: Literal["equal", "staggered"]
     vote_write: Sequence[float] | str
     candidate_write: Sequence[float] | str
@@ -143,6 +144,7 @@ class ElectionsSettings(TypedDict, total=False):
     zone_rtt: float | None
     table: Mapping[str, str]
     election_timeout: Sequence[float] | str
+    timer_resolution: float
     logs: Literal["equal", "staggered"]
     vote_write: Sequence[float] | str
     candidate_write: Sequence[float] | str

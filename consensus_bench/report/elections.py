@@ -38,6 +38,7 @@ _LABELS: Final = {
     "without_leader": "timed out",
     "one_way": "one-way delay (ms)",
     "election_timeout": "election timeout (ms)",
+    "timer_resolution_ms": "timer resolution (ms)",
     "vote_write": "voter's disk write (ms)",
     "candidate_write": "candidate's disk write (ms)",
     "since": "measured from",

@@ -19,7 +19,7 @@ from consensus_bench.report.common.style import PANEL, drawing, save
 from consensus_bench.report.common.write import write_page
 from consensus_bench.reproduce.experiment import MEASURED, MEASURES, NOT_MEASURED, Experiment, classified
 from consensus_bench.reproduce.figures import UNITS, deviation_plot, parity_plot, unit_of
-from consensus_bench.reproduce.values import DEFINITIONS, TABLE, Value, compare_values
+from consensus_bench.reproduce.values import DEFINITIONS, TABLE, Value, compare_values, simulated_cases
 
 if TYPE_CHECKING:
     from pandas import DataFrame
@@ -36,7 +36,7 @@ class Reproduction(Folder):
         try:
             saved = msgspec.json.decode((folder / DEFINITIONS).read_bytes(), type=dict[str, Experiment])
             self.experiments = {name: classified(name, experiment) for name, experiment in saved.items()}
-            self.compared = compare_values(self.experiments, self.manifest)
+            self.compared = compare_values(self.experiments, self.recorded)
         except (OSError, KeyError, ValueError, msgspec.MsgspecError) as error:
             raise ConfigError(f"{folder}: {DEFINITIONS} or the manifest is missing or damaged; run it again") from error
 
@@ -51,10 +51,10 @@ class Reproduction(Folder):
     def violations(self) -> list[str]:
         """One line for each case that failed a safety check."""
         return [
-            f"{name}, {case.name}: {result['violation']}"
+            f"{name}, {case.name}: {result.violation}"
             for name, experiment in self.experiments.items()
-            for case, result in zip(experiment.cases, self.recorded.simulated[name], strict=True)
-            if "violation" in result
+            for case, result in zip(experiment.cases, simulated_cases(self.recorded, name), strict=True)
+            if result.violation
         ]
 
     def of(self, name: str) -> list[Value]:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
 from consensus_bench.contract.output import writing
 from consensus_bench.experiments.runs.tables import write_csv
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.reproduce.experiment import MEASURED, Experiment
+from consensus_bench.reproduce.measures import Simulated
 
 TABLE: Final = "reproduce.csv"
 DEFINITIONS: Final = "experiments.json"
@@ -58,16 +60,21 @@ class Value(NamedTuple):
         return self.deviation is not None and round(abs(self.deviation), 9) <= self.tolerance
 
 
-def compare_values(experiments: Mapping[str, Experiment], manifest: Mapping[str, Any]) -> list[Value]:
+def simulated_cases(manifest: Manifest, experiment: str) -> list[Simulated]:
+    """Return the result of each case of an experiment."""
+    return msgspec.convert(manifest.simulated[experiment], list[Simulated])
+
+
+def compare_values(experiments: Mapping[str, Experiment], manifest: AnyManifest) -> list[Value]:
     """Pair every published value with the simulated one in a run's manifest."""
-    values = []
+    values, recorded = [], Manifest.of(manifest)
     for name, experiment in experiments.items():
-        for case, result in zip(experiment.cases, manifest["simulated"][name], strict=True):
+        for case, result in zip(experiment.cases, simulated_cases(recorded, name), strict=True):
             cause = " ".join(experiment.causes.get(case.cause, "").split())
-            if "violation" in result:
-                cause = f"A safety check failed: {result['violation']}"
+            if result.violation:
+                cause = f"A safety check failed: {result.violation}"
             for quantity, published in case.published.items():
-                simulated = result.get("values", {}).get(quantity)
+                simulated = result.values.get(quantity)
                 tolerance, fitted = experiment.tolerance_of(case, quantity), case.is_fitted(quantity)
                 reason = cause or (NO_VALUE if simulated is None else "No cause is recorded.")
                 category = experiment.category_of(case, quantity)
@@ -77,7 +84,7 @@ def compare_values(experiments: Mapping[str, Experiment], manifest: Mapping[str,
     return values
 
 
-def write_values(folder: Path, experiments: Mapping[str, Experiment], manifest: Mapping[str, Any]) -> None:
+def write_values(folder: Path, experiments: Mapping[str, Experiment], manifest: AnyManifest) -> None:
     """Write reproduce.csv and a copy of the experiments, so that the report needs only the folder."""
     rows = ([getattr(value, name) for name in COLUMNS] for value in compare_values(experiments, manifest))
     with writing(folder) as stage:

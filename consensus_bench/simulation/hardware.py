@@ -87,6 +87,7 @@ class Hardware(metaclass=ABCMeta):
         "response_links",
         "results",
         "send_ns",
+        "timer_resolution_ns",
         "timer_stream",
         "timers",
         "window_bytes",
@@ -100,6 +101,7 @@ class Hardware(metaclass=ABCMeta):
         self.me = me
         self.disk = world.verifier.disks[me] = disk
         self.timer_stream = timer_stream
+        self.timer_resolution_ns = profile.timer_resolution_ns()
         self.set_cpu_costs(profile)
         self.ps_per_byte = ps_per_byte(profile.bandwidth_mbps)
         self.link_ps = ps_per_byte(profile.link_mbps)
@@ -158,13 +160,19 @@ class Hardware(metaclass=ABCMeta):
             self._queue_alarm(name, timer, timer.armed_ns + timer.low_ns)
             return
         if timer.deadline_ns < 0:
-            spread = timer.high_ns - timer.low_ns
-            timer.deadline_ns = timer.armed_ns + timer.low_ns + round(self.timer_stream.random() * spread)
+            timer.deadline_ns = timer.armed_ns + self._draw_delay_ns(timer.low_ns, timer.high_ns)
         if timer.deadline_ns > now:
             self._queue_alarm(name, timer, timer.deadline_ns)
             return
         timer.armed_ns = timer.deadline_ns = -1
         self.fire(name)
+
+    def _draw_delay_ns(self, low_ns: int, high_ns: int) -> int:
+        """Draw a delay whose random part is a multiple of the timer resolution, unless all of it is shorter."""
+        step_ns = self.timer_resolution_ns if self.timer_resolution_ns <= high_ns else 1
+        spread_ns = high_ns - low_ns
+        steps = round(self.timer_stream.random() * spread_ns / step_ns)
+        return low_ns + min(steps, spread_ns // step_ns) * step_ns
 
     @abstractmethod
     def fire(self, name: Any) -> None:

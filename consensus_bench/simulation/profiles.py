@@ -63,6 +63,8 @@ class Profile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Measured fsync times, as in ``{ p50 = 3, p99 = 12, max = 2000 }``, instead of ``fsync_ms`` and ``fsync_cv``."""
     sites: tuple[tuple[str, str, Any], ...] | msgspec.UnsetType = msgspec.UNSET
     """(site, key, value) for each value that differs at the replica of that site."""
+    timer_resolution_ms: float | msgspec.UnsetType = msgspec.UNSET
+    """The random part of a timeout is rounded to the nearest multiple of this. Unset or 0: it is not rounded."""
 
     def at(self, site: str) -> Profile:
         """Return the profile of the replica at ``site``."""
@@ -78,6 +80,12 @@ class Profile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def window_bytes(self) -> int:
         """Return the TCP window in bytes, or 0 if it is unlimited."""
         return math.ceil(self.tcp_window_kb * 1024)
+
+    def timer_resolution_ns(self) -> int:
+        """Return the step between the possible delays of a random timeout."""
+        if isinstance(self.timer_resolution_ms, msgspec.UnsetType):
+            return 1
+        return max(1, round(self.timer_resolution_ms * 1_000_000))
 
     def scaled(self, factor: float) -> Profile:
         """Return a profile with 1/``factor`` of the capacity, so that saturation is cheaper to simulate.

@@ -37,10 +37,13 @@ _VERSION: Final = 2
 """The version of profile files. It changes with the values of the shipped profiles, on which a file builds."""
 _SCENARIO_VERSION: Final = 4
 """The first version of scenario files with these values."""
-_SINCE_VERSION_2: Final = {"tcp_window_kb", "request_us", "batch_us", PERCENTILES_KEY, "sites"}
+_TIMER_KEY: Final = "timer_resolution_ms"
+_SINCE_VERSION_2: Final = {"tcp_window_kb", "request_us", "batch_us", PERCENTILES_KEY, "sites", _TIMER_KEY}
 _TEXTS: Final = ("base", "name", "source")
-COST_KEYS: Final = tuple(key for key in Profile.__struct_fields__ if key not in (*_TEXTS, PERCENTILES_KEY, "sites"))
-_MACHINE_KEYS: Final = (*COST_KEYS, PERCENTILES_KEY)
+NUMBER_KEYS: Final = tuple(key for key in Profile.__struct_fields__ if key not in (*_TEXTS, PERCENTILES_KEY, "sites"))
+COST_KEYS: Final = tuple(key for key in NUMBER_KEYS if key != _TIMER_KEY)
+"""The numbers that every profile has."""
+_MACHINE_KEYS: Final = (*NUMBER_KEYS, PERCENTILES_KEY)
 _LOGNORMAL_KEYS: Final = ("fsync_ms", "fsync_cv")
 _SITES: Final = "sites."
 _EXPECTED: Final = "a profile in TOML, fio's output or a Prometheus histogram"
@@ -280,6 +283,8 @@ def _from_table(given: Mapping[str, Any]) -> Profile:
     profile = msgspec.structs.replace(
         base, name=table.get("name", base.name), sites=rows or msgspec.UNSET, **_costs(table, "profile")
     )
+    if not profile.timer_resolution_ms:
+        profile = msgspec.structs.replace(profile, timer_resolution_ms=msgspec.UNSET)
     if profile == base and "source" not in table:
         return profile
     return msgspec.structs.replace(profile, source=table.get("source", _source(profile)))
@@ -306,7 +311,7 @@ def _site_rows(site: str, table: Mapping[str, Any]) -> Iterator[tuple[str, str, 
 
 def _costs(table: Mapping[str, Any], where: str) -> dict[str, Any]:
     """Parse the values of one machine. With percentiles, ``fsync_ms`` becomes their mean."""
-    costs = {key: _cost(f"{where}.{key}", table[key], _MAXIMA.get(key, 1e6)) for key in COST_KEYS if key in table}
+    costs = {key: _cost(f"{where}.{key}", table[key], _MAXIMA.get(key, 1e6)) for key in NUMBER_KEYS if key in table}
     if not (percentiles := parse_percentiles(table.get(PERCENTILES_KEY, ""))):
         return costs
     for key in costs.keys() & _LOGNORMAL_KEYS:
@@ -327,6 +332,7 @@ def _cost(key: str, given: Any, maximum: float) -> float:
 
 def _written(costs: Mapping[str, Any]) -> dict[str, Any]:
     """The inverse of ``_costs``."""
+    costs = {key: value for key, value in costs.items() if value is not msgspec.UNSET}
     if percentiles := costs.get(PERCENTILES_KEY):
         others = {key: value for key, value in costs.items() if key not in _LOGNORMAL_KEYS}
         return others | {PERCENTILES_KEY: format_percentiles(percentiles)}

@@ -16,7 +16,7 @@ from consensus_bench.experiments.config.fields import as_text
 from consensus_bench.experiments.config.host_faults import check_host_faults
 from consensus_bench.experiments.config.measured_disks import PERCENTILES_KEY
 from consensus_bench.experiments.config.memory_limit import check_size
-from consensus_bench.experiments.config.profile_tables import COST_KEYS, at_replicas
+from consensus_bench.experiments.config.profile_tables import NUMBER_KEYS, at_replicas
 from consensus_bench.experiments.config.roles import (
     check_transfers,
     combined,
@@ -329,7 +329,11 @@ def _other_setting(scenario: Scenario, name: str) -> str:
     value, setting = scenario.options["*"][name], scenario.setting(name.replace("-", "_"))
     if setting and setting.has_flag and not setting.into.startswith("options."):
         return f"; use {setting.flag}" + ("" if setting.type is bool else f" {as_text(value)}")
-    tables = {"profile": (*COST_KEYS, PERCENTILES_KEY), "workload": WORKLOAD_KEYS, "nemesis": Nemesis.__struct_fields__}
+    tables = {
+        "profile": (*NUMBER_KEYS, PERCENTILES_KEY),
+        "workload": WORKLOAD_KEYS,
+        "nemesis": Nemesis.__struct_fields__,
+    }
     if table := next((table for table, keys in tables.items() if name in keys), None):
         return f"; did you mean '{table}.{name}'?"
     owners = [each for each in DEFAULT_PROTOCOLS if name in find_protocol(each).options_type.__struct_fields__]

@@ -43,6 +43,8 @@ def prepare(e: Elections) -> Prepared:
         _check_range(f"--{name}", bounds)
     if e.election_timeout[0] <= 0:
         raise ConfigError(f"--election-timeout {_pair(e.election_timeout)}: must be above 0")
+    if e.timer_resolution_ms > e.election_timeout[1]:
+        raise ConfigError(f"--timer-resolution {e.timer_resolution_ms:g}: must not exceed the election timeout")
     sites, delay_ns, one_way = _delays(e)
     size = len(delay_ns)
     if size - e.down < size // 2 + 1:
@@ -66,6 +68,7 @@ def prepare(e: Elections) -> Prepared:
         vote_write=e.vote_write,
         candidate_write=e.candidate_write,
         options=options,
+        timer_resolution_ms=e.timer_resolution_ms,
     )
     window = round(options["heartbeat_ms"] * 1e6) if since == "crash" else 0
     return Prepared(identity, trial, window, e.trials, e.seed)

@@ -57,6 +57,9 @@ class Elections(Config, frozen=True, kw_only=True):
     election_timeout: Annotated[tuple[float, float], replace(
         _WRITE, help="Set the election timeout range in ms.", common=True, aliases=("election_timeout_ms",),
     )] = (300.0, 600.0)
+    timer_resolution_ms: Annotated[float, Setting(
+        "Round the random part of each timeout to the nearest multiple of this many ms.", "MS", "Protocols",
+        name="timer_resolution", least=0, default_text="no rounding")] = 0.0
     logs: Annotated[Literal["equal", "staggered"], Setting(
         "Start the surviving replicas with equal logs, or with logs of different lengths.", "", "Protocols",
         always_saved=True)] = "equal"

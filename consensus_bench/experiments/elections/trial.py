@@ -47,6 +47,7 @@ class Trial(msgspec.Struct, frozen=True, kw_only=True):
     vote_write: Range
     candidate_write: Range
     options: dict[str, Any]
+    timer_resolution_ms: float = 0.0
 
     def world(self, seed: int) -> ElectionWorld:
         """Build the simulation for ``seed``."""
@@ -55,7 +56,7 @@ class Trial(msgspec.Struct, frozen=True, kw_only=True):
             protocol=self.protocol,
             geography=Geography(tuple(map(str, range(size))), self.delay_ns, tuple(range(size)), ()),
             workload=Workload(),
-            profile=find_profile("zero"),
+            profile=msgspec.structs.replace(find_profile("zero"), timer_resolution_ms=self.timer_resolution_ms),
             seed=seed,
             options=self.options,
             crashable=True,

@@ -14,7 +14,7 @@ from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol
 from consensus_bench.experiments.config.fields import Config
 from consensus_bench.experiments.config.flag_values import split_target
-from consensus_bench.experiments.config.profile_tables import COST_KEYS, rebased
+from consensus_bench.experiments.config.profile_tables import NUMBER_KEYS, rebased
 from consensus_bench.experiments.config.resolve import Setup, prepare, split_entry, topology_of
 from consensus_bench.experiments.config.scenario import (
     FAULT_TYPES,
@@ -233,7 +233,7 @@ def _check_key(key: str, options: Mapping[str, tuple[str, ...]], kind: type[Conf
     """Raise ``ConfigError`` unless ``key`` is a setting that can be varied."""
     if (setting := kind.setting(key)) and setting.fixed:
         raise ConfigError(f"vary {key}: {setting.fixed}")
-    tables = {**options, "workload": WORKLOAD_KEYS, "nemesis": Nemesis.__struct_fields__, "profile": COST_KEYS}
+    tables = {**options, "workload": WORKLOAD_KEYS, "nemesis": Nemesis.__struct_fields__, "profile": NUMBER_KEYS}
     dotted = [f"{table}.{option}" for table, names in tables.items() for option in names]
     option_names = [option for names in options.values() for option in names]
     plain = [*(each.name for each in kind.offered() if not each.fixed), "replicas", *WORKLOAD_KEYS, *option_names]
