@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import re
 import textwrap
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from consensus_bench.experiments.metrics.latency import rounded
@@ -30,6 +30,16 @@ def joined(names: Iterable[str], word: str = "and") -> str:
     """Join names as in "a, b and c"."""
     *first, last = names
     return f"{', '.join(first)} {word} {last}" if first else last
+
+
+def under_each(texts: Mapping[str, str]) -> str:
+    """Word a text for each protocol, as in "5 ms under Raft and Multi-Paxos; 3 ms under EPaxos"."""
+    groups: dict[str, list[str]] = {}
+    for protocol, text in texts.items():
+        groups.setdefault(text, []).append(display_name(protocol))
+    if len(groups) == 1:
+        return next(iter(groups)) + " under every protocol" * (len(texts) > 1)
+    return "; ".join(f"{text} under {joined(names)}" for text, names in groups.items())
 
 
 def plural(count: int, noun: str) -> str:
