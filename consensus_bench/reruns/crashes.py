@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import math
 from bisect import insort_left
+from collections.abc import Iterable
 from typing import NamedTuple
 
-from consensus_bench.experiments.comparison.leader_crash import crash_runs
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, crash_runs
 from consensus_bench.experiments.metrics.availability import response_gaps
+from consensus_bench.experiments.metrics.latency import Window, column
 from consensus_bench.experiments.runs.measure import window_of
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.failover.fault_names import describe_fault
-from consensus_bench.report.frames import records
+from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.player.scene import Panel, Scene, Step
 from consensus_bench.reruns.critical_path import Part, Path, ancestors, descendants, flight, parts_to, path_of
 from consensus_bench.reruns.panels import PanelBuilder
@@ -20,18 +22,23 @@ from consensus_bench.reruns.stored_run import StoredComparison, StoredTrials, Su
 from consensus_bench.simulation.calls import CLIENT, Call, RecordedWorld, Sent
 
 _FOOTNOTE = "Most client traffic is not drawn. 6:12 is request 12 of client 6."
-_TRIALS = 3
-"""The number of trials that are searched for a recovery. A leaderless protocol needs none if no command is blocked."""
+_OTHER_SITES, _, _CONTENDED = RECOVERIES
+_MARGIN_NS = 2_000_000_000
+"""A site's gap begins with its next request, which comes within this time of the crash."""
 
 
 class Trial(NamedTuple):
-    """A recorded trial with a fault at ``fault_ns``. No client got a response from ``silent_ns`` until ``response``."""
+    """A recorded trial with a fault at ``fault_ns``.
+
+    The clients at ``site``, or at every site if it is None, got no response from ``silent_ns`` until ``response``.
+    """
 
     subject: Subject
     world: RecordedWorld
     fault_ns: int
     silent_ns: int
     response: Sent
+    site: int | None = None
 
     @property
     def calls(self) -> list[Call]:
@@ -44,26 +51,48 @@ class Trial(NamedTuple):
 
 
 def typical_trial(stored: StoredComparison, protocol: str) -> Trial | None:
-    """Rerun the trial whose downtime is nearest to the median, or return None if no outage ended."""
+    """Rerun the probe trial with the median downtime, or return None if that outage never ended.
+
+    If only writes to a contended key wait, it is one of their trials.
+    """
+    if not (stored.results.manifest.get("crash") or {}).get("probe_trials"):
+        return _closed_loop_trial(stored, protocol)
+    samples = stored.results.scorecard_samples
+    for name in (_OTHER_SITES, _CONTENDED):
+        rows = samples[(samples["protocol"] == protocol) & (samples["metric"] == name)]
+        if len(rows) and 0 < (row := _median_row(rows, "value"))["value"] < math.inf:
+            [run] = (run for run in crash_runs(stored.setup) if run.key == f"{name}-{protocol}-seed{row['seed']}")
+            settings, sites = run.settings, range(len(stored.setup.client_sites))
+            end_ns = settings.faults[0].time_ns("at") + round(1e6 * row["value"]) + _MARGIN_NS
+            return _crash_trial(stored.subject(run), end_ns, row["value"], sites)
+    return _closed_loop_trial(stored, protocol)
+
+
+def _median_row(rows: Frame, name: str) -> Series:
+    return rows.sort_values(name, kind="stable").iloc[(len(rows) - 1) // 2]
+
+
+def _closed_loop_trial(stored: StoredComparison, protocol: str) -> Trial | None:
+    """Rerun the closed-loop trial with the median gap between the responses of all sites."""
     table = stored.results.crash
-    if not len(table):
+    rows = table[(table["protocol"] == protocol) & (table["site"] == ALL)] if len(table) else table
+    if not len(rows) or math.isinf((row := _median_row(rows, "downtime_ms"))["downtime_ms"]):
         return None
-    rows = table[(table["protocol"] == protocol) & (table["site"] == ALL)]
-    downtimes = {int(row["seed"]): row["downtime_ms"] for row in records(rows) if math.isfinite(row["downtime_ms"])}
-    runs = [run for run in crash_runs(stored.setup) if run.protocol == protocol and run.seed in downtimes]
-    median = rows["downtime_ms"].median()
-    runs.sort(key=lambda run: abs(downtimes[run.seed] - median))
-    trials = []
-    for run in runs[:_TRIALS]:
-        subject, window = stored.subject(run), window_of(run.settings)
-        world = subject.record(window.start_ns, window.end_ns)
-        crash = next((call for call in world.calls if call.kind == "crash"), None)
-        if crash is None:
-            raise subject.differs("no replica crashes")
-        trials.append(_trial(subject, world, crash.at_ns, downtimes[run.seed]))
-        if trials[-1].noting("suspected") or trials[-1].noting("elected"):
-            return trials[-1]
-    return trials[0] if trials else None
+    [run] = (run for run in crash_runs(stored.setup) if run.key == f"crash-{protocol}-seed{row['seed']}")
+    end_ns = round(1e9 * row["duration_s"]) if "duration_s" in row else window_of(run.settings).end_ns
+    return _crash_trial(stored.subject(run), end_ns, row["downtime_ms"], [None])
+
+
+def _crash_trial(subject: Subject, end_ns: int, downtime_ms: float, sites: Iterable[int | None]) -> Trial:
+    """Record a trial up to ``end_ns``, and find its downtime at those of ``sites`` that kept their replica."""
+    settings = subject.run.settings
+    window = Window(window_of(settings).start_ns, end_ns)
+    world = subject.record(window.start_ns, window.end_ns)
+    crash = next((call for call in world.calls if call.kind == "crash"), None)
+    if crash is None:
+        raise subject.differs("no replica crashes")
+    others = [site for site in sites if site is None or settings.geography.contacts(site)[0] != crash.replica]
+    return _trial(subject, world, window, crash.at_ns, downtime_ms, others)
 
 
 def failover_scene(stored: StoredTrials, protocol: str, seed: int | None) -> Scene | None:
@@ -74,13 +103,14 @@ def failover_scene(stored: StoredTrials, protocol: str, seed: int | None) -> Sce
     rows = rows if seed is None else rows[rows["seed"] == str(seed)]
     if not len(rows):
         return None
-    row = rows.sort_values("unavailable_ms", kind="stable").iloc[(len(rows) - 1) // 2]
+    row = _median_row(rows, "unavailable_ms")
     subject = stored.latency_run(protocol, int(row["seed"]))
     window, fault_ns = (
         window_of(subject.run.settings),
         round(1e6 * results.fault_starts_ms(fault)[protocol, row["seed"]]),
     )
-    trial = _trial(subject, stored.record(subject, window.start_ns, window.end_ns), fault_ns, row["unavailable_ms"])
+    world = stored.record(subject, window.start_ns, window.end_ns)
+    trial = _trial(subject, world, window, fault_ns, row["unavailable_ms"], [None])
     title = stored.places.with_cities(describe_fault(fault, stored.setup.sites))
     panel = _panel(trial)
     if not any(step.mark == "crash" and step.t == 0 for step in panel.steps):
@@ -92,30 +122,43 @@ def failover_scene(stored: StoredTrials, protocol: str, seed: int | None) -> Sce
     return Scene(title, "ms", [panel], subtitle, f"fault-{protocol}", display_name(protocol), footnote=_FOOTNOTE)
 
 
-def _trial(subject: Subject, world: RecordedWorld, fault_ns: int, downtime_ms: float) -> Trial:
+def _trial(
+    subject: Subject,
+    world: RecordedWorld,
+    window: Window,
+    fault_ns: int,
+    downtime_ms: float,
+    sites: Iterable[int | None],
+) -> Trial:
+    """Find the longest gap at any of ``sites``, and check that it is the stored one. None is all sites at once."""
     world.population.record_unanswered()
-    begins, ends = response_gaps(world.operations.table(), window_of(subject.run.settings))
-    gaps = [(begin, end) for begin, end in zip(begins.tolist(), ends.tolist(), strict=True) if end > fault_ns]
-    begin, end = max(gaps, key=lambda gap: gap[1] - gap[0], default=(0, 0))
+    table, gaps = world.operations.table(), list[tuple[int, int, int | None]]()
+    for site in sites:
+        begins, ends = response_gaps(table if site is None else table[column(table, "site") == site], window)
+        gaps += [
+            (begin, end, site) for begin, end in zip(begins.tolist(), ends.tolist(), strict=True) if end > fault_ns
+        ]
+    begin, end, site = max(gaps, key=lambda gap: gap[1] - gap[0], default=(0, 0, None))
     responses = [sent for sent in world.messages if sent.is_response and sent.arrive_ns >= end]
     if not (responses and math.isclose((end - begin) / 1e6, downtime_ms, abs_tol=1e-5)):
         raise subject.differs(f"the downtime is {(end - begin) / 1e6:,.1f} ms instead of {downtime_ms:,.1f} ms")
-    return Trial(subject, world, fault_ns, begin, min(responses, key=lambda sent: sent.arrive_ns))
+    return Trial(subject, world, fault_ns, begin, min(responses, key=lambda sent: sent.arrive_ns), site)
 
 
 def crash_scene(trial: Trial) -> Scene:
     """Show the leader crash of a comparison."""
     run, crashed = trial.subject.run, next(call.replica for call in trial.calls if call.kind == "crash")
+    contended = " of a contended key" if run.key.startswith(_CONTENDED) else ""
     return Scene(
         f"{trial.subject.replicas[crashed]} crashes", "ms", [_panel(trial)],
-        f"A leader-crash trial of typical downtime (seed {run.seed}). Times count from the crash.",
+        f"The trial with the median downtime{contended} (seed {run.seed}). Times count from the crash.",
         key=f"crash-{run.protocol}", tab=f"Crash: {display_name(run.protocol)}", footnote=_FOOTNOTE,
     )  # fmt: skip
 
 
 def _panel(trial: Trial) -> Panel:
     """Show the election and the first response after it or, without an election, the first recovered commit."""
-    (subject, world, fault_ns, silent_ns, response), calls = trial, trial.calls
+    (subject, world, fault_ns, silent_ns, response, site), calls = trial, trial.calls
     elected = [call for call in trial.noting("elected") if call.at_ns <= response.arrive_ns]
     recovering = descendants(calls, trial.noting("suspected"))
     recovered = next((call for call in calls if call.committed and call in recovering), None)
@@ -134,15 +177,12 @@ def _panel(trial: Trial) -> Panel:
     builder = PanelBuilder(subject, world, fault_ns, path)
     panel = builder.build(shown, sorted(messages, key=lambda sent: (sent.leave_ns, sent.to)), responses)
     panel.result = f"Downtime {(response.arrive_ns - silent_ns) / 1e6:,.0f} ms"
-    if elected:
-        panel.summary = f"No response from {builder.ms(silent_ns):,.1f} to {builder.ms(response.arrive_ns):,.1f} ms."
-    elif recovered is not None:
-        panel.summary = (
-            "This is the longest gap between responses; there is no election. "
-            f"Recovery commits the first unfinished command after {builder.ms(recovered.at_ns):,.0f} ms."
-        )
-    else:
-        panel.summary = "This is the longest gap between responses. No replica starts an election or a recovery."
+    where = "" if site is None else f" in {subject.clients[site]}"
+    panel.summary = f"No response{where} from {builder.ms(silent_ns):,.1f} to {builder.ms(response.arrive_ns):,.1f} ms."
+    if recovered is not None and not elected:
+        panel.summary += f" Recovery commits the first unfinished command after {builder.ms(recovered.at_ns):,.0f} ms."
+    elif not elected:
+        panel.summary += " No replica starts an election or a recovery."
     if panel.path:
         longest = max(panel.path, key=lambda leg: leg.t1 - leg.t0)
         panel.summary += f" Longest part: {longest.text}, {longest.t1 - longest.t0:,.0f} ms."

@@ -133,8 +133,8 @@ def test_the_report_shows_each_crash_with_its_stored_downtime(tmp_path, monkeypa
     assert [*scenes] == ["median", "tail", "crash-raft", "crash-epaxos"]
     for protocol, message in (("raft", "RequestVote"), ("epaxos", "Recover")):
         [panel] = scenes[f"crash-{protocol}"].panels
-        stored = result.crash.query("protocol == @protocol and site == 'ALL'")["downtime_ms"]
-        assert panel.result in [f"Downtime {ms:,.0f} ms" for ms in stored]
+        [stored] = result.scorecard.query("protocol == @protocol")["failover_contended_ms"]
+        assert panel.result == f"Downtime {stored:,.0f} ms"
         assert message in [leg.text for leg in panel.path]
         assert all(a.t1 == b.t0 for a, b in pairwise(panel.path))
     assert page.stat().st_size < 1_000_000

@@ -1,24 +1,24 @@
 """Plans the short failover trials at low load with which ``compare`` measures a leader crash, and writes their tables.
 
-They are measured by ``failover.trial.cost``, like the trials of the ``failover`` command. Each seed has a trial with
-closed-loop clients, which wait for their timeout if a request is lost, and two *probe trials*. Those send writes in an
-open loop and never retry, so they show when the protocol serves a site again, whatever the client timeout.
+They are measured like the trials of the ``failover`` command. A few have closed-loop clients, which wait for their
+timeout if a request is lost. The many *probe trials* send writes in an open loop and never retry, so they show when the
+protocol serves a site again, whatever the client timeout. They end as soon as it does.
 """
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.resolve import Setup
+from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
 from consensus_bench.experiments.config.run_list import TYPICAL_LATENCY_S, Run, run_settings
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.failover.downtime import crashed_sites, downtime_of, recovery
+from consensus_bench.experiments.failover.downtime import crashed_sites, downtime_of
 from consensus_bench.experiments.failover.scenario import Failover
-from consensus_bench.experiments.failover.trial import cost, fault_delay_ms, fault_spread_ms
+from consensus_bench.experiments.failover.trial import cost, fault_delay_ms, fault_spread_ms, fault_start_ns, outage_in
 from consensus_bench.experiments.metrics.intervals import more_seeds
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, column
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
@@ -30,15 +30,25 @@ from consensus_bench.simulation.faults.times import time_text
 from consensus_bench.simulation.workload import Workload, arrivals_ns
 from consensus_bench.simulation.world import Settings
 
-CRASH: Final = ("protocol", "seed", "site", "downtime_ms", "before_ms", "after_ms")
+if TYPE_CHECKING:
+    from consensus_bench.experiments.metrics.latency import Table
+
+CRASH: Final = ("protocol", "seed", "site", "downtime_ms", "before_ms", "after_ms", "duration_s")
 CRASH_TIMELINE: Final = ("protocol", "time_s", "throughput_ops")
 CRASH_FILES: Final = ("crash.csv", "crash_timeline.csv")
 TRIALS_PER_SEED: Final = 3
+_PROBES_PER_SEED: Final = 25
+"""Probe trials of a protocol with a leader. Elections have a tail, which a few trials would miss."""
+_MOST_PROBES: Final = 200
 CLIENTS: Final = 2
 MIN_CYCLE_MS: Final = 50.0
 """If the largest RTT is below this, clients get a think time of this value minus the RTT, which keeps the load low."""
 BEFORE_S: Final = 1.0
 """The simulated time that is measured before the crash."""
+_BEFORE_ELECTION_S: Final = 0.3
+"""The same in the probe trials of a protocol with a leader, whose outage is far longer than any ordinary gap."""
+_SETTLE_S: Final = 1.5
+"""A closed-loop trial continues for this long after the recovery, to measure latency."""
 MAX_AFTER_S: Final = 120.0
 BIN_S: Final = 0.25
 RECOVERIES: Final = ("failover_other_sites_ms", "failover_crashed_site_ms", "failover_contended_ms")
@@ -46,6 +56,8 @@ _OTHER_SITES, _CRASHED_SITE, _CONTENDED = RECOVERIES
 _SHORT_TIMEOUT_MS: Final = 500.0
 _PROBE_RATE: Final = 10.0
 """Writes per second and site in a probe trial."""
+_PROBED_OUTAGES: Final = 4
+"""A probe trial gives up after this many times two elections. Repeated split votes can take that long."""
 _NEVER_MS: Final = 1e9
 
 
@@ -61,7 +73,9 @@ def crash_settings(scenario: Scenario, rtt_ms: float = 0.0) -> dict[str, Any] | 
     if timeout_ms == Scenario().client_timeout_ms:
         short_ms = max(_SHORT_TIMEOUT_MS, 100.0 * math.ceil(2 * rtt_ms / 100))
         timeout_ms = Failover().client_timeout_ms if scenario.method == 1 else short_ms
-    return {"trials": TRIALS_PER_SEED * len(scenario.seeds), "clients": CLIENTS, "client_timeout_ms": timeout_ms}
+    trials = TRIALS_PER_SEED * len(scenario.seeds)
+    probes = max(trials, min(_PROBES_PER_SEED * len(scenario.seeds), _MOST_PROBES)) if scenario.method > 1 else 0
+    return {"trials": trials, "probe_trials": probes, "clients": CLIENTS, "client_timeout_ms": timeout_ms}
 
 
 def largest_rtt_ms(setup: Setup) -> float:
@@ -70,49 +84,76 @@ def largest_rtt_ms(setup: Setup) -> float:
 
 
 def crash_runs(setup: Setup) -> list[Run]:
-    """Plan the trials. Each continues after the crash for long enough to cover two elections and any client timeout,
-    but for at most ``MAX_AFTER_S``. A witness adds an election, and so does the move to a second preferred leader."""
-    scenario, rtt_ms = setup.scenario, largest_rtt_ms(setup)
-    config = crash_settings(scenario, rtt_ms)
+    """Plan the trials, the closed-loop ones of each protocol first."""
+    config = crash_settings(setup.scenario, largest_rtt_ms(setup))
     if config is None:
         return []
-    workload = replace(scenario.workload, rate=0.0, clients=CLIENTS, think_ms=max(0.0, MIN_CYCLE_MS - rtt_ms))
-    if scenario.has_local_reads and not workload.from_trace:  # they would hide that the cluster cannot commit
-        workload = replace(workload, reads=0.0, swaps=0.5)
     runs = []
     for entry in setup.entries:
-        options = entry.all_options(len(setup.sites))
-        elections_s = 2 * (options.election_timeout_ms[1] + rtt_ms) / 1000
-        warmup_s = max(0.5, 2 * rtt_ms / 1000) + (elections_s if setup.settled_leader is None else 0)
-        outage_s = elections_s * (1.5 if setup.witnesses else 1)
-        moving_s = elections_s if len(setup.preferred_leaders) > 1 else 0
-        after_s = min(MAX_AFTER_S, outage_s + moving_s + config["client_timeout_ms"] / 1000 + 1)
-        for seed in more_seeds(scenario.seeds, config["trials"]):
-            at_s = warmup_s + BEFORE_S + fault_delay_ms(seed, fault_spread_ms(scenario, options)) / 1000
-            base = run_settings(setup, entry, seed, workload, at_s + after_s, warmup_s)
-            trials = {"crash": _crashing(replace(base, client_timeout_ms=config["client_timeout_ms"]), at_s, after_s)}
-            if scenario.method > 1:
-                probed_s = min(MAX_AFTER_S, outage_s + 1)
-                trials[_OTHER_SITES] = _probing(base, 0.0, at_s, probed_s)
-                trials[_CONTENDED] = _probing(base, 100.0, at_s, probed_s)
-            for name, settings in trials.items():
-                rate = settings.workload.rate or len(setup.client_sites) * CLIENTS / TYPICAL_LATENCY_S
-                key = f"{name}-{entry.label}-seed{seed}"
-                runs.append(Run(key, "crash", entry.label, seed, None, settings, rate * settings.duration_s))
+        planner, few = _Planner(setup, entry), more_seeds(setup.scenario.seeds, config["trials"])
+        runs += [planner.closed_loop(seed, config["client_timeout_ms"]) for seed in few]
+        if not config["probe_trials"]:
+            continue
+        if planner.has_leader:  # it orders all keys alike, so a contended key needs no trials of its own
+            runs += [planner.probe(_OTHER_SITES, seed) for seed in more_seeds(few, config["probe_trials"])]
+        else:
+            runs += [planner.probe(name, seed) for seed in few for name in (_OTHER_SITES, _CONTENDED)]
     return runs
+
+
+class _Planner:
+    """Plans one protocol's trials. Unless it ends earlier, each continues after the crash for long enough to cover the
+    elections and any client timeout, but for at most ``MAX_AFTER_S``."""
+
+    def __init__(self, setup: Setup, entry: ProtocolEntry) -> None:
+        self._setup, self._entry = setup, entry
+        self._options, self._rtt_ms = entry.all_options(len(setup.sites)), largest_rtt_ms(setup)
+        self._two_elections_s = 2 * (self._options.election_timeout_ms[1] + self._rtt_ms) / 1000
+        self._outage_s = self._two_elections_s * (1.5 if setup.witnesses else 1)  # a witness may win an election
+        first_election_s = self._two_elections_s if setup.settled_leader is None else 0
+        self._warmup_s = max(0.5, 2 * self._rtt_ms / 1000) + first_election_s
+        self.has_leader = entry.protocol.decides == "log"
+
+    def closed_loop(self, seed: int, client_timeout_ms: float) -> Run:
+        """Plan a trial with the scenario's workload."""
+        setup, scenario = self._setup, self._setup.scenario
+        workload = replace(scenario.workload, rate=0.0, clients=CLIENTS, think_ms=max(0.0, MIN_CYCLE_MS - self._rtt_ms))
+        if scenario.has_local_reads and not workload.from_trace:  # they would hide that the cluster cannot commit
+            workload = replace(workload, reads=0.0, swaps=0.5)
+        moving_s = self._two_elections_s if len(setup.preferred_leaders) > 1 else 0
+        after_s = min(MAX_AFTER_S, self._outage_s + moving_s + client_timeout_ms / 1000 + 1)
+        at_s = self._crash_s(seed, BEFORE_S)
+        base = run_settings(setup, self._entry, seed, workload, at_s + after_s, self._warmup_s)
+        settings = _crashing(replace(base, client_timeout_ms=client_timeout_ms), at_s, after_s)
+        operations = len(setup.client_sites) * CLIENTS / TYPICAL_LATENCY_S * settings.duration_s
+        return self._run("crash", settings, operations, _SETTLE_S if scenario.method > 1 else None)
+
+    def probe(self, name: str, seed: int) -> Run:
+        """Plan a probe trial. Clients that only knew the leader could not probe a surviving replica."""
+        setup, conflict = self._setup, 100.0 if name == _CONTENDED else 0.0
+        rate, size = _PROBE_RATE * len(setup.client_sites), setup.scenario.workload.size
+        before_s = _BEFORE_ELECTION_S if self.has_leader else BEFORE_S
+        at_s = self._crash_s(seed, before_s)
+        after_s = min(MAX_AFTER_S, _PROBED_OUTAGES * self._outage_s)
+        workload = Workload(rate=rate, conflict=conflict, size=size)
+        base = run_settings(setup, self._entry, seed, workload, at_s + after_s, at_s - before_s)
+        route = "nearest" if base.route == "leader" else base.route
+        base = replace(base, trace=None, route=route, client_timeout_ms=_NEVER_MS)
+        settings = replace(_crashing(base, _during_a_write_s(base, at_s), after_s), drain_s=0.0)
+        return self._run(name, settings, rate * (at_s + self._two_elections_s / 2), 0.0)
+
+    def _crash_s(self, seed: int, before_s: float) -> float:
+        spread_ms = fault_spread_ms(self._setup.scenario, self._options)
+        return self._warmup_s + before_s + fault_delay_ms(seed, spread_ms) / 1000
+
+    def _run(self, name: str, settings: Settings, operations: float, settle_s: float | None) -> Run:
+        label, seed = self._entry.label, settings.seed
+        return Run(f"{name}-{label}-seed{seed}", "crash", label, seed, None, settings, operations, settle_s)
 
 
 def _crashing(settings: Settings, at_s: float, after_s: float) -> Settings:
     crash = Crash(target="leader", at=time_text(round(at_s * NS_PER_S)))
     return replace(settings, faults=(crash,), duration_s=at_s + after_s, drain_s=1.0)
-
-
-def _probing(base: Settings, conflict: float, at_s: float, after_s: float) -> Settings:
-    """Return the settings of a probe trial. Clients that only knew the leader could not probe a surviving replica."""
-    workload = Workload(rate=_PROBE_RATE * len(base.geography.clients), conflict=conflict, size=base.workload.size)
-    route = "nearest" if base.route == "leader" else base.route
-    settings = replace(base, workload=workload, trace=None, route=route, client_timeout_ms=_NEVER_MS)
-    return _crashing(settings, _during_a_write_s(settings, at_s), after_s)
 
 
 def _during_a_write_s(settings: Settings, at_s: float) -> float:
@@ -141,27 +182,48 @@ class _Observed(NamedTuple):
 
     @classmethod
     def of(cls, run: Run, numbers: Numbers) -> _Observed:
-        return cls(run.settings, numbers.faults, numbers.suspicions, numbers.elections)
+        settings = replace(run.settings, duration_s=numbers.duration_s or run.settings.duration_s)
+        return cls(settings, numbers.faults, numbers.suspicions, numbers.elections)
 
 
 def recoveries(
     setup: Setup, runs: Sequence[Run], results: Mapping[str, Result], parts: Checkpoints[Result]
 ) -> Iterator[tuple[str, int, str, float]]:
-    """Yield the protocol, seed, name in ``RECOVERIES`` and value of each finished trial that has such clients."""
+    """Yield the protocol, seed, name in ``RECOVERIES`` and value of each finished trial that has such clients.
+
+    The value is infinite if the sites do not recover.
+    """
     sites, geography = setup.client_sites, setup.geography
     nearest = {site: setup.sites[geography.contacts(number)[0]] for number, site in enumerate(sites)}
+    contended = {run.protocol for run in runs if _name(run) == _CONTENDED}
     for run in runs:
-        result, workload = results.get(run.key), run.settings.workload
+        result, name = results.get(run.key), _name(run)
         if result is None or result.violated:
             continue
-        name = _CRASHED_SITE if not workload.rate else _CONTENDED if workload.conflict else _OTHER_SITES
-        if (numbers := result.numbers) is None:  # the protocol raised an exception
-            yield run.protocol, run.seed, name, math.inf
-        elif impact := cost(_Observed.of(run, numbers), parts.table(run.key), sites):
-            downtimes = {site: downtime_of(impact.outages[site]) for site in sites}
-            found = recovery(downtimes, crashed_sites(nearest, numbers.faults[0].target))
-            if (ms := found.other_sites_ms if workload.rate else found.crashed_site_ms) is not None:
-                yield run.protocol, run.seed, name, ms
+        ms: float | None = math.inf  # if the protocol raised an exception
+        if result.numbers is not None:
+            ms = _worst_downtime_ms(run, result.numbers, parts.table(run.key), nearest)
+        if ms is not None:
+            yield run.protocol, run.seed, name, ms
+            if name == _OTHER_SITES and run.protocol not in contended:
+                yield run.protocol, run.seed, _CONTENDED, ms
+
+
+def _name(run: Run) -> str:
+    """Return the entry of ``RECOVERIES`` that ``run`` measures."""
+    workload = run.settings.workload
+    return _CRASHED_SITE if not workload.rate else _CONTENDED if workload.conflict else _OTHER_SITES
+
+
+def _worst_downtime_ms(run: Run, numbers: Numbers, table: Table, nearest: Mapping[str, str]) -> float | None:
+    """Return the longest downtime among the sites that ``run`` measures, or None if there is none, or no crash."""
+    observed = _Observed.of(run, numbers)
+    if (fault_ns := fault_start_ns(observed)) is None:
+        return None
+    crashed, wants_crashed = crashed_sites(nearest, numbers.faults[0].target), _name(run) == _CRASHED_SITE
+    measured = [number for number, site in enumerate(nearest) if (site in crashed) == wants_crashed]
+    outages = (outage_in(observed, table[column(table, "site") == number], fault_ns) for number in measured)
+    return max(map(downtime_of, outages), default=None)
 
 
 def write_crashes(setup: Setup, runs: Sequence[Run], results: Mapping[str, Result], parts: Checkpoints[Result]) -> None:
@@ -172,26 +234,29 @@ def write_crashes(setup: Setup, runs: Sequence[Run], results: Mapping[str, Resul
     import numpy as np
 
     rows: list[Row] = []
-    timeline: dict[tuple[str, float], list[float]] = {}
+    timelines: dict[str, list[list[int]]] = {}
     for run in runs:
         result = results.get(run.key)
         if result is None or result.violated or run.settings.workload.rate:
             continue
         if result.numbers is None:  # the protocol raised an exception, perhaps because it cannot handle a crash
-            rows += [(run.protocol, run.seed, site, math.inf, None, None) for site in (*setup.client_sites, ALL)]
+            rows += [(run.protocol, run.seed, site, math.inf, None, None, None) for site in (*setup.client_sites, ALL)]
             continue
-        table = parts.table(run.key)
-        impact = cost(_Observed.of(run, result.numbers), table, setup.client_sites)
+        table, observed = parts.table(run.key), _Observed.of(run, result.numbers)
+        impact = cost(observed, table, setup.client_sites)
         if impact is None:
             continue
         for site, found in impact.outages.items():
             downtime_ms = math.inf if found.ongoing else found.unavailable_ms
-            rows.append((run.protocol, run.seed, site, downtime_ms, found.before_ms, found.after_ms))
-        crash_ns, window = impact.fault_ns, window_of(run.settings)
+            rows.append((run.protocol, run.seed, site, downtime_ms, found.before_ms, found.after_ms, impact.duration_s))
+        crash_ns, window = impact.fault_ns, window_of(observed.settings)
         edges = np.arange(-BEFORE_S, (window.end_ns - crash_ns) / NS_PER_S, BIN_S)
         counts, _ = np.histogram((column(table, "answered_ns") - crash_ns) / NS_PER_S, edges)
-        for start_s, count in zip(edges.tolist(), counts.tolist(), strict=False):
-            timeline.setdefault((run.protocol, start_s), []).append(count / BIN_S)
+        timelines.setdefault(run.protocol, []).append(counts.tolist())
     write_csv(parts.folder / "crash.csv", CRASH, rows)
-    means = ((*where, sum(rates) / len(rates)) for where, rates in timeline.items())
+    means = (
+        (protocol, number * BIN_S - BEFORE_S, sum(counts) / len(counts) / BIN_S)
+        for protocol, trials in timelines.items()
+        for number, counts in enumerate(zip(*trials, strict=False))  # up to the end of the shortest trial
+    )
     write_csv(parts.folder / "crash_timeline.csv", CRASH_TIMELINE, means)

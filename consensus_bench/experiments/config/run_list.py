@@ -47,6 +47,8 @@ class Run(msgspec.Struct, frozen=True):
     level: float | None
     settings: Settings
     weight: float
+    settle_s: float | None = None
+    """If set, the run ends this long after every site has recovered from its fault."""
 
     @property
     def urgent(self) -> bool:

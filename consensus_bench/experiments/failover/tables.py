@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
+from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.trial import ALL, FaultImpact, Trial, TrialResult
 from consensus_bench.experiments.metrics.definition import FAILURES, TIME, TIME_UNTIL
 from consensus_bench.experiments.metrics.intervals import quantile
@@ -20,7 +21,8 @@ from consensus_bench.experiments.runs.tables import Row, read_csv, write_csv
 
 FAILOVER: Final = (
     "protocol", "seed", "fault", "site", "detect_ms", "elect_ms", "unavailable_ms", "recovered_ms", "failed",
-    "given_up", "retried", "duplicates", "recovered90_ms",
+    "given_up", "retried", "duplicates", "recovered90_ms", "downtime_ms", "longest_wait_ms", "delayed_share",
+    "leader_changes",
 )  # fmt: skip
 _OUTAGE_ONLY_COLUMNS: Final = tuple(name for name in Outage.__struct_fields__ if name not in FAILOVER)
 OUTAGES: Final = (
@@ -32,6 +34,7 @@ OUTAGES: Final = (
     "false_alarms",
     "false_elections",
     *_OUTAGE_ONLY_COLUMNS,
+    "duration_s",
 )
 SUMMARY: Final = ("protocol", "fault", "seed", "site", "metric", "trials", "median_ms", "p99_ms", "worst_ms")
 FAULTS: Final = ("protocol", "seed", "fault", "kind", "target", "start_ms", "end_ms", "outcome")
@@ -91,7 +94,8 @@ def rows_of_trial(trial: Trial, cost: FaultImpact) -> Iterator[tuple[Any, ...]]:
     for site, o in cost.outages.items():
         yield (
             trial.protocol, trial.seed, trial.fault, site, cost.detect_ms, cost.elect_ms, o.unavailable_ms,
-            o.recovered_ms, o.failed, o.given_up, o.retried, cost.duplicates, o.recovered_ms,
+            o.recovered_ms, o.failed, o.given_up, o.retried, cost.duplicates, o.recovered_ms, downtime_of(o),
+            o.longest_wait_ms, o.delayed_share, cost.leader_changes,
         )  # fmt: skip
 
 
@@ -101,7 +105,7 @@ def _outages(planned: list[Trial], results: dict[str, TrialResult]) -> Iterator[
         for site, o in cost.outages.items():
             yield (
                 trial.protocol, trial.seed, trial.fault, site, leader, cost.false_alarms, cost.false_elections,
-                *(getattr(o, name) for name in _OUTAGE_ONLY_COLUMNS),
+                *(getattr(o, name) for name in _OUTAGE_ONLY_COLUMNS), cost.duration_s,
             )  # fmt: skip
 
 

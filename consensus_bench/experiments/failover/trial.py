@@ -72,6 +72,10 @@ class FaultImpact(msgspec.Struct, frozen=True):
     false_elections: int
     """The number of leaders elected in that interval."""
     duplicates: int = 0
+    leader_changes: int = 0
+    """How often another replica was elected after the fault."""
+    duration_s: float | None = None
+    """When the load ended."""
 
 
 class TrialResult(msgspec.Struct, frozen=True):
@@ -169,39 +173,58 @@ class ObservedRun(Protocol):
 def cost(world: ObservedRun, table: Table, sites: tuple[str, ...]) -> FaultImpact | None:
     """Measure the impact of a finished trial's fault, or return None if it had no effect.
 
-    A leadership transfer or membership change is always measured, because even a failed one can disrupt clients.
-    With witnesses or preferred leaders, the leadership moves on by itself: the latency afterwards is then that under
-    the last leader, and such a move is no false election.
+    A move to a preferred leader, or away from a witness, is no false election.
     """
-    fault, window = world.settings.faults[0], window_of(world.settings)
-    earliest_ns = max(fault.time_ns("at"), window.start_ns + 1)
-    start_times = [
-        entry.start_ns
-        for entry in world.fault_log
-        if entry.kind == fault.kind
-        and entry.start_ns >= earliest_ns
-        and (isinstance(fault, AdminCommand) or entry.outcome != NO_EFFECT)
-    ]
-    if not start_times:
+    if (fault_ns := fault_start_ns(world)) is None:
         return None
-    fault_ns = start_times[0]
-    before_fault = range(window.start_ns, fault_ns)
+    before_fault = range(window_of(world.settings).start_ns, fault_ns)
     by_site = {site: table[column(table, "site") == number] for number, site in enumerate(sites)}
+    outages = {site: outage_in(world, rows, fault_ns) for site, rows in {**by_site, ALL: table}.items()}
     detected = [at for at, _ in world.suspicions if at >= fault_ns]
     elected = [(at, replica) for at, replica in world.elections if at >= fault_ns]
-    is_steered = any(world.settings.options.get(role) for role in ("witnesses", "preferred_leaders"))
-    settled_ns = max((at for at, _ in elected if at < window.end_ns), default=0) if is_steered else 0
-    elections = _without_transfers(world) if is_steered else world.elections
+    elections = _without_transfers(world) if _is_steered(world) else world.elections
     return FaultImpact(
         fault_ns=fault_ns,
         detect_ms=(detected[0] - fault_ns) / NS_PER_MS if detected else None,
         elect_ms=_first_commit_ms(table, elected[0][0], fault_ns) if elected else None,
-        outages={site: outage(rows, window, fault_ns, settled_ns) for site, rows in {**by_site, ALL: table}.items()},
+        outages=outages,
         timeline={site: _per_second(rows, world.settings.duration_s) for site, rows in by_site.items()},
         new_leader=elected[-1][1] if elected else None,
         false_alarms=sum(at in before_fault for at, _ in world.suspicions),
         false_elections=sum(at in before_fault for at, _ in elections),
+        leader_changes=sum(at >= fault_ns and old != new for (_, old), (at, new) in pairwise(world.elections)),
+        duration_s=world.settings.duration_s,
     )
+
+
+def fault_start_ns(world: ObservedRun) -> int | None:
+    """Return when the measured fault began, or None if it had no effect.
+
+    A leadership transfer or membership change always counts, because even a failed one can disrupt clients.
+    """
+    fault = world.settings.faults[0]
+    earliest_ns = max(fault.time_ns("at"), window_of(world.settings).start_ns + 1)
+    for entry in world.fault_log:
+        counts = isinstance(fault, AdminCommand) or entry.outcome != NO_EFFECT
+        if counts and entry.kind == fault.kind and entry.start_ns >= earliest_ns:
+            return entry.start_ns
+    return None
+
+
+def outage_in(world: ObservedRun, table: Table, fault_ns: int) -> Outage:
+    """Measure the impact on some of a trial's operations.
+
+    If the leadership moves on by itself, the latency afterwards is that under the last leader.
+    """
+    window = window_of(world.settings)
+    moves_ns = [at for at, _ in world.elections if fault_ns <= at < window.end_ns and _is_steered(world)]
+    found = outage(table, window, fault_ns, max(moves_ns, default=0))
+    is_open_loop = world.settings.workload.rate > 0  # blocked clients of a closed loop issue no operations to delay
+    return found if is_open_loop else msgspec.structs.replace(found, delayed_share=None)
+
+
+def _is_steered(world: ObservedRun) -> bool:
+    return any(world.settings.options.get(role) for role in ("witnesses", "preferred_leaders"))
 
 
 def _without_transfers(world: ObservedRun) -> list[tuple[int, int]]:

@@ -5,7 +5,7 @@ Everything is computed from the operations of one run.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 
@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 DELAYED_NS: Final = NS_PER_S
 """An operation that takes longer than this counts as delayed."""
+_SAMPLED_NS: Final = NS_PER_S // 4
+"""The share of delayed operations is that of the operations issued this soon after the fault."""
 RECOVERED: Final = 0.9
 """Throughput has recovered when it reaches this fraction of the steady-state throughput."""
 RECOVERY_WINDOW_NS: Final = NS_PER_S
@@ -46,6 +48,9 @@ class Outage(msgspec.Struct, frozen=True):
       their old throughput if the new leader is farther away. None if that rate is 0 or no window reaches the threshold.
     - ``concerned``: the number of operations that were in flight at the fault or were issued later.
     - ``waited``: how many of those took over a second. A closed loop understates this (coordinated omission).
+    - ``longest_wait_ms``: the longest latency among them, which is infinite if one never got a response. Unlike a gap,
+      it shows an outage of some keys while others are served.
+    - ``delayed_share``: the share of the operations issued in the first 0.25 s that took over a second, if any were.
     - ``failed``: operations without a response, except those whose client crashed, which count as ``given_up``.
     - ``retried``: operations that were sent more than once.
     - ``held``: operations executed over a second after their commit. In EPaxos, this happens if they depend on a
@@ -81,6 +86,8 @@ class Outage(msgspec.Struct, frozen=True):
     write_unavailable_ms: float | None = None
     write_usual_ms: float | None = None
     write_ongoing: bool = False
+    longest_wait_ms: float | None = None
+    delayed_share: float | None = None
 
 
 def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0) -> Outage:
@@ -113,25 +120,55 @@ def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0) -> 
         for kind in ("", *OPERATION_KINDS)
         for name, rows in periods.items()
     }
-    writes = table[is_of_kind(table, "write")]
+    writes, gaps = table[is_of_kind(table, "write")], _gaps(table, window, fault_ns)
+    write_gaps = gaps if len(writes) == len(table) else _gaps(writes, window, fault_ns)
+    is_lost = (response_ns == NEVER) & (abandoned_ns == NEVER)
+    waits_ms = np.where(is_lost, np.inf, (ended_ns - due) / NS_PER_MS)
+    sampled_ms = waits_ms[(due >= fault_ns) & (due < fault_ns + _SAMPLED_NS)]
     return Outage(
-        unavailable_ms=_longest_gap_ms(table, window, fault_ns),
-        usual_ms=_longest_gap_ms(table, before, window.start_ns),
+        unavailable_ms=gaps.longest_ms,
+        usual_ms=gaps.usual_ms,
         recovered_ms=_recovered_ms(completions, fault_ns, window.end_ns, min(before_ops, after_ops)),
         concerned=int(affected.sum()),
         waited=int((affected & (ended_ns - due > DELAYED_NS)).sum()),
-        failed=int(((response_ns == NEVER) & (abandoned_ns == NEVER)).sum()),
+        failed=int(is_lost.sum()),
         given_up=int((abandoned_ns != NEVER).sum()),
         retried=int((column(table, "attempts") > 1).sum()),
         held=int((delays_ns > DELAYED_NS).sum()),
         held_ms=int(delays_ns.max(initial=0)) / NS_PER_MS,
         before_ops=before_ops,
         after_ops=None if too_short else after_ops,
-        ongoing=_is_ongoing(table, window, fault_ns),
-        write_unavailable_ms=_longest_gap_ms(writes, window, fault_ns),
-        write_usual_ms=_longest_gap_ms(writes, before, window.start_ns),
-        write_ongoing=_is_ongoing(writes, window, fault_ns),
+        ongoing=gaps.ongoing,
+        write_unavailable_ms=write_gaps.longest_ms,
+        write_usual_ms=write_gaps.usual_ms,
+        write_ongoing=write_gaps.ongoing,
+        longest_wait_ms=float(waits_ms[affected].max(initial=0)),
+        delayed_share=float((sampled_ms > DELAYED_NS / NS_PER_MS).mean()) if len(sampled_ms) else None,
         **means,
+    )
+
+
+class _Gaps(NamedTuple):
+    """The longest gap between responses after a fault and before it, and whether the run ended during the former."""
+
+    longest_ms: float
+    usual_ms: float
+    ongoing: bool
+
+
+def _gaps(table: Table, window: Window, fault_ns: int) -> _Gaps:
+    """The last gap is an ongoing outage if it reaches the end of the run and is the longest since the fault. It must
+    also exceed one second or twice the longest gap before the fault."""
+    import numpy as np
+
+    begin, end = response_gaps(table, window)
+    length = (end - begin)[end > fault_ns]
+    finished_ns = int((end - begin)[end <= fault_ns].max(initial=0)) or DELAYED_NS
+    ordinary_ns = length[:-1].max(initial=min(DELAYED_NS, 2 * finished_ns))
+    return _Gaps(
+        int(length.max(initial=0)) / NS_PER_MS,
+        int((np.minimum(end, fault_ns) - begin).max(initial=0)) / NS_PER_MS,
+        bool(len(length) and end[-1] == window.end_ns and length[-1] > ordinary_ns),
     )
 
 
@@ -149,25 +186,6 @@ def _recovery_ns(table: Table, window: Window, fault_ns: int) -> int:
     outage_end_ns = end[2 * length >= length.max()][0]
     response_ns = column(table, "answered_ns")[column(table, "due_ns") <= outage_end_ns]
     return int(response_ns[response_ns != NEVER].max(initial=fault_ns))
-
-
-def _is_ongoing(table: Table, window: Window, fault_ns: int) -> bool:
-    """Whether the run ended during an outage.
-
-    The last gap between responses must reach the end of the run and be the longest since the fault. It must also exceed
-    one second or twice the longest gap before the fault.
-    """
-    begin, end = response_gaps(table, window)
-    length = (end - begin)[end > fault_ns]
-    usual_ns = int((end - begin)[end <= fault_ns].max(initial=0)) or DELAYED_NS
-    longest_ns = length[:-1].max(initial=min(DELAYED_NS, 2 * usual_ns))
-    return bool(len(length) and end[-1] == window.end_ns and length[-1] > longest_ns)
-
-
-def _longest_gap_ms(table: Table, window: Window, after_ns: int) -> float:
-    """The longest gap in the window that ends after ``after_ns``."""
-    begin, end = response_gaps(table, window)
-    return int((end - begin)[end > after_ns].max(initial=0)) / NS_PER_MS
 
 
 def _recovered_ms(completions: Table, fault_ns: int, end_ns: int, steady_ops: float) -> float | None:

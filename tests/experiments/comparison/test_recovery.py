@@ -30,7 +30,7 @@ OTHER, CRASHED, CONTENDED = RECOVERIES
 
 
 def measured(folder: Path, protocol: str, **settings: Any) -> dict[str, list[float]]:
-    """The recovery times of three trials."""
+    """The recovery times of one seed's trials."""
     setup = prepare(
         make_scenario({"sites": SITES, "leader": SITES[0], "protocols": [protocol], "seeds": 1, **settings})
     )
@@ -50,7 +50,7 @@ def test_only_the_crashed_site_follows_the_client_timeout(tmp_path: Path) -> Non
         measured(tmp_path / str(ms), "raft-etcd", client_timeout_ms=ms, route="leader") for ms in (500, 6000)
     )
     assert (short[OTHER], short[CONTENDED]) == (long[OTHER], long[CONTENDED])
-    assert 900 < min(short[OTHER]) <= max(short[OTHER]) < 4500
+    assert 900 < min(short[OTHER]) <= sorted(short[OTHER])[12] < 2500
     assert max(short[CRASHED]) < 5900 < min(long[CRASHED])
 
 
@@ -60,6 +60,13 @@ def test_epaxos_has_an_outage_only_on_a_contended_key(tmp_path: Path, sites: lis
     found = measured(tmp_path / "run", "epaxos", sites=sites, leader=sites[0])
     assert found[OTHER] == [0, 0, 0]
     assert 900 < min(found[CONTENDED]) <= max(found[CONTENDED]) < 3000
+
+
+@pytest.mark.slow
+def test_the_downtime_of_the_other_sites_does_not_follow_the_load(tmp_path: Path) -> None:
+    light, heavy = (measured(tmp_path / str(ops), "raft", workload={"rate": ops}) for ops in (10, 5000))
+    assert light[OTHER] == heavy[OTHER] == heavy[CONTENDED]
+    assert len(light[OTHER]) == 25
 
 
 @pytest.mark.parametrize(("clients", "rows"), [([SITES[0]], {CRASHED}), ([SITES[1]], {OTHER, CONTENDED})])

@@ -58,7 +58,7 @@ def test_the_scorecard(compared: Path) -> None:
         assert card[name].tolist() == [pytest.approx(1900, abs=900), float("inf"), float("inf")]
     assert set(card["safety"]) == {"passed"}
     timeline = pd.read_csv(compared / "crash_timeline.csv").query("protocol == 'raft'").set_index("time_s")
-    assert (timeline["throughput_ops"][[-0.5, 0.5, 5.0]] > 0).tolist() == [True, False, True]
+    assert (timeline["throughput_ops"][[-0.5, 0.5, 2.5]] > 0).tolist() == [True, False, True]
 
 
 def test_the_median_downtime_is_that_of_a_trial(tmp_path: Path) -> None:

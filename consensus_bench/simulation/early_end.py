@@ -1,0 +1,94 @@
+"""Ends the load of a run once every site has recovered from its fault.
+
+The operations are those of a run whose ``duration_s`` is that time, so no metric needs another definition.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from consensus_bench.contract import ns
+from consensus_bench.simulation.clients import Client
+from consensus_bench.simulation.clock import ProcessGenerator
+from consensus_bench.simulation.world import SECOND_NS, Settings, World
+
+_POLL_NS: Final = SECOND_NS // 20
+_DELAYED_NS: Final = SECOND_NS
+_LEAST_NS: Final = 2 * SECOND_NS
+"""Without an election, a run lasts this long after the fault, which tells a slower site from one that was down."""
+
+
+def end_after_recovery(world: World, settle_s: float | None) -> None:
+    """Make a fresh ``world`` stop its clients once it has run undisturbed for ``settle_s`` after the recovery.
+
+    ``world.settings.duration_s`` then becomes that time. Nothing changes if ``settle_s`` is None, or if the run can be
+    disturbed again after a recovery.
+    """
+    if settle_s is not None and _has_one_outage(world.settings):
+        world.env.spawn(_watch(world, round(settle_s * SECOND_NS)))
+
+
+def _has_one_outage(settings: Settings) -> bool:
+    """Whether there is one fault, which begins once and never ends, and the next leader has no reason to resign."""
+    if len(settings.faults) != 1 or settings.nemesis or settings.processes:
+        return False
+    fault = settings.faults[0]
+    is_steered = settings.options.get("witnesses") or settings.options.get("preferred_leaders")
+    return not (is_steered or fault.when or fault.every or fault.duration or fault.kind in ("flapping", "swizzle"))
+
+
+def _watch(world: World, settle_ns: int) -> ProcessGenerator:
+    env, fault = world.env, world.settings.faults[0]
+    yield env.at(fault.time_ns("at") + 1)
+    while not world.fault_log:  # the fault waits for a leader
+        yield env.at(env.now + _POLL_NS)
+    fault_ns, issued = env.now, _issued(world)
+    # A stopped process is noticed within the election timeout. A gray failure may be noticed at any time.
+    noticed_ns = fault_ns + max(ns(world.options.election_timeout_ms[1]), _LEAST_NS)
+    while _latest_ns(world.elections) < fault_ns:
+        if fault.stops and env.now >= noticed_ns:
+            issued = _issued(world)
+            break
+        yield env.at(env.now + _POLL_NS)
+    while not all(_is_served(client, issued[client.number]) for client in _watched(world)):
+        yield env.at(env.now + _POLL_NS)
+    calm_since_ns = env.now
+    while env.now < calm_since_ns + settle_ns:
+        yield env.at(env.now + _POLL_NS)
+        if any(map(_is_delayed, _watched(world))):
+            calm_since_ns = env.now
+        calm_since_ns = max(calm_since_ns, _latest_ns(world.elections), _latest_ns(world.suspicions))
+    if env.now < world.stop_ns:
+        world.stop_ns = env.now
+        world.settings = msgspec.structs.replace(world.settings, duration_s=env.now / SECOND_NS)
+
+
+def _issued(world: World) -> list[int]:
+    """Return the number of operations that each client has issued."""
+    return [client.sequence for client in world.population.clients]
+
+
+def _latest_ns(events: list[tuple[int, int]]) -> int:
+    return events[-1][0] if events else -1
+
+
+def _watched(world: World) -> list[Client]:
+    """Return the clients that can recover: they are alive, and they retry or their replica is alive too."""
+    retries = world.client_timeout_ns < world.stop_ns
+    return [
+        client
+        for client in world.population.clients
+        if client.site.alive and (retries or world.machines[client.contacts[0]].alive)
+    ]
+
+
+def _is_served(client: Client, issued: int) -> bool:
+    """Whether ``client`` has a response to an operation that came after its first ``issued`` ones."""
+    return client.sequence - issued > sum(sequence > issued for sequence in client.pending)
+
+
+def _is_delayed(client: Client) -> bool:
+    oldest = next(iter(client.pending.values()), None)
+    return oldest is not None and (oldest.attempts > 1 or client.site.world.env.now - oldest.due_ns > _DELAYED_NS)
