@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from hashlib import sha256
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 from filelock import FileLock, Timeout
@@ -27,6 +27,8 @@ SOURCES: Final = Path(__file__).parent / "hosts"
 _SHARED: Final = "common"
 """The folder of the crate that the Rust hosts share."""
 _PROGRESS_S: Final = 15
+_COMPILING: Final = re.compile(r"^(?: +Compiling )?([\w./-]+)(?: v\d.*)?$", re.MULTILINE)
+"""The line that ``cargo build`` or ``go build -v`` prints for each package."""
 _ENVIRONMENT: Final = {"GOWORK": "off", "CGO_ENABLED": "0", "CARGO_TERM_COLOR": "never"}
 _TOOLS: Final = {
     "go": ("/usr/local/go/bin", "Go 1.26 or newer (https://go.dev/dl)"),
@@ -132,12 +134,12 @@ def _build(recipe: Recipe, tool: str, folder: Path) -> None:
             copy.parent.mkdir(parents=True, exist_ok=True)
             copy.write_bytes(file.read_bytes())
 
-    def run(*arguments: str) -> str:
+    def run(*arguments: str, packages: int = 0) -> str:
         with log.open("ab") as errors, tempfile.TemporaryFile() as output:
             streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": errors}
             with guarded([tool, *arguments], cwd=work / recipe.host, env=os.environ | _ENVIRONMENT, **streams) as child:
                 while not _ends(child):
-                    _say(f"still building {title} after {time.monotonic() - started:.0f} s")
+                    _say(f"still building {title} after {time.monotonic() - started:.0f} s: {_progress(log, packages)}")
             if child.returncode:
                 raise ConfigError(f"{title}: {recipe.tool} {arguments[0]} failed: {_cause(log)}; see {log}")
             output.seek(0)
@@ -157,6 +159,14 @@ def _ends(child: subprocess.Popen[bytes]) -> bool:
     return True
 
 
+def _progress(log: Path, packages: int) -> str:
+    """Describe how far a build of at most ``packages`` has come. Those that its tool has cached are not counted."""
+    text = log.read_text(errors="replace")
+    if started := _COMPILING.findall(text):
+        return f"compiling {started[-1]}, package {len(started)} of at most {max(packages, len(started))}"
+    return "fetching its dependencies"
+
+
 def _cause(log: Path) -> str:
     lines = [line.strip() for line in log.read_text(errors="replace").replace(":\n", ": ").splitlines() if line.strip()]
     errors = [line for line in lines if re.match(r"error|\S+\.go:\d+|go: (?!downloading|added|\w+graded)", line)]
@@ -170,8 +180,9 @@ def _with_go(recipe: Recipe, source: Path, run: Callable[..., str]) -> tuple[Pat
         run("mod", "edit", f"-require={recipe.library}@v{recipe.version}")
     mode = "-mod=mod" if recipe.checkout or recipe.version else "-mod=readonly"
     # Before release 3.7, etcd's library generated its message types with gogo/protobuf, which gave them another API.
-    tags = "gogo" if "github.com/gogo/protobuf" in run("list", mode, "-deps", recipe.library) else ""
-    run("build", mode, "-trimpath", "-buildvcs=false", f"-tags={tags}", "-o", "host", ".")
+    tags = "-tags=gogo" if "github.com/gogo/protobuf" in run("list", mode, "-deps", recipe.library) else "-tags="
+    packages = len(run("list", mode, "-buildvcs=false", tags, "-deps", ".").split())
+    run("build", mode, "-v", "-trimpath", "-buildvcs=false", tags, "-o", "host", ".", packages=packages)
     return source / "host", run("list", mode, "-f", "{{.Module.Version}}", recipe.library).removeprefix("v")
 
 
@@ -186,8 +197,12 @@ def _with_cargo(recipe: Recipe, source: Path, run: Callable[..., str]) -> tuple[
     target = Path(os.environ.get("CARGO_TARGET_DIR") or source / "target").absolute()
     target.mkdir(parents=True, exist_ok=True)
     with _locked(FileLock(target / "host.lock"), recipe.host):  # builds of other versions write the same file
-        run("build", "--release", f"--target-dir={target}", *([] if changed else ["--locked"]))
+        locked = [] if changed else ["--locked"]
+        run("build", "--release", f"--target-dir={target}", *locked, packages=len(_crates(source)))
         shutil.copy(target / "release" / f"{recipe.host}-host", source / "host")
-    packages = tomllib.loads((source / "Cargo.lock").read_text("utf-8"))["package"]
-    version = next(package["version"] for package in packages if package["name"] == recipe.library)
-    return source / "host", version
+    return source / "host", next(crate["version"] for crate in _crates(source) if crate["name"] == recipe.library)
+
+
+def _crates(source: Path) -> list[dict[str, Any]]:
+    crates: list[dict[str, Any]] = tomllib.loads((source / "Cargo.lock").read_text("utf-8"))["package"]
+    return crates

@@ -18,6 +18,7 @@ import msgspec
 
 from consensus_bench.contract.errors import ConfigError, HostError, readable_error
 from consensus_bench.hosted import wire
+from consensus_bench.hosted.logs import LOG_VARIABLE, StandardError, Transcript, crash_cause
 
 TIMEOUT_VARIABLE: Final = "CONSENSUS_BENCH_HOST_TIMEOUT"
 _TIMEOUT_S: Final = 30.0
@@ -101,27 +102,6 @@ class _Watchdog:
                     os.killpg(group, signal.SIGKILL)
 
 
-class _Log:
-    """Reads a host's standard error from the pipe ``descriptor`` until it is closed, and keeps only its end."""
-
-    def __init__(self, descriptor: int) -> None:
-        self._end = b""
-        self._reader = threading.Thread(target=self._read, args=(descriptor,), daemon=True)
-        self._reader.start()
-
-    def _read(self, descriptor: int) -> None:
-        while chunk := os.read(descriptor, _KEPT_LOG_BYTES):
-            self._end = (self._end + chunk)[-_KEPT_LOG_BYTES:]
-        os.close(descriptor)
-
-    def last_words(self) -> str:
-        """Quote the line that best explains why the host ended, after a colon. Call this once it has ended."""
-        self._reader.join(timeout=5)  # a child that left the process group may hold the pipe open
-        lines = self._end.strip().splitlines()
-        panics = [each for each in lines if each.startswith((b"panic:", b"fatal error:"))]  # Go's stack trace follows
-        return f": {excerpt((panics or lines)[-1])}" if lines else ""
-
-
 class Process:
     """One process of a host. It ends on ``close``, after a failure, or when nothing refers to it."""
 
@@ -133,15 +113,19 @@ class Process:
         resources = ExitStack()
         self.close = weakref.finalize(self, resources.close)
         self._watchdog = _Watchdog(resources, _timeout_s())
+        self._transcript = Transcript(path) if (path := os.environ.get(LOG_VARIABLE)) else None
         log_reader, log_writer = os.pipe()
-        self._log = _Log(log_reader)
         try:
             pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": log_writer}
             self._child = resources.enter_context(guarded(command, **pipes))
         except OSError as error:
+            os.close(log_reader)
             raise HostError(f"host {name}: cannot be started: {_why_not_started(command[0], error)}") from error
         finally:
             os.close(log_writer)
+        if self._transcript:
+            self._transcript.pid = self._child.pid
+        self._errors = StandardError(log_reader, self._transcript)
         assert self._child.stdin and self._child.stdout
         self._input, self._output = self._child.stdin, self._child.stdout
         group = os.getpgid(self._child.pid)
@@ -169,9 +153,7 @@ class Process:
             self._watchdog.pending = request
             try:
                 try:
-                    self._input.write(_encode(request) + b"\n")
-                    self._input.flush()
-                    line = self._output.readline(wire.MAX_BYTES)
+                    line = self._ask(_encode(request) + b"\n")
                     return decoder.decode(line)
                 except (BrokenPipeError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                     raise self._failure(request["op"], line, error) from None
@@ -180,6 +162,16 @@ class Process:
                 raise
             finally:
                 self._watchdog.pending = None
+
+    def _ask(self, request: bytes) -> bytes:
+        if self._transcript:
+            self._transcript.write("request", request)
+        self._input.write(request)
+        self._input.flush()
+        reply = self._output.readline(wire.MAX_BYTES)
+        if self._transcript:
+            self._transcript.write("reply", reply)
+        return reply
 
     def _failure(self, op: str, line: bytes, error: Exception) -> Exception:
         if not line:
@@ -195,8 +187,10 @@ class Process:
             problem = readable_error(error) if isinstance(error, msgspec.ValidationError) else "not JSON"
             return HostError(f"host {self.name}: invalid reply to '{op}' ({problem}): {excerpt(line)}")
         self.close()  # its children share the pipe
-        last_words = self._log.last_words()
-        return HostFailed(f"host {self.name}: exited with status {self._child.returncode} during '{op}'{last_words}")
+        exited = f"host {self.name}: exited with status {self._child.returncode} during '{op}'"
+        if cause := crash_cause(self._errors.end()):
+            return HostFailed(f"{exited}: {excerpt(cause)} ({LOG_VARIABLE}=FILE records all its output)")
+        return HostFailed(exited)
 
 
 class Node:

@@ -22,10 +22,15 @@ from consensus_bench.hosted.conformance import check_conformance
 from consensus_bench.hosted.options import options_type
 from consensus_bench.hosted.process import Process
 from consensus_bench.hosted.replica import Durable, Hosted, Packet, SnapshotPacket
+from consensus_bench.hosted.snapshot_status import ReportsSnapshots, SnapshotReceived
 from consensus_bench.hosted.wire import Description
 
 _VERSION: Final = re.compile(r"v?(\d+\.\d+\.\d+[\w.+-]*)")
-_ADMIN: Final[dict[str, type[Message]]] = {"snapshots": Snapshot, "transfer": HandOver}
+_BY_FEATURE: Final[dict[str, type[Message]]] = {
+    "snapshots": Snapshot,
+    "transfer": HandOver,
+    "snapshot_status": SnapshotReceived,
+}
 
 
 class _Host:
@@ -136,6 +141,11 @@ def _define(name: str, spec: str, description: Description, host: _Host) -> type
     for field in ("forwards", "snapshot_messages"):
         if unknown := set(getattr(description, field)) - set(description.messages):
             raise TypeError(f"{field}: {min(unknown)} is not among the messages")
+    reports_snapshots = "snapshot_status" in description.features
+    if reports_snapshots and not description.snapshot_messages:
+        raise TypeError("the feature snapshot_status needs snapshot_messages")
+    base = ReportsSnapshots if reports_snapshots else Hosted
+    of_features = [message for feature, message in _BY_FEATURE.items() if feature in description.features]
     # Each message type has its own class, because random schedules treat types differently.
     packets: dict[str, Any] = {
         kind: msgspec.defstruct(
@@ -147,7 +157,7 @@ def _define(name: str, spec: str, description: Description, host: _Host) -> type
         )
         for kind in description.messages
     }
-    if reserved := [kind for kind, packet in packets.items() if hasattr(Hosted, handler_name(packet))]:
+    if reserved := [kind for kind, packet in packets.items() if hasattr(base, handler_name(packet))]:
         raise TypeError(f"the message type {reserved[0]} is reserved; rename it, for example to Msg{reserved[0]}")
     members = {
         "__slots__": (),
@@ -159,8 +169,8 @@ def _define(name: str, spec: str, description: Description, host: _Host) -> type
         "exempt_from": description.exempt_from,
         "options_type": options_type(description),
         "packets": packets,
-        "messages": (*packets.values(), Durable, *(_ADMIN[each] for each in _ADMIN if each in description.features)),
+        "messages": (*packets.values(), Durable, *of_features),
         "process": host.process,
         "implementation": classmethod(host.implementation),
     }
-    return type(name, (Hosted,), members | {handler_name(packet): Hosted.on_packet for packet in packets.values()})
+    return type(name, (base,), members | {handler_name(packet): base.on_packet for packet in packets.values()})

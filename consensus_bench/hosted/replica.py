@@ -30,6 +30,7 @@ from consensus_bench.contract import (
     ns,
 )
 from consensus_bench.contract.errors import HostError
+from consensus_bench.contract.replica import NS_PER_MS
 from consensus_bench.contract.values import FRAME_BYTES
 from consensus_bench.hosted import wire
 from consensus_bench.hosted.disk import Disk, command_of, data_of, payload_of, snapshot_of
@@ -140,6 +141,7 @@ class Hosted(Replica):
             "size": self.cluster.size,
             "incarnation": ctx.incarnation,
             "campaign": campaign,
+            "tick_ms": self._tick_ns / NS_PER_MS,
             "election_ticks": self._ticks(self.options.election_timeout_ms[0]),
             "heartbeat_ticks": min(
                 self._ticks(self.options.heartbeat_ms), self._ticks(self.options.election_timeout_ms[0]) - 1
@@ -162,11 +164,14 @@ class Hosted(Replica):
             self._ask_again(ctx)
         else:
             if name == "tick":
-                self._step(ctx, {"op": "tick"})
+                self._tick(ctx)
             else:
                 self._burst(ctx)
             ctx.set_timer("tick", self._tick_ns)
             ctx.set_timer("burst", _NEVER_NS + self._tick_ns)
+
+    def _tick(self, ctx: Context) -> list[wire.Effect]:
+        return self._step(ctx, {"op": "tick"})
 
     def _burst(self, ctx: Context) -> None:
         """Tick until the election timeout has had an effect.
@@ -176,7 +181,7 @@ class Hosted(Replica):
         """
         for _ in range(2 * self._ticks(self.options.election_timeout_ms[0])):
             led = self._leader == self.me
-            if self._step(ctx, {"op": "tick"}) and not (led and self._leader == self.me):
+            if self._tick(ctx) and not (led and self._leader == self.me):
                 return
 
     def on_packet(self, ctx: Context, source: ReplicaId, message: Packet) -> None:
@@ -272,10 +277,13 @@ class Hosted(Replica):
         packet = kind(effect.term, effect.size, effect.body, tuple(map(command_of, effect.payloads)))
         if isinstance(packet, SnapshotPacket) and self._disk.snapshot:
             packet = replace(packet, snapshot=self._disk.snapshot[1])
-        if packet.commands and self._is_catch_up(packet) and effect.to != self.me:
-            ctx.send_catch_up(self._replica(effect.to), packet, effect.synced)
+        self._transmit(ctx, self._replica(effect.to), packet, effect.synced)
+
+    def _transmit(self, ctx: Context, to: ReplicaId, packet: Packet, synced: bool) -> None:
+        if packet.commands and self._is_catch_up(packet) and to != self.me:
+            ctx.send_catch_up(to, packet, synced)
         else:
-            (ctx.send if effect.synced else ctx.send_unsynced)(self._replica(effect.to), packet)
+            (ctx.send if synced else ctx.send_unsynced)(to, packet)
 
     def _is_catch_up(self, packet: Packet) -> bool:
         """Whether ``packet`` starts with an executed command. Backpressure must not hold clients back for it."""
@@ -286,6 +294,18 @@ class Hosted(Replica):
         if number >= self.cluster.size:
             raise HostError(f"host {self.name}: named replica {number}; the replicas are 0 to {self.cluster.size - 1}")
         return number
+
+    def _on_state(self, ctx: Context, effect: wire.State) -> None:
+        """A leader that promises a rival's ballot no longer leads, even if its host says so only later."""
+        ballot = effect.round, effect.owner
+        if self._leader == self.me and ballot > self._disk.ballot and not self._is_own_ballot(effect.owner):
+            self._leader = None
+        self._disk.write_state(ctx, ballot, effect.text)
+
+    def _is_own_ballot(self, owner: int) -> bool:
+        """Whether this leader raised its ballot itself. Raft's terms have no owner, and a leader never raises one."""
+        has_owners = self.adopts == "entry" or (not self.adopts and owner != 0)
+        return has_owners and owner in (self.me, self._disk.ballot[1])
 
     def _on_commit(self, ctx: Context, effect: wire.Commit) -> None:
         if effect.first != self._applied + 1:
@@ -330,7 +350,7 @@ class Hosted(Replica):
 
 _HANDLERS: Final[dict[type, Callable[[Hosted, Context, Any], None]]] = {
     wire.Send: Hosted._on_send,
-    wire.State: lambda self, ctx, effect: self._disk.write_state(ctx, (effect.round, effect.owner), effect.text),
+    wire.State: Hosted._on_state,
     wire.Append: lambda self, ctx, effect: self._disk.append(ctx, effect.first, effect.rows),
     wire.Compact: lambda self, ctx, effect: self._disk.compact(ctx, effect.position, effect.term, effect.data),
     wire.Install: Hosted._on_install,

@@ -35,7 +35,7 @@ class Description(Struct, frozen=True, forbid_unknown_fields=True):
     about: str = ""
     forwards: tuple[str, ...] = ()
     snapshot_messages: tuple[str, ...] = ()
-    features: tuple[Literal["reads", "snapshots", "transfer"], ...] = ()
+    features: tuple[Literal["reads", "snapshots", "snapshot_status", "transfer"], ...] = ()
     adopts: Literal["", "log", "entry"] = ""
     exempt_from: dict[str, str] = {}
     options: dict[Annotated[str, Meta(pattern=r"^[a-z][a-z0-9_]*\Z")], Option] = {}

@@ -68,4 +68,6 @@ class Featured(Node):
 
 
 messages = [*DESCRIPTION["messages"], "Campaign", "Read", "Index", "Snap"]
-serve(Featured, DESCRIPTION | {"messages": messages, "features": ["reads", "snapshots", "transfer"]})
+FEATURED = DESCRIPTION | {"messages": messages, "features": ["reads", "snapshots", "transfer"]}
+if __name__ == "__main__":
+    serve(Featured, FEATURED)

@@ -58,6 +58,7 @@ def wait_until(condition):
         (('"Vote", ', ""), "'Vote', which its description lacks"),
         (('"forwards": ["Forward"]', '"forwards": ["Other"]'), "Other is not among"),
         (('"forwards": ["Forward"]', '"snapshot_messages": ["Other"]'), "Other is not among"),
+        (('"adopts": "log"', '"features": ["snapshot_status"]'), "needs snapshot_messages"),
         (('"max_entries": {', '"validate": {'), "'validate' is reserved"),
         (('"adopts": "log"', '"exempt_from": {"agreement": "no"}'), "invalid description.*agreement"),
         (at_tick(r"sys.stdout.buffer.write(b'\xff\n')"), "invalid reply to 'tick'"),
@@ -108,8 +109,7 @@ def test_only_the_end_of_standard_error_is_kept(edited):
     noise = "import os, stat, sys; assert stat.S_ISFIFO(os.fstat(2).st_mode); print('noise' * 10**6, file=sys.stderr)"
     process = find_protocol(edited("import sys", noise)).process()
     process.close()
-    assert "noise" in process._log.last_words()
-    assert len(process._log._end) == 1 << 16
+    assert process._errors.end() == (b"noise" * 10**6 + b"\n")[-(1 << 20) :]
 
 
 def test_a_file_that_cannot_be_executed_is_refused(tmp_path):

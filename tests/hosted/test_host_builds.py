@@ -60,6 +60,21 @@ def test_a_failed_build_names_its_cause_and_is_tried_again(calls, monkeypatch):
     assert built(RECIPE)[0].exists()
 
 
+@pytest.mark.parametrize(
+    ("log", "shown"),
+    [
+        ("go: downloading go.etcd.io/raft/v3 v3.7.0\n", []),
+        ("go: downloading x v1\ninternal/abi\ngo.etcd.io/raft/v3\n", ["go.etcd.io/raft/v3", "2", "42"]),
+        (" Downloading crates ...\n  Downloaded raft v0.7.0\n", []),
+        ("   Compiling libc v0.2.1\nwarning: unused\n   Compiling host v1.0.0 (/a b)\n", ["host", "2", "42"]),
+    ],
+)
+def test_progress_names_and_counts_the_packages(tmp_path, log, shown):
+    (tmp_path / "log").write_text(log)
+    found = re.findall(r"compiling (\S+), package (\d+) of at most (\d+)", build._progress(tmp_path / "log", 42))
+    assert [part for each in found for part in each] == shown
+
+
 def test_an_unusable_cache_is_reported(calls, tmp_path):
     (tmp_path / "cache").touch()
     with pytest.raises(ConfigError, match="XDG_CACHE_HOME"):

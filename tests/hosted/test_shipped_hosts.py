@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import pytest
 from test_hosted_runs import SMALL, simulate
+from test_library_findings import ALL, WRITES, cluster
 
 import consensus_bench
 from consensus_bench.checking.soak.liveness_scenarios import draw_liveness
 from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.contract import HandOver, Snapshot
 from consensus_bench.contract.registry import find_protocol, is_hosted, protocol_names
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.simulation.world import World
 
 SHIPPED = [name for name in protocol_names() if is_hosted(name)]
 VERSIONS = {"lib-etcd-raft": "3.7.0", "lib-etcd-raft@3.6.0": "3.6.0", "lib-raft-rs": "0.7.0", "lib-omnipaxos": "0.2.4"}
@@ -39,6 +44,47 @@ def test_a_snapshot_that_fills_the_nic_causes_no_election(library, spec):
     scenario = draw_liveness(library(spec), 69)
     verdict = run_scenario(scenario)
     assert (scenario.name, verdict.property, verdict.elections) == ("large-snapshot", "", 1)
+
+
+@pytest.mark.parametrize("spec", ["lib-etcd-raft", "lib-raft-rs"])
+@pytest.mark.parametrize("lost", [False, True])
+def test_a_snapshot_is_sent_again_only_if_it_was_lost(library, spec, lost):
+    network, leader = cluster(library(spec), snapshot_every=2, retry_ms=2000)
+    behind, other = (me for me in ALL if me != leader)
+    for write in WRITES[1:]:
+        network.submit(leader, write)
+        network.exchange((leader, other))
+    held = set()
+
+    def beat():
+        network.fire(leader, "tick")
+        network.settle(lambda envelope: not envelope.kind.startswith("MsgSnap"))
+        held.update(each.number for each in network.in_flight())
+
+    for _ in range(10):
+        beat()
+    assert len(held) == 1
+    if lost:
+        for _ in range(20):
+            beat()
+        assert len(held) == 2
+    network.deliver(leader, behind, network.in_flight()[-1].kind, nth=len(held))
+    for _ in range(30):
+        beat()
+    assert len(held) == 1 + lost
+    assert network.execution.servers[behind].executed == len(WRITES)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("spec", ["lib-etcd-raft", "lib-raft-rs"])
+def test_a_follower_catches_up_from_a_snapshot_on_a_slow_link(library, spec):
+    data = {"sites": ["Virginia", "Ohio", "Tokyo"], "client_sites": ["Virginia"], "leader": "Virginia", "seeds": 1}
+    data |= {"duration": 12, "load_rates": [], "conflict_levels": [], "workload": {"rate": 40, "size": 65536}}
+    data |= {"protocols": [library(spec)], "faults": ["crash:Tokyo@1+5"], "profile": {"link_mbps": 80}}
+    [run] = plan(prepare(make_scenario(data | {"options": {"*": {"snapshot_every": 100}}})))
+    world = World(run.settings)
+    world.run()
+    assert world.verifier.executions(2) >= world.verifier.executions(0) - 20
 
 
 @pytest.mark.slow

@@ -38,18 +38,19 @@ type startup struct {
 }
 
 type request struct {
-	Op       string   `json:"op"`
-	Node     uint64   `json:"node"`
-	Seed     uint64   `json:"seed"`
-	From     uint64   `json:"from"`
-	Body     []byte   `json:"body"` // base64 in JSON
-	Payload  string   `json:"payload"`
-	Name     string   `json:"name"`
-	Position uint64   `json:"position"`
-	Data     string   `json:"data"`
-	To       uint64   `json:"to"`
-	Drop     []uint64 `json:"drop"`
-	Start    *startup `json:"start"`
+	Op        string   `json:"op"`
+	Node      uint64   `json:"node"`
+	Seed      uint64   `json:"seed"`
+	From      uint64   `json:"from"`
+	Body      []byte   `json:"body"` // base64 in JSON
+	Payload   string   `json:"payload"`
+	Name      string   `json:"name"`
+	Position  uint64   `json:"position"`
+	Data      string   `json:"data"`
+	To        uint64   `json:"to"`
+	Delivered bool     `json:"delivered"`
+	Drop      []uint64 `json:"drop"`
+	Start     *startup `json:"start"`
 }
 
 // seeded replaces crypto/rand.Reader, from which the library draws its election timeouts. It is SplitMix64.

@@ -40,6 +40,12 @@ func (n *node) step(in *request) {
 		n.raw.TransferLeader(in.To + 1)
 	case "snapshot":
 		n.snapshot = &record{Index: in.Position, Data: in.Data}
+	case "snapshot_status": // without this report, a lost snapshot would stop replication to its receiver
+		status := raft.SnapshotFailure
+		if in.Delivered {
+			status = raft.SnapshotFinish
+		}
+		n.raw.ReportSnapshot(in.To+1, status)
 	}
 	n.drain()
 }
@@ -170,9 +176,6 @@ func (n *node) send(messages []message, synced bool) {
 			}
 		}
 		emit("send", to-1, kind.String(), term, size, body, payloads, synced)
-		if kind == pb.MsgSnap { // the transport's duty; without it, a lost snapshot stops replication for good
-			n.raw.ReportSnapshot(to, raft.SnapshotFinish)
-		}
 	}
 }
 

@@ -18,7 +18,7 @@ pub(crate) struct Request {
 
 /// A request's `op` with its fields. Replicas are numbered from 0, and log positions from 1.
 #[derive(Deserialize)]
-#[serde(tag = "op", rename_all = "lowercase")]
+#[serde(tag = "op", rename_all = "snake_case")]
 pub enum Input {
     Hello,
     Start { start: Box<Start> },
@@ -28,6 +28,7 @@ pub enum Input {
     Durable,
     Read { name: String },
     Snapshot { position: u64, data: String },
+    SnapshotStatus { to: u64, delivered: bool },
     Transfer { to: u64 },
 }
 

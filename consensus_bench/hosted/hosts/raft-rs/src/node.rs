@@ -145,11 +145,6 @@ impl RaftNode {
 
     fn advance(&mut self, ready: Ready) {
         let (number, installs) = (ready.number(), !ready.snapshot().is_empty());
-        let snapshot_receivers: Vec<u64> = (ready.messages().iter())
-            .chain(ready.persisted_messages())
-            .filter(|message| message.msg_type == MessageType::MsgSnapshot)
-            .map(|message| message.to)
-            .collect();
         self.raw.advance_append_async(ready);
         match self.syncs.back_mut() {
             // A snapshot cannot count as applied before it counts as durable, and the library
@@ -159,10 +154,16 @@ impl RaftNode {
             _ => self.raw.on_persist_ready(number),
         }
         self.raw.advance_apply();
-        for to in snapshot_receivers {
-            // Without this report, a lost snapshot would stop replication to its receiver.
-            self.raw.report_snapshot(to, SnapshotStatus::Finish);
-        }
+    }
+
+    /// Without this report, a lost snapshot would stop replication to its receiver.
+    fn report_snapshot(&mut self, to: u64, delivered: bool) {
+        let status = if delivered {
+            SnapshotStatus::Finish
+        } else {
+            SnapshotStatus::Failure
+        };
+        self.raw.report_snapshot(to + 1, status);
     }
 }
 
@@ -180,6 +181,7 @@ impl Node for RaftNode {
             }
             Input::Read { name } => self.raw.read_index(name.into()),
             Input::Snapshot { position, data } => self.compact(position, &data, out),
+            Input::SnapshotStatus { to, delivered } => self.report_snapshot(to, delivered),
             Input::Transfer { to } => self.raw.transfer_leader(to + 1),
         }
         if self.raw.raft.leader_id != INVALID_ID {
