@@ -99,7 +99,7 @@ def _print_failures(result: SoakResult) -> None:
     """Print the first failure of each property, and every minimized failure."""
     first = {failure.property: failure for failure in reversed(result.failures)}
     for failure in result.failures:
-        line = f"violated: {failure.property}: seed {failure.seed}: {failure.detail}; to reproduce: {failure.replay}"
+        line = f"violated: {failure.property}: seed {failure.seed}: {failure.detail}; {failure.how_to_repeat()}"
         if failure.file:
             print_error(f"{line}; {failure.describe_file()}: {result.folder / failure.file}")
         elif first[failure.property] is failure:

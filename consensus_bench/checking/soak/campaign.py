@@ -13,6 +13,7 @@ import shlex
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Any, Final
@@ -26,6 +27,7 @@ from consensus_bench.checking.soak.pairs import count_pairs, never_reached
 from consensus_bench.checking.soak.run import Verdict, run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed, check_fixed, draw, possible_pairs
 from consensus_bench.checking.soak.schedules import schedules, with_schedules
+from consensus_bench.checking.soak.slow_seeds import Activity, watched
 from consensus_bench.checking.soak.tables import write_pairs, write_runs, write_summary
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.errors import at_least
@@ -37,6 +39,7 @@ from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.provenance import code_state
 from consensus_bench.experiments.runs.run_folder import SOAK_FILES, Done, Interrupted, run_in_folder
 from consensus_bench.experiments.runs.runner import Progress, execute, load_results, silent
+from consensus_bench.hosted.replica import Hosted
 from consensus_bench.report.common.markdown import escaped
 from consensus_bench.simulation.faults.parsing import fault_line
 
@@ -94,13 +97,17 @@ class SoakResult(msgspec.Struct, frozen=True):
 
 
 class Task(msgspec.Struct, frozen=True):
-    """The work for one seed. ``weight`` and ``urgent`` are scheduling hints for the process pool."""
+    """The work for one seed. ``weight`` and ``urgent`` are scheduling hints for the process pool.
+
+    With ``announce``, a slow seed reports its progress on standard error.
+    """
 
     protocol: str
     seed: int
     fixed: Fixed
     weight: float = 1.0
     urgent: bool = False
+    announce: bool = False
 
     @property
     def key(self) -> str:
@@ -110,17 +117,33 @@ class Task(msgspec.Struct, frozen=True):
 
 def work(task: Task, parts: Checkpoints[Verdict], stop: Callable[[], bool]) -> None:
     """Run ``task`` and save its verdict. Implements ``runner.Work``."""
-    parts.save(task.key, run_seed(task.protocol, task.seed, task.fixed, stop))
+    with watched(task.seed, task.announce) as activity:
+        run = partial(run_seed, task.protocol, task.seed, task.fixed, stop, activity)
+        verdict = run()
+        if verdict.property and issubclass(protocol := find_protocol(task.protocol), Hosted):
+            protocol.process().close()  # the command that repeats the seed starts a new process too
+            verdict = msgspec.structs.replace(verdict, reproducible=_outcome(run()) == _outcome(verdict))
+    parts.save(task.key, verdict)
 
 
-def run_seed(protocol: str, seed: int, fixed: Fixed, stop: Callable[[], bool] = bool) -> Verdict:
+def _outcome(verdict: Verdict) -> Verdict:
+    """Omit the texts. A host's last words may contain addresses or times, even if it is deterministic."""
+    return msgspec.structs.replace(verdict, detail="", error="")
+
+
+def run_seed(
+    protocol: str, seed: int, fixed: Fixed, stop: Callable[[], bool] = bool, activity: Activity | None = None
+) -> Verdict:
     """Run a seed's random scenario, schedules and liveness scenario, up to the first violation."""
     scenario = draw(protocol, seed, fixed)
-    first = with_schedules(run_scenario(scenario, stop), scenario, fixed, stop)
+    simulated = run_scenario(scenario, stop, activity)
+    if activity:
+        activity.begin("random schedules")
+    first = with_schedules(simulated, scenario, fixed, stop)
     liveness = None if first.property else draw_liveness(protocol, seed, fixed)
     if liveness is None:
         return first
-    second = run_scenario(liveness, stop)
+    second = run_scenario(liveness, stop, activity)
     return msgspec.structs.replace(
         first,
         liveness_scenario=liveness.name,
@@ -163,19 +186,21 @@ def check(soak: Soak) -> None:
 def run_soak(soak: Soak, out: Path | None = None, jobs: int = 0, progress: Progress = silent) -> SoakResult:
     """Run the soak on ``jobs`` processes (0: one per core), minimize failures and write the output folder.
 
-    Ctrl-C raises ``Interrupted``; finished runs are kept and reused by the next call.
+    Unless ``progress`` is silent, slow seeds also report on standard error. Ctrl-C raises ``Interrupted``; finished
+    runs are kept and reused by the next call.
     """
     check(soak)
     soak = msgspec.structs.replace(soak, options=soak.fixed.parsed(find_protocol(soak.protocol)).options)
     code = code_state(prepare(draw(soak.protocol, soak.seed, soak.fixed)))
+    announce = progress is not silent
 
     def run_all(parts: Checkpoints[Verdict]) -> Done:
         seeds = range(soak.seed, soak.seed + soak.runs)
-        tasks = [Task(soak.protocol, seed, soak.fixed) for seed in seeds]
+        tasks = [Task(soak.protocol, seed, soak.fixed, announce=announce) for seed in seeds]
         try:
             execute(tasks, parts, work, jobs, progress)
             verdicts = list(load_results(tasks, parts).values())
-            failures = describe(verdicts, soak.protocol, soak.fixed, soak.command, parts.folder, soak.shrink)
+            failures = describe(verdicts, soak.protocol, soak.fixed, soak.command, parts.folder, soak.shrink, announce)
         except KeyboardInterrupt:
             raise Interrupted(parts.folder, len(load_results(tasks, parts)), len(tasks)) from None
         exercised = (each for verdict in verdicts for each in verdict.exercised)

@@ -18,8 +18,9 @@ from consensus_bench.checking.random_runs.recorder import execution_of
 from consensus_bench.checking.soak.liveness_scenarios import draw_liveness
 from consensus_bench.checking.soak.run import Verdict, run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed, draw, within_fault_model
-from consensus_bench.checking.soak.schedules import schedule_violated
+from consensus_bench.checking.soak.schedules import NotReproduced, schedule_violated
 from consensus_bench.checking.soak.shrink import shrink
+from consensus_bench.checking.soak.slow_seeds import watched
 from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
 
 SHRINK_RUNS: Final = 400
@@ -34,7 +35,8 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
 
     ``replay`` is the command that reproduces it, ``schedule`` the number of the failed schedule (0 for a scenario), and
     ``file`` the minimized case, relative to the output folder. ``drawn`` and ``faults`` count a scenario's faults
-    before and after minimization; ``taken`` and ``steps`` do the same for a schedule's steps.
+    before and after minimization; ``taken`` and ``steps`` do the same for a schedule's steps. A failure that is
+    not ``reproducible`` comes from a protocol that is not deterministic, and ``replay`` may miss it.
     """
 
     seed: int
@@ -47,6 +49,13 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
     faults: int = 0
     steps: int = 0
     taken: int = 0
+    reproducible: bool = True
+
+    def how_to_repeat(self) -> str:
+        """Return the command that runs the seed again, after what to expect of it."""
+        if self.reproducible:
+            return f"to reproduce: {self.replay}"
+        return f"not reproducible, because the protocol is not deterministic; to try again: {self.replay}"
 
     def describe_file(self) -> str:
         """Describe how much of the run the file contains."""
@@ -56,26 +65,35 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def describe(
-    verdicts: Sequence[Verdict], protocol: str, fixed: Fixed, command: Callable[[int], str], folder: Path, small: int
+    verdicts: Sequence[Verdict],
+    protocol: str,
+    fixed: Fixed,
+    command: Callable[[int], str],
+    folder: Path,
+    small: int,
+    announce: bool = False,
 ) -> list[Failure]:
     """Return all failures and minimize up to ``small`` of them, starting with one per violated property."""
     violated = [verdict for verdict in verdicts if verdict.property]
-    firsts = {verdict.property: verdict for verdict in reversed(violated)}.values()
-    chosen = sorted(violated, key=lambda v: (v not in firsts, v.seed))[:small]
+    reproducible = [verdict for verdict in violated if verdict.reproducible]
+    firsts = {verdict.property: verdict for verdict in reversed(reproducible)}.values()
+    chosen = sorted(reproducible, key=lambda v: (v not in firsts, v.seed))[:small]
     failures = []
     for verdict in violated:
         scenario = (draw_liveness if verdict.liveness_scenario else draw)(protocol, verdict.seed, fixed)
         assert scenario is not None
         failure = Failure(
             verdict.seed, verdict.property, verdict.detail, command(verdict.seed), len(scenario.faults),
-            verdict.schedule,
+            verdict.schedule, reproducible=verdict.reproducible,
         )  # fmt: skip
         if verdict in chosen:
             (folder / FAILURES).mkdir(exist_ok=True)
-            if verdict.schedule:
-                failure = _minimize_schedule(failure, scenario, fixed, folder)
-            else:
-                failure = _minimize_scenario(failure, scenario, folder)
+            with watched(verdict.seed, announce) as activity:
+                activity.begin("minimizing its failure")
+                if verdict.schedule:
+                    failure = _minimize_schedule(failure, scenario, fixed, folder)
+                else:
+                    failure = _minimize_scenario(failure, scenario, folder)
         failures.append(failure)
     return failures
 
@@ -86,8 +104,11 @@ def _minimize_scenario(failure: Failure, scenario: Scenario, folder: Path) -> Fa
         lambda attempt: within_fault_model(attempt) and run_scenario(attempt).property == failure.property,
         SHRINK_RUNS,
     )
+    verdict = run_scenario(small)
+    if verdict.property != failure.property:
+        return msgspec.structs.replace(failure, reproducible=False)
     file = folder / FAILURES / f"seed-{failure.seed}.toml"
-    violation = f"{failure.property}: {run_scenario(small).detail}".replace("\n", " ")
+    violation = f"{failure.property}: {verdict.detail}".replace("\n", " ")
     text = f"# {violation}\n# Shrunk from `{failure.replay}`; reproduce with: consensus-bench soak FILE\n"
     # The name selects the additional checks of a liveness scenario.
     file.write_text(text + scenario_toml({"name": small.name, **small.identity()}), encoding="utf-8")
@@ -95,7 +116,10 @@ def _minimize_scenario(failure: Failure, scenario: Scenario, folder: Path) -> Fa
 
 
 def _minimize_schedule(failure: Failure, scenario: Scenario, fixed: Fixed, folder: Path) -> Failure:
-    violated = schedule_violated(scenario, fixed, failure.schedule)
+    try:
+        violated = schedule_violated(scenario, fixed, failure.schedule)
+    except NotReproduced:
+        return msgspec.structs.replace(failure, reproducible=False)
     found = execution_of(violated)
     file = folder / FAILURES / f"seed-{failure.seed}{'.txt' if found is None else '.json'}"
     kept = msgspec.structs.replace(failure, file=str(file.relative_to(folder)))

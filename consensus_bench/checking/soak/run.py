@@ -19,6 +19,7 @@ from consensus_bench.checking.soak.checks import (
 )
 from consensus_bench.checking.soak.healthy_sites import check_healthy_sites, patience_ns
 from consensus_bench.checking.soak.pairs import Combination, combination
+from consensus_bench.checking.soak.slow_seeds import Activity
 from consensus_bench.checking.soak.world import SoakWorld
 from consensus_bench.contract import Position
 from consensus_bench.experiments.config.resolve import prepare
@@ -52,6 +53,7 @@ class Verdict(msgspec.Struct, frozen=True, omit_defaults=True):
       checks have passed, so if this field is set, any violation comes from that scenario.
     - ``unanswered``: the number of operations that never completed.
     - ``exercised``: for each simulated scenario, its settings and the faults that had an effect.
+    - ``reproducible``: false if a host's run failed, and then went differently when it was repeated.
     """
 
     seed: int
@@ -72,12 +74,17 @@ class Verdict(msgspec.Struct, frozen=True, omit_defaults=True):
     liveness_scenario: str = ""
     unanswered: int = 0
     exercised: tuple[Combination, ...] = ()
+    reproducible: bool = True
 
 
-def run_scenario(scenario: Scenario, stop: Callable[[], bool] = lambda: False) -> Verdict:
+def run_scenario(
+    scenario: Scenario, stop: Callable[[], bool] = lambda: False, activity: Activity | None = None
+) -> Verdict:
     """Run and check a scenario with one protocol and one seed."""
     [run] = plan(prepare(scenario))
     world = _world(scenario, run.settings)
+    if activity:
+        activity.begin(f"scenario {scenario.name}", world)
     result, table = run_and_check(run.key, world, stop)
     return _verdict(scenario, world, result, table)
 

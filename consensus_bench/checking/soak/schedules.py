@@ -36,6 +36,10 @@ SNAPSHOTS: Final = (1, 2, 3)
 """Snapshot intervals. They are short because a schedule has few commands."""
 
 
+class NotReproduced(AssertionError):
+    """A schedule that had failed passed when it was repeated."""
+
+
 def schedules(scenario: Scenario, fixed: Fixed) -> Iterator[Episodes]:
     """Yield the unstarted schedules of the scenario's seed.
 
@@ -98,7 +102,7 @@ def schedule_violated(scenario: Scenario, fixed: Fixed, number: int) -> Schedule
             run.run()
         except ScheduleViolated as violated:
             return violated
-    raise AssertionError(f"schedule {number} of {scenario.name} failed, but the failure does not reproduce")
+    raise NotReproduced(f"schedule {number} of {scenario.name} failed, but the failure does not reproduce")
 
 
 def _may_shorten_snapshot_interval(given: dict[str, Any], fixed: Fixed) -> bool:

@@ -92,7 +92,10 @@ def _markdown(command: str, headline: str, flat: dict[str, Any], gaps: list[str]
         lines += ["", "## Not tested", "", *(f"    {line}" for line in gaps)]
     for failure in failures:
         lines += ["", f"## Seed {failure.seed}: {failure.property}", "", f"    {failure.detail}", ""]
-        lines += [f"Reproduce with `{failure.replay}`."]
+        if failure.reproducible:
+            lines += [f"Reproduce with `{failure.replay}`."]
+        else:
+            lines += [f"Not reproducible, because the protocol is not deterministic. Try `{failure.replay}`."]
         if failure.file:
             lines += [f"{failure.describe_file().capitalize()}: `{failure.file}`."]
     return "\n".join(lines) + "\n"
