@@ -12,6 +12,7 @@ from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.run import as_data
 from consensus_bench.experiments.config.fields import Config, Flags
 from consensus_bench.experiments.config.flag_values import options_by_protocol
+from consensus_bench.experiments.config.groups import with_grouped_default
 from consensus_bench.experiments.config.scenario import Scenario, merged, read_toml
 from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import is_failover
@@ -55,11 +56,11 @@ class Source(NamedTuple):
                 settings = {"limits" if name == "slo" else name: value for name, value in settings.items()}
             for name in (name for name in settings if name != "reads" and not kind.setting(name)):
                 raise ConfigError(f"{StudyOptions.flag_of(name)}: does not apply to `{kind.command}` scenarios")
-            return merged(self.data, kind.stored(settings, kind.flag_of))
+            return with_grouped_default(merged(self.data, kind.stored(settings, kind.flag_of)))
         given = plain(settings)
         if given.get("options") is not None:
             given["options"] = options_by_protocol(given["options"])
-        return merged(self.data, as_data(given, kind))
+        return with_grouped_default(merged(self.data, as_data(given, kind)))
 
     def print_notes(self) -> None:
         """Print the assumptions made when reading the file.

@@ -23,6 +23,7 @@ class CommonSettings(TypedDict, total=False):
     swaps: float
     inserts: bool
     preloaded: bool
+    private_keys: str
     time_column: str | float | Mapping[str, str]
     operation_column: str | float | Mapping[str, str]
     key_column: str | float | Mapping[str, str]
@@ -72,6 +73,9 @@ class CommonSettings(TypedDict, total=False):
     limits: Sequence[str] | Mapping[str, float]
     conflict: float
     zipf_constant: float
+    locality: float
+    groups: int
+    leaders: Literal["spread", "one-site", "home"]
     read_percent: float
     read_by: Literal["log", "lease", "quorum", "index", "local"]
     size: int | str

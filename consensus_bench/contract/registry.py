@@ -21,6 +21,8 @@ from consensus_bench.contract.replica import Options, Replica
 
 GROUP = "consensus_bench.protocols"
 _HOSTED = "consensus_bench.hosted"
+GROUPED = "+groups"
+"""The suffix of a spec that runs many groups of a protocol (docs/groups.md)."""
 
 _unannounced: dict[str, Path] = {}
 """Protocol entries whose import notice (see ``named_in``) is not printed yet, with the file that lists each one."""
@@ -43,7 +45,7 @@ def registered_name(protocol: type[Replica]) -> str:
     if vars(protocol).get("host_spec"):  # not a user's subclass
         return protocol.host_spec
     name = protocol.name
-    return name if name in protocol_names() and find_protocol(name) is protocol else ""
+    return name if name.removesuffix(GROUPED) in protocol_names() and find_protocol(name) is protocol else ""
 
 
 def is_hosted(spec: str) -> bool:
@@ -52,8 +54,23 @@ def is_hosted(spec: str) -> bool:
     return spec.startswith("exec:") or (point is not None and point.module.startswith(f"{_HOSTED}."))
 
 
+def has_groups(spec: str) -> bool:
+    """Whether ``spec`` runs many groups of a protocol."""
+    return spec.endswith(GROUPED)
+
+
+def refuse_groups(spec: str, command: str) -> None:
+    """Raise ``ConfigError`` if ``spec`` has groups, which ``command`` does not support."""
+    if has_groups(spec):
+        raise ConfigError(
+            f"protocol '{spec}': {command} runs one group, so omit {GROUPED}; "
+            "compare, throughput, failover and study run many"
+        )
+
+
 def refuse_hosted(spec: str, command: str) -> None:
-    """Raise ``ConfigError`` if ``spec`` runs in a host program, which ``command`` does not support."""
+    """Raise ``ConfigError`` if ``spec`` runs in a host program or has groups, which ``command`` does not support."""
+    refuse_groups(spec, command)
     if is_hosted(spec):
         raise ConfigError(
             f"protocol '{spec}' runs in a host program, which {command} does not support: "
@@ -66,6 +83,8 @@ def find_protocol(spec: str) -> type[Replica]:
 
     Raises ``ConfigError`` if it cannot be found or imported.
     """
+    if has_groups(spec):
+        return _find_grouped(spec)
     if is_hosted(spec):
         _announce_host(spec)
         hosted: type[Replica] = importlib.import_module(f"{_HOSTED}.protocol").find_hosted(spec)
@@ -79,6 +98,15 @@ def find_protocol(spec: str) -> type[Replica]:
         return found
     hint = did_you_mean(spec, [*protocol_names(), "FILE.py:CLASS", "exec:PATH"])
     raise ConfigError(f"protocol '{spec}' is unknown{hint}")
+
+
+def _find_grouped(spec: str) -> type[Replica]:
+    member = spec.removesuffix(GROUPED)
+    if is_hosted(member):
+        raise ConfigError(f"protocol '{spec}': a protocol in a host program cannot have groups")
+    grouped = importlib.import_module("consensus_bench.simulation.groups.protocol").grouped
+    found: type[Replica] = grouped(find_protocol(member))
+    return found
 
 
 def named_in(path: Path, entries: object) -> None:
@@ -114,6 +142,7 @@ def user_digest(spec: str) -> str:
 
 def _user_target(spec: str) -> str:
     """Return the file or module that ``spec`` refers to, or "" if it is part of this package or a host."""
+    spec = spec.removesuffix(GROUPED)
     if is_hosted(spec):
         return ""
     target = _registered()[spec].module if spec in _registered() else spec.rpartition(":")[0]

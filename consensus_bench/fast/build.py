@@ -31,6 +31,7 @@ MODULES: Final = tuple(
             "arrivals clients clock contents disk events fault_free_world hardware hot_path machine network operations"
             " read_results routes send_queues workload world_state"
         ),
+        "simulation.groups": "envelopes layout member multiplexer",
         "verification": "graph_order log_order online order single_order",
     }.items()
     for module in modules.split()

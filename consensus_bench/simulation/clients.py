@@ -7,14 +7,17 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
+import msgspec
+
 from consensus_bench.contract import Command
 from consensus_bench.simulation.arrivals import Arrivals
 from consensus_bench.simulation.events import Alarm, Incarnation, Response
+from consensus_bench.simulation.groups.state import Groups
 from consensus_bench.simulation.network import Link
 from consensus_bench.simulation.operations import KIND_CODES, NEVER
 from consensus_bench.simulation.randomness import plain_stream
 from consensus_bench.simulation.routes import NO_LEADER
-from consensus_bench.simulation.workload import Operation, arrivals_ns, operations
+from consensus_bench.simulation.workload import Operation, arrivals_ns, operations, with_locality
 from consensus_bench.simulation.world_state import WorldState
 
 START_WITHIN_NS = 100_000_000
@@ -22,12 +25,16 @@ START_WITHIN_NS = 100_000_000
 
 
 class _Request:
-    """An operation in flight. ``contact`` indexes ``contacts`` and selects the replica to send it to."""
+    """An operation in flight. ``contact`` indexes ``contacts`` and selects the replica to send it to.
 
-    __slots__ = ("attempts", "command", "contact", "contacts", "due_ns", "refusals", "replaced", "sent_ns")
+    ``number`` counts the operations of its client. With groups, the command's sequence counts those of one session.
+    """
 
-    def __init__(self, command: Command, due_ns: int, contacts: tuple[int, ...], contact: int) -> None:
+    __slots__ = ("attempts", "command", "contact", "contacts", "due_ns", "number", "refusals", "replaced", "sent_ns")
+
+    def __init__(self, command: Command, number: int, due_ns: int, contacts: tuple[int, ...], contact: int) -> None:
         self.command = command
+        self.number = number
         self.due_ns = due_ns
         self.sent_ns = due_ns
         self.contact = contact
@@ -40,12 +47,13 @@ class _Request:
 class Client:
     """A client session. Its operations keep their sequence numbers across retries.
 
-    An open-loop workload uses one client per site, which can have many operations in flight.
+    An open-loop workload uses one client per site, which can have many operations in flight. With groups, a
+    client sends its operations through a further session for each group (groups/state.py), whose ``owner`` it is.
     """
 
     __slots__ = (
-        "contact", "contacts", "enabled", "idle", "leader", "number", "pending", "read_contact", "sequence", "site",
-        "stream",
+        "contact", "contacts", "enabled", "failed", "idle", "leader", "nearest", "number", "owner", "pending",
+        "read_contact", "sequence", "site", "stream",
     )  # fmt: skip
 
     def __init__(self, number: int, site: ClientSite, stream: Iterator[Operation]) -> None:
@@ -57,14 +65,17 @@ class Client:
         self.idle = False  # a closed-loop client that is suspended
         first_leader = site.world.settings.first_leader
         self.leader = first_leader if site.world.follows_leader and first_leader is not None else NO_LEADER
+        self.owner: Client = self
+        self.failed: dict[int, int] = {}  # with groups, the session that last gave up on each machine
+        self.nearest = site.contacts  # those of the site's contacts that serve this session
         self.contacts = site.starting_at(self.leader)
         self.contact = 0  # index into the contacts; advances after a timeout
-        self.read_contact = 0  # the same for local reads under the route "leader", which use the site's contacts
+        self.read_contact = 0  # the same for local reads under the route "leader", which use the nearest
         self.pending: dict[int, _Request] = {}
 
     def follow(self, leader: int) -> None:
         """Send new requests to ``leader`` first, or to the nearest replica if it is ``NO_LEADER``."""
-        self.leader, self.contacts, self.contact = leader, self.site.starting_at(leader), 0
+        self.leader, self.contacts, self.contact = leader, self.site.starting_at(leader, self.nearest), 0
 
     def oldest_in_flight(self) -> int:
         """Return the lowest sequence number in flight or, if there is none, the next one to be issued."""
@@ -91,11 +102,12 @@ class ClientSite:
         self.incarnation = Incarnation(-1)
         self.alive = True
 
-    def starting_at(self, leader: int) -> tuple[int, ...]:
-        """Return ``contacts`` with ``leader`` first, unless it is ``NO_LEADER`` or a witness."""
-        if leader not in self.contacts:
-            return self.contacts
-        return (leader, *[replica for replica in self.contacts if replica != leader])
+    def starting_at(self, leader: int, among: tuple[int, ...] = ()) -> tuple[int, ...]:
+        """Return ``among``, by default ``contacts``, with ``leader`` first, unless it is ``NO_LEADER`` or a witness."""
+        contacts = among or self.contacts
+        if leader not in contacts:
+            return contacts
+        return (leader, *[replica for replica in contacts if replica != leader])
 
     def send(self, request: _Request, now: int) -> None:
         """Send a request to its current replica. CPU and NIC time at the client are not modelled."""
@@ -107,7 +119,7 @@ class ClientSite:
             return
         command = event.command
         population = self.population
-        client = population.clients[command.client]
+        client = population.session(command.client)
         if event.refused:
             population.refused(client, command.sequence, event.sender.me)
             return
@@ -121,19 +133,23 @@ class ClientSite:
         path = self.world.paths.pop((command.client, command.sequence), 0)
         population.record(
             (
-                self.index, command.client, command.sequence, command.key, KIND_CODES[command.kind],
+                self.index, client.owner.number, request.number, command.key, KIND_CODES[command.kind],
                 request.due_ns, request.sent_ns, event.committed_ns, event.executed_ns, now,
                 path, request.attempts, command.value or NEVER, NEVER if result is None else result, NEVER,
             )
         )  # fmt: skip
-        population.completed(client, now)
+        population.completed(client.owner, now)
 
 
 def _new_client(world: WorldState, number: int, site: ClientSite, total: int) -> Client:
     trace = world.settings.trace
-    if trace is None:
-        return Client(number, site, operations(world.workload, world.seed, number, total))
-    return Client(number, site, trace.operations(number, total, site.index))
+    if trace is not None:
+        return Client(number, site, trace.operations(number, total, site.index))
+    stream = operations(world.workload, world.seed, number, total)
+    if world.workload.locality is not msgspec.UNSET:
+        sites = len(world.settings.geography.clients)
+        stream = with_locality(stream, world.workload, world.seed, number, site.index, sites)
+    return Client(number, site, stream)
 
 
 class Population:
@@ -153,9 +169,45 @@ class Population:
         per_site = 1 if self.open_loop else workload.clients
         count = len(sites) * per_site
         self.clients = [_new_client(world, number, sites[number // per_site], count) for number in range(count)]
+        self._groups = world.groups
+        self._sessions: dict[int, Client] = {}  # with groups, by number
         self.arrivals: list[Arrivals] = []  # by site, in an open loop
         self._deadlines: deque[tuple[int, Client, int]] = deque()
         self._abandoned: list[tuple[Client, _Request, int]] = []  # with the time at which the client crashed
+
+    def session(self, number: int) -> Client:
+        """Return the session whose commands have this ``client``. Without groups, a client is its only session."""
+        return self.clients[number] if self._groups is None else self._sessions[number]
+
+    def _all_sessions(self) -> list[Client]:
+        return self.clients if self._groups is None else [self._sessions[number] for number in sorted(self._sessions)]
+
+    def _next_in_session(self, groups: Groups, client: Client, key: int) -> Client:
+        """Assign the client's latest operation to its session with the group of ``key``, and return that session."""
+        group = groups.layout.group_of(key)
+        number = client.number * groups.layout.count + group
+        session = self._sessions.get(number)
+        if session is None:
+            session = self._sessions[number] = Client(number, client.site, client.stream)
+            session.owner = client
+            session.nearest = tuple([machine for machine in client.nearest if machine in groups.layout.members[group]])
+            session.follow(NO_LEADER if client.leader == NO_LEADER else groups.layout.homes[group])
+            groups.issued[number] = []
+        session.sequence += 1
+        groups.issued[number].append(client.sequence)
+        return session
+
+    def _avoid_failed(self, session: Client, request: _Request) -> None:
+        """Skip the machines that have failed another session of the client, so that it times out only once for each."""
+        failed = session.owner.failed
+        for machine in list(failed):
+            if self.world.reachable(session.site.index, machine):
+                del failed[machine]
+        last = len(request.contacts) - 1
+        while (
+            request.contact < last and failed.get(request.contacts[request.contact], session.number) != session.number
+        ):
+            request.contact += 1
 
     def start(self) -> None:
         """Schedule the first operations."""
@@ -201,18 +253,22 @@ class Population:
 
     def _issue(self, client: Client, due_ns: int) -> None:
         kind, key, value, size = next(client.stream)
-        client.sequence += 1
+        client.sequence = number = client.sequence + 1
+        if self._groups is not None:
+            client = self._next_in_session(self._groups, client, key)
         command = Command(client.number, client.sequence, kind, key, value, size)
         if size != self.world.workload.size and kind != "get":
             self.world.transfers.value_sizes[value] = size
         if self.reads_nearby and kind == "get":
-            if client.read_contact and self.world.reachable(client.site.index, client.site.contacts[0]):
+            if client.read_contact and self.world.reachable(client.site.index, client.nearest[0]):
                 client.read_contact = 0
-            request = _Request(command, due_ns, client.site.contacts, client.read_contact)
+            request = _Request(command, number, due_ns, client.nearest, client.read_contact)
         else:
             if client.contact and self.world.reachable(client.site.index, client.contacts[0]):
                 client.contact = 0
-            request = _Request(command, due_ns, client.contacts, client.contact)
+            request = _Request(command, number, due_ns, client.contacts, client.contact)
+        if client.owner.failed:
+            self._avoid_failed(client, request)
         client.pending[client.sequence] = request
         client.site.send(request, due_ns)
         deadlines = self._deadlines
@@ -270,6 +326,8 @@ class Population:
     def _retry(self, client: Client, request: _Request, now: int) -> None:
         """Retry at the next replica in ``contacts``. New requests also go there while the first is unreachable."""
         request.attempts += 1
+        if self._groups is not None:
+            client.owner.failed[request.contacts[request.contact]] = client.number
         request.contact = (request.contact + 1) % len(request.contacts)
         if self.reads_nearby and request.command.kind == "get":
             client.read_contact = request.contact
@@ -297,7 +355,7 @@ class Population:
         """Return the requests that were last sent to ``replica``, with their clients."""
         return [
             (client, request)
-            for client in self.clients
+            for client in self._all_sessions()
             for request in client.pending.values()
             if request.contacts[request.contact] == replica
         ]
@@ -317,11 +375,11 @@ class Population:
     def stop(self, site: ClientSite) -> None:
         """Crash the clients of ``site``. Their pending operations may or may not take effect."""
         site.alive = False
-        for client in self.clients:
+        for client in self._all_sessions():
             if client.site is site and client.pending:
                 self._abandoned += [(client, request, self.world.env.now) for request in client.pending.values()]
                 client.pending.clear()
-                client.idle = True
+                client.owner.idle = True
 
     def resume(self, site: ClientSite) -> None:
         """Restart the clients of ``site`` with their next operations."""
@@ -334,7 +392,7 @@ class Population:
 
     def in_flight(self) -> int:
         """Return the number of operations in flight."""
-        return sum(len(client.pending) for client in self.clients)
+        return sum(len(client.pending) for client in self._all_sessions())
 
     def abandoned(self) -> int:
         """Return the number of operations whose clients crashed before the response."""
@@ -342,11 +400,11 @@ class Population:
 
     def record_unanswered(self) -> None:
         """Record the operations without a response, whose outcome is unknown."""
-        pending = [(client, request, NEVER) for client in self.clients for request in client.pending.values()]
+        pending = [(client, request, NEVER) for client in self._all_sessions() for request in client.pending.values()]
         for client, request, given_up_ns in (*self._abandoned, *pending):
             c = request.command
             row: tuple[Any, ...] = (
-                client.site.index, c.client, c.sequence, c.key, KIND_CODES[c.kind],
+                client.site.index, client.owner.number, request.number, c.key, KIND_CODES[c.kind],
                 request.due_ns, request.sent_ns, NEVER, NEVER, NEVER,
                 0, request.attempts, c.value or NEVER, NEVER, given_up_ns,
             )  # fmt: skip

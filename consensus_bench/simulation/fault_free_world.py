@@ -129,7 +129,7 @@ class FaultFreeWorld(WorldState):
     # Queries from machines and clients.
 
     def oldest_in_flight(self, client: int) -> int:
-        return self.population.clients[client].oldest_in_flight()
+        return self.population.session(client).oldest_in_flight()
 
     def reachable(self, site: int, replica: int) -> bool:
         return self.machines[replica].alive
@@ -235,7 +235,8 @@ class FaultFreeWorld(WorldState):
 
     def _progress(self) -> Progress:
         now, machines = self.env.now, self.machines
-        executed = [self.verifier.executions(m.me) if m.alive else None for m in machines]
+        counts = self.groups.verifier.progress() if self.groups else [self.verifier.executions(m.me) for m in machines]
+        executed = [counts[m.me] if m.alive else None for m in machines]
         queued_ns = [max(0, m.context.busy_until_ns() - now) for m in machines]
         return Progress(now, executed, queued_ns, [m.context.incarnation for m in machines])
 

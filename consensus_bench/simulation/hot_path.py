@@ -20,12 +20,15 @@ from consensus_bench.contract.context import FORGET, PERSIST, Effect
 from consensus_bench.contract.values import FRAME_BYTES, sizer
 from consensus_bench.simulation.clock import Clock
 from consensus_bench.simulation.contents import commands_in, conflicts, dependency_entries
+from consensus_bench.simulation.durable_verifier import DurableVerifier
 from consensus_bench.simulation.events import Delivery, Response
 from consensus_bench.simulation.hardware import Hardware, LocalClock, ps_per_byte
 from consensus_bench.simulation.network import Link
+from consensus_bench.simulation.read_results import ReadResults
 from consensus_bench.simulation.routes import KnownLeader, Relayed, relayed_bytes
 from consensus_bench.simulation.send_queues import UNACKNOWLEDGED_BYTES, SendQueues
-from consensus_bench.simulation.transfers import snapshot_fields
+from consensus_bench.simulation.transfers import Transfers, snapshot_fields
+from consensus_bench.simulation.visible_stores import VisibleStores
 from consensus_bench.verification.local_reads import check_permitted
 
 RESPONSE_BYTES: Final = FRAME_BYTES + 16
@@ -125,6 +128,7 @@ class SimulatorContext(Context):
         "_send_ns",
         "_sent",
         "_sent_bytes",
+        "_sessions_per_client",
         "_sizers",
         "_slack_ns",
         "_snapshot_fields",
@@ -140,6 +144,7 @@ class SimulatorContext(Context):
         "_window_bytes",
         "_writes",
         "execution_ns",
+        "leader_for",
         "machine",
         "message_ns",
         "send_queues",
@@ -196,6 +201,9 @@ class SimulatorContext(Context):
         self._sizers: dict[type, Callable[[Any], int]] = {Relayed: relayed_bytes}
         self._relays = machine.world.settings.route != "direct"
         self._follows_leader = machine.world.follows_leader
+        self.leader_for: Callable[[Command, int, int], int] | None = None
+        """With groups, returns the leader that a response names, given its command, its source and the time."""
+        self._sessions_per_client = machine.world.sessions_per_client
         self._contacted = machine.world.contacted
         self._received = self._sent = self._sent_bytes = self._executions = 0
         self._store: dict[Any, int] = {}
@@ -240,6 +248,21 @@ class SimulatorContext(Context):
             self._handlers[Relayed] = self._on_relayed
         if self._visible_stores is not None:
             self._visible_stores.change(self._incarnation, None, at_ns, at_ns)
+
+    def select(
+        self,
+        store: dict[Any, int],
+        results: ReadResults,
+        verifier: DurableVerifier,
+        transfers: Transfers,
+        visible_stores: VisibleStores | None,
+    ) -> None:
+        """Switch to the state machine, the checks and the snapshot transfers of one of the machine's groups."""
+        if store is not self._store:
+            self._store, self._results, self._visible_stores = store, results, visible_stores
+            self._verifier, self._committed, self._executed = verifier, verifier.committed, verifier.executed
+            self._transfers = transfers
+            self._batch_input = (-1, -1)
 
     def take_costs(self) -> None:
         """Reload the CPU costs from the machine."""
@@ -771,7 +794,7 @@ class SimulatorContext(Context):
         self._nic_free = (
             self._cpu_free if self._cpu_free > self._nic_free else self._nic_free
         ) + size * self._ps_per_byte // 1000
-        link = self._response_links[command.client]
+        link = self._response_links[command.client // self._sessions_per_client]
         if synced:
             leave = self._nic_free if self._nic_free > self._durable else self._durable
             arrive = link.synced.arrival_ns(leave)
@@ -779,7 +802,9 @@ class SimulatorContext(Context):
             leave = self._nic_free
             arrive = link.unsynced.arrival_ns(leave)
         event = Response(link.callback, self._incarnation, leave, arrive, command, result, committed_ns, executed_ns)
-        if self._follows_leader:
+        if self._follows_leader and self.leader_for is not None:
+            event.leader = self.leader_for(command, source, self._now)
+        elif self._follows_leader:
             elections = self.machine.world.elections
             event.leader = self._known_leader.of(
                 self.machine.replica, elections[-1][1] if elections else source, self._now
@@ -801,9 +826,13 @@ class SimulatorContext(Context):
         return max(self._installed_ns, self._changed_ns.get(key, 0)) > self._cpu_free
 
     def take_snapshot(self, position: int) -> None:
+        self._send_to_self(self._visible_ns(), self.snapshot_at(position))
+
+    def snapshot_at(self, position: int) -> Snapshot:
+        """Return a checked snapshot of the state machine."""
         snapshot = Snapshot(position, image(self._store), self._results.found())
         self._verifier.snapshot(self._me, snapshot)
-        self._send_to_self(self._visible_ns(), snapshot)
+        return snapshot
 
     def install(self, snapshot: Snapshot) -> None:
         for result in snapshot.results:

@@ -57,6 +57,7 @@ class Geography(msgspec.Struct, frozen=True):
 
     ``one_way_ns[a][b]`` is the base delay from a to b. ``spread[a][b]`` supplies empirical jitter where it was
     measured. ``witnesses`` and ``learners`` are the numbers of the replicas that have this role in any protocol.
+    ``group_size`` is the smallest number of replicas in a group of any protocol, or 0 if all use every replica.
     """
 
     places: tuple[str, ...]
@@ -66,6 +67,7 @@ class Geography(msgspec.Struct, frozen=True):
     spread: tuple[tuple[Spread | None, ...], ...] = ()
     witnesses: tuple[int, ...] = ()
     learners: tuple[int, ...] = ()
+    group_size: int = 0
 
     def replica_delays(self) -> tuple[tuple[int, ...], ...]:
         """Return the one-way delays between replicas, by replica number."""
@@ -73,6 +75,8 @@ class Geography(msgspec.Struct, frozen=True):
 
     def tolerated(self) -> int:
         """Return how many replicas may stop, whichever they are, and still leave a majority that can serve clients."""
+        if self.group_size:
+            return (self.group_size - 1) // 2
         voters = [r for r in range(len(self.replicas)) if r not in self.learners]
         return min((len(voters) - 1) // 2, len([r for r in voters if r not in self.witnesses]) - 1)
 

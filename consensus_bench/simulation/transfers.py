@@ -76,6 +76,12 @@ class Transfers:
         self.value_sizes: dict[int, int] = {}
         """The size of each written value that does not have the usual size."""
 
+    def sibling(self) -> Transfers:
+        """Return the transfers of another group on the same machines."""
+        other = Transfers(self._env, self._retry_ns, self._value_bytes)
+        other.machines, other.value_sizes = self.machines, self.value_sizes
+        return other
+
     def round_trip_ns(self, me: int, to: int) -> int:
         """Return the current RTT between two replicas, including the delays of faults."""
         rtt_ns: int = self.machines[me].links[to].one_way_ns() + self.machines[to].links[me].one_way_ns()

@@ -6,6 +6,7 @@ reached it and the replica's earlier writes are durable. A local read does not w
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from heapq import heappop, heappush
 from itertools import count
 
@@ -22,6 +23,13 @@ class VisibleStores:
         self._stores: list[dict[Key, int]] = [{} for _ in range(replicas)]
         self._pending: list[tuple[int, int, Incarnation, Command | Snapshot | None]] = []
         self._order = count()
+        self._as_issued: Callable[[Command], Command] | None = None
+
+    def sibling(self, as_issued: Callable[[Command], Command]) -> VisibleStores:
+        """Return the stores of one group. Its reads are recorded here, in the numbering of ``as_issued``."""
+        other = VisibleStores(len(self._stores))
+        other.checker.served, other._as_issued = self.checker.served, as_issued
+        return other
 
     def change(self, process: Incarnation, change: Command | Snapshot | None, now_ns: int, visible_ns: int) -> None:
         """Schedule a write, the installation of a snapshot or, for None, the start of ``process``."""
@@ -33,7 +41,8 @@ class VisibleStores:
         self._advance(now_ns)
         result = self._stores[replica].get(command.key)
         staleness = self.checker.read(replica, command, result, now_ns)
-        self.checker.served[command.client, command.sequence, response_ns] = staleness
+        issued = command if self._as_issued is None else self._as_issued(command)
+        self.checker.served[issued.client, issued.sequence, response_ns] = staleness
         return result
 
     def _advance(self, now_ns: int) -> None:

@@ -86,6 +86,17 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     preloaded: bool = False
     zipf_constant: float | msgspec.UnsetType = msgspec.UNSET
     """The skew of zipf, scrambled and latest keys; 0.99 if absent."""
+    locality: float | msgspec.UnsetType = msgspec.UNSET
+    """The percentage of a client's operations on keys whose home is its site. If absent, keys have no home."""
+    private_keys: int | msgspec.UnsetType = msgspec.UNSET
+    """The number of keys through which each client of the workload conflict rotates; see ``rotated_keys``."""
+
+    @property
+    def rotated_keys(self) -> int:
+        """``private_keys`` or its default, which is one key only in a closed loop without ``locality``."""
+        if self.private_keys is not msgspec.UNSET:
+            return self.private_keys
+        return OPEN_LOOP_PRIVATE_KEYS if self.rate or self.locality is not msgspec.UNSET else 1
 
     @property
     def skew(self) -> float:
@@ -111,12 +122,16 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
             ("swaps", self.swaps, 0, 1),
             ("size", self.size, 0, MAX_SIZE),
             ("zipf_constant", self.skew, 0, MAX_ZIPF_CONSTANT),
+            ("locality", 0 if self.locality is msgspec.UNSET else self.locality, 0, 100),
+            ("private_keys", self.rotated_keys, 1, OPEN_LOOP_PRIVATE_KEYS),
         )
         for name, value, low, high in checks:
             if not low <= value <= high:
                 raise ConfigError(f"workload.{name} = {value}: must lie between {low:,} and {high:,.15g}")
         if self.reads + self.swaps > 1:
             raise ConfigError(f"workload: reads {self.reads} + swaps {self.swaps} exceed 1")
+        if self.locality is not msgspec.UNSET and (self.inserts or self.keys == "latest"):
+            raise ConfigError("workload.locality: cannot be combined with inserts or the keys 'latest'")
 
 
 _YCSB: Final = {"keys": "scrambled", "records": 1000, "size": 1000, "preloaded": True}
@@ -162,6 +177,21 @@ def operations(workload: Workload, seed: int, client: int, clients: int = 1) -> 
             yield ("swap" if u < swaps else "put"), keys.next(reading=False), value, size
 
 
+def with_locality(
+    source: Iterator[Operation], workload: Workload, seed: int, client: int, site: int, sites: int
+) -> Iterator[Operation]:
+    """Give each of ``sites`` a copy of the key space, and use that of ``site`` for ``workload.locality`` percent.
+
+    A key's remainder is its home site. The shared key of "conflict" stays one key, whose home is the first site.
+    """
+    draw, locality = plain_stream(seed, "locality", client).random, workload.locality
+    assert locality is not msgspec.UNSET
+    for kind, key, value, size in source:
+        is_local, other = draw() * 100 < locality, (site + 1 + int(draw() * (sites - 1))) % sites
+        is_shared = key == HOT_KEY and workload.keys == "conflict"
+        yield kind, key if is_shared else key * sites + (site if is_local else other), value, size
+
+
 class _KeyDraws:
     """Draws the keys of one client's operations. ``draw`` returns a uniform random number in [0, 1)."""
 
@@ -173,6 +203,7 @@ class _KeyDraws:
         self.count = 0
         self.inserted = 0
         self.skew = workload.skew
+        self.private_keys = workload.rotated_keys
 
     def next(self, reading: bool) -> int:
         """Draw the key of the next read or write."""
@@ -185,8 +216,7 @@ class _KeyDraws:
             case "conflict":
                 if draw() * 100 < w.conflict:
                     return HOT_KEY
-                pool = OPEN_LOOP_PRIVATE_KEYS if w.rate else 1
-                return w.records + self.client * OPEN_LOOP_PRIVATE_KEYS + number % pool
+                return w.records + self.client * OPEN_LOOP_PRIVATE_KEYS + number % self.private_keys
             case "uniform":
                 return int(draw() * w.records)
             case "zipf":

@@ -10,10 +10,12 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import Cluster, Command, Message, ns
-from consensus_bench.contract.registry import find_protocol, make_options
+from consensus_bench.contract.registry import find_protocol, has_groups, make_options
 from consensus_bench.simulation.clock import new_clock
 from consensus_bench.simulation.durable_verifier import DurableVerifier
 from consensus_bench.simulation.faults import Fault, Nemesis
+from consensus_bench.simulation.groups.layout import Layout
+from consensus_bench.simulation.groups.state import Groups
 from consensus_bench.simulation.network import NO_JITTER, Geography, Jitter
 from consensus_bench.simulation.operations import Operations
 from consensus_bench.simulation.profiles import Profile
@@ -126,6 +128,13 @@ class WorldState(ABC):
         self.verifier = DurableVerifier(size, self.protocol.decides, self.env, self.keeps_disks)
         self.visible_stores = VisibleStores(size) if selects_local_reads(self.options) else None
         """Set only in a run with local reads."""
+        self.groups: Groups | None = None
+        """Set only for a protocol with groups. ``elections`` are then those of the reference group."""
+        self.sessions_per_client = 1
+        if has_groups(settings.protocol):
+            layout = Layout(geography, self.options, settings.first_leader)
+            self.groups = Groups(layout, self.env, self.keeps_disks, self.transfers, self.visible_stores)
+            self.verifier, self.sessions_per_client = self.groups.verifier, layout.count
 
     def profile_of(self, replica: int) -> Profile:
         """Return the cost profile of one replica."""

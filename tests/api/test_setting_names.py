@@ -48,7 +48,7 @@ VALUES = {
     "zipf_constant": 0.8, "method": 1, "witnesses": ["a"], "learners": ["b"], "preferred_leaders": ["c", "d"],
     "route": "leader", "read_by": "lease", "limit": ["p99_ms=300"], "protocol": "multi-paxos", "replicas": 7, "down": 2,
     "one_way": "constant:5", "logs": "staggered", "vote_write": [1, 2], "candidate_write": [3, 4], "since": "crash",
-    "timer_resolution": 1,
+    "timer_resolution": 1, "groups": 7, "leaders": "home", "locality": 80,
 }  # fmt: skip
 """A value other than the default for each flag."""
 
@@ -152,14 +152,16 @@ def test_a_study_can_vary_every_setting_that_is_not_fixed(kind):
     for setting in SETTINGS[kind].offered():
         if not setting.fixed and setting.name not in skipped:
             points = combinations(parse_vary({setting.name: [values[setting.name]]}), ())
-            [(point, tasks)] = work_at(base, points, "")
+            protocols = {"protocols": ["raft+groups"]} if setting.name in ("groups", "leaders") else {}
+            [(point, tasks)] = work_at(base | protocols, points, "")
             assert ([*point], len(tasks)) == ([setting.name], 1)
 
 
 @pytest.mark.parametrize("kind", SETTINGS)
 def test_the_recorded_command_gives_the_same_settings(kind, scenario_of):
     record = {"elections": elections_command}.get(kind, lambda given: command_line(given, kind, type(given)()))
-    for name in sorted(flags(kind).keys() - NOT_SETTINGS - {"set", "read_by", "heartbeat", "election_timeout"}):
+    options = {"set", "read_by", "heartbeat", "election_timeout", "groups", "leaders"}
+    for name in sorted(flags(kind).keys() - NOT_SETTINGS - options):
         given = scenario_of(as_flag, kind, name, VALUES[name])
         assert scenario_of(invoke, *shlex.split(record(given))[1:]).identity() == given.identity(), name
 

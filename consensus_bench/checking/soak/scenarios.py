@@ -28,7 +28,7 @@ from consensus_bench.checking.soak.pairs import Combination, combination, rarity
 from consensus_bench.checking.soak.roles import draw_roles, fit_roles, may_lead
 from consensus_bench.checking.soak.world import BOUND_S
 from consensus_bench.contract import ConfigError, Replica
-from consensus_bench.contract.registry import display_name, find_protocol, parse_options, replicas_in
+from consensus_bench.contract.registry import display_name, find_protocol, parse_options, refuse_groups, replicas_in
 from consensus_bench.experiments.config.roles import has_role
 from consensus_bench.experiments.config.scenario import MAX_SEED, MIN_REPLICAS, Scenario
 from consensus_bench.simulation.faults import AnyFault
@@ -93,6 +93,7 @@ NOTHING_FIXED: Final = Fixed()
 
 def check_fixed(protocol: str, fixed: Fixed) -> None:
     """Raise ``ConfigError`` if the protocol or cluster size cannot be used in a soak."""
+    refuse_groups(protocol, "soak")
     found = find_protocol(protocol)
     if found.decides == "single":
         raise ConfigError(f"protocol '{protocol}' decides a single command: it cannot serve a workload")

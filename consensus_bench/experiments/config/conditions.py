@@ -91,6 +91,7 @@ WORKLOAD_NEEDS: Final[Mapping[str, tuple[Condition, ...]]] = {
     "hot_keys": _HOTSPOT,
     "hot_move_every": _HOTSPOT,
     "zipf_constant": (_keys("zipf", "scrambled", "latest", presets="workloads with Zipfian keys"), _DRAWN_KEYS),
+    "private_keys": (_keys("conflict", presets="workload conflict"), _DRAWN_KEYS),
     "inserts": (
         Condition(lambda setup: setup.workload.reads < 1, "workloads with writes"),
         Condition(lambda setup: setup.workload.keys != "latest", "keys other than latest, whose writes always insert"),

@@ -11,8 +11,16 @@ import msgspec
 
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.contract import ConfigError, Options, Replica, did_you_mean
-from consensus_bench.contract.registry import display_name, find_protocol, make_options, protocol_names
+from consensus_bench.contract.registry import (
+    GROUPED,
+    display_name,
+    find_protocol,
+    has_groups,
+    make_options,
+    protocol_names,
+)
 from consensus_bench.experiments.config.fields import as_text
+from consensus_bench.experiments.config.groups import with_groups
 from consensus_bench.experiments.config.host_faults import check_host_faults
 from consensus_bench.experiments.config.measured_disks import PERCENTILES_KEY
 from consensus_bench.experiments.config.memory_limit import check_size
@@ -40,6 +48,7 @@ from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.faults.replicas import ADMIN_MESSAGES
 from consensus_bench.simulation.faults.site_names import resolve_site_names
 from consensus_bench.simulation.faults.validation import check_faults
+from consensus_bench.simulation.groups.layout import GROUP_OPTIONS, Layout
 from consensus_bench.simulation.network import Geography, Jitter, parse_jitter
 from consensus_bench.simulation.processes import find_process
 from consensus_bench.simulation.profiles import Profile, find_profile
@@ -141,6 +150,12 @@ class Setup(msgspec.Struct, frozen=True, metaclass=RenamedFields):
         """The site of the initial leader."""
         return None if self.first_leader is None else self.sites[self.first_leader]
 
+    def layout(self, entry: ProtocolEntry) -> Layout | None:
+        """The placement of a protocol's groups, or None if it has none."""
+        if not has_groups(entry.spec):
+            return None
+        return Layout(self.geography, entry.all_options(len(self.sites)), self.first_leader)
+
 
 def prepare(scenario: Scenario, where: str = "", load: Callable[..., Topology] = load_topology) -> Setup:
     """Resolve ``scenario``, loading its topology with ``load``. ``where`` is the prefix of any ``ConfigError``."""
@@ -176,6 +191,8 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
     selected = topology.select(sites, client_sites)
     geography = _geography(selected, scenario, sites, client_sites, jitter)
     geography = msgspec.structs.replace(geography, witnesses=roles.witnesses, learners=roles.learners)
+    grouped = [entry.all_options(size) for entry in entries if has_groups(entry.spec)]
+    scenario, geography = with_groups(scenario, geography, grouped)
     replay = plan_replay(scenario, selected, client_sites, topology)
     check_size(msgspec.structs.replace(scenario, workload=replay.workload) if replay else scenario, geography)
     for process in scenario.processes:
@@ -327,6 +344,8 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
 def _other_setting(scenario: Scenario, name: str) -> str:
     """A hint if ``name``, which was given as a protocol option, is a setting of another kind."""
     value, setting = scenario.options["*"][name], scenario.setting(name.replace("-", "_"))
+    if name in GROUP_OPTIONS:
+        return f"; it needs a protocol with groups, such as --protocols raft{GROUPED}"
     if setting and setting.has_flag and not setting.into.startswith("options."):
         return f"; use {setting.flag}" + ("" if setting.type is bool else f" {as_text(value)}")
     tables = {
@@ -361,7 +380,7 @@ def ineffective_options(scenario: Scenario, entries: Sequence[ProtocolEntry]) ->
     for name in scenario.options.get("*", {}):
         lacking = [entry.label for entry in entries if name not in entry.options]
         is_setting = hasattr(scenario, name) and name not in Roles._fields  # such as failover's timeouts
-        if lacking and not is_setting:
+        if lacking and not is_setting and name not in GROUP_OPTIONS:
             yield f"option '{name}' does not apply to {', '.join(lacking)}"
     yield from (sentence for _, sentence in _idle_options(scenario, entries))
 

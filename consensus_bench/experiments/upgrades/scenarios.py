@@ -33,10 +33,10 @@ from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, in_version_1
 from consensus_bench.simulation.workload import PRESETS
 
-VERSION: Final = 4
+VERSION: Final = 5
 """Version 1 is the format without the key ``version``. Version 2 records the defaults. Version 3 lists the kinds of a
 nemesis, and has the ``workload`` keys that say how to read a trace. Version 4 has ``route``, ``method``, version 2
-of the shipped profiles, and preloaded YCSB records."""
+of the shipped profiles, and preloaded YCSB records. Version 5 only adds keys, such as those of groups."""
 
 _ALWAYS_SAVED: Final = {
     "client_sites",

@@ -93,7 +93,7 @@ class FaultyMachine(Machine):
 
     def refuse(self, command: Command) -> None:
         """Tell the client of ``command`` that its connection is closed. The host does so, not the crashed process."""
-        link, now = self.response_links[command.client], self.world.env.now
+        link, now = self.response_links[command.client // self.world.sessions_per_client], self.world.env.now
         arrive = link.unsynced.arrival_ns(now)
         event = Response(link.callback, Incarnation(self.me), now, arrive, command, None, now, now, refused=True)
         self.world.env.push(arrive, event)

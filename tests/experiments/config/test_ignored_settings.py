@@ -65,6 +65,8 @@ EXCEPTIONS = {
     "options": "is what `set` stores",
     "nemesis": "needs a longer run, and does not depend on the workload",
     "processes": "runs the user's code, whatever the workload",
+    **dict.fromkeys(("groups", "leaders"), "is refused without a protocol that has groups"),
+    **dict.fromkeys(("locality", "private_keys"), "changes the keys' numbers, which only groups notice"),
     "layout": "holds the keys that say how to read a trace, which other workloads refuse",
     **dict.fromkeys((key for key in Scenario.declared() if key.startswith("table")), "says how to read a latency file"),
 }

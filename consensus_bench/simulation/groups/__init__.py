@@ -1,0 +1,1 @@
+"""Many independent groups of a log protocol on shared machines: the protocols ``NAME+groups`` (docs/groups.md)."""

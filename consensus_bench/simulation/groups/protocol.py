@@ -1,0 +1,60 @@
+"""Derives the protocol ``NAME+groups``, and its options, from the log protocol ``NAME``."""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import Any, Final
+
+import msgspec
+
+from consensus_bench.contract import ConfigError, HandOver, Options, Replica
+from consensus_bench.contract.registry import GROUPED
+from consensus_bench.simulation.groups.envelopes import Bundle, InGroup, RequestInGroup, SnapshotInGroup
+from consensus_bench.simulation.groups.layout import GROUP_OPTIONS
+from consensus_bench.simulation.groups.multiplexer import Grouped
+
+_MAX_GROUPS: Final = 5000
+"""Every heartbeat is simulated, so this many idle groups already take seconds per simulated second."""
+_MIN_SIZE: Final = 3
+_BY_REPLICA_NUMBER: Final = ("witnesses", "learners", "preferred_leaders", "first_members")
+
+
+@cache
+def grouped(protocol: type[Replica]) -> type[Replica]:
+    """Return the protocol that runs many groups of ``protocol``. It has the same options, and those of the groups."""
+    name = (protocol.name or protocol.__name__) + GROUPED
+    if protocol.decides != "log" or protocol.host_spec or issubclass(protocol, Grouped):
+        raise ConfigError(f"protocol '{name}': groups need a simulated protocol with one log, such as raft")
+    for option in GROUP_OPTIONS:
+        if option in protocol.options_type.__struct_fields__:
+            raise ConfigError(f"protocol '{name}': the option {option} belongs to the groups; rename the protocol's")
+    admin = (HandOver,) if HandOver in protocol.messages else ()
+    attributes = {
+        "__slots__": (),
+        "__module__": __name__,
+        "__doc__": f"Many groups of {name.removesuffix(GROUPED)} on shared machines.",
+        "name": name,
+        "member_type": protocol,
+        "options_type": _options_type(protocol.options_type),
+        "repairs_disks": protocol.repairs_disks,
+        "executes_only_chosen": protocol.executes_only_chosen,
+        "messages": (InGroup, RequestInGroup, SnapshotInGroup, Bundle, *admin),
+    }
+    return type(name, (Grouped,), attributes)
+
+
+def _options_type(base: type[Options]) -> type:
+    def validate(options: Any, size: int) -> None:
+        if not 1 <= options.groups <= _MAX_GROUPS:
+            raise ConfigError(f"groups = {options.groups}: must be between 1 and {_MAX_GROUPS:,}")
+        if options.group_size and not _MIN_SIZE <= options.group_size <= size:
+            raise ConfigError(
+                f"group_size = {options.group_size}: must be between {_MIN_SIZE} and the {size} sites, or 0 for all"
+            )
+        for role in _BY_REPLICA_NUMBER:
+            if getattr(options, role, None):
+                raise ConfigError(f"{role}: cannot be combined with groups, which --leaders and group_size place")
+        base.validate(options, options.group_size or size)
+
+    fields = [(name, kind, default) for name, (kind, default) in GROUP_OPTIONS.items()]
+    return msgspec.defstruct("GroupOptions", fields, bases=(base,), kw_only=True, namespace={"validate": validate})
