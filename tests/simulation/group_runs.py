@@ -6,6 +6,7 @@ from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
 
+from consensus_bench.contract import CORRUPT, LOST
 from consensus_bench.experiments.config.resolve import Setup, prepare
 from consensus_bench.experiments.config.run_list import plan_run
 from consensus_bench.experiments.config.scenario import make_scenario
@@ -87,6 +88,16 @@ def unsettled(world: Any, seconds: int = 60) -> str:
         world.env.run(until=world.env.now + SECOND_NS)
         world.verifier.check_durable()
         convergence = world.verifier.finish(settled=True)[-1]
-        if convergence.verdict == "holds" and not any(world.groups.damaged.values()):
+        if convergence.verdict == "holds" and not _unrepaired(world):
             return ""
-    return f"{convergence.detail}; damaged: {world.groups.damaged}"
+    return f"{convergence.detail}; unrepaired: {_unrepaired(world)}"
+
+
+def _unrepaired(world: Any) -> list[tuple[int, int]]:
+    """The damaged (machine, group) pairs. A member may crash between rewriting its records and reporting that."""
+    found = []
+    for machine, groups in world.groups.damaged.items():
+        disk = world.machines[machine].disk.contents()
+        corrupt = {key[0] for key, value in disk.items() if value is CORRUPT and key != LOST}
+        found += [(machine, group) for group in groups if LOST in disk or group in corrupt]
+    return found
