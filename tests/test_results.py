@@ -27,8 +27,8 @@ from benchmarks.reports import (
 from benchmarks.reports.compress import compress
 from benchmarks.reports.pages import RESULTS, ROOT, replace_block
 from consensus_bench.contract.output import check_output, writing
-from consensus_bench.experiments.comparison.scorecard import SCORECARD
 from consensus_bench.experiments.runs import runner
+from consensus_bench.report import load
 
 
 @pytest.fixture(autouse=True)
@@ -173,7 +173,8 @@ def test_speed_page_has_a_row_per_point(tmp_path: Path, monkeypatch: pytest.Monk
     assert rows_of(tmp_path / "speed.md")[2:4] == [["SimPy", "5", "10", f"{cost:,}"], ["SimPy", "3", "10", "7"]]
 
 
-def test_the_sensitivity_table_marks_the_values_that_moved() -> None:
-    usual = dict.fromkeys(SCORECARD, "2000")
-    cards = {"default": [usual], "other": [usual | {"failover_crashed_site_ms": "3100", "commit_p50_ms": "2100"}]}
-    assert re.findall(r"\*\*(.*?)\*\*", sensitivity.sensitivity_table(cards)) == ["3.1"]
+def test_the_sensitivity_table_marks_a_winner_that_changed() -> None:
+    usual, changed = load(RESULTS / "reference"), load(RESULTS / "reference")
+    changed.summary.loc[changed.summary["protocol"] == "raft", "mean_ms"] /= 10
+    tables = sensitivity.sensitivity_tables({"default": usual, "other": changed})
+    assert re.findall(r"\*\*(.*?)\*\*", tables) == ["Raft"]

@@ -10,15 +10,13 @@ import pandas as pd
 from rich.console import Console
 
 from benchmarks.reports.pages import RESULTS, ROOT, replace_block, table
-from consensus_bench.report import load
-from consensus_bench.report.common.page import print_table
-from consensus_bench.report.compare.scorecard import summary
+from consensus_bench.report import print_summary
 from consensus_bench.reproduce.report import Reproduction
 
 
 def _scorecard() -> str:
     text = StringIO()
-    print_table(summary(load(RESULTS / "reference")).headline[0], Console(file=text, soft_wrap=True))
+    print_summary(RESULTS / "reference", Console(file=text, soft_wrap=True, width=80))
     return "\n".join(["```", *map(str.rstrip, text.getvalue().rstrip().splitlines()), "```"])
 
 

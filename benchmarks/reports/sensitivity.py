@@ -1,75 +1,95 @@
-"""Update the sensitivity table in docs/measures.md: the scorecard under settings that are not the protocols' own.
+"""Update the sensitivity table in docs/measures.md: the default comparison's conclusions under other settings.
 
-Finished comparisons are kept in results/runs/sensitivity, so an interrupted command resumes.
+Finished comparisons are kept in results/runs/sensitivity, so an interrupted command resumes. The exit status is 1 if a
+setting changes a winner.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import sys
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
 from benchmarks.reports.pages import RESULTS, ROOT, replace_block, table
 from benchmarks.reports.runs import checked
 from consensus_bench.experiments.comparison.run import compare
-from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.report.common.formatting import display_name, joined
+from consensus_bench.report.compare.best import latency_leaders
+from consensus_bench.report.compare.conclusions import conclusions
+from consensus_bench.report.compare.lead_limits import lead_limits
+from consensus_bench.report.compare.recovery import longer_tails
+from consensus_bench.report.compare.rows import score_rows
+from consensus_bench.report.load import Run, load
 
-_BASE: Final = {"protocols": ["raft", "epaxos"], "conflict_levels": "off"}
 _CHANGES: Final[Mapping[str, Mapping[str, Any]]] = {
     "Default": {},
-    "`--client-timeout 3000`": {"client_timeout_ms": 3000},
+    "`--set thrifty=true`": {"options": {"*": {"thrifty": True}}},
+    "`--set batch_size=100`": {"options": {"*": {"batch_size": 100}}},
+    "`--set profile.dependency_us=0`": {"profile": {"dependency_us": 0.0}},
+    "`--set profile.dependency_us=2`": {"profile": {"dependency_us": 2.0}},
+    "`--runs 101,102,103`": {"seeds": [101, 102, 103]},
     "`--route leader`": {"route": "leader"},
     "`--route direct`": {"route": "direct"},
-    "`--runs 11,12,13`": {"seeds": [11, 12, 13]},
+    "`--client-timeout 3000`": {"client_timeout_ms": 3000},
     "`--duration 8`": {"duration": 8},
     "`--rate 500`": {"rate": 500},
 }
-_ROWS: Final = {
-    "commit_p50_ms": ("Commit p50 (ms)", 1, 0),
-    "commit_p99_ms": ("Commit p99 (ms)", 1, 0),
-    "execute_p50_ms": ("Execution p50 (ms)", 1, 0),
-    "execute_p99_ms": ("Execution p99 (ms)", 1, 0),
-    "max_throughput_ops": ("Unbatched (1,000 ops/s)", 1000, 0),
-    "max_throughput_batched_ops": ("Batched (1,000 ops/s)", 1000, 0),
-    "failover_other_sites_ms": ("Recovery, other sites (s)", 1000, 1),
-    "failover_crashed_site_ms": ("Recovery, crashed site (s)", 1000, 1),
-    "failover_contended_ms": ("Recovery, contended key (s)", 1000, 1),
+_VALUES: Final = {
+    "execute_mean_ms": ("Mean latency (ms)", 1, 0),
+    "max_throughput_configured_ops": ("Throughput (1,000 ops/s)", 1000, 0),
+    "max_throughput_best_ops": ("With the best options", 1000, 0),
+    "failover_other_sites_p95_ms": ("Downtime, p95 (s)", 1000, 1),
 }
-"""Each column of ``scorecard.csv`` with its heading, divisor and decimals."""
-_MOVED: Final = 0.1
-"""A value that differs from the default's by more than this fraction is bold."""
-
-_Scorecard = Sequence[Mapping[str, str]]
+"""Rows of the scorecard, each with its heading, divisor and decimals."""
+_TOPICS: Final = ("latency", "throughput", "failover")
 
 
-def sensitivity_table(scorecards: Mapping[str, _Scorecard]) -> str:
-    """Tabulate the rows of each ``scorecard.csv`` in ``scorecards``, and mark what differs from the first."""
-    default = next(iter(scorecards.values()))
+def winners(run: Run) -> dict[str, tuple[str, ...]]:
+    """Return the protocols whose lead the conclusions state, by topic."""
+    return dict.fromkeys(_TOPICS, ()) | {each.topic: each.winners for each in conclusions(run)}
 
-    def cell(card: _Scorecard, column: str, divisor: int, decimals: int) -> str:
-        texts = []
-        for row, usual in zip(card, default, strict=True):
-            value, before = float(row[column]), float(usual[column])
-            text = f"{value / divisor:.{decimals}f}" if value else "0"
-            texts.append(f"**{text}**" if abs(value - before) > _MOVED * before else text)
-        return " / ".join(texts)
 
-    rows = [
-        [heading, *(cell(card, column, *scale) for card in scorecards.values())]
-        for column, (heading, *scale) in _ROWS.items()
+def sensitivity_tables(runs: Mapping[str, Run]) -> str:
+    """Tabulate the values and the conclusions of ``runs``. A winner that differs from the first run's is bold."""
+    default = next(iter(runs.values()))
+    headings = [" / ".join(map(display_name, default.protocols)), *(heading for heading, _, _ in _VALUES.values())]
+    values = table(headings, ([name, *_values(run)] for name, run in runs.items()))
+    headings = ["Winner in", *_TOPICS, "Latency lead lost at", "Worst p99 at", "More long outages"]
+    stated = table(headings, ([name, *_stated(run, winners(default))] for name, run in runs.items()), len(headings))
+    return f"{values}\n\n{stated}"
+
+
+def _values(run: Run) -> list[str]:
+    found = {row.key: row.values.values() for row in score_rows(run)}
+    return [
+        " / ".join(f"{value / divisor:.{decimals}f}" for value in found.get(key, ()))
+        for key, (_, divisor, decimals) in _VALUES.items()
     ]
-    return table(["Raft / EPaxos", *scorecards], rows)
 
 
-def render(page: Path, folder: Path) -> None:
-    """Run the comparisons in ``folder``, and replace the table in ``page``."""
-    scorecards = {}
+def _stated(run: Run, usual: Mapping[str, tuple[str, ...]]) -> list[str]:
+    cells = []
+    for topic in _TOPICS:
+        names = winners(run)[topic]
+        text = joined(map(display_name, names)) if names else "none"
+        cells.append(text if names == usual[topic] else f"**{text}**")
+    limits = lead_limits(run, leaders) if (leaders := latency_leaders(run)) else (None,) * 4
+    for percent, ops in (limits[:2], limits[2:]):
+        levels = [f"{percent:g} %" if percent is not None else "", f"{ops:,.0f} ops/s" if ops else ""]
+        cells.append(", ".join(filter(None, levels)))
+    return [*cells, ", ".join(display_name(slow) for slow, _ in longer_tails(run))]
+
+
+def render(page: Path, folder: Path) -> bool:
+    """Run the comparisons in ``folder`` and replace the tables in ``page``. Returns whether no winner changes."""
+    runs = {}
     for number, (name, changes) in enumerate(_CHANGES.items()):
-        result = compare(None, **_BASE, **changes, out=folder / str(number))
-        scorecards[name] = read_csv(checked(result) / "scorecard.csv")
+        runs[name] = load(checked(compare(None, **changes, out=folder / str(number))))
         print(f"{number + 1} of {len(_CHANGES)}: {name}", flush=True)
-    replace_block(page, "sensitivity", sensitivity_table(scorecards))
+    replace_block(page, "sensitivity", sensitivity_tables(runs))
+    return all(winners(run) == winners(runs["Default"]) for run in runs.values())
 
 
 if __name__ == "__main__":
-    render(ROOT / "docs/measures.md", RESULTS / "runs/sensitivity")
+    sys.exit(0 if render(ROOT / "docs/measures.md", RESULTS / "runs/sensitivity") else 1)

@@ -84,3 +84,13 @@ def stored_form(settings: Mapping[str, Any], format_key: Callable[[str], str] = 
 def defaults(scenario: Scenario) -> dict[str, str]:
     found = {key: each.shown_default for key, each in scenario.declared().items() if each.shown_default}
     return found | {"preset": scenario.workload.name}
+
+
+def forwarded_note(run: Run) -> list[str]:
+    """Give the batched estimates for followers that batch for the leader."""
+    from consensus_bench.report.compare.capacity import estimate
+
+    if not len(run.capacity) or not len(rows := run.capacity[run.capacity["variant"] == "forwarded"]):
+        return []
+    means = rows.groupby("protocol")["max_throughput_ops"].mean().reindex(run.protocols)
+    return [f"if followers batch for the leader instead: {' / '.join(map(estimate, means))} ops/s"]

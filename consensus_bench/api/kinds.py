@@ -53,6 +53,7 @@ def _compare() -> Experiment:
     from consensus_bench.api.results import Comparison
     from consensus_bench.experiments.comparison import limits, run
     from consensus_bench.experiments.config.scenario import Scenario
+    from consensus_bench.report.compare import terminal
     from consensus_bench.report.readers import read_comparison
 
     return Experiment(
@@ -63,6 +64,8 @@ def _compare() -> Experiment:
         read=read_comparison,
         write_report=report.write_report,
         print_summary=report.print_summary,
+        print_details=terminal.print_details,
+        next_command=terminal.next_command,
     )
 
 

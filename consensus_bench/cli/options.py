@@ -178,7 +178,7 @@ def help_sections(ctx: click.Context) -> dict[str, list[tuple[str, str]]]:
     sections: dict[str, list[tuple[str, str]]] = {title: [] for title in _GROUPS}
     for flag in ctx.command.get_params(ctx):
         if isinstance(flag, click.Option) and _is_shown(ctx, flag) and (row := flag.get_help_record(ctx)):
-            is_output = not {"--json", "--quiet", "--help"}.isdisjoint(flag.opts)
+            is_output = not {"--json", "--quiet", "--details", "--help"}.isdisjoint(flag.opts)
             group = flag.setting.group if isinstance(flag, _Flag) else "Output" if is_output else "Options"
             sections.setdefault(group, []).append(row)
     if ctx.meta.get("short_help"):

@@ -9,6 +9,7 @@ import threading
 import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager, nullcontext
+from contextvars import ContextVar
 from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -22,6 +23,7 @@ from consensus_bench.contract.phases import showing_phases
 
 if TYPE_CHECKING:
     from rich.console import Console
+    from rich.progress import Progress as Bar
 
     from consensus_bench.api.kinds import Kind
     from consensus_bench.api.results import BenchmarkResult
@@ -29,6 +31,7 @@ if TYPE_CHECKING:
     from consensus_bench.experiments.runs.limits import Limit
     from consensus_bench.experiments.runs.manifest import ComparisonResult
     from consensus_bench.experiments.runs.runner import Progress
+    from consensus_bench.report.compare.rows import ScoreRow
 
 
 MIN_WIDTH = 80
@@ -38,6 +41,7 @@ MAX_LINES = 20
 """At most this many violations, and this many inconclusive checks, are printed."""
 _LONG_PHASE_S = 20
 """Without a terminal, a phase is reported once it has lasted this long."""
+_bar: ContextVar[Bar | None] = ContextVar("bar", default=None)
 
 
 def print_error(line: str) -> None:
@@ -67,13 +71,41 @@ def run_command(kind: str | None, scenario: ScenarioLike, flags: dict[str, Any],
     """
     from consensus_bench.api.kinds import kind_at
     from consensus_bench.api.running import run_experiment
+    from consensus_bench.experiments.comparison.run import early_scorecard
 
     overrides = given_flags({name: value for name, value in flags.items() if name != "details"})
-    with resumable(quiet or as_json, has_report=True) as progress:
+    early = _EarlyScorecard()
+    listening = nullcontext() if quiet or as_json else early_scorecard(early.print_table)
+    with resumable(quiet or as_json, has_report=True) as progress, listening:
         result = run_experiment(kind, scenario, overrides, progress, None if quiet else print_error, report=True)
     found = kind_at(result.folder)
+    if early.rows is not None:
+        found = msgspec.structs.replace(found, print_summary=early.print_rest)
     print_summary = summary_printer(found, flags.get("details", False))
     return _print_result(result, print_summary, as_json, quiet, found.next_command)
+
+
+class _EarlyScorecard:
+    """Prints a comparison's table before its sweeps, and the rest of its summary afterwards."""
+
+    rows: list[ScoreRow] | None = None
+
+    def print_table(self, folder: Path, manifest: dict[str, Any]) -> None:
+        from rich.console import Console
+
+        from consensus_bench.report.compare.terminal import print_scores
+        from consensus_bench.report.load import Run
+
+        with _without_bar():
+            self.rows = print_scores(
+                Run(folder, msgspec.json.decode(msgspec.json.encode(manifest))), Console(soft_wrap=True)
+            )
+
+    def print_rest(self, folder: Path, console: Console) -> None:
+        from consensus_bench.report.compare.terminal import print_conclusions
+        from consensus_bench.report.load import load
+
+        print_conclusions(load(folder), console, self.rows or [])
 
 
 def summary_printer(kind: Kind, details: bool) -> Callable[[Path, Console], None]:
@@ -217,6 +249,7 @@ def show_progress(hidden: bool) -> Iterator[Progress]:
         def start() -> None:
             if not bar.live.is_started:  # started late, so that input errors and notes are printed without a bar
                 stack.enter_context(bar)
+                stack.callback(_bar.reset, _bar.set(bar))
 
         def update(finished: int, planned: int, fraction: float) -> None:
             completed = max(fraction, 1e-9)  # rich does not start estimating at 0
@@ -232,6 +265,16 @@ def show_progress(hidden: bool) -> Iterator[Progress]:
 
         with showing_phases(show_phase):
             yield update
+
+
+@contextmanager
+def _without_bar() -> Iterator[None]:
+    """Erase any progress bar during the block, so that it does not mix with standard output."""
+    if bar := _bar.get():
+        bar.stop()
+    yield
+    if bar:
+        bar.start()
 
 
 @contextmanager

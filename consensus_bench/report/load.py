@@ -127,14 +127,14 @@ class Run:
     def _summary_of_operations(self) -> Frame:
         import pandas as pd
 
-        rate, window = self.recorded.workload.rate, self._window()
+        rate, window, shares = self.recorded.workload.rate, self._window(), [*self.shares.values()]
         rows: list[tables.Row] = []
         for protocol in self.protocols:
             operations = self.operations[self.operations["protocol"] == protocol]
             by_seed = split_by(operations, "seed")
             runs = [(seed, window, self._as_numbers(by_seed[seed])) for seed in sorted(by_seed)]
             if runs:
-                rows += tables.summary_rows(protocol, runs, self.client_sites, open_loop=rate > 0)
+                rows += tables.summary_rows(protocol, runs, self.client_sites, open_loop=rate > 0, shares=shares)
         frame = pd.DataFrame(rows, columns=list(tables.SUMMARY))
         return frame.astype({"seed": str} | dict.fromkeys(frame.columns[frame.isna().all()], float))
 
@@ -185,6 +185,9 @@ class Run:
 
     scorecard_samples = csv_table("scorecard_samples.csv", ())
     """The scorecard's latencies and recovery times by protocol and seed."""
+
+    leader_changes = csv_table("leaders.csv", ())
+    """The elections during the measurement: protocol, seed, time_s and the winner's site."""
 
     throughput = csv_table("throughput.csv", ())
     """Maximum throughput by protocol, measured rather than estimated. Only ``consensus-bench throughput`` writes it."""

@@ -51,7 +51,7 @@ def _no_report(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def scenario_of(*args: str) -> Scenario:
     flags = compare_command.make_context("compare", list(args)).params
-    del flags["as_json"], flags["quiet"]
+    del flags["as_json"], flags["quiet"], flags["details"]
     return make_scenario(changes_from_flags(flags))
 
 
@@ -208,7 +208,9 @@ def test_the_manifest_command_reproduces_the_scenario(data: dict[str, Any]) -> N
 def test_output_is_the_summary_and_the_report_path(tmp_path: Path) -> None:
     result = invoke(*QUICK, "--out", str(tmp_path / "run"))
     assert result.exit_code == 0
-    assert result.stdout == f"the summary\n{tmp_path / 'run' / 'report.html'}\n"
+    summary, report, next_command = result.stdout.splitlines()
+    assert (summary, report) == ("the summary", f"Report: {tmp_path / 'run' / 'report.html'}")
+    assert shlex.split(next_command)[1:] == ["consensus-bench", "report", str(tmp_path / "run"), "--details"]
     assert result.stderr == ""  # no progress bar in a pipe
 
 

@@ -335,6 +335,7 @@ NAMES: Final = {
         "first_paragraph": "report.compare.scorecard:first_paragraph",
         "OUTAGE_MS": "report.common.caveats:OUTAGE_MS",
     },
+    "report.compare.capacity": _split_off("api.former", "forwarded_note"),
     "report.compare.terminal": {"picture": "bar_chart"},
     "report.compare.warmup": {
         "FEW": "MIN_BUCKETS",

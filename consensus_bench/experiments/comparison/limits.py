@@ -13,7 +13,7 @@ from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.failover import tables as failover
 from consensus_bench.experiments.metrics.availability import SITE_METRICS
 from consensus_bench.experiments.metrics.by_kind import check_kind, latency_metrics
-from consensus_bench.experiments.metrics.definition import RATE, TIME
+from consensus_bench.experiments.metrics.definition import RATE, TIME, Metric
 from consensus_bench.experiments.metrics.latency import Latencies
 from consensus_bench.experiments.metrics.staleness import STALENESS_METRICS, check_staleness
 from consensus_bench.experiments.runs.limits import Limit, Measurements
@@ -24,7 +24,9 @@ from consensus_bench.experiments.throughput.tasks import scorecard_searches
 
 SCORECARD_LATENCIES: Final = ("commit_p50_ms", "commit_p99_ms", "execute_p50_ms", "execute_p99_ms")
 MAXIMA: Final = ("max_throughput_ops", "max_throughput_batched_ops")
-DOWNTIMES: Final = ("failover_ms", "failover_worst_site_ms", *RECOVERIES)
+_BY_OPTIONS: Final = ("max_throughput_configured_ops", "max_throughput_best_ops")
+FAILOVER_TAIL: Final = "failover_other_sites_p95_ms"
+DOWNTIMES: Final = ("failover_ms", "failover_worst_site_ms", *RECOVERIES, FAILOVER_TAIL)
 
 
 def _pooled_rows(folder: Path) -> list[dict[str, str]]:
@@ -48,7 +50,10 @@ BY_SITE: Final = Measurements(
     _site_rows,
 )
 BY_PROTOCOL: Final = Measurements(
-    latency_metrics(SCORECARD_LATENCIES) | dict.fromkeys(MAXIMA, RATE) | dict.fromkeys(DOWNTIMES, TIME),
+    latency_metrics(SCORECARD_LATENCIES)
+    | dict.fromkeys((*MAXIMA, *_BY_OPTIONS), RATE)
+    | dict.fromkeys(DOWNTIMES, TIME)
+    | {"leader_changes": Metric("", "lower")},
     _scorecard_rows,
 )
 OF_COMPARISON: Final = tuple(BY_SITE.metrics)
@@ -59,13 +64,14 @@ OF_THROUGHPUT: Final = tuple(throughput.MEASUREMENTS.metrics)
 
 def check_measured(limits: Iterable[Limit], setup: Setup) -> None:
     """Raise ``ConfigError`` if a limit refers to a metric that this comparison will not measure."""
-    searched = {(MAXIMA[each.variant != "unbatched"], each.entry.label) for each in scorecard_searches(setup)}
+    searches = [each for each in scorecard_searches(setup) if each.variant in ("unbatched", "batched")]
+    searched = {(MAXIMA[each.variant == "batched"], each.entry.label) for each in searches}
     for protocol, measure, _ in limits:
         check_kind("--limit", measure, [setup.workload])
         check_staleness(measure, (run.settings for run in plan(setup) if protocol in ("", run.protocol)))
-        if measure in (*MAXIMA, *DOWNTIMES) and setup.scenario.load_rates != "auto":
+        if measure in (*MAXIMA, *_BY_OPTIONS, *DOWNTIMES) and setup.scenario.load_rates != "auto":
             raise ConfigError(f"--limit {measure}: not measured with --no-sweeps or --load-rates")
-        if measure in RECOVERIES and setup.scenario.method == 1:
+        if measure in (*RECOVERIES, FAILOVER_TAIL, *_BY_OPTIONS) and setup.scenario.method == 1:
             raise ConfigError(f"--limit {measure}: not measured with --method 1, which earlier scenario formats imply")
         if measure in MAXIMA and not any(name == measure and protocol in ("", label) for name, label in searched):
             reason = "it needs the option batch_size" if searched else "the profile has no CPU or network cost"

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 import msgspec
+from msgspec.structs import replace
 
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.leader_crash import (
@@ -20,8 +23,10 @@ from consensus_bench.experiments.comparison.leader_crash import (
 from consensus_bench.experiments.comparison.limits import check_measured
 from consensus_bench.experiments.comparison.published_order import PUBLISHED_FILE, published_runs, with_published_order
 from consensus_bench.experiments.comparison.scorecard import (
+    LEADERS_FILE,
     SAMPLES_FILE,
     SCORECARD_FILE,
+    write_leaders,
     write_samples,
     write_scorecard,
 )
@@ -42,20 +47,41 @@ from consensus_bench.experiments.runs.tables import (
     rows_of_run,
     write_checks,
     write_conflict,
-    write_tables,
+    write_main_tables,
+    write_sweep_tables,
 )
 from consensus_bench.experiments.runs.user_processes import process_spec
 from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.experiments.throughput.tables import CAPACITY_FILES, write_capacity
 from consensus_bench.experiments.throughput.tasks import Search, do_task, scorecard_searches, stored_findings, tasks
 
-FILES: Final = (*COMPARE_FILES, *CAPACITY_FILES, *CRASH_FILES, SCORECARD_FILE, SAMPLES_FILE, PUBLISHED_FILE)
+FILES: Final = (
+    *COMPARE_FILES,
+    *CAPACITY_FILES,
+    *CRASH_FILES,
+    SCORECARD_FILE,
+    SAMPLES_FILE,
+    PUBLISHED_FILE,
+    LEADERS_FILE,
+)
 _SPEC_CONVERTERS: Final[dict[str, Callable[[Any], str]]] = {
     "protocols": spec_of,
     "protocol": spec_of,
     "processes": process_spec,
     "process": process_spec,
 }
+_Listener: TypeAlias = Callable[[Path, dict[str, Any]], None]
+_scorecard_listener: Final[ContextVar[_Listener | None]] = ContextVar("scorecard_listener", default=None)
+
+
+@contextmanager
+def early_scorecard(show: _Listener) -> Iterator[None]:
+    """Within the block, a comparison calls ``show`` before its sweeps, with a temporary folder and a manifest."""
+    token = _scorecard_listener.set(show)
+    try:
+        yield
+    finally:
+        _scorecard_listener.reset(token)
 
 
 def compare(
@@ -108,54 +134,103 @@ def run_prepared(setup: Setup, progress: Progress = silent) -> ComparisonResult:
 
 
 def _run_and_write(setup: Setup, runs: list[Run], progress: Progress, parts: Checkpoints[Result]) -> Done:
-    scenario, searches, crashes = setup.scenario, scorecard_searches(setup), crash_runs(setup)
-    published = published_runs(setup)
+    return _Comparison(setup, runs, progress, parts).run()
 
-    def batches() -> Iterator[list[Run | Search]]:
-        """Yield all tasks, and again with more seeds until the results are precise enough."""
-        nonlocal runs
+
+class _Comparison:
+    """Executes the tasks and writes their tables. If someone waits for the scorecard, its runs precede the sweeps."""
+
+    def __init__(self, setup: Setup, runs: list[Run], progress: Progress, parts: Checkpoints[Result]) -> None:
+        self._setup, self._runs, self._progress, self._parts = setup, runs, progress, parts
+        self._searches, self._crashes = scorecard_searches(setup), crash_runs(setup)
+        self._published = published_runs(setup)
+        self._has_first_tables = False
+        self._batch_share = 1.0
+        """The share of all work that the current batch has."""
+
+    def run(self) -> Done:
+        return run_tasks(
+            self._batches(),
+            do_task,
+            self._setup.scenario.jobs,
+            self._show_progress,
+            lambda _: self._write(self._searches),
+            self._parts,
+        )
+
+    def _show_progress(self, finished: int, planned: int, share: float) -> None:
+        self._progress(finished, max(planned, len(self._all_tasks())), share * self._batch_share)
+
+    def _all_tasks(self) -> list[Run | Search]:
+        return tasks(self._runs + self._published + self._crashes, self._searches)
+
+    def _batches(self) -> Iterator[list[Run | Search]]:
+        """Yield the tasks. The main runs get more seeds until the results are precise enough."""
+        scenario, show = self._setup.scenario, _scorecard_listener.get()
+        is_early = show is not None and scenario.load_rates == "auto"  # otherwise the scorecard needs the load sweep
         seeds = scenario.seeds
-        yield tasks(runs + published + crashes, searches)
-        while scenario.precision and (count := _seeds_needed(scenario, runs, parts)) > len(seeds):
+        yield self._first_tasks() if is_early else self._all_tasks()
+        while scenario.precision and (count := _seeds_needed(scenario, self._runs, self._parts)) > len(seeds):
             seeds = more_seeds(seeds, count)
-            runs = plan(setup, seeds)
-            yield tasks(runs + published + crashes, searches)
+            self._runs = plan(self._setup, seeds)
+            yield self._first_tasks() if is_early else self._all_tasks()
+        if is_early:
+            if show and (manifest := self._write(self._estimates()).manifest):
+                show(self._parts.folder, {"name": scenario.name, "scenario": scenario.identity(), **manifest})
+                self._has_first_tables = True
+            self._batch_share = 1.0
+            yield self._all_tasks()
 
-    return run_tasks(
-        batches(), do_task, scenario.jobs, progress, lambda _: _write(setup, runs, crashes, searches, parts), parts
-    )
+    def _estimates(self) -> list[Search]:
+        return [replace(each, before_sweep=bool(each.loads)) for each in self._searches]
 
+    def _first_tasks(self) -> list[Run | Search]:
+        main = [run for run in self._runs if run.purpose == "main"]
+        first = tasks(main + self._crashes, self._estimates())
+        self._batch_share = sum(task.weight for task in first) / sum(task.weight for task in self._all_tasks())
+        return first
 
-def _write(
-    setup: Setup, runs: list[Run], crashes: list[Run], searches: list[Search], parts: Checkpoints[Result]
-) -> Done:
-    findings = stored_findings(searches, parts)
-    runs = [*runs, *crashes, *(run for each in findings for run in each.runs)]
-    published = published_runs(setup)
-    everything = runs + published
-    results = load_results(everything, parts)
-    if not any(run.key in results for run in runs if run.purpose == "main"):
-        return Done(len(results), len(everything), None)
-    write_tables(setup, runs, results, parts)
-    if published:
-        write_conflict(parts.folder / PUBLISHED_FILE, published, results)
-        write_checks(parts.folder, everything, results)
-    if findings:
-        write_capacity(parts.folder, findings)
-    if crashes:
-        write_crashes(setup, crashes, results, parts)
-    if setup.scenario.method > 1:
-        write_samples(setup, runs, results, parts)
-    write_scorecard(parts.folder, setup, everything, results, findings)
-    manifest = {
-        **manifest_of(setup, runs, results, command_line),
-        "crash": crash_settings(setup.scenario, largest_rtt_ms(setup)),
-        "seeds": list(dict.fromkeys(run.seed for run in runs if run.purpose == "main")),
-    }
-    if published:  # their replay commands need the option
-        more = manifest_of(with_published_order(setup), published, results, command_line)
-        manifest |= {name: manifest[name] + more[name] for name in ("violations", "undecided")}
-    return Done(len(results), len(everything), manifest)
+    def _write(self, searches: list[Search]) -> Done:
+        setup, parts, published = self._setup, self._parts, self._published
+        findings = stored_findings(searches, parts)
+        runs = [*self._runs, *self._crashes, *(run for each in findings for run in each.runs)]
+        distinct = list({run.key: run for run in runs}.values())
+        results = load_results(distinct + published, parts)
+        done = Done(len(results), len(distinct + published), None)
+        if not any(run.key in results for run in runs if run.purpose == "main"):
+            return done
+        if not self._has_first_tables:
+            self._write_first_tables(runs, results)
+        write_sweep_tables(parts.folder, setup, runs, results)
+        write_checks(parts.folder, distinct + published, results)
+        if published:
+            write_conflict(parts.folder / PUBLISHED_FILE, published, results)
+        if findings:
+            write_capacity(parts.folder, findings)
+        write_scorecard(parts.folder, setup, distinct + published, results, findings)
+        return done._replace(manifest=self._manifest(distinct, results))
+
+    def _write_first_tables(self, runs: list[Run], results: dict[str, Result]) -> None:
+        """Write the tables that the sweeps do not change."""
+        setup, parts = self._setup, self._parts
+        write_main_tables(setup, runs, results, parts)
+        write_leaders(parts.folder, setup, runs, results)
+        if self._crashes:
+            write_crashes(setup, self._crashes, results, parts)
+        if setup.scenario.method > 1:
+            write_samples(setup, runs, results, parts)
+
+    def _manifest(self, runs: list[Run], results: dict[str, Result]) -> dict[str, Any]:
+        setup = self._setup
+        manifest = {
+            **manifest_of(setup, runs, results, command_line),
+            "crash": crash_settings(setup.scenario, largest_rtt_ms(setup)),
+            "seeds": list(dict.fromkeys(run.seed for run in runs if run.purpose == "main")),
+        }
+        if self._published:  # their replay commands need the option
+            more = manifest_of(with_published_order(setup), self._published, results, command_line)
+            manifest |= {name: manifest[name] + more[name] for name in ("violations", "undecided")}
+        return manifest
 
 
 def _seeds_needed(scenario: Scenario, runs: list[Run], parts: Checkpoints[Result]) -> int:

@@ -2,53 +2,55 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator, Mapping, Sequence
-from functools import partial
+from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, recoveries
-from consensus_bench.experiments.comparison.limits import SCORECARD_LATENCIES
+from consensus_bench.experiments.comparison.limits import FAILOVER_TAIL, SCORECARD_LATENCIES
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run, two_digits
-from consensus_bench.experiments.metrics.by_kind import (
-    OPERATION_KINDS,
-    for_each_kind,
-    kinds_in,
-    prefixed,
-    samples_by_kind,
-    variants,
-)
+from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed, variants
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.latency import (
-    METRICS,
+    NS_PER_S,
     LatencySamples,
+    Window,
     column,
+    latency_samples,
     pooled,
     summarise,
-    weighted_percentile_ms,
     with_stalls,
 )
+from consensus_bench.experiments.metrics.weighted import WEIGHTED, weighted
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import ANSWERED, NO_ERROR, Result, window_of
 from consensus_bench.experiments.runs.tables import ALL, Row, read_csv, write_csv
 from consensus_bench.experiments.throughput.search import Capacity
 from consensus_bench.experiments.throughput.tables import maximum
 from consensus_bench.experiments.throughput.tasks import Findings
+from consensus_bench.simulation.workload import HOT_KEY
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
 
 SCORECARD_FILE: Final = "scorecard.csv"
+_POPULATIONS: Final = ("private", "contended")
 SCORECARD: Final = (
     "protocol", *SCORECARD_LATENCIES, "max_throughput_ops",
     "max_throughput_batched_ops", "bottleneck", "failover_ms", "failover_worst_site_ms", "bottleneck_batched",
     "worst_site", "batch_size", "cpu_us_per_op", "flip_factor", "safety", *RECOVERIES, *variants(SCORECARD_LATENCIES),
+    "max_throughput_configured_ops", "max_throughput_best_ops", "best_variant", FAILOVER_TAIL, "leader_changes",
+    *(f"{keys}_{name}" for keys in _POPULATIONS for name in ("count", "p50_ms", "p90_ms", "p99_ms")),
 )  # fmt: skip
 SAMPLES_FILE: Final = "scorecard_samples.csv"
 SAMPLES: Final = ("protocol", "seed", "metric", "value")
-_PERCENTILES: Final = {"p50_ms": 0.5, "p99_ms": 0.99}
+LEADERS_FILE: Final = "leaders.csv"
+_LEADERS: Final = ("protocol", "seed", "time_s", "site")
+_PERCENTILES: Final = ("p50_ms", "p99_ms")
+_TAIL_TRIALS: Final = 20
+"""With fewer trials, none would lie above the p95."""
 
 
 def write_scorecard(
@@ -76,6 +78,8 @@ def write_scorecard(
             samples.setdefault((line["protocol"], line["metric"]), []).append(float(line["value"]))
     for (label, name), values in samples.items():
         rows[label][name] = quantile(sorted(values), 0.5)
+        if name == RECOVERIES[0] and (len(values) >= _TAIL_TRIALS or not any(values)):
+            rows[label][FAILOVER_TAIL] = quantile(sorted(values), 0.95)
     crashes = read_csv(folder / "crash.csv")
     unbatched: dict[str, Capacity] = {}
     for label, row in rows.items():
@@ -91,52 +95,87 @@ def write_scorecard(
         if found := maximum(batched):
             row["max_throughput_batched_ops"] = two_digits(found.max_throughput_ops)
             row["bottleneck_batched"] = found.bottleneck
+        row |= _configured_and_best(own) if setup.scenario.method > 1 else {}
+        main = [run for run in _finished_main_runs(runs, results) if run.protocol == label]
+        row["leader_changes"] = max((len(_leader_changes(run, results[run.key])) for run in main), default=None)
     if len(unbatched) > 1:
         *_, second, first = sorted(unbatched, key=lambda label: unbatched[label].ops)
         rows[first]["flip_factor"] = flip_factor(unbatched[first], unbatched[second].ops)
     write_csv(folder / SCORECARD_FILE, SCORECARD, ([row.get(name) for name in SCORECARD] for row in rows.values()))
 
 
+def _configured_and_best(searches: Sequence[Findings]) -> dict[str, Any]:
+    """Return one protocol's maximum throughput with the scenario's options, and that of its best variant."""
+    cells: dict[str, Any] = {}
+    by_variant: dict[str, float] = {}
+    for variant in dict.fromkeys(each.search.variant for each in searches):
+        seeds = [each for each in searches if each.search.variant == variant]
+        if found := maximum(seeds):
+            by_variant[variant] = two_digits(found.max_throughput_ops)
+            if seeds[0].search.as_configured:
+                cells["max_throughput_configured_ops"] = by_variant[variant]
+    if by_variant:
+        best = max(by_variant, key=by_variant.__getitem__)
+        cells |= {"max_throughput_best_ops": by_variant[best], "best_variant": best}
+    return cells
+
+
+def _finished_main_runs(runs: Sequence[Run], results: Mapping[str, Result]) -> list[Run]:
+    return [run for run in runs if run.purpose == "main" and run.key in results and results[run.key].numbers]
+
+
+def _leader_changes(run: Run, result: Result) -> list[tuple[int, int]]:
+    """Return the time and winner of each election during the measurement, except for the run's first."""
+    assert result.numbers is not None
+    window = window_of(run.settings)
+    return [(ns, winner) for ns, winner in result.numbers.elections[1:] if window.start_ns <= ns < window.end_ns]
+
+
+def write_leaders(folder: Path, setup: Setup, runs: Sequence[Run], results: Mapping[str, Result]) -> None:
+    """Write a row per leader change in the runs that measure latency."""
+    rows = (
+        (run.protocol, run.seed, ns / NS_PER_S, setup.sites[winner])
+        for run in _finished_main_runs(runs, results)
+        for ns, winner in _leader_changes(run, results[run.key])
+    )
+    write_csv(folder / LEADERS_FILE, _LEADERS, rows)
+
+
 def write_samples(setup: Setup, runs: Sequence[Run], results: Mapping[str, Result], parts: Checkpoints[Result]) -> None:
-    """Write the scorecard's latencies and recovery times for each seed, and its latencies over all seeds."""
-    rows: list[Row] = []
-    for entry in () if setup.workload.keys == "trace" else setup.entries:  # a replayed trace has its own mix of sites
-        main = [run for run in runs if run.purpose == "main" and run.protocol == entry.label]
-        tables = [(run, parts.table(run.key)) for run in main if run.key in results and results[run.key].numbers]
-        rows += [(entry.label, *row) for row in _weighted_latencies(tables, setup.shares)]
+    """Write the scorecard's latencies and recovery times for each seed, and its latencies over all seeds.
+
+    ``summary.csv`` must already be in the folder.
+    """
+    rows = list(_weighted_latencies(parts.folder))
+    workload = setup.workload
+    for entry in setup.entries if workload.keys == "conflict" and 0 < workload.conflict < 100 else ():
+        main = [run for run in _finished_main_runs(runs, results) if run.protocol == entry.label]
+        tables = [(parts.table(run.key), window_of(run.settings)) for run in main]
+        rows += [(entry.label, ALL, *row) for row in _populations(tables, setup.shares)]
     rows += recoveries(setup, [run for run in runs if run.purpose == "crash"], results, parts)
     write_csv(parts.folder / SAMPLES_FILE, SAMPLES, rows)
 
 
-def _weighted_latencies(tables: Sequence[tuple[Run, Table]], shares: Sequence[float]) -> Iterator[Row]:
-    """Yield (seed, metric, value)."""
-    kinds = sorted({kind for _, table in tables for kind in kinds_in(table)})
-    for metric in METRICS if tables else ():
-        by_seed: dict[int | str, list[dict[str, LatencySamples]]] = {}
-        for run, table in tables:
-            groups = [*(table[column(table, "site") == site] for site in range(len(shares))), table]
-            window = with_stalls(window_of(run.settings), table)
-            by_seed[run.seed] = [samples_by_kind(rows, window, metric, kinds) for rows in groups]
-        by_seed[ALL] = [
-            {kind: pooled([run[kind] for run in runs]) for kind in runs[0]}
-            for runs in zip(*by_seed.values(), strict=True)
-        ]
-        for seed, samples in by_seed.items():
-            for kind, values in for_each_kind(kinds, partial(_weighted_percentiles, samples, shares)).items():
-                yield from ((seed, prefixed(kind, f"{metric}_{name}"), ms) for name, ms in values.items())
+def _weighted_latencies(folder: Path) -> Iterator[Row]:
+    for line in read_csv(folder / "summary.csv"):
+        for kind, name in product(("", *OPERATION_KINDS), _PERCENTILES):
+            if ms := line[prefixed(kind, f"sites_{name}")]:
+                yield line["protocol"], line["seed"], prefixed(kind, f"{line['metric']}_{name}"), ms
 
 
-def _weighted_percentiles(
-    samples: Sequence[Mapping[str, LatencySamples]], shares: Sequence[float], kind: str
-) -> dict[str, float]:
-    """``samples`` are those of each site, and last those of all. A percentile that is unbounded there stays so."""
-    *sites, together = (each[kind] for each in samples)
-    unweighted = summarise(together)
-    return {
-        name: ms if math.isinf(ms) else weighted_percentile_ms(sites, shares, percentile)
-        for name, percentile in _PERCENTILES.items()
-        if (ms := getattr(unweighted, name)) is not None
-    }
+def _populations(runs: Sequence[tuple[Table, Window]], shares: Sequence[float]) -> Iterator[tuple[str, float]]:
+    """Yield the count and the weighted execution latencies of the operations on private keys and on the hot key."""
+    for keys in _POPULATIONS if runs else ():
+        by_site: list[list[LatencySamples]] = [[] for _ in shares]
+        for table, given in runs:
+            window = with_stalls(given, table)
+            rows = table[(column(table, "key") == HOT_KEY) == (keys == "contended")]
+            for site, samples in enumerate(by_site):
+                samples.append(latency_samples(rows[column(rows, "site") == site], window, "execute"))
+        sites = [pooled(samples) for samples in by_site]
+        together = summarise(pooled(sites))
+        yield f"{keys}_count", together.count
+        yield from ((f"{keys}_{WEIGHTED[name]}", ms) for name, ms in weighted(sites, shares, together).items())
 
 
 def flip_factor(winner: Capacity, runner_up_ops: float) -> float | None:

@@ -25,6 +25,8 @@ downtime after a leader crash.
 MIN_AUTO_CONFLICT_S: Final = 6.0
 """With ``conflict_levels = "auto"``, the measurement window of each conflict sweep run is cut to a third of its
 configured length, but not below this many seconds."""
+_IGNORE_KEYS: Final = ("multi-paxos", "raft", "raft-etcd")
+"""These protocols order all writes alike, whatever their keys."""
 TYPICAL_LATENCY_S: Final = 0.15
 MAX_OPERATIONS: Final = 1_000_000_000
 """The most operations that one run may have. A run keeps all of them in memory for verification."""
@@ -49,6 +51,8 @@ class Run(msgspec.Struct, frozen=True):
     weight: float
     settle_s: float | None = None
     """If set, the run ends this long after every site has recovered from its fault."""
+    shares: tuple[float, ...] = ()
+    """The weight of each client site in the run's weighted latencies."""
 
     @property
     def urgent(self) -> bool:
@@ -100,12 +104,21 @@ def plan(setup: Setup, seeds: Sequence[int] = ()) -> list[Run]:
         ("conflict", conflict_levels(setup)),
     )
     return runs + [
-        plan_run(setup, purpose, entry, seed, level)
+        _sweep_run(setup, purpose, entry, seed, level)
         for purpose, levels in sweeps
         for level in levels
         for seed in s.seeds[: s.sweep_seeds]
         for entry in setup.entries
     ]
+
+
+def _sweep_run(setup: Setup, purpose: Purpose, entry: ProtocolEntry, seed: int, level: float) -> Run:
+    """Plan one level. For a protocol that ignores keys, the automatic conflict levels share the highest one's run."""
+    scenario = setup.scenario
+    is_automatic = purpose == "conflict" and scenario.conflict_levels == "auto" and scenario.method > 1
+    if not (is_automatic and entry.spec in _IGNORE_KEYS and not setup.workload.reads):
+        return plan_run(setup, purpose, entry, seed, level)
+    return msgspec.structs.replace(plan_run(setup, purpose, entry, seed, max(AUTO_CONFLICTS)), level=level)
 
 
 def expected_operations(setup: Setup, workload: Workload, duration_s: float) -> float:
@@ -209,4 +222,4 @@ def plan_run(setup: Setup, purpose: Purpose, entry: ProtocolEntry, seed: int, le
     rate = settings.workload.rate or len(setup.client_sites) * workload.clients / TYPICAL_LATENCY_S
     name = "" if level is None else f"-{level:g}"
     key = f"{purpose}{name}-{entry.label}-seed{seed}"
-    return Run(key, purpose, entry.label, seed, level, settings, rate * duration)
+    return Run(key, purpose, entry.label, seed, level, settings, rate * duration, shares=setup.shares)

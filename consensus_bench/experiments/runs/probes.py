@@ -57,6 +57,11 @@ class Probe(msgspec.Struct, frozen=True):
         """The utilization of the busiest resource. It exceeds 1 if work arrives faster than it is served."""
         return self.busiest[0]
 
+    def speedup_if(self, message_factor: float) -> float:
+        """Return by what factor the capacity would change if messages cost ``message_factor`` times as much CPU."""
+        usage = [replace(u, cpu=u.cpu + (message_factor - 1) * u.message_cpu) for u in self.numbers.usage]
+        return self.utilization / Probe(self.slowdown, replace(self.numbers, usage=usage)).utilization
+
     @property
     def saturated(self) -> bool:
         """Whether the load exceeds capacity: the backlog grows, a resource is overloaded, or nothing completes."""

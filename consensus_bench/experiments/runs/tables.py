@@ -39,10 +39,12 @@ from consensus_bench.experiments.metrics.latency import (
     Window,
     column,
     measured,
+    pooled,
     throughput,
     with_stalls,
 )
 from consensus_bench.experiments.metrics.staleness import STALENESS_COLUMNS, staleness_cells, staleness_samples
+from consensus_bench.experiments.metrics.weighted import WEIGHTED, weighted_by_kind
 from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.runs.bounds import bounds
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
@@ -58,17 +60,20 @@ ALL: Final = "ALL"
 FAILURES: Final = "failures"
 _LATENCIES: Final = Latencies.__struct_fields__
 _OF_SWEEPS: Final = ("count", "mean_ms", "p50_ms", "p99_ms")
+_BY_SHARE: Final = ("sites_mean_ms", "sites_p50_ms", "sites_p99_ms")
+_WEIGHTED_OF_SWEEPS: Final = (*_BY_SHARE, *variants(_BY_SHARE))
 SUMMARY: Final = (
     "protocol", "seed", "site", "metric", "count", "throughput_ops", *_LATENCIES[1:], *SITE_METRICS,
-    *variants(_LATENCIES), *STALENESS_COLUMNS,
+    *variants(_LATENCIES), *STALENESS_COLUMNS, *WEIGHTED, *variants(WEIGHTED),
 )  # fmt: skip
 LOAD: Final = (
     "protocol", "seed", "offered_ops", "count", "throughput_ops", "mean_ms", "p50_ms", "p99_ms", "busiest_site",
     "busiest_resource", "utilisation", "stuck_share", "saturated", "duration_s", *variants(_OF_SWEEPS),
+    *_WEIGHTED_OF_SWEEPS,
 )  # fmt: skip
 CONFLICT: Final = (
     "protocol", "seed", "conflict_percent", "metric", "count", "fast_share", "mean_ms", "p50_ms", "p99_ms",
-    *variants(_OF_SWEEPS),
+    *variants(_OF_SWEEPS), *_WEIGHTED_OF_SWEEPS,
 )  # fmt: skip
 COSTS: Final = (
     "protocol", "seed", "commits", "messages_per_commit", "bytes_per_commit", "fsyncs_per_commit",
@@ -97,13 +102,24 @@ Row = Sequence[Any]
 
 def write_tables(setup: Setup, runs: list[Run], results: dict[str, Result], parts: Checkpoints[Result]) -> None:
     """Write all tables for the finished runs."""
+    write_main_tables(setup, runs, results, parts)
+    write_sweep_tables(parts.folder, setup, runs, results)
+    write_checks(parts.folder, runs, results)
+
+
+def write_sweep_tables(folder: Path, setup: Setup, runs: list[Run], results: dict[str, Result]) -> None:
+    """Write the tables of the load sweep and the conflict sweep."""
+    write_load(folder, setup, runs, results)
+    write_conflict(folder / "conflict.csv", runs, results)
+
+
+def write_main_tables(setup: Setup, runs: list[Run], results: dict[str, Result], parts: Checkpoints[Result]) -> None:
+    """Write the tables of the finished runs that measure latency."""
     folder = parts.folder
     done = [(run, numbers) for run in runs if (numbers := _numbers(results, run)) is not None]
     passed = [(run, numbers) for run, numbers in done if run.purpose == "main"]
     main = [run for run, _ in passed]
     write_csv(folder / "summary.csv", SUMMARY, _summary(setup, main, parts))
-    write_load(folder, setup, runs, results)
-    write_conflict(folder / "conflict.csv", runs, results)
     write_csv(folder / "costs.csv", COSTS, _costs(passed))
     write_csv(folder / "resources.csv", RESOURCES, _resources(setup, passed))
     write_csv(folder / "bounds.csv", BOUNDS, _bounds(setup))
@@ -120,7 +136,6 @@ def write_tables(setup: Setup, runs: list[Run], results: dict[str, Result], part
             table = parts.table(run.key)
             operations.add(run, table)
             timeline.add(run, table)
-    write_checks(folder, runs, results)
 
 
 def write_load(folder: Path, setup: Setup, runs: list[Run], results: dict[str, Result]) -> None:
@@ -184,20 +199,38 @@ def _summary(setup: Setup, main: list[Run], parts: Checkpoints[Result]) -> Itera
         runs = (
             (run.seed, window_of(run.settings), parts.table(run.key)) for run in main if run.protocol == entry.label
         )
-        yield from summary_rows(entry.label, runs, setup.client_sites, open_loop=open_loop)
+        yield from summary_rows(entry.label, runs, setup.client_sites, open_loop=open_loop, shares=setup.shares)
 
 
 def summary_rows(
-    protocol: str, runs: Iterable[tuple[int, Window, Table]], sites: Sequence[str], *, open_loop: bool
+    protocol: str,
+    runs: Iterable[tuple[int, Window, Table]],
+    sites: Sequence[str],
+    *,
+    open_loop: bool,
+    shares: Sequence[float] = (),
 ) -> Iterator[Row]:
     """Yield one protocol's rows of ``summary.csv``. ``runs`` holds each run's seed, window and operations.
 
-    Rows for single seeds precede the pooled rows, and rows for single sites precede those for all sites.
+    Rows for single seeds precede the pooled rows, and rows for single sites precede those for all sites. Those
+    also have the latencies weighted by the sites' ``shares``, except for a replayed trace, which has its own mix.
     """
     samples: dict[tuple[str, Metric], list[dict[str, LatencySamples]]] = {}
     rates: dict[str, list[float]] = {}
     availability: dict[str, list[Values]] = {}
     staleness: dict[str, list[Table]] = {}
+
+    def row(key: Row, rate: float, latest: slice, metrics: Values) -> Row:
+        """Pool the samples of the ``latest`` runs. The columns of a kind of operation that none has stay empty."""
+        *_, site, metric = key
+        latencies = summarise_by_kind(samples[site, metric][latest])
+        cells = {prefixed(kind, name): getattr(each, name) for kind, each in latencies.items() for name in _LATENCIES}
+        cells |= {"throughput_ops": rate, **metrics}
+        if site == ALL and shares and not window.replayed:
+            by_site = [_pooled_by_kind(samples[name, metric][latest], latencies) for name in sites]
+            cells |= weighted_by_kind(by_site, shares, latencies)
+        return (*key, *map(cells.get, SUMMARY[len(key) :]))
+
     for seed, given, table in runs:
         window = with_stalls(given, table)
         kinds, has_local_reads = kinds_in(table), len(staleness_samples(table)) > 0
@@ -211,13 +244,11 @@ def summary_rows(
             for metric in METRICS:
                 sample = samples_by_kind(rows, window, metric, kinds)
                 samples.setdefault((site, metric), []).append(sample)
-                yield _summary_row(
-                    (protocol, seed, site, metric), rate, [sample], metrics | staleness_cells(local_reads)
-                )
-    for (site, metric), found in samples.items():
+                yield row((protocol, seed, site, metric), rate, slice(-1, None), metrics | staleness_cells(local_reads))
+    for site, metric in samples:
         rate = sum(rates[site]) / len(rates[site])
         metrics = over_runs(availability[site]) | staleness_cells(staleness[site])
-        yield _summary_row((protocol, ALL, site, metric), rate, found, metrics)
+        yield row((protocol, ALL, site, metric), rate, slice(None), metrics)
 
 
 def rows_of_run(run: Run, table: Table) -> list[tuple[Any, ...]]:
@@ -225,7 +256,7 @@ def rows_of_run(run: Run, table: Table) -> list[tuple[Any, ...]]:
     settings = run.settings
     sites = [settings.geography.places[number] for number in settings.geography.clients]
     one = [(run.seed, window_of(settings), table)]
-    rows = summary_rows(run.protocol, one, sites, open_loop=settings.workload.rate > 0)
+    rows = summary_rows(run.protocol, one, sites, open_loop=settings.workload.rate > 0, shares=run.shares)
     return [tuple(row) for row in takewhile(lambda row: row[1] != ALL, rows)]  # skip the pooled rows
 
 
@@ -238,12 +269,8 @@ def mean_over_sites_ms(rows: Iterable[Row], shares: Mapping[str, float]) -> floa
     return float(sum(shares[name] * value for name, value in means.items()) / sum(shares[name] for name in means))
 
 
-def _summary_row(key: Row, rate: float, runs: Sequence[Mapping[str, LatencySamples]], metrics: Values) -> Row:
-    """Pool the samples of ``runs``. The columns of a kind of operation that no run has stay empty."""
-    latencies = summarise_by_kind(runs)
-    cells = {prefixed(kind, name): getattr(each, name) for kind, each in latencies.items() for name in _LATENCIES}
-    cells |= {"throughput_ops": rate, **metrics}
-    return (*key, *map(cells.get, SUMMARY[len(key) :]))
+def _pooled_by_kind(runs: Sequence[Mapping[str, LatencySamples]], kinds: Iterable[str]) -> dict[str, LatencySamples]:
+    return {kind: pooled([run[kind] for run in runs if kind in run]) for kind in kinds}
 
 
 # The other tables.
@@ -264,6 +291,7 @@ def _by_kind(numbers: Numbers, metric: Metric) -> Iterator[float | None]:
     for kind in OPERATION_KINDS:
         latency = numbers.by_kind.get(prefixed(kind, metric))
         yield from (getattr(latency, name, None) for name in _OF_SWEEPS)
+    yield from map(numbers.by_share.get(metric, {}).get, _WEIGHTED_OF_SWEEPS)
 
 
 def _busiest(setup: Setup, usage: list[Usage]) -> tuple[str, str, float]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from statistics import fmean, mode
@@ -10,6 +11,7 @@ from typing import Final, NamedTuple
 from consensus_bench.experiments.metrics.definition import RATE, Metric
 from consensus_bench.experiments.runs.limits import Measurements
 from consensus_bench.experiments.runs.tables import Row, read_csv, write_csv
+from consensus_bench.experiments.throughput.search import NOT_SATURATED
 from consensus_bench.experiments.throughput.tasks import Findings
 
 
@@ -27,10 +29,16 @@ class Maximum(NamedTuple):
 
 
 THROUGHPUT: Final = ("protocol", *Maximum._fields, "all_up_to_date")
-CAPACITY: Final = ("protocol", "seed", "variant", *Maximum._fields, "slowdown", "probes", "all_up_to_date")
+CAPACITY: Final = (
+    "protocol", "seed", "variant", *Maximum._fields, "slowdown", "probes", "all_up_to_date", "as_configured", "route",
+    "batch_size", "batch_ms", "window", "thrifty", "low_ops", "high_ops",
+)  # fmt: skip
 PROBES: Final = ("protocol", "seed", "variant", "slowdown", "offered_ops", "throughput_ops", "utilisation", "saturated")
 LAG: Final = ("protocol", "seed", "variant", "site", "offered_ops", "falls_behind")
 CAPACITY_FILES: Final = ("capacity.csv", "probes.csv", "lag.csv")
+_FITTED_FACTOR: Final = 1.5
+"""Messages with dependencies may cost this many times more, or less, CPU than the profile says. On the default profile,
+that spans a fitted cost per dependency from 0 to over twice its value."""
 _NEAR_MAXIMUM: Final = 0.75
 """A probe in which every replica keeps up says so about the maximum only if it offered this share of it."""
 MEASUREMENTS: Final = Measurements(
@@ -92,7 +100,27 @@ def _lags(findings: Iterable[Findings]) -> Iterator[Row]:
 def _searches(findings: Iterable[Findings]) -> Iterator[Row]:
     for each in findings:
         if found := maximum([each]):
-            yield (*_name(each), *found, each.probes[-1].slowdown, len(each.probes), all_up_to_date([each]))
+            probes = (each.probes[-1].slowdown, len(each.probes))
+            yield (*_name(each), *found, *probes, all_up_to_date([each]), *_configuration(each), *_range(each))
+
+
+def _configuration(findings: Findings) -> Row:
+    search = findings.search
+    return (
+        int(search.as_configured), search.setup.scenario.route, search.batch_size, findings.batch_ms,
+        search.option("window", 0) or None, int(search.option("thrifty", False)),
+    )  # fmt: skip
+
+
+def _range(findings: Findings) -> tuple[float, float]:
+    """Return the lowest and highest capacity that the uncertainty of the fitted cost per dependency allows."""
+    found, search = findings.capacity, findings.search
+    assert found is not None
+    if search.has_leader or not search.setup.profile.dependency_us or not (found.probe and found.probe.utilization):
+        low = high = found.ops
+    else:
+        low, high = (found.ops * found.probe.speedup_if(factor) for factor in (_FITTED_FACTOR, 1 / _FITTED_FACTOR))
+    return round(low, 1), math.inf if found.resource == NOT_SATURATED else round(high, 1)
 
 
 def _name(findings: Findings) -> tuple[str, int, str]:

@@ -12,7 +12,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal, TypeAlias, get_args
 
 import msgspec
 from msgspec.structs import replace
@@ -37,9 +37,10 @@ from consensus_bench.experiments.throughput.search import (
 from consensus_bench.simulation.world import Settings
 from consensus_bench.topology.closed_forms import Route
 
-Variant: TypeAlias = Literal["unbatched", "batched", "forwarded", "configured"]
+Variant: TypeAlias = Literal["unbatched", "batched", "forwarded", "thrifty", "tuned", "configured"]
 """``compare`` estimates the maximum without and with batching. With "batched", clients send to the leader; with
-"forwarded", followers batch their clients' requests for it. ``throughput`` measures with the options as configured.
+"forwarded", followers batch their clients' requests for it. "thrifty" is "unbatched" with that option, and "tuned" is
+"forwarded" with it. ``throughput`` measures with the options as configured.
 """
 
 BATCH_SIZE: Final = 100
@@ -49,6 +50,10 @@ BATCH_FILL_S: Final = 0.2
 """``Search.with_full_batches`` aims for a load at which each client site fills a batch in this time."""
 BATCH_WAIT_MS: Final = 260.0
 """The batch timeout of ``Search.with_full_batches``. It exceeds ``BATCH_FILL_S``, so that batches fill first."""
+_FILL_MARGIN: Final = 2.0
+"""The batch timeout that goes with an estimate is this multiple of the time in which a batch fills at that load."""
+_PARTIAL_SHARE: Final = 0.85
+"""The first guess for the capacity with partial batches, as a share of that with full ones."""
 MAX_BATCHED_SLOWDOWN: Final = 10.0
 """The largest slowdown with batching. Beyond it, a batch takes so long that a probe never reaches a steady state."""
 MIN_SERVED_SHARE: Final = 0.75
@@ -71,7 +76,7 @@ MAX_SECONDS: Final = 8.0
 RAMP_ROUNDS: Final = 2.5
 """The minimum ramp-up before a probe is measured, in rounds. A round is the longest round trip plus four fsyncs and
 the batch timeout."""
-SHORT_ABOVE_OPS: Final = {"configured": 20_000, "unbatched": 1000, "batched": 1000, "forwarded": 1000}
+SHORT_ABOVE_OPS: Final = dict.fromkeys(get_args(Variant), 1000) | {"configured": 20_000}
 """Load sweep runs above this rate are shortened in proportion, down to a third of their measured time."""
 _SHORTEST_SHARE: Final = 1 / 4
 """``compare`` shortens them further, down to this share, as long as they stay longer than a slow operation."""
@@ -86,7 +91,7 @@ _NEAR_MAXIMUM: Final = 0.9
 class Search(msgspec.Struct, frozen=True):
     """The search for one protocol and seed.
 
-    The "configured" variant is measured at full scale. The other two are estimated (see ``Findings._estimate``).
+    The "configured" variant is measured at full scale. The others are estimated (see ``Findings._estimate``).
     ``loads`` are the levels of the subsequent load sweep, as fractions of the maximum.
     """
 
@@ -97,11 +102,35 @@ class Search(msgspec.Struct, frozen=True):
     loads: tuple[float, ...] = ()
     slo: dict[str, float] = {}
     urgent: bool = False
+    as_configured: bool = True
+    """Whether the options and the route are the scenario's."""
+    before_sweep: bool = False
+    """Whether to stop after the estimate. The whole search then reuses its probes."""
 
     @property
     def key(self) -> str:
         """The checkpoint key that marks the search as finished."""
-        return f"search-{self.variant}-{self.entry.label}-seed{self.seed}"
+        return f"{'estimate' if self.before_sweep else 'search'}-{self.variant}-{self.entry.label}-seed{self.seed}"
+
+    def probe_key(self, number: int) -> str:
+        """Return the checkpoint key of a probe. Without a leader, the routes "leader" and "nearest" are the same."""
+        is_same = self.variant == "forwarded" and self.setup.scenario.route == "nearest" and not self.has_leader
+        variant = "batched" if is_same and not self.loads else self.variant
+        return f"probe{number}-search-{variant}-{self.entry.label}-seed{self.seed}"
+
+    @property
+    def has_leader(self) -> bool:
+        """Whether one replica orders all commands."""
+        return self.entry.protocol.decides == "log"
+
+    @property
+    def followers_batch(self) -> bool:
+        """Whether followers batch requests for a leader. They are rarely busy, so only a delay fills their batches."""
+        return self.has_leader and self.variant in ("forwarded", "tuned")
+
+    def fill_ms(self, ops: float) -> float:
+        """Return the time in which a client site fills a batch at the total rate ``ops``."""
+        return 1000 * self.batch_size * len(self.setup.client_sites) / ops
 
     @property
     def batch_size(self) -> int:
@@ -128,7 +157,8 @@ class Search(msgspec.Struct, frozen=True):
     @property
     def weight(self) -> float:
         """The approximate number of simulated operations."""
-        seconds = sum(self.loads) + (2.5 * self.setup.scenario.duration if self.variant == "configured" else 0)
+        seconds = 0 if self.before_sweep else sum(self.loads)
+        seconds += 2.5 * self.setup.scenario.duration if self.variant == "configured" else 0
         return 6 * SLOWED_RATE + self.unbatched_leader_ops * math.sqrt(self.batch_size) * seconds
 
     def slowdown(self, wanted: float) -> float:
@@ -172,7 +202,7 @@ class Search(msgspec.Struct, frozen=True):
 
 
 def scorecard_searches(setup: Setup) -> list[Search]:
-    """Plan an unbatched and, if supported, a batched search per protocol.
+    """Plan a search for each ``Variant`` that a protocol supports.
 
     A load sweep follows the batched search if the user enabled batching, and otherwise the unbatched search. There is
     none if most operations are local reads: the maximum is then too high to simulate quickly at full scale.
@@ -187,11 +217,12 @@ def scorecard_searches(setup: Setup) -> list[Search]:
             given = Search(setup, entry, seed, "unbatched", loads)
             if given.batch_size > 1:
                 unbatched = _variant(given, "unbatched", batch_size=1, batch_ms=0.0)
-                searches += [*unbatched, *_by_route(replace(given, variant="batched"))]
+                own = [*unbatched, *_by_route(replace(given, variant="batched"))]
             else:
                 window = entry.options.get("window", max(BATCHED_WINDOW, given.option("window", 0)))
                 batched = _variant(given, "batched", batch_size=BATCH_SIZE, window=window)
-                searches += [given, *(each for search in batched for each in _by_route(search))]
+                own = [given, *(each for search in batched for each in _by_route(search))]
+            searches += own
     return searches
 
 
@@ -202,10 +233,10 @@ def _by_route(batched: Search) -> list[Search]:
         return [batched]
 
     def routed(variant: Variant, route: Route) -> Search:
-        loads = batched.loads if route == scenario.route else ()
-        return replace(
-            batched, setup=replace(setup, scenario=replace(scenario, route=route)), variant=variant, loads=loads
-        )
+        if route == scenario.route:
+            return replace(batched, variant=variant)
+        rerouted = replace(setup, scenario=replace(scenario, route=route))
+        return replace(batched, setup=rerouted, variant=variant, loads=(), as_configured=False)
 
     return [
         routed("batched", "leader"),
@@ -221,7 +252,7 @@ def _variant(given: Search, variant: Variant, **changes: Any) -> list[Search]:
     """
     known = given.entry.protocol.options_type.__struct_fields__
     options = given.entry.options | {name: value for name, value in changes.items() if name in known}
-    search = replace(given, entry=replace(given.entry, options=options), variant=variant, loads=())
+    search = replace(given, entry=replace(given.entry, options=options), variant=variant, loads=(), as_configured=False)
     try:
         search.entry.all_options(len(search.setup.sites))
     except ConfigError:
@@ -247,6 +278,8 @@ class Findings:
         self.probes: list[Probe] = []
         self.capacity: Capacity | None = None
         self.saturation: Capacity | None = None
+        self.batch_ms = search.option("batch_ms", 0.0)
+        """The batch timeout with which the protocol reaches the capacity. An estimate may need a longer one."""
         self._result_of = result_of
         with suppress(_NoResult):
             found = self._measure() if search.variant == "configured" else self._checked_estimate()
@@ -278,7 +311,7 @@ class Findings:
         Slowed machines can hide a limit that does not depend on machine speed, such as a rate limiter in the protocol.
         """
         found = self._estimate()
-        for probe in self._sweep(found):
+        for probe in [] if self.search.before_sweep else self._sweep(found):
             hidden_limit = probe.saturated and bottleneck(probe)[0] == WINDOW != found.resource
             if hidden_limit or probe.saturated != (probe.offered_ops > found.ops):
                 return find_capacity(self._probe, predicted(probe) or PILOT_RATE, MAX_RATE)
@@ -301,10 +334,24 @@ class Findings:
             latency_s = min((pilot.numbers.commit.mean_ms or math.inf) / 1000, 1.0)
             window_ops = search.option("window", math.inf) / latency_s  # Little's law
             if guess < window_ops and full.served_ops > MIN_SERVED_SHARE * full.offered_ops:
-                _, replica, resource = full.busiest
-                return Capacity(guess, resource, replica, full)
+                return self._extrapolated(guess, full)
             guess = min(guess, window_ops)
         return find_capacity(self._slowed_probe, guess, MAX_RATE, ESTIMATE_RESOLUTION)
+
+    def _extrapolated(self, ops: float, full: Probe) -> Capacity:
+        """Return the capacity ``ops`` with full batches, and raise ``batch_ms`` if followers need that to fill theirs.
+
+        Search at full scale instead if the timeout is the user's, or exceeds the heartbeat interval, which limits a
+        follower's wait. Slowed machines overstate the capacity with partial batches.
+        """
+        search, fill_ms = self.search, self.search.fill_ms(ops)
+        if search.followers_batch:
+            if not search.as_configured and fill_ms <= search.option("heartbeat_ms", 0):
+                self.batch_ms = max(self.batch_ms, float(math.ceil(_FILL_MARGIN * fill_ms)))
+            if self.batch_ms < fill_ms:
+                return find_capacity(self._probe, _PARTIAL_SHARE * ops, MAX_RATE, ESTIMATE_RESOLUTION)
+        _, replica, resource = full.busiest
+        return Capacity(ops, resource, replica, full)
 
     def _slowed_probe(self, rate: float) -> Probe:
         slowdown = self.search.slowdown(rate / SLOWED_RATE)
@@ -315,8 +362,7 @@ class Findings:
 
     def _probe_with(self, settings: Settings, slowdown: float = 1.0, *, confirm: bool = True) -> Probe:
         search, rate = self.search, settings.workload.rate * slowdown
-        key = f"probe{len(self.probes)}-{search.key}"
-        run = Run(key, "capacity", search.entry.label, search.seed, rate, settings, 0)
+        run = Run(search.probe_key(len(self.probes)), "capacity", search.entry.label, search.seed, rate, settings, 0)
         self.probes.append(self._confirmed(run, slowdown) if confirm else self._execute(run, slowdown))
         return self.probes[-1]
 
@@ -362,8 +408,8 @@ class Findings:
 
 
 def tasks(runs: list[Run], searches: list[Search]) -> list[Run | Search]:
-    """Combine runs and searches into one list for ``runner.execute``."""
-    return [*runs, *searches]
+    """Combine runs and searches into one list for ``runner.execute``. Runs with the same key are executed once."""
+    return [*{run.key: run for run in runs}.values(), *searches]
 
 
 def do_task(task: Run | Search, parts: Checkpoints[Result], stop: Callable[[], bool]) -> None:

@@ -1,15 +1,25 @@
-"""Chooses the protocol whose value the scorecard marks as the best of a row. A tie has none."""
+"""Decides which protocols lead. A lead must survive the seeds and, in throughput, the options and the fitted cost."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Collection
+from typing import Final, Literal, NamedTuple
 
 from consensus_bench.experiments.metrics.intervals import difference
 from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, MIN_SAMPLES
-from consensus_bench.report.compare.summary import TIE_TOLERANCE, overall
+from consensus_bench.report.compare.summary import (
+    TIE_TOLERANCE,
+    by_site_weights,
+    mean_over_sites,
+    overall,
+    rank_with_ties,
+)
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.load import Run
+
+SIMILAR: Final = 0.1
+"""Throughput estimates within this relative difference count as a tie."""
 
 
 def lowest(values: Series, tolerance: float = 0.0, resolution: float = 0.0) -> str | None:
@@ -32,9 +42,9 @@ def highest(values: Series, tolerance: float, at_least: Collection[str] = ()) ->
 
 
 def fastest(run: Run, values: Series, metric: str, name: str) -> str | None:
-    """Return the protocol with the lowest of ``values``, which are the percentile ``name`` of the latency ``metric``.
+    """Return the protocol with the lowest of ``values``, which are the statistic ``name`` of the latency ``metric``.
 
-    The percentile needs enough samples, the protocol must not be less available than another, and with several seeds
+    A percentile needs enough samples, the protocol must not be less available than another, and with several seeds
     its lead over each other protocol must be significant.
     """
     table = overall(run, metric)
@@ -44,18 +54,70 @@ def fastest(run: Run, values: Series, metric: str, name: str) -> str | None:
     if table["in_time_share"][best] < table["in_time_share"].max() - MAX_AVAILABILITY_GAP:
         return None
     by_seed = _by_seed(run, metric, name)
-    for other in by_seed.columns.drop(best):
-        pairs = by_seed[[best, other]].replace(math.inf, math.nan).dropna()
-        if len(pairs) > 1 and difference(pairs[other].tolist(), pairs[best].tolist()).low <= 0:
-            return None
-    return best
+    return best if all(_is_faster(by_seed, best, other) for other in by_seed.columns.drop(best)) else None
+
+
+def latency_leaders(run: Run) -> list[str]:
+    """Return the protocols with the lowest mean latency, which tie with each other, or none if no other is slower."""
+    means, by_seed = overall(run)["sites_mean_ms"].dropna(), _by_seed(run, "execute", "mean_ms")
+    ranking = rank_with_ties({str(name): ms for name, ms in means.items()})
+    for count in range(1, len(ranking)):
+        leaders = [name for name in means.index if any(name in group for group in ranking[:count])]
+        if all(_is_faster(by_seed, leader, other) for leader in leaders for other in means.index.drop(leaders)):
+            return leaders
+    return []
+
+
+def _is_faster(by_seed: Frame, protocol: str, other: str) -> bool:
+    """Whether the difference is significant. With one seed, it counts as such."""
+    pairs = by_seed.reindex(columns=[protocol, other]).replace(math.inf, math.nan).dropna()
+    return len(pairs) < 2 or difference(pairs[other].tolist(), pairs[protocol].tolist()).low > 0
 
 
 def _by_seed(run: Run, metric: str, name: str) -> Frame:
-    """Return the percentile with a row per seed and a column per protocol."""
-    rows, column = run.scorecard_samples, "value"
-    if len(rows):
-        rows = rows[rows["metric"] == f"{metric}_{name}"]
-    if not len(rows):
-        rows, column = run.summary[(run.summary["metric"] == metric) & (run.summary["site"] == "ALL")], name
-    return rows[rows["seed"] != "ALL"].pivot(index="seed", columns="protocol", values=column)
+    """Return the statistic with a row per seed and a column per protocol."""
+    rows = run.summary[(run.summary["metric"] == metric) & (run.summary["seed"] != "ALL")]
+    if name == "mean_ms":
+        return mean_over_sites(run, rows[rows["site"] != "ALL"], ["seed", "protocol"]).unstack("protocol")
+    return by_site_weights(rows[rows["site"] == "ALL"]).pivot(index="seed", columns="protocol", values=name)
+
+
+class _ThroughputLeaders(NamedTuple):
+    """The protocols with the highest throughput. There are some only if the ``verdict`` is "lead"."""
+
+    protocols: list[str]
+    verdict: Literal["lead", "tie", "options", "uncertain", "unknown"]
+
+
+def throughput_leaders(run: Run) -> _ThroughputLeaders:
+    """Compare the protocols with the scenario's options, without batching, with thrifty quorums, and at their best.
+
+    Leaders must be ahead of all others by more than ``SIMILAR`` each time, with any seed and any plausible fitted cost.
+    A library that batches by itself thus meets the other protocols' batched figures.
+    """
+    searches = run.capacity
+    if "low_ops" not in searches or run.recorded.settings.get("method") == 1:
+        return _ThroughputLeaders([], "unknown")
+    variant = searches["variant"]
+    choices = (searches["as_configured"] == 1, variant == "unbatched", variant.isin(["unbatched", "thrifty"]))
+    tables = [_best_variants(run, rows) for rows in (searches, *(searches[choice] for choice in choices))]
+    tables = [table for table in tables if len(table) > 1]
+    if not tables:
+        return _ThroughputLeaders([], "unknown")
+    groups = [list(table.index[table["ops"] * (1 + SIMILAR) >= table["ops"].max()]) for table in tables]
+    if all(len(group) == len(table) for group, table in zip(groups, tables, strict=True)):
+        return _ThroughputLeaders([], "tie")
+    leaders = groups[0]
+    if any(group != leaders or len(group) == len(table) for group, table in zip(groups, tables, strict=True)):
+        return _ThroughputLeaders([], "options")
+    if any(table["low"][leaders].min() <= (1 + SIMILAR) * table["high"].drop(leaders).max() for table in tables):
+        return _ThroughputLeaders([], "uncertain")
+    return _ThroughputLeaders(leaders, "lead")
+
+
+def _best_variants(run: Run, searches: Frame) -> Frame:
+    """Return each protocol's highest throughput among ``searches``, and its range."""
+    by_variant = searches.groupby(["protocol", "variant"]).agg(
+        ops=("max_throughput_ops", "mean"), low=("low_ops", "min"), high=("high_ops", "max")
+    )
+    return by_variant.groupby("protocol").max().reindex(run.protocols).dropna()

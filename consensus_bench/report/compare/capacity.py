@@ -11,7 +11,7 @@ from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import MISSING, Section, Table, number
 from consensus_bench.report.compare.significance import percentile
 from consensus_bench.report.compare.stale_reads import stale_protocols
-from consensus_bench.report.compare.summary import kinds_of, latency_name
+from consensus_bench.report.compare.summary import kinds_of, latency_name, load_sweep
 from consensus_bench.report.frames import Row, records
 from consensus_bench.report.load import Run
 
@@ -76,19 +76,11 @@ def sensitivity(run: Run) -> list[str]:
     return sentences
 
 
-def forwarded_note(run: Run) -> list[str]:
-    """Give the batched estimates for followers that batch for the leader, because they can rank differently."""
-    if not len(run.capacity) or not len(rows := run.capacity[run.capacity["variant"] == "forwarded"]):
-        return []
-    means = rows.groupby("protocol")["max_throughput_ops"].mean().reindex(run.protocols)
-    return [f"if followers batch for the leader instead: {' / '.join(map(estimate, means))} ops/s"]
-
-
 def throughput_section(run: Run) -> Section:
     """Build the Throughput section of a comparison."""
     section = Section("load", "Throughput", sensitivity(run))
     if has_estimates(run) and len(run.capacity):
-        section.tables.append(_estimates(run))
+        section.tables.append(estimates_table(run))
         section.notes.append(
             "To save simulation time, unbatched throughput is measured on machines slowed by a constant factor and "
             "scaled back up. Batched throughput is extrapolated from the utilization with full batches. Latencies, "
@@ -104,27 +96,32 @@ def throughput_section(run: Run) -> Section:
     return section
 
 
-def _estimates(run: Run) -> Table:
-    sizes = run.by_protocol(run.scorecard)["batch_size"]
-    to_leader = bool(forwarded_note(run))
-    routes = {"batched": ", clients send to the leader" if to_leader else "", "forwarded": ", followers batch too"}
+def estimates_table(run: Run) -> Table:
+    """Tabulate each search for the maximum throughput, with the options and the route that it used."""
     places, rows = Places(run.recorded), []
     for search in records(run.in_order(run.capacity)):
-        protocol, mode = search["protocol"], search["variant"]
-        if mode != "unbatched":
-            mode = f"batches ≤ {number(sizes[protocol], 0)}{routes[mode]}"
         ops = estimate(search["max_throughput_ops"], search["bottleneck"])
         cpu = [number(search["cpu_us_per_op"], 0), number(search["busiest_cpu_us_per_op"], 0)]
-        rows.append([protocol, mode, ops, places.named(bottleneck(search["bottleneck"])), *cpu])
-    columns = ["protocol", "mode", "max ops/s", "bottleneck", "CPU µs/op, all replicas", "CPU µs/op, busiest"]
-    return Table("Estimated maximum throughput.", columns, rows, texts=2, grouped=True)
+        rows.append([search["protocol"], _options(search), places.named(bottleneck(search["bottleneck"])), ops, *cpu])
+    columns = ["protocol", "options", "bottleneck", "max ops/s", "CPU µs/op, all replicas", "CPU µs/op, busiest"]
+    return Table("Estimated maximum throughput.", columns, rows, texts=3, grouped=True)
+
+
+def _options(search: Row) -> str:
+    """Earlier releases recorded only the variant's name."""
+    if "route" not in search:
+        return str(search["variant"])
+    options = ["thrifty=true"] if search["thrifty"] else []
+    if search["batch_size"] > 1:
+        options += [f"{name}={search[name]:g}" for name in ("batch_size", "batch_ms", "window") if search[name] > 0]
+    return ", ".join([*options, f"route {search['route']}"])
 
 
 def load_table(run: Run) -> Table:
     """Tabulate the load sweep. Each seed has its own rows, because percentiles cannot be averaged."""
     seed = ["seed"] if run.load["seed"].nunique() > 1 else []
     places, rows = Places(run.recorded), []
-    for level in records(run.in_order(run.load)):
+    for level in records(load_sweep(run)):
         row = [level[name] for name in ("protocol", *seed)]
         row += [f"{round(level['offered_ops'], 1):,.9g}", number(level["throughput_ops"], 0)]
         for name in ("p50_ms", "p99_ms"):
@@ -133,6 +130,5 @@ def load_table(run: Run) -> Table:
     columns = ["protocol", *seed, "offered ops/s", "achieved ops/s", "p50 ms", "p99 ms"]
     columns += ["busiest resource", "utilization"]
     caption = f"{latency_name(run)} by offered load. Batching is off unless batch_size is set."
-    footnote = "Blank: too few operations for that percentile." if any("" in row for row in rows) else ""
     label = f"{latency_name(run)} by offered load" if run.operation_kind else ""
-    return Table(caption, columns, rows, grouped=True, collapsed=label, footnote=footnote)
+    return Table(caption, columns, rows, grouped=True, collapsed=label)

@@ -1,23 +1,24 @@
-"""The scorecard's rows on a leader crash, with their notes and ties."""
+"""The downtimes after a leader crash, and which differences between them are significant."""
 
 from __future__ import annotations
 
 import math
+from itertools import permutations
 from typing import Final
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
-from consensus_bench.experiments.metrics.intervals import median_interval
-from consensus_bench.report.common.formatting import display_name, joined
+from consensus_bench.experiments.metrics.intervals import CONFIDENCE, median_interval
+from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.impact import CRASHED_SITE, OTHER_SITES, downtime
-from consensus_bench.report.compare.best import lowest
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.stale_reads import is_comparable
-from consensus_bench.report.frames import Series
+from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.load import Run
 
 HEADING: Final = "Recovery after a leader crash, median (s)"
 _ROWS: Final = dict(zip(RECOVERIES, (OTHER_SITES, CRASHED_SITE, "  writes to a contended key"), strict=True))
-_SHORT_NAMES: Final = dict(zip(RECOVERIES, ("other sites", "crashed site", "contended key"), strict=True))
+_LONGER: Final = 1.1
+"""An outage is long if it exceeds the other protocol's p95 by this factor."""
 _RESOLUTION_MS: Final = 100
 """The mean time between a site's requests in a probe trial."""
 
@@ -45,50 +46,60 @@ def recovery_winners(run: Run) -> dict[str, str | None]:
     """Return the protocol that recovers first by the name of the row, or None for a tie."""
     if not has_recoveries(run):
         return {}
-    first = {column: lowest(run.by_protocol(run.scorecard)[column]) for column in _ROWS}
+    first = {column: first_to_recover(run, column) for column in _ROWS}
     if not is_comparable(run):
-        first[RECOVERIES[1]] = None  # the crashed site's clients also read
-    return {
-        name: None if any(first[column] in group for group in _ties(run, column)) else first[column]
-        for column, name in _ROWS.items()
-    }
+        first[RECOVERIES[1]] = []  # the crashed site's clients also read
+    return {name: first[column][0] if len(first[column]) == 1 else None for column, name in _ROWS.items()}
 
 
 def recovery_notes(run: Run) -> list[str]:
-    """Name the settings that the rows follow, and the protocols that tie."""
+    """Name the settings that the rows follow."""
     crash = run.recorded.crash
     if crash is None or not has_recoveries(run):
         return []
     ranges = {tuple(options["election_timeout_ms"]) for options in run.recorded.options.values()}
     timeouts = joined(f"{low / 1000:g} to {high / 1000:g} s" for low, high in sorted(ranges))
-    notes = [
-        f"recovery follows the election timeout ({timeouts}), and at the crashed site also the client timeout "
-        f"({crash.client_timeout_ms / 1000:g} s) and the route"
+    return [f"election timeout {timeouts}", f"client timeout {crash.client_timeout_ms / 1000:g} s"]
+
+
+def first_to_recover(run: Run, column: str) -> list[str]:
+    """Return the protocols whose median ``column`` is not significantly above the lowest, or none if that is all."""
+    medians, times = run.by_protocol(run.scorecard)[column].dropna(), _trials(run, column)
+    if len(medians) < 2 or math.isinf(medians.min()):
+        return []
+    first = medians.idxmin()
+    tied = [
+        str(name)
+        for name, ms in medians.items()
+        if ms - medians[first] < _RESOLUTION_MS
+        or (ms < math.inf and _overlap(times[name].dropna(), times[first].dropna()))
     ]
-    rows_by_tie: dict[str, list[str]] = {}
-    for column, row in _SHORT_NAMES.items():
-        for group in _ties(run, column):
-            names = "all" if len(group) == len(run.protocols) else joined(map(display_name, group))
-            rows_by_tie.setdefault(names, []).append(row)
-    ties = ", ".join(f"{names} ({', '.join(rows)})" for names, rows in rows_by_tie.items())
-    return [*notes, f"a tie in recovery: {ties}"] if ties else notes
+    return tied if len(tied) < len(medians) else []
 
 
-def _ties(run: Run, column: str) -> list[list[str]]:
-    """Group the protocols whose times do not differ significantly from those of their group's fastest."""
+def longer_tails(run: Run) -> list[tuple[str, str]]:
+    """Return the pairs with similar median downtimes in which the first has significantly more long outages."""
+    medians, times = run.by_protocol(run.scorecard)[RECOVERIES[0]].dropna(), _trials(run, RECOVERIES[0])
+    pairs = []
+    for slow, quick in permutations(medians.index[medians.between(_RESOLUTION_MS, math.inf, "left")], 2):
+        ours, theirs = times[slow].dropna(), times[quick].dropna()
+        long_ms = _LONGER * theirs.quantile(0.95, interpolation="higher")
+        if medians[slow] < long_ms and _chance(ours > long_ms, theirs > long_ms) < (1 - CONFIDENCE) / 2:
+            pairs.append((slow, quick))
+    return pairs
+
+
+def _chance(ours: Series, theirs: Series) -> float:
+    """The one-sided p-value of Fisher's exact test that ``ours`` is true more often than ``theirs``."""
+    hits, total = int(ours.sum() + theirs.sum()), len(ours) + len(theirs)
+    ways = sum(math.comb(len(ours), k) * math.comb(len(theirs), hits - k) for k in range(int(ours.sum()), hits + 1))
+    return ways / math.comb(total, hits)
+
+
+def _trials(run: Run, column: str) -> Frame:
+    """Return the downtimes with a row per seed and a column per protocol. The number of trials differs."""
     samples = run.scorecard_samples
-    times = samples[samples["metric"] == column].pivot(index="seed", columns="protocol", values="value").dropna()
-    medians = run.by_protocol(run.scorecard)[column].to_dict()
-    groups: list[list[str]] = []
-    for protocol in sorted(
-        (name for name in times.columns if math.isfinite(medians[name])), key=lambda name: medians[name]
-    ):
-        first = groups[-1][0] if groups else None
-        if first and (medians[protocol] - medians[first] < _RESOLUTION_MS or _overlap(times[protocol], times[first])):
-            groups[-1].append(protocol)
-        else:
-            groups.append([protocol])
-    return [[name for name in run.protocols if name in group] for group in groups if len(group) > 1]
+    return samples[samples["metric"] == column].pivot(index="seed", columns="protocol", values="value")
 
 
 def _overlap(slower: Series, faster: Series) -> bool:

@@ -11,7 +11,14 @@ from consensus_bench.report.common.estimates import NOT_SIGNIFICANT, plus_minus
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.page import Section, Table, number
 from consensus_bench.report.compare.stale_reads import is_comparable, labelled, stale_protocols
-from consensus_bench.report.compare.summary import kinds_of, latency_name, mean_over_sites, overall, with_kind
+from consensus_bench.report.compare.summary import (
+    by_site_weights,
+    kinds_of,
+    latency_name,
+    mean_over_sites,
+    overall,
+    with_kind,
+)
 from consensus_bench.report.compare.warmup import warm_up
 from consensus_bench.report.frames import Frame, Row
 from consensus_bench.report.load import Run
@@ -148,7 +155,7 @@ def _pairs(run: Run, means: Frame) -> Table:
 def _percentiles(run: Run, means: Frame) -> Table:
     """Tabulate confidence intervals. Each run is one observation, because its operations are not independent."""
     s = run.summary
-    s = s[(s["seed"] != "ALL") & (s["metric"] == "execute") & (s["site"] == "ALL")]
+    s = by_site_weights(s[(s["seed"] != "ALL") & (s["metric"] == "execute") & (s["site"] == "ALL")])
     names = {"p50_ms": "p50", "p90_ms": "p90", "p99_ms": "p99", "p999_ms": "p99.9"}
     rows = []
     for protocol in run.protocols:
@@ -160,7 +167,7 @@ def _percentiles(run: Run, means: Frame) -> Table:
         rows.append(row)
     caption = (
         f"{latency_name(run)}, ms, ± 95 % confidence interval over seeds. Each value is computed per seed and then "
-        "combined, so it can differ from the percentile of all operations."
+        "combined, so it can differ from the percentile over all seeds."
     )
     return Table(
         caption,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import Any, Final
 
+from consensus_bench.experiments.metrics.weighted import WEIGHTED
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.formatting import display_name, percent
 from consensus_bench.report.frames import Frame, Row, Series, records
@@ -44,13 +45,27 @@ def by_site_and_protocol(rows: Frame) -> dict[tuple[str, str], dict[str, Any]]:
 def overall(run: Run, metric: str = "execute") -> Frame:
     """Return one summary row per protocol, pooled over seeds and sites.
 
-    The added column ``sites_mean_ms`` is the mean over sites. It is NaN if a site has no operations, because a mean
-    over the remaining sites would not be comparable.
+    Its latencies weight the sites by their shares. The mean is NaN if a site has no operations, because a mean over
+    the remaining sites would not be comparable.
     """
     s = run.summary[(run.summary["seed"] == "ALL") & (run.summary["metric"] == metric)]
-    all_sites = s[s["site"] == "ALL"].set_index("protocol")
+    all_sites = by_site_weights(s[s["site"] == "ALL"]).set_index("protocol")
     sites = mean_over_sites(run, s[s["site"] != "ALL"], ["protocol"])
-    return all_sites.assign(sites_mean_ms=sites).reindex(run.protocols)
+    return all_sites.assign(sites_mean_ms=sites, mean_ms=sites).reindex(run.protocols)
+
+
+def by_site_weights(rows: Frame) -> Frame:
+    """Replace the latencies over operations with those weighted by the sites' shares, where ``rows`` has them.
+
+    A replayed trace keeps its own mix of sites, and the sweeps of earlier releases have only the former.
+    """
+    names = {plain: name for name, plain in WEIGHTED.items() if name in rows and plain in rows}
+    return rows.assign(**{plain: rows[name].astype(float).fillna(rows[plain]) for plain, name in names.items()})
+
+
+def load_sweep(run: Run) -> Frame:
+    """Return the load sweep, in the order of the protocols."""
+    return by_site_weights(run.in_order(run.load))
 
 
 def lower_bounds(run: Run) -> dict[str, float]:
@@ -69,10 +84,10 @@ def conflict_sweeps(run: Run) -> Frame:
     """Return the conflict sweep, followed by its repetition with the published execution order under other labels."""
     import pandas as pd
 
-    sweep, published = run.in_order(run.conflict), run.conflict_published
+    sweep, published = by_site_weights(run.in_order(run.conflict)), run.conflict_published
     if not len(published):
         return sweep
-    published = run.in_order(published)
+    published = by_site_weights(run.in_order(published))
     labels = published["protocol"].map(display_name) + ", published order"
     return pd.concat([sweep, published.assign(protocol=labels)])
 

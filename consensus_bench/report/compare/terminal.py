@@ -1,20 +1,38 @@
-"""The terminal output of ``compare``: the summary table and a bar chart, laid out for 100 columns."""
+"""The terminal output of ``compare``: the scorecard, and the bar chart and tables of ``--details``."""
 
 from __future__ import annotations
 
 import math
+import shlex
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from consensus_bench.report.common.caveats import FULL_AVAILABILITY, coordinated_omission, infinite_labels
+from msgspec.structs import replace
+
+from consensus_bench.experiments.config.scenario import DEFAULT_SITES
+from consensus_bench.report.common.brief import print_paragraphs
+from consensus_bench.report.common.caveats import FULL_AVAILABILITY, infinite_labels
 from consensus_bench.report.common.checks import tally
 from consensus_bench.report.common.faults import effects
-from consensus_bench.report.common.formatting import Places, percent
-from consensus_bench.report.common.page import WIDTH, Table, number, print_lines, print_section, print_table
-from consensus_bench.report.compare.capacity import has_estimates
-from consensus_bench.report.compare.scorecard import summary
+from consensus_bench.report.common.formatting import Places, display_name, percent
+from consensus_bench.report.common.page import (
+    MISSING,
+    WIDTH,
+    Table,
+    number,
+    print_lines,
+    print_section,
+    print_table,
+    text_width,
+)
+from consensus_bench.report.compare.capacity import estimates_table, has_estimates
+from consensus_bench.report.compare.conclusions import conclusions
+from consensus_bench.report.compare.recovery import recovery_notes, recovery_rows
+from consensus_bench.report.compare.rows import ScoreRow, score_rows
+from consensus_bench.report.compare.scorecard import setup_text, warnings
 from consensus_bench.report.compare.significance import milliseconds, speedup_summaries
-from consensus_bench.report.compare.stale_reads import labelled
+from consensus_bench.report.compare.stale_reads import labelled, staleness_rows
 from consensus_bench.report.compare.summary import (
     by_site_and_protocol,
     kinds_of,
@@ -23,7 +41,7 @@ from consensus_bench.report.compare.summary import (
     overall,
     sites_of,
 )
-from consensus_bench.report.compare.warmup import warm_up
+from consensus_bench.report.compare.warmup import warm_up_warning
 from consensus_bench.report.frames import indexed_rows
 from consensus_bench.report.live import live_sections
 from consensus_bench.report.load import Run, load
@@ -37,24 +55,61 @@ EIGHTHS: Final = " ▏▎▍▌▋▊▉█"
 
 
 def print_summary(folder: str | Path, console: Console) -> None:
-    """Print the summary table of the run in ``folder``, and a bar per site and protocol."""
+    """Print the setup, the table and the conclusions of the run in ``folder``."""
     run = load(folder)
-    print_section(summary(run), console)
-    if not len(run.summary):
-        return
-    for part in kinds_of(run) or [run]:
-        console.print(bar_chart(part), markup=False, highlight=False)
-        console.print()
-    if not has_estimates(run) or run.recorded.workload.rate:
-        print_table(_at_offered_load(run), console)
-    print_lines(
-        [f"verification: {tally(run)}", *coordinated_omission(run.recorded.settings, injected=len(run.faults) > 0)],
-        console,
-    )
-    for line in (*effects(run), *filter(None, [warm_up(run)])):
-        console.print(line, markup=False)
+    print_conclusions(run, console, print_scores(run, console))
+
+
+def print_scores(run: Run, console: Console) -> list[ScoreRow]:
+    """Print the setup and the table, which do not need the sweeps. Returns the table's rows."""
+    rows = score_rows(run)
+    print_paragraphs([setup_text(run)], console)
+    if rows:
+        print_table(_table(run, rows), console)
+    return rows
+
+
+def _table(run: Run, rows: Sequence[ScoreRow]) -> Table:
+    cells = [[row.label, *(row.cells[name] or MISSING for name in run.protocols)] for row in rows]
+    return Table("", ["", *map(display_name, run.protocols)], cells)
+
+
+def print_conclusions(run: Run, console: Console, printed: Sequence[ScoreRow]) -> None:
+    """Print what follows the table. A load sweep can overturn a ``printed`` estimate, which is then corrected."""
+    cells = {row.key: row.cells for row in printed}
+    if corrected := [row for row in score_rows(run) if row.cells != cells.get(row.key)]:
+        print_table(replace(_table(run, corrected), caption="Corrected by the load sweep:"), console)
+    notes = [*warnings(run), *effects(run), *warm_up_warning(run)] if len(run.summary) else warnings(run)
+    print_paragraphs([*notes, *(each.text for each in conclusions(run))], console)
     for section in live_sections(run.folder, run.recorded):
         print_section(section, console)
+    print_lines([f"Safety: {tally(run)}"], console)
+
+
+def print_details(folder: str | Path, console: Console) -> None:
+    """Print a bar per site and protocol, and the tables that the scorecard summarizes."""
+    run = load(folder)
+    if not len(run.summary):
+        return
+    console.print()
+    for part in kinds_of(run) or [run]:
+        console.print(bar_chart(part, text_width(console)), markup=False, highlight=False)
+        console.print()
+    print_table(_at_offered_load(run), console)
+    print_paragraphs(speedup_summaries(run), console)
+    if has_estimates(run) and len(run.capacity):
+        table = estimates_table(run)
+        print_table(replace(table, columns=table.columns[:4], rows=[row[:4] for row in table.rows]), console)
+    if rows := [[name, *cells] for name, cells in (staleness_rows(run) | recovery_rows(run)).items()]:
+        caption = "; ".join(recovery_notes(run)).capitalize()
+        print_table(Table(caption, ["", *map(display_name, run.protocols)], rows), console)
+
+
+def next_command(folder: Path) -> str:
+    """Suggest other sites after a run with the default ones, and otherwise the details."""
+    if load(folder).recorded.sites == list(DEFAULT_SITES):
+        return "compare --sites Virginia,Dublin,Mumbai"
+    return f"report {shlex.quote(str(folder))} --details"
 
 
 def _at_offered_load(run: Run) -> Table:
@@ -63,8 +118,8 @@ def _at_offered_load(run: Run) -> Table:
         [p, number(r["sites_mean_ms"], infinite=labels[p]), number(r["throughput_ops"], 0), fast_share(run, p)]
         for p, r in indexed_rows(overall(run)).items()
     ]
-    columns = ["protocol", "mean over sites ms", "ops/s (not the maximum)", "fast path"]
-    return Table("", columns, rows, footnote=". ".join(speedup_summaries(run)))
+    columns = ["protocol", "mean ms", "ops/s (not the maximum)", "fast path"]
+    return Table("", columns, rows)
 
 
 def fast_share(run: Run, protocol: str) -> str:
@@ -77,7 +132,7 @@ def fast_share(run: Run, protocol: str) -> str:
     return f"{(known == 'fast').mean():.1%}" if len(known) else ""
 
 
-def bar_chart(run: Run) -> str:
+def bar_chart(run: Run, width: int = WIDTH) -> str:
     """Render median execution latency by site and protocol as text bars; ``|`` marks the lower bound."""
     s = sites_of(run)
     found = by_site_and_protocol(s)
@@ -87,8 +142,11 @@ def bar_chart(run: Run) -> str:
     site_width = max(map(len, places.values()))
     protocol_width = max(map(len, names.values()))
     note = ", within 1 s 99.9%" if (s["in_time_share"] < FULL_AVAILABILITY).any() else ""
-    bar_width = max(MIN_BAR, min(BAR, WIDTH - site_width - protocol_width - len(f"    291.7{note}")))
+    bar_width = max(MIN_BAR, min(BAR, width - site_width - protocol_width - len(f"    291.7{note}")))
     title = f"{latency_name(run)} by site, p50 (ms)"
+    cells = {milliseconds(ms) for ms in s["p50_ms"]}
+    if len(cells) == 1 and len(s) > 1 and not note and math.isfinite(s["p50_ms"].iloc[0]):
+        return f"{title}: {cells.pop()} everywhere"
     lines = [f"{title}; | marks the lower bound" if floors else title]
     for site in run.client_sites:
         for i, protocol in enumerate(run.protocols):

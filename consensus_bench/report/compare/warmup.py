@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from consensus_bench.report.common.caveats import has_outage
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.load import Run
 
@@ -23,12 +24,22 @@ MAX_BIAS: Final = 0.01
 def warm_up(run: Run) -> str:
     """Return a note on whether the warm-up was long enough.
 
-    The note is empty if the run is too short to check. It is also empty if the run has faults, user processes or a
-    trace's arrival times, because no steady state is expected then.
+    The note is empty if the run is too short to check. It is also empty if the run has faults, user processes,
+    stalls or a trace's arrival times, because no steady state is expected then.
     """
+    return _verdict(run)[0]
+
+
+def warm_up_warning(run: Run) -> list[str]:
+    """Return the note of ``warm_up`` only if the warm-up was too short."""
+    note, is_too_short = _verdict(run)
+    return [note] if is_too_short else []
+
+
+def _verdict(run: Run) -> tuple[str, bool]:
     scenario = run.recorded.scenario
-    if len(run.faults) or run.replayed or scenario.processes or not len(run.operations):
-        return ""
+    if len(run.faults) or run.replayed or scenario.processes or not len(run.operations) or _has_stalls(run):
+        return "", False
     from_s, bucket_s = scenario.warmup, max(MIN_BUCKET_S, scenario.duration / BUCKETS)
     settled, late = [], {}
     for protocol in run.protocols:
@@ -44,8 +55,17 @@ def warm_up(run: Run) -> str:
         reason = joined(
             f"{display_name(name)} {f'settles after {s:.2g} s' if s else 'does not settle'}" for name, s in late.items()
         )
-        return f"warm-up too short: measurement starts at {from_s:g} s, but {reason}; increase --warmup and --duration"
-    return f"warm-up: steady state after {max(settled):.2g} s, measurement starts at {from_s:g} s" if settled else ""
+        advice = "increase --warmup and --duration"
+        return f"warm-up too short: measurement starts at {from_s:g} s, but {reason}; {advice}", True
+    if not settled:
+        return "", False
+    return f"warm-up: steady state after {max(settled):.2g} s, measurement starts at {from_s:g} s", False
+
+
+def _has_stalls(run: Run) -> bool:
+    """Whether the leader changed during the measurement, or a site had an outage after the first election."""
+    is_elected_late = run.recorded.settings.get("leader") == "none"
+    return len(run.leader_changes) > 0 or (has_outage(run.summary) and not is_elected_late)
 
 
 def _means(run: Run, protocol: str, bucket_s: float) -> NDArray[np.float64]:

@@ -63,6 +63,7 @@ def test_the_folder_has_every_table_and_no_checkpoints(done: ComparisonResult) -
     assert names == {
         *TABLES,
         "scorecard_samples.csv",
+        "leaders.csv",
         "checks.json",
         "manifest.json",
         "scenario.toml",
@@ -80,7 +81,10 @@ def test_the_summary_is_tidy_and_complete(done: ComparisonResult) -> None:
         "read_count,read_mean_ms,read_p50_ms,read_p90_ms,read_p95_ms,read_p99_ms,read_p999_ms,read_max_ms,"
         "read_stuck_share,write_count,write_mean_ms,write_p50_ms,write_p90_ms,write_p95_ms,write_p99_ms,write_p999_ms,"
         "write_max_ms,write_stuck_share,"
-        "staleness_count,staleness_p50_ms,staleness_p99_ms,staleness_max_ms,outdated_share"
+        "staleness_count,staleness_p50_ms,staleness_p99_ms,staleness_max_ms,outdated_share,"
+        "sites_mean_ms,sites_p50_ms,sites_p90_ms,sites_p99_ms,sites_p999_ms,"
+        "read_sites_mean_ms,read_sites_p50_ms,read_sites_p90_ms,read_sites_p99_ms,read_sites_p999_ms,"
+        "write_sites_mean_ms,write_sites_p50_ms,write_sites_p90_ms,write_sites_p99_ms,write_sites_p999_ms"
     )
     combinations = {(r["protocol"], r["seed"], r["site"], r["metric"]) for r in found}
     assert combinations == {

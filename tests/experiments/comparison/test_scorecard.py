@@ -20,7 +20,13 @@ from small import BROKEN, HERE, PRIMARY, SITES, small
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
-from consensus_bench.experiments.comparison.limits import OF_SCORECARD, SCORECARD_LATENCIES, exceeded, parse_limits
+from consensus_bench.experiments.comparison.limits import (
+    FAILOVER_TAIL,
+    OF_SCORECARD,
+    SCORECARD_LATENCIES,
+    exceeded,
+    parse_limits,
+)
 from consensus_bench.experiments.comparison.run import compare
 from consensus_bench.experiments.comparison.scorecard import write_scorecard
 from consensus_bench.experiments.config.resolve import prepare
@@ -91,7 +97,8 @@ def test_diff_finds_lost_throughput(compared: Path, tmp_path: Path, factor: floa
     table.loc[table["variant"] == "batched", "max_throughput_ops"] *= factor
     table.to_csv(after / "capacity.csv", index=False)
     found, _ = changes(compared, after)
-    assert {change.measure for change in found} >= set(OF_SCORECARD) - {*variants(SCORECARD_LATENCIES)}  # one kind
+    pooled = {FAILOVER_TAIL, "leader_changes", "max_throughput_configured_ops", "max_throughput_best_ops"}  # not one value per seed
+    assert {change.measure for change in found} >= set(OF_SCORECARD) - {*variants(SCORECARD_LATENCIES), *pooled}
     assert {c.measure for c in found if c.is_worse(0.01)} == ({"max_throughput_batched_ops"} if worse else set())
 
 
@@ -103,6 +110,7 @@ def test_the_users_batch_size_applies_to_the_batched_row_and_the_sweep() -> None
         ("batched", 7, "leader", False),
         ("forwarded", 7, "nearest", True),
     ]
+    assert [each.variant for each in scorecard_searches(setup) if each.as_configured] == ["forwarded"]
 
 
 @pytest.mark.slow

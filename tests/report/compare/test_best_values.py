@@ -18,14 +18,12 @@ from consensus_bench.report.common.page import Section, Table, print_table, sect
 from consensus_bench.report.compare.best import highest, lowest
 from consensus_bench.report.compare.scorecard import scorecard
 
-EXECUTION = "Execution latency, p50 / p99 (ms)"
-UNBATCHED = "Max throughput, unbatched (ops/s)"
 
-
-def best_of(folder: Path, row: str) -> dict[int, str]:
-    """The protocol with the best value, by the position within the row's cells."""
+def best_of(folder: Path) -> dict[int, str]:
+    """The protocols with the best median (0) and the best p99 (1)."""
     card = scorecard(load(folder))
-    return {position: card.columns[column] for number, column, position in card.best if card.rows[number][0] == row}
+    positions = {"Commit latency, median": 0, "  p99": 1}
+    return {positions[label]: card.columns[at] for row, at, _ in card.best if (label := card.rows[row][0]) in positions}
 
 
 @pytest.mark.parametrize(
@@ -58,17 +56,7 @@ def test_each_percentile_has_its_own_best(change: str, expected: dict[int, str],
     table = pd.read_csv(path, dtype={"seed": str})
     table = table.assign(second=1 * table["protocol"].eq("epaxos"), first_seed=1 * table["seed"].eq("1"))
     table.eval(change).to_csv(path, index=False)
-    assert best_of(tmp_path, EXECUTION) == expected
-
-
-@pytest.mark.parametrize("hosts", [{}, {"epaxos": {"library": "some", "version": "1"}}])
-def test_a_library_does_not_count_as_unbatched(hosts: dict[str, object], tmp_path: Path) -> None:
-    run_folder.write(tmp_path, code={"hosts": hosts})
-    columns = {"max_throughput_ops": [1e4, 3e4], "max_throughput_batched_ops": math.nan}
-    columns |= dict.fromkeys(("bottleneck", "bottleneck_batched", "failover_ms", "failover_worst_site_ms"), math.nan)
-    pd.DataFrame({"protocol": ["raft", "epaxos"], **columns}).to_csv(tmp_path / "scorecard.csv", index=False)
-    assert best_of(tmp_path, UNBATCHED) == ({} if hosts else {0: "EPaxos"})
-    assert ("in flight" in scorecard(load(tmp_path)).footnote) == bool(hosts)
+    assert best_of(tmp_path) == expected
 
 
 def test_every_output_sets_the_best_value_in_bold() -> None:

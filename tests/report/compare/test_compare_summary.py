@@ -24,6 +24,7 @@ from consensus_bench.report.compare.scorecard import scorecard, sentences
 from consensus_bench.report.compare.sections import sections
 from consensus_bench.report.compare.significance import differences
 from consensus_bench.report.compare.summary import rank_with_ties
+from consensus_bench.report.compare.terminal import print_details
 from consensus_bench.report.failover.fault_names import describe_fault
 from consensus_bench.simulation.faults.kinds import KINDS
 from consensus_bench.simulation.faults.parsing import SHORT
@@ -44,7 +45,8 @@ def edit_summary(folder: Path, protocol: str, sites: list[str] = ALL_SITES, **va
 
 def terminal(folder: Path) -> str:
     out = StringIO()
-    print_summary(folder, Console(file=out, width=60))
+    for printer in (print_summary, print_details):
+        printer(folder, Console(file=out, width=60))
     return " ".join(out.getvalue().split())
 
 
@@ -69,37 +71,29 @@ def write_scorecard_run(folder: Path, **changes: list[object]) -> Path:
 def test_the_scorecard_is_the_same_everywhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_rendering(monkeypatch)
     folder = write_scorecard_run(tmp_path)
-    assert cells(folder) == [
-        ["70.0 / 95.0", "90.0 / 120.0"], ["70.0 / 95.0", "90.0 / 120.0"], ["~7,600", "~18,000"], ["≥64,000", "n/a"],
-        ["CPU", "disk"], ["us-east-1", "eu-west-1"], ["1.5", "0"], ["3.3", "does not recover"], ["passed", "passed"],
+    assert [row for number, row in enumerate(cells(folder)) if number != 1] == [
+        ["70 ms", "90 ms"], ["95 ms", "120 ms"], ["7.6k/s", "18k/s"], ["≥ 64k/s", "n/a"],
+        ["1.5 s", "none"], ["3.3 s", "does not recover"], ["passed", "passed"],
     ]  # fmt: skip
     run = consensus_bench.load(folder)
-    table = " ".join(["Raft EPaxos", *(cell.strip() for row in scorecard(run).rows for cell in row)])
+    table = " ".join(["Raft EPaxos", *(cell.strip() for row in scorecard(run).rows[:-1] for cell in row)])
     assert terminal(folder).startswith(f"{scorecard(run).caption} {table}")
     for text in (repr(run), write_report(folder).read_text("utf-8"), (folder / "report.md").read_text("utf-8")):
         assert table in " ".join(re.sub(r"<[^>]*>|[|\\*]|---:?", " ", text).split())
-    assert len(sentences(run)) == 3
-    assert re.match(r"EPaxos .* 2\.4×", sentences(run)[2])
-    run.manifest["complete"] = False
-    assert len(sentences(run)) == 3
+    assert not scorecard(run).footnote
 
 
-def test_the_scorecard_shows_weighted_percentiles_and_what_they_follow(tmp_path: Path) -> None:
-    weighted = {f"{metric}_{name}_ms": [80, 217] for metric in ("commit", "execute") for name in ("p50", "p99")}
-    run = load(write_scorecard_run(tmp_path, **weighted))
-    samples = [("raft", "1", 80), ("raft", "2", 81), ("epaxos", "1", 183), ("epaxos", "2", 240)]
-    run.scorecard_samples = pd.DataFrame(samples, columns=["protocol", "seed", "value"]).assign(metric="execute_p99_ms")
-    run.capacity = pd.DataFrame({"protocol": ["raft"], "variant": "forwarded", "max_throughput_ops": 94_100})
-    table = scorecard(run)
-    assert table.rows[1][1:] == ["80.0 / 80.0", "217.0 / 217.0"]
-    assert "(EPaxos 183 to 240 ms)" in table.footnote and "~94,000 / n/a" in table.footnote
-    assert "--route leader" in table.rows[3][0]
+def test_the_scorecard_weights_the_sites(tmp_path: Path) -> None:
+    edit_summary(write_scorecard_run(tmp_path), "raft", ["ALL"], sites_p50_ms=81, sites_p99_ms=217)
+    edit_summary(tmp_path, "raft", ["us-east-1"], mean_ms=100)
+    edit_summary(tmp_path, "raft", ["eu-west-1"], mean_ms=200)
+    assert [row[0] for row in cells(tmp_path)[:3]] == ["81 ms", "150 ms", "217 ms"]
 
 
 def test_commit_latency_has_its_own_row(tmp_path: Path) -> None:
     run = load(write_scorecard_run(tmp_path))
-    run.summary.loc[run.summary["metric"] == "commit", "p99_ms"] = 91
-    assert [row[2] for row in scorecard(run).rows[:2]] == ["90.0 / 91.0", "90.0 / 120.0"]
+    run.summary.loc[run.summary["metric"] == "commit", ["p50_ms", "p99_ms"]] = 61
+    assert [row[2] for row in scorecard(run).rows[:3:2]] == ["61 ms", "120 ms"]
 
 
 def test_variants_follow_the_options_not_the_label() -> None:
@@ -119,7 +113,7 @@ def test_an_unavailable_protocol_is_not_ranked_fastest(tmp_path: Path) -> None:
         unanswered=10, given_up=3,
     )  # fmt: skip
     run = load(folder)
-    assert cells(folder)[:5] == [["11.0%", "100%"], ["8.0", "0.12"], ["8.0", "0.12"], ["10", "0"], ["3", "0"]]
+    assert cells(folder)[:5] == [["11.0%", "100%"], *[["8.0 s", "0.12 s"]] * 2, ["10", "0"], ["3", "0"]]
     assert re.findall("Raft|EPaxos", " ".join(sentences(run))) == ["EPaxos"]
     verdict = differences(run).tables[0].rows[0][-1]
     assert mentions(verdict, "EPaxos", "more", "available") and "Raft" not in verdict
@@ -133,7 +127,7 @@ def test_an_unavailable_protocol_is_not_ranked_fastest(tmp_path: Path) -> None:
 
 def test_an_outage_at_one_site_adds_availability_rows(tmp_path: Path) -> None:
     folder = edit_summary(run_folder.write(tmp_path), "raft", ["eu-west-1"], silence_ms=3300)
-    assert cells(folder)[1:3] == [["0.12", "0.12"], ["3.3", "0.12"]]
+    assert cells(folder)[1:3] == [["0.12 s", "0.12 s"], ["3.3 s", "0.12 s"]]
 
 
 @pytest.mark.slow
@@ -142,7 +136,7 @@ def test_unbounded_latency_is_never_printed_as_a_number(tmp_path: Path) -> None:
     folder = run_folder.write(tmp_path, workload=workload)
     edit_summary(folder, "raft", mean_ms=math.inf, p50_ms=math.inf, p99_ms=math.inf)
     edit_summary(folder, "epaxos", mean_ms=math.inf, p99_ms=math.inf, stuck_share=0.02)
-    assert [cell.split(" / ")[-1] for cell in cells(folder)[1]] == ["unbounded", "unbounded"]
+    assert cells(folder)[1] == cells(folder)[2] == ["unbounded", "unbounded"]
     sweep = pd.read_csv(folder / "load.csv")
     sweep.loc[sweep["offered_ops"] > 1000, ["p50_ms", "p99_ms"]] = math.inf
     sweep.to_csv(folder / "load.csv", index=False)

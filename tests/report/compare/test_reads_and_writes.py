@@ -16,6 +16,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.report import load
 from consensus_bench.report.compare.charts import breakdown as breakdown_chart
 from consensus_bench.report.compare.latency import latency_section
+from consensus_bench.report.compare.rows import score_rows
 from consensus_bench.report.compare.scorecard import scorecard, sentences
 from consensus_bench.report.compare.significance import differences, milliseconds, speedup_summaries
 from consensus_bench.report.compare.terminal import bar_chart
@@ -34,14 +35,11 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_the_scorecard_has_a_row_for_each_kind(folder: Path) -> None:
     run = load(folder)
-    rows = {name: cells for name, *cells in scorecard(run).rows}
+    rows = {row.key: row for row in score_rows(run)}
     for kind in ("read", "write"):
-        pairs = run.scorecard[[f"{kind}_execute_p50_ms", f"{kind}_execute_p99_ms"]].to_numpy()
-        assert rows[f"{kind.title()} latency, p50 / p99 (ms)"] == [
-            f"{milliseconds(p50)} / {milliseconds(p99)}" for p50, p99 in pairs
-        ]
-    assert rows["Reads are"] == ["possibly stale", "linearizable"]
-    assert [cell.count(" / ") for cell in rows["  staleness, p50 / p99 / max (ms)"]] == [2, 0]
+        assert [*rows[f"{kind}_p50_ms"].values.values()] == pytest.approx([*run.scorecard[f"{kind}_execute_p50_ms"]])
+    assert not [key for key in rows if key.startswith(("commit", "execute"))], "reads are not commits"
+    assert [cell.endswith(" ms") for cell in rows["staleness_p99_ms"].cells.values()] == [True, False]
 
 
 def test_a_workload_of_one_kind_is_not_split(tmp_path: Path) -> None:
@@ -50,9 +48,9 @@ def test_a_workload_of_one_kind_is_not_split(tmp_path: Path) -> None:
 
 
 def test_stale_reads_are_not_ranked_as_equals(folder: Path) -> None:
-    card, (reads, writes, note) = scorecard(load(folder)), sentences(load(folder))
-    assert {card.rows[number][0] for number, _, _ in card.best} <= {"Write latency, p50 / p99 (ms)"}
-    assert ["stale" in text for text in (reads, writes, note)] == [True, False, True]
+    writes, note = sentences(load(folder))
+    assert all(row.key.startswith("write") for row in score_rows(load(folder)) if row.best)
+    assert "read" not in writes and "stale" in note
     assert [text.partition(":")[0] for text in speedup_summaries(load(folder))] == ["Writes"]
     verdicts = [table.rows[0][-1] for table in differences(load(folder)).tables[::2]]
     assert [verdict == "not comparable" for verdict in verdicts] == [True, True, False]
@@ -105,7 +103,7 @@ def test_an_earlier_folder_without_operations_is_not_split(folder: Path, tmp_pat
     for name in ("operations.parquet", "scorecard_samples.csv"):
         (earlier / name).unlink()
     pd.read_csv(earlier / "summary.csv").loc[:, :"given_up"].to_csv(earlier / "summary.csv", index=False)
-    assert "Read latency, p50 / p99 (ms)" not in [row[0] for row in scorecard(load(earlier)).rows]
+    assert not [row for row in scorecard(load(earlier)).rows if row[0].startswith(("Read", "Write", "Commit"))]
     assert len(consensus_bench.load(earlier).figure("latency_by_site").axes) == 1
 
 

@@ -27,10 +27,12 @@ from consensus_bench.experiments.metrics.intervals import interval
 from consensus_bench.report import load, print_summary, write_comparison, write_report
 from consensus_bench.report.common.markdown import page_markdown
 from consensus_bench.report.common.settings import settings
+from consensus_bench.report.compare.capacity import sweep_bottleneck
 from consensus_bench.report.compare.scorecard import scorecard
 from consensus_bench.report.compare.sections import sections
 from consensus_bench.report.compare.significance import differences
 from consensus_bench.report.compare.summary import overall
+from consensus_bench.report.compare.terminal import print_details
 from consensus_bench.simulation.workload import PRESETS, preset
 
 
@@ -184,10 +186,11 @@ def test_differences_are_paired(written: Path) -> None:
 
 def test_terminal_summary(written: Path, golden: Callable[[str, str], None]) -> None:
     out = StringIO()
-    print_summary(written, Console(file=out, width=100))
+    for printer in (print_summary, print_details):
+        printer(written, Console(file=out, width=80))
     text = out.getvalue()
     golden("compare_terminal.txt", text)
-    assert max(map(len, text.splitlines())) <= 100
+    assert max(map(len, text.splitlines())) <= 80
 
 
 @pytest.mark.slow
@@ -199,6 +202,7 @@ def test_an_ascii_terminal_gets_substitute_characters(written: Path) -> None:
         f"{skip_report}; from consensus_bench.cli import main; main()",
         "report",
         str(written),
+        "--details",
     ]
     environment = {**os.environ, "PYTHONIOENCODING": "ascii"}
     done = subprocess.run(command, env=environment, capture_output=True, text=True)
@@ -237,7 +241,8 @@ def test_a_missing_or_invalid_manifest_is_rejected(tmp_path: Path, content: str 
 
 
 def summary_text(folder: Path) -> str:
-    return " ".join(sections(load(folder))[0].text)
+    section = sections(load(folder))[0]
+    return " ".join([*section.warnings, *section.text])
 
 
 @pytest.mark.slow
@@ -305,9 +310,11 @@ def test_an_unsaturated_peak_is_a_lower_bound(tmp_path: Path) -> None:
     table.loc[~is_raft, "throughput_ops"] = table["offered_ops"]
     table.loc[is_raft, ["busiest_resource", "busiest_site"]] = "cpu", "us-east-1"
     table.to_csv(folder / "load.csv", index=False)
-    peaks, bottlenecks = scorecard(load(folder)).rows[2:4]
-    assert peaks[1:] == ["4,000", "≥ 5,000 (not saturated)"]
-    assert bottlenecks[1:] == ["CPU at us-east-1", "not saturated"]
+    assert scorecard(load(folder)).rows[3][1:] == ["4k/s", "≥ 5k/s"]
+    assert [sweep_bottleneck(load(folder), name) for name in ("raft", "epaxos")] == [
+        "CPU at us-east-1",
+        "not saturated",
+    ]
 
 
 def test_an_interrupted_comparison_reports_its_run_count(tmp_path: Path) -> None:

@@ -1,0 +1,78 @@
+"""Check the batched throughput estimates of a comparison at full scale: python -m benchmarks.sustained [FOLDER].
+
+Each configuration in ``capacity.csv`` must sustain 90 % of its estimate for 8 s, but not 115 %. This updates the table
+in docs/throughput.md, and needs about 2 GB of memory. Use the compiled engine.
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from benchmarks.reports.pages import RESULTS, ROOT, replace_block, table
+from consensus_bench.experiments.config.resolve import Setup, prepare
+from consensus_bench.experiments.config.run_list import run_settings, two_digits
+from consensus_bench.experiments.config.scenario import load_scenario
+from consensus_bench.experiments.metrics.backlog import backlog
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, latencies_ns
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.frames import Row, records
+from consensus_bench.report.load import load
+from consensus_bench.simulation.world import World
+
+_SHARES: Final = (0.9, 1.15)
+_SECONDS: Final = 8
+_RAMP_S: Final = 2
+
+
+class _Outcome(NamedTuple):
+    is_sustained: bool
+    served_ops: float
+    latency_ms: float
+    """The mean of the responses in the last second."""
+
+    def __str__(self) -> str:
+        return f"{'yes' if self.is_sustained else 'no'}: {self.served_ops:,.0f} ops/s, {self.latency_ms:,.0f} ms"
+
+
+def offer(setup: Setup, search: Row, ops: float) -> _Outcome:
+    """Offer ``ops`` to the configuration that ``search``, a row of ``capacity.csv``, names. It gets another seed."""
+    entry = next(each for each in setup.entries if each.label == search["protocol"])
+    options = {"batch_ms": search["batch_ms"], "thrifty": bool(search["thrifty"])}
+    options |= {name: int(search[name]) for name in ("batch_size", "window")}
+    entry, workload = replace(entry, options=entry.options | options), replace(setup.workload, rate=ops)
+    settings = run_settings(setup, entry, int(search["seed"]) + 1, workload, _SECONDS, warmup_s=0.5)
+    world = World(replace(settings, route=search["route"], drain_s=0.0))
+    world.run()
+    operations = world.operations.table()
+    found = backlog(operations, Window(_RAMP_S * NS_PER_S, _SECONDS * NS_PER_S))
+    last = operations[column(operations, "answered_ns") >= (_SECONDS - 1) * NS_PER_S]
+    world.close()
+    return _Outcome(not found.grows, found.completed_ops, float(latencies_ns(last, "execute").mean()) / NS_PER_MS)
+
+
+def main() -> int:
+    """Run the checks, and return 1 if one fails."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("folder", nargs="?", type=Path, default=RESULTS / "reference")
+    folder = parser.parse_args().folder
+    setup, searches = prepare(load_scenario(folder / "scenario.toml")), load(folder).capacity.query("batch_size > 1")
+    rows, failures = [], 0
+    # Without a leader, the routes are the same, and so are the estimates.
+    for search in records(searches.drop_duplicates(["protocol", "max_throughput_ops"])):
+        ops = two_digits(search["max_throughput_ops"])
+        below, above = (offer(setup, search, share * ops) for share in _SHARES)
+        failures += not below.is_sustained or above.is_sustained
+        rows.append([display_name(search["protocol"]), f"`{search['variant']}`", f"{ops:,.0f}", below, above])
+        print(*rows[-1], sep=" | ", flush=True)
+    columns = ["Protocol", "Variant", "Estimate (ops/s)", *(f"Sustains {100 * share:.0f} %" for share in _SHARES)]
+    replace_block(ROOT / "docs/throughput.md", "sustained", table(columns, rows, 2))
+    return int(failures > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

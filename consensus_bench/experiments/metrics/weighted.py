@@ -1,0 +1,67 @@
+"""Latency in which each client site counts by its configured share, however many operations it completes.
+
+This is the weighting of every report. In a closed loop, a statistic over operations would favour the fastest sites.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Final
+
+from consensus_bench.experiments.metrics.by_kind import for_each_kind, kinds_in, prefixed, samples_by_kind
+from consensus_bench.experiments.metrics.latency import (
+    Latencies,
+    LatencySamples,
+    Metric,
+    Window,
+    column,
+    summarise,
+    weighted_percentile_ms,
+    with_stalls,
+)
+
+if TYPE_CHECKING:
+    from consensus_bench.experiments.metrics.latency import Table
+
+_PERCENTILES: Final = {"p50_ms": 0.5, "p90_ms": 0.9, "p99_ms": 0.99, "p999_ms": 0.999}
+WEIGHTED: Final = {f"sites_{name}": name for name in ("mean_ms", *_PERCENTILES)}
+"""The weighted columns, each with the column that has the same statistic over operations."""
+
+
+def weighted(sites: Sequence[LatencySamples], shares: Sequence[float], together: Latencies) -> dict[str, float]:
+    """Return the statistics of the samples of ``sites`` under the names in ``WEIGHTED``.
+
+    A statistic that is unbounded for all operations ``together`` stays so. The mean needs samples from every site.
+    """
+    if together.mean_ms is None:
+        return {}
+    found = {}
+    means = [summarise(site).mean_ms for site in sites]
+    if None not in means:
+        found["sites_mean_ms"] = sum(share * (ms or 0) for share, ms in zip(shares, means, strict=True)) / sum(shares)
+    for name, percentile in _PERCENTILES.items():
+        is_unbounded = math.isinf(getattr(together, name))
+        found[f"sites_{name}"] = math.inf if is_unbounded else weighted_percentile_ms(sites, shares, percentile)
+    return found
+
+
+def weighted_by_kind(
+    sites: Sequence[Mapping[str, LatencySamples]], shares: Sequence[float], together: Mapping[str, Latencies]
+) -> dict[str, float]:
+    """Like ``weighted``, with the variants for each kind of operation that ``together`` has."""
+    kinds = [kind for kind in together if kind]
+    found = for_each_kind(kinds, lambda kind: weighted([site[kind] for site in sites], shares, together[kind]))
+    return {prefixed(kind, name): ms for kind, values in found.items() for name, ms in values.items()}
+
+
+def weighted_in_run(table: Table, window: Window, metric: Metric, shares: Sequence[float]) -> dict[str, float]:
+    """Return ``weighted_by_kind`` for the operations of one run."""
+    window, kinds = with_stalls(window, table), kinds_in(table)
+    by_site = (table[column(table, "site") == site] for site in range(len(shares)))
+    together = samples_by_kind(table, window, metric, kinds)
+    return weighted_by_kind(
+        [samples_by_kind(rows, window, metric, kinds) for rows in by_site],
+        shares,
+        for_each_kind(kinds, lambda kind: summarise(together[kind])),
+    )

@@ -1,0 +1,127 @@
+"""What a comparison shows, in one sentence each on latency, throughput and failover."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
+from consensus_bench.report.common.formatting import display_name, joined
+from consensus_bench.report.compare.best import latency_leaders, throughput_leaders
+from consensus_bench.report.compare.lead_limits import LeadLimits, lead_limits
+from consensus_bench.report.compare.recovery import first_to_recover, has_recoveries, longer_tails
+from consensus_bench.report.compare.rows import Topic, downtime_cell
+from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP
+from consensus_bench.report.compare.stale_reads import is_comparable, labelled
+from consensus_bench.report.compare.summary import kinds_of, overall
+from consensus_bench.report.load import Run
+
+
+class Conclusion(NamedTuple):
+    """A sentence, and the protocols whose lead it states. There are none in a tie."""
+
+    topic: Topic
+    text: str
+    winners: tuple[str, ...] = ()
+
+
+def conclusions(run: Run) -> list[Conclusion]:
+    """Return at most one conclusion per topic. A single protocol has none."""
+    if len(run.protocols) < 2 or not len(run.summary):
+        return []
+    return [*(_availability(run) or _latency(run)), *_throughput(run), *_failover(run)]
+
+
+def _names(protocols: Iterable[str]) -> str:
+    return joined(map(display_name, protocols))
+
+
+def _with_verb(protocols: Sequence[str], singular: str, plural: str) -> str:
+    return f"{_names(protocols)} {singular if len(protocols) == 1 else plural}"
+
+
+def _availability(run: Run) -> list[Conclusion]:
+    """If availability differs, it replaces latency: a protocol that rarely responds could otherwise appear fastest."""
+    table = overall(run)
+    behind = table["in_time_share"] < table["in_time_share"].max() - MAX_AVAILABILITY_GAP
+    if not behind.any():
+        return []
+    winners = tuple(table.index[~behind & table["count"].notna()])
+    names = joined(labelled(run, name) for name in winners)
+    return [Conclusion("availability", f"Highest availability: {names}.", winners)]
+
+
+def _latency(run: Run) -> list[Conclusion]:
+    """With reads and writes, judge each kind. Stale and linearizable reads are not ranked."""
+    clauses, leaders = [], []
+    for part in kinds_of(run) or [run]:
+        means = overall(part)["sites_mean_ms"].dropna()
+        if is_comparable(part) and len(means) > 1 and math.isfinite(means.min()):
+            leaders.append(latency_leaders(part))
+            clauses.append(_latency_clause(part, leaders[-1]))
+    if not clauses:
+        return []
+    winners = tuple(name for name in run.protocols if all(name in group for group in leaders))
+    return [Conclusion("latency", f"{'; '.join(clauses)}.", winners)]
+
+
+def _latency_clause(run: Run, leaders: list[str]) -> str:
+    what, means = f"mean {run.operation_kind} latency".replace("  ", " "), overall(run)["sites_mean_ms"].dropna()
+    if not leaders:
+        return f"{_names(means.index)} tie in {what}" if len(means) == 2 else f"No protocol leads in {what}"
+    text = f"{_with_verb(leaders, 'has', 'have')} the lowest {what}"
+    if math.isfinite(rival_ms := means.drop(leaders).min()):
+        text += f", by {100 * (1 - means[leaders].max() / rival_ms):.0f} %"
+    return text + _limits_clause(lead_limits(run, leaders), is_plural=len(leaders) > 1)
+
+
+def _limits_clause(limits: LeadLimits, *, is_plural: bool) -> str:
+    clauses = []
+    if lead_ends := _levels(limits.mean_conflict, limits.mean_ops):
+        clauses.append(f"{'lose' if is_plural else 'loses'} that lead at {lead_ends}")
+    if tail_turns := _levels(limits.tail_conflict, limits.tail_ops):
+        clauses.append(f"{'have' if is_plural else 'has'} the worst p99 at {tail_turns}")
+    return f", but {', and '.join(clauses)}" if clauses else ""
+
+
+def _levels(conflict_percent: float | None, ops: float | None) -> str:
+    levels = [] if conflict_percent is None else [f"{conflict_percent:g} % conflicts"]
+    return " or ".join(levels if ops is None else [*levels, f"{ops:,.9g} ops/s"])
+
+
+def _throughput(run: Run) -> Iterator[Conclusion]:
+    leaders, verdict = throughput_leaders(run)
+    if verdict == "unknown" or not is_comparable(run):
+        return
+    text = {
+        "tie": "Throughput is a tie.",
+        "options": "Throughput has no winner: the order depends on the options.",
+        "uncertain": "Throughput has no winner: the lead is within the uncertainty of the estimates.",
+    }.get(verdict) or f"{_with_verb(leaders, 'has', 'have')} the highest throughput, whatever the options."
+    yield Conclusion("throughput", text, tuple(leaders))
+
+
+def _failover(run: Run) -> Iterator[Conclusion]:
+    if not has_recoveries(run):
+        return
+    other_sites, _, contended = RECOVERIES
+    card = run.by_protocol(run.scorecard)
+    medians, first = card[other_sites].dropna(), first_to_recover(run, other_sites)
+    if len(medians) < 2:
+        return
+    if math.isinf(medians.min()):
+        text = "no protocol recovers"
+    elif medians.max() == 0:
+        text = "no protocol has an outage at the other sites"
+    elif not first:
+        text = "the median downtime is a tie"
+    elif medians[first].max() == 0:
+        text = f"only {_with_verb(first, 'keeps', 'keep')} serving the other sites"
+        text += ", except on a contended key" if card[contended][first].max() > 0 else ""
+    else:
+        text = f"{_with_verb(first, 'recovers', 'recover')} first, in {downtime_cell(medians[first].max())}"
+    if longer := longer_tails(run):
+        slow, quick = longer[0]
+        text += f"; {display_name(slow)} has more long outages than {display_name(quick)}"
+    yield Conclusion("failover", f"After a leader crash, {text}.", tuple(first))

@@ -1,0 +1,103 @@
+"""States the setup of a run: its sites, load and hardware, and each setting that was overridden."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedWorkload
+from consensus_bench.report.common.formatting import Places, joined, plural
+from consensus_bench.simulation.profiles import find_profile, profile_names
+
+_MAX_LISTED: Final = 7
+_OTHER_SETTINGS: Final = ("jitter", "client_timeout_ms", "local_rtt_ms", "zone_rtt_ms")
+"""These settings are named only if they differ from the default."""
+
+
+def conditions(manifest: Manifest) -> str:
+    """Return the setup of a comparison or a throughput search, as one line."""
+    parts = [*_sites(manifest), *_workload(manifest)]
+    if kinds := dict.fromkeys(fault["kind"] for fault in manifest.scenario.faults):
+        parts.append(f"faults: {', '.join(kinds)}")
+    if manifest.scenario.route:
+        parts.append(f"route {manifest.scenario.route}")
+    parts.append(f"hardware {_hardware(manifest)}")
+    if overridden := [*_options(manifest), *_other_settings(manifest.settings)]:
+        parts.append(_first_few(overridden))
+    return "; ".join(parts)
+
+
+def _sites(manifest: Manifest) -> Iterator[str]:
+    city, leaders = Places(manifest).city, dict.fromkeys(filter(None, manifest.leaders.values()))
+    if len(manifest.sites) > _MAX_LISTED:
+        yield f"Replicas in {plural(len(manifest.sites), 'site')}"
+        yield from [f"leader in {joined(map(city, leaders))}"] if leaders else []
+    else:
+        named = (f"{city(site)} (leader)" if site in leaders else city(site) for site in manifest.sites)
+        yield f"Replicas in {joined(named)}"
+    if set(clients := manifest.client_sites) != set(manifest.sites):
+        is_short = len(clients) <= _MAX_LISTED
+        yield f"clients in {joined(map(city, clients)) if is_short else plural(len(clients), 'site')}"
+
+
+def _workload(manifest: Manifest) -> Iterator[str]:
+    workload = manifest.workload
+    if manifest.kind == "compare":
+        yield "a replayed trace" if workload.keys == "trace" else _load(workload)
+    yield f"{workload.conflict:g} % conflicts" if workload.keys == "conflict" else f"workload {workload.name}"
+    if workload.reads:
+        yield f"{100 * workload.reads:.4g} % reads"
+    if workload.size and workload.size != Scenario().workload.size:
+        yield f"values of {workload.size:,} bytes"
+
+
+def _load(workload: RecordedWorkload) -> str:
+    if workload.rate:
+        return f"{workload.rate:,g} ops/s"
+    clients = f"{plural(workload.clients, 'client')} per site"
+    return f"{clients} with a think time of {workload.think_ms:g} ms" if workload.think_ms else clients
+
+
+def _hardware(manifest: Manifest) -> str:
+    """Name the profile and, for a shipped one, what was changed. The settings have a table only in that case."""
+    profile, given = manifest.profile, manifest.settings.get("profile")
+    if not isinstance(given, Mapping) or profile.name not in profile_names():
+        return profile.name
+    stock = find_profile(profile.name)
+    changes = [_assignment(key, cost) for key, cost in profile.costs.items() if cost != getattr(stock, key, cost)]
+    if "fsync_percentiles_ms" in given:
+        changes.append("measured fsync times")
+    if sites := given.get("sites"):
+        changes.append(f"other values in {joined(map(Places(manifest).city, sites))}")
+    return f"{profile.name} with {_first_few(changes)}" if changes else profile.name
+
+
+def _options(manifest: Manifest) -> list[str]:
+    """List the options that the user set. One that is the same wherever it exists gets no label."""
+    given: Mapping[str, Mapping[str, Any]] = manifest.settings.get("options", {})
+    found = []
+    for label, options in given.items():
+        for name, value in options.items():
+            owners = [each for each in manifest.protocols if name in manifest.options_of(each)]
+            is_common = label == "*" or all(given.get(each, {}).get(name) == value for each in owners)
+            found.append(_assignment(name if is_common else f"{label}.{name}", value))
+    return list(dict.fromkeys(found))
+
+
+def _other_settings(settings: Mapping[str, Any]) -> list[str]:
+    default = Scenario()
+    changed = (key for key in _OTHER_SETTINGS if key in settings and settings[key] != getattr(default, key))
+    return [_assignment(key, settings[key]) for key in changed]
+
+
+def _assignment(name: str, value: object) -> str:
+    if isinstance(value, float):
+        return f"{name}={value:g}"
+    return f"{name}={value if isinstance(value, str) else json.dumps(value, separators=(',', ':'))}"
+
+
+def _first_few(items: Sequence[str]) -> str:
+    more = len(items) - _MAX_LISTED
+    return ", ".join(items[:_MAX_LISTED]) + (f" and {more} more" if more > 0 else "")

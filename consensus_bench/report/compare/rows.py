@@ -1,0 +1,253 @@
+"""The rows of the scorecard, as numbers and as cells with their units."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator
+from typing import Final, Literal, NamedTuple, TypeAlias
+
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
+from consensus_bench.experiments.comparison.limits import FAILOVER_TAIL
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, rounded
+from consensus_bench.report.common.caveats import FULL_AVAILABILITY, NOT_SATURATED, OUTAGE_MS, infinite_labels, peak
+from consensus_bench.report.common.formatting import percent
+from consensus_bench.report.common.impact import downtime
+from consensus_bench.report.common.page import MISSING, number
+from consensus_bench.report.compare.best import SIMILAR, fastest, highest, lowest, throughput_leaders
+from consensus_bench.report.compare.capacity import has_estimates
+from consensus_bench.report.compare.recovery import first_to_recover, has_recoveries
+from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, MIN_SAMPLES
+from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
+from consensus_bench.report.compare.summary import kinds_of, overall, sites_of
+from consensus_bench.report.frames import Series
+from consensus_bench.report.load import Run
+
+Topic: TypeAlias = Literal["availability", "latency", "throughput", "failover"]
+_GAP_RESOLUTION_MS: Final = 100
+_TAILS: Final = {"p99": MIN_SAMPLES["p99_ms"], "p90": 100}
+"""The percentiles that can describe a tail, with the samples that they need."""
+
+
+class ScoreRow(NamedTuple):
+    """One measurement. ``values`` and ``cells`` are by protocol, and ``best`` is None unless one of them leads.
+
+    The label of a row that continues the previous one starts with two spaces.
+    """
+
+    key: str
+    topic: Topic
+    label: str
+    unit: str
+    values: dict[str, float]
+    cells: dict[str, str]
+    best: str | None = None
+
+
+def score_rows(run: Run) -> list[ScoreRow]:
+    """Return the rows of everything that the run measured. The first row of a topic is its headline."""
+    rows = [*_availability(run), *_leader_changes(run), *_latency(run)] if len(run.summary) else []
+    return [*rows, *_throughput(run), *_failover(run)]
+
+
+def _latency_cell(ms: float, infinite: str = "unbounded") -> str:
+    """Format a latency, as in "141 ms"."""
+    if not math.isfinite(ms):
+        return MISSING if math.isnan(ms) else infinite
+    return f"{rounded(ms)} ms"
+
+
+def throughput_cell(ops: float, *, at_least: bool = False) -> str:
+    """Format a rate to two digits, as in "14k/s"."""
+    if math.isnan(ops):
+        return MISSING
+    ops = float(f"{ops:.2g}")
+    text = f"{ops / 1000:,g}k/s" if ops >= 1000 else f"{ops:g}/s"
+    return f"≥ {text}" if at_least else text
+
+
+def downtime_cell(ms: float) -> str:
+    """Format a downtime, as in "1.9 s"."""
+    if ms == 0:
+        return "none"
+    return f"{downtime(ms)} s" if math.isfinite(ms) else downtime(ms)
+
+
+def _row(
+    key: str, topic: Topic, label: str, unit: str, values: Series, cell: Callable[[float], str], best: str | None = None
+) -> ScoreRow:
+    numbers = {str(name): float(value) for name, value in values.items()}
+    return ScoreRow(key, topic, label, unit, numbers, {name: cell(value) for name, value in numbers.items()}, best)
+
+
+def _scorecard_column(run: Run, name: str) -> Series:
+    """Return a column of ``scorecard.csv`` by protocol. It is NaN if the folder lacks it."""
+    return run.by_protocol(run.scorecard.reindex(columns=["protocol", name]))[name]
+
+
+# Availability
+
+
+def degraded(run: Run) -> bool:
+    """Whether to show availability next to latency: the run had faults, or slow or missing responses."""
+    sites = sites_of(run)
+    affected = (
+        (sites["in_time_share"] < FULL_AVAILABILITY) | (sites["silence_ms"] >= OUTAGE_MS) | (sites["unanswered"] > 0)
+    )
+    return bool(len(run.faults) or run.recorded.scenario.faults or affected.any())
+
+
+def _availability(run: Run) -> Iterator[ScoreRow]:
+    if not degraded(run):
+        return
+    table, comparable = overall(run), is_comparable(run)
+    shares = table["in_time_share"]
+    best = lowest(-shares, resolution=MAX_AVAILABILITY_GAP) if comparable else None
+    yield _row("in_time_share", "availability", "Responses within 1 s", "", shares, percent, best)
+    worst = sites_of(run).groupby("protocol")["silence_ms"].max().reindex(run.protocols)
+    for key, label, gaps, by in (
+        ("silence_ms", "Longest gap in responses", table["silence_ms"], ["seed"]),
+        ("site_silence_ms", "  at any one client site", worst, ["seed", "site"]),
+    ):
+        ms = gaps.mask(gaps.index.isin(_never_recovering(run, by)), math.inf)
+        best = lowest(ms, SIMILAR, _GAP_RESOLUTION_MS) if comparable else None
+        yield _row(key, "availability", label, "ms", ms, downtime_cell, best)
+    for key, label in (("unanswered", "Operations without a response"), ("given_up", "Abandoned operations")):
+        if table[key].any():
+            yield _row(key, "availability", label, "", table[key], lambda count: number(count, 0))
+
+
+def _never_recovering(run: Run, by: list[str]) -> list[str]:
+    """Return the protocols under which a group of clients waits in vain from before the end of the load onwards."""
+    operations = run.operations
+    if not len(operations) or not overall(run)["unanswered"].any():
+        return []
+    waits = operations["answered_ns"].isna() & operations.reindex(columns=["given_up_ns"])["given_up_ns"].isna()
+    groups = operations.assign(waits=waits).groupby(["protocol", *by], observed=True)
+    quiet_from_ns = run.recorded.scenario.duration * NS_PER_S - OUTAGE_MS * NS_PER_MS
+    is_down = groups["waits"].any() & (groups["answered_ns"].max().fillna(0) < quiet_from_ns)
+    return list(is_down.index[is_down.to_numpy(bool)].get_level_values("protocol"))
+
+
+def _leader_changes(run: Run) -> Iterator[ScoreRow]:
+    counts = _scorecard_column(run, "leader_changes")
+    if (counts > 0).any():
+        label = "Leader changes, most in a run" if len(run.recorded.seeds) > 1 else "Leader changes"
+        yield _row("leader_changes", "availability", label, "", counts, lambda count: number(count, 0))
+
+
+# Latency
+
+
+def _latency(run: Run) -> Iterator[ScoreRow]:
+    """Reads are not commits, so a workload with reads has rows for each kind of operation instead."""
+    if run.recorded.workload.reads:
+        for part in kinds_of(run) or [run]:
+            kind = part.operation_kind or ("read" if run.recorded.workload.reads == 1 else "execution")
+            yield _latency_row(part, "execute", "p50_ms", f"{kind.capitalize()} latency, median")
+            yield _latency_row(part, "execute", "mean_ms", "  mean")
+            yield from _tail(part)
+            yield from _staleness(run) if kind != "write" else ()
+        return
+    yield _latency_row(run, "commit", "p50_ms", "Commit latency, median")
+    yield _latency_row(run, "execute", "mean_ms", "Execution latency, mean")
+    if _scorecard_column(run, "private_count").isna().all():
+        yield from _tail(run)
+        return
+    for keys, label in (("private", "on private keys"), ("contended", "on the contended key")):
+        if name := _highest_percentile(_scorecard_column(run, f"{keys}_count")):
+            key = f"{keys}_{name}_ms"
+            yield _with_latencies(run, key, f"  {name} {label}", _scorecard_column(run, key), None)
+
+
+def _highest_percentile(counts: Series) -> str | None:
+    return next((name for name, least in _TAILS.items() if counts.min() >= least), None)
+
+
+def _tail(run: Run) -> Iterator[ScoreRow]:
+    if name := _highest_percentile(overall(run)["count"]):
+        yield _latency_row(run, "execute", f"{name}_ms", f"  {name}")
+
+
+def _latency_row(run: Run, metric: str, name: str, label: str) -> ScoreRow:
+    values = overall(run, metric)[name]
+    best = fastest(run, values, metric, name) if is_comparable(run) else None
+    return _with_latencies(run, f"{run.operation_kind or metric}_{name}", label, values, best)
+
+
+def _with_latencies(run: Run, key: str, label: str, values: Series, best: str | None) -> ScoreRow:
+    row, infinite = _row(key, "latency", label, "ms", values, _latency_cell, best), infinite_labels(run)
+    return row._replace(cells={name: _latency_cell(ms, infinite[name]) for name, ms in row.values.items()})
+
+
+def _staleness(run: Run) -> Iterator[ScoreRow]:
+    if stale := stale_protocols(run):
+        key = "staleness_p99_ms"
+        row = _row(key, "latency", "  staleness, p99", "ms", overall(run)[key], _latency_cell)
+        yield row._replace(cells={name: cell if name in stale else "none" for name, cell in row.cells.items()})
+
+
+# Throughput
+
+
+def _throughput(run: Run) -> Iterator[ScoreRow]:
+    if not has_estimates(run):
+        yield from _sweep_peak(run)
+        return
+    if _scorecard_column(run, "max_throughput_best_ops").isna().all():  # an earlier method tried no other options
+        yield _estimate(run, "max_throughput_ops", "Max throughput, unbatched", _unsaturated(run, "bottleneck"))
+        yield _estimate(run, "max_throughput_batched_ops", "  batched", _unsaturated(run, "bottleneck_batched"))
+        return
+    leaders, searches = throughput_leaders(run).protocols, run.capacity
+    unsaturated = searches[searches["bottleneck"] == NOT_SATURATED]
+    options = "your" if any(run.recorded.settings.get("options", {}).values()) else "default"
+    for key, label, at_least in (
+        ("configured", f"Max throughput, {options} options", unsaturated[unsaturated["as_configured"] == 1]),
+        ("best", "  best options (batching, thrifty)", unsaturated),
+    ):
+        row = _estimate(run, f"max_throughput_{key}_ops", label, [*at_least["protocol"]])
+        yield row._replace(best=leaders[0] if len(leaders) == 1 and is_comparable(run) else None)
+
+
+def _unsaturated(run: Run, column: str) -> list[str]:
+    return [str(name) for name, limit in _scorecard_column(run, column).items() if limit == NOT_SATURATED]
+
+
+def _estimate(run: Run, key: str, label: str, at_least: list[str]) -> ScoreRow:
+    return _with_rates(key, label, _scorecard_column(run, key), at_least)
+
+
+def _with_rates(key: str, label: str, ops: Series, at_least: list[str]) -> ScoreRow:
+    row = _row(key, "throughput", label, "ops/s", ops, throughput_cell)
+    return row._replace(cells={name: throughput_cell(n, at_least=name in at_least) for name, n in row.values.items()})
+
+
+def _sweep_peak(run: Run) -> Iterator[ScoreRow]:
+    if len(run.load):
+        ops = run.load.groupby("protocol")["throughput_ops"].max().reindex(run.protocols)
+        unsaturated = [name for name in run.protocols if not peak(run, name).saturated]
+        row = _with_rates("peak_ops", "Peak throughput in the sweep", ops, unsaturated)
+        yield row._replace(best=highest(ops, SIMILAR, unsaturated) if is_comparable(run) else None)
+
+
+# Failover
+
+
+def _failover(run: Run) -> Iterator[ScoreRow]:
+    if not len(run.scorecard) or not (run.recorded.crash or has_estimates(run)):
+        return
+    other_sites, crashed_site, contended = RECOVERIES
+    if not has_recoveries(run):
+        labels = {"failover_ms": "Leader crash: median downtime", "failover_worst_site_ms": "  at the worst-hit site"}
+    elif _scorecard_column(run, other_sites).isna().all():
+        labels = {crashed_site: "Leader crash: median downtime"}
+    else:
+        labels = {
+            other_sites: "Leader crash: median downtime at other sites",
+            FAILOVER_TAIL: "  p95",
+            contended: "  median on a contended key",
+        }
+    for key, label in labels.items():
+        ms = _scorecard_column(run, key)
+        if key != FAILOVER_TAIL or ms.notna().any():
+            first = first_to_recover(run, key) if key in (other_sites, contended) else []
+            yield _row(key, "failover", label, "ms", ms, downtime_cell, first[0] if len(first) == 1 else None)

@@ -1,0 +1,83 @@
+"""The scorecard's own measurements: they precede the sweeps, weight the sites, and say what happened."""
+
+from __future__ import annotations
+
+import math
+from pathlib import Path
+from typing import Any
+
+import pandas as pd
+import pytest
+from small import SITES, small
+
+from consensus_bench.experiments.comparison.run import compare, early_scorecard
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.experiments.throughput.tasks import Findings, scorecard_searches
+from consensus_bench.report import load
+from consensus_bench.report.compare.rows import score_rows
+from consensus_bench.report.compare.warmup import warm_up
+from consensus_bench.report.load import Run
+
+
+@pytest.mark.slow
+def test_the_table_precedes_the_sweeps_and_changes_no_result(tmp_path: Path) -> None:
+    scenario = small(protocols=["raft"], profile={"receive_us": 6666}, load_rates="auto", conflict_levels=[50])
+    early, shares = [], []
+
+    def show(folder: Path, manifest: dict[str, Any]) -> None:
+        run = Run(folder, manifest)
+        early.append((len(run.load) + len(run.conflict), [row.cells for row in score_rows(run)]))
+
+    with early_scorecard(show):
+        first = compare(scenario, progress=lambda *now: shares.append(now[2]), out=tmp_path / "early").folder
+    second = compare(scenario, out=tmp_path / "late").folder
+    assert early == [(0, [row.cells for row in score_rows(load(second))])]
+    assert shares.index(1.0) == len(shares) - 1
+    for path in (*second.glob("*.csv"), second / "checks.json"):
+        assert (first / path.name).read_bytes() == path.read_bytes()
+
+
+def test_latency_is_weighted_by_site_and_split_by_key(tmp_path: Path) -> None:
+    users = [f"{SITES[0]}=1", f"{SITES[1]}=9"]
+    scenario = small(protocols=["epaxos"], client_sites=users, conflict=30, conflict_levels=[30], conflict_duration=3)
+    run = load(compare(scenario, out=tmp_path).folder)
+    rows = run.summary.query("seed == 'ALL' and metric == 'execute'").set_index("site")
+    assert rows["sites_mean_ms"]["ALL"] == pytest.approx(
+        0.1 * rows["mean_ms"][SITES[0]] + 0.9 * rows["mean_ms"][SITES[1]]
+    )
+    swept = run.conflict.query("metric == 'execute'").iloc[0]
+    assert swept["sites_mean_ms"] == pytest.approx(rows["sites_mean_ms"]["ALL"], rel=0.1)
+    on_hot_key, card = run.operations.query("measured")["key"].eq(0), run.scorecard.iloc[0]
+    assert (card["contended_count"], card["private_count"]) == (on_hot_key.sum(), (~on_hot_key).sum())
+    assert card["contended_p90_ms"] >= card["private_p50_ms"] > 0
+
+
+def test_protocols_that_ignore_keys_share_one_conflict_run() -> None:
+    def distinct(**changes: Any) -> dict[str, int]:
+        runs = plan(prepare(small(protocols=["raft", "epaxos"], conflict_levels="auto", **changes)))
+        sweep = pd.DataFrame([(run.protocol, run.key) for run in runs if run.purpose == "conflict"])
+        assert len(sweep) == 12
+        return sweep.groupby(0)[1].nunique().to_dict()
+
+    assert (distinct(), distinct(reads=0.5)) == ({"raft": 1, "epaxos": 6}, {"raft": 6, "epaxos": 6})
+
+
+def test_leader_changes_are_counted_and_a_lost_majority_does_not_recover(tmp_path: Path) -> None:
+    faults = ["crash:leader@1.5", "crash:leader@6"]
+    run = load(
+        compare(small(protocols=["raft"], faults=faults, duration=8, client_timeout_ms=1000), out=tmp_path).folder
+    )
+    values = {row.key: row.values["raft"] for row in score_rows(run)}
+    assert (values["leader_changes"], values["silence_ms"], values["site_silence_ms"]) == (1, math.inf, math.inf)
+    assert 2.5 < run.leader_changes["time_s"].item() < 6 and not warm_up(run)
+
+
+@pytest.mark.slow
+def test_an_estimate_names_the_timeout_that_fills_the_followers_batches() -> None:
+    searches = scorecard_searches(prepare(small(protocols=["raft"], load_rates="auto")))
+    found = {each.variant: Findings(each, lambda run: measure(run)[0]) for each in searches if each.batch_size > 1}
+    assert found.pop("batched").batch_ms == 0
+    for each in found.values():
+        assert each.capacity and each.batch_ms == math.ceil(2 * 1000 * 100 * len(SITES) / each.capacity.ops)

@@ -1,0 +1,147 @@
+"""A comparison names a winner only if its lead survives, and says where a lead in latency ends."""
+
+from __future__ import annotations
+
+import math
+from io import StringIO
+from pathlib import Path
+from typing import Any
+
+import pandas as pd
+import pytest
+import run_folder
+from rich.console import Console
+
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report import load, print_summary
+from consensus_bench.report.compare.best import latency_leaders, throughput_leaders
+from consensus_bench.report.compare.conclusions import conclusions
+from consensus_bench.report.compare.conditions import conditions
+from consensus_bench.report.compare.lead_limits import LeadLimits, lead_limits
+from consensus_bench.report.compare.recovery import first_to_recover, longer_tails
+from consensus_bench.report.compare.rows import score_rows, throughput_cell
+from consensus_bench.report.compare.terminal import print_conclusions, print_scores
+from consensus_bench.report.load import Run
+
+REFERENCE = Path(__file__).parents[3] / "results/reference"
+OTHER_SITES = "failover_other_sites_ms"
+USUAL = [1500 + 10 * trial for trial in range(60)]
+
+
+@pytest.fixture
+def run(tmp_path: Path) -> Run:
+    """Raft has a mean latency of 71 ms, and EPaxos of 91 ms."""
+    return load(run_folder.write(tmp_path))
+
+
+def with_searches(run: Run, raft: dict[str, float], epaxos: dict[str, float], spread: float = 1.0) -> Run:
+    rows = [
+        (protocol, variant, ops, int(variant == "unbatched"), ops / factor, ops * factor)
+        for protocol, found, factor in (("raft", raft, 1.0), ("epaxos", epaxos, spread))
+        for variant, ops in found.items()
+    ]
+    columns = ["protocol", "variant", "max_throughput_ops", "as_configured", "low_ops", "high_ops"]
+    run.capacity = pd.DataFrame(rows, columns=columns)
+    return run
+
+
+@pytest.mark.parametrize(
+    ("epaxos", "spread", "expected"),
+    [
+        ({"unbatched": 17, "thrifty": 30, "tuned": 130}, 1.0, (["epaxos"], "lead")),
+        ({"unbatched": 17, "thrifty": 30, "tuned": 130}, 1.2, ([], "uncertain")),
+        ({"unbatched": 17, "thrifty": 20, "tuned": 130}, 1.0, ([], "options")),
+        ({"unbatched": 17, "thrifty": 30, "tuned": 85}, 1.0, ([], "options")),
+        ({"unbatched": 37}, 1.0, ([], "options")),  # a library that batches by itself
+        ({"unbatched": 15, "thrifty": 20, "tuned": 90}, 1.0, ([], "tie")),
+        ({"unbatched": 7}, 1.0, (["raft"], "lead")),
+        ({}, 1.0, ([], "unknown")),
+    ],
+)
+def test_a_lead_in_throughput_must_survive(run: Run, epaxos: dict[str, float], spread: float, expected: Any) -> None:
+    raft = {"unbatched": 14.0, "thrifty": 21.0, "tuned": 96.0}
+    assert throughput_leaders(with_searches(run, raft, epaxos, spread)) == expected
+
+
+def test_a_lead_in_latency_must_survive_the_seeds(run: Run) -> None:
+    assert latency_leaders(run) == ["raft"]
+    run.summary.loc[(run.summary["protocol"] == "raft") & (run.summary["seed"] == "1"), "mean_ms"] = 90
+    assert latency_leaders(run) == [] and [each.winners for each in conclusions(run)] == [()]
+
+
+def sweep(level: str, raft: list[tuple[float, ...]], epaxos: list[tuple[float, ...]]) -> pd.DataFrame:
+    rows = [(name, *row) for name, found in (("raft", raft), ("epaxos", epaxos)) for row in found]
+    table = pd.DataFrame(rows, columns=["protocol", level, "sites_mean_ms", "p99_ms"])
+    return table.assign(metric="execute", count=2000, mean_ms=1.0)
+
+
+def test_the_sweeps_show_where_a_lead_ends(run: Run) -> None:
+    flat = [(level, 90, 200) for level in (0, 10, 25, 50)]
+    run.conflict = sweep("conflict_percent", [(0, 70, 150), (10, 80, 230), (25, 89, 300), (50, 150, 400)], flat)
+    ours = [(100, 70, 900), (1000, 70, 215), (3000, 70, 300), (5000, math.inf, math.inf), (9000, math.inf, math.inf)]
+    run.load = sweep("offered_ops", ours, [(800, 90, 200), (6000, 90, 200), (8000, math.inf, math.inf)])
+    assert lead_limits(run, ["raft"]) == LeadLimits(25, 5000, 10, 3000)
+    run.conflict["count"], run.load = 999, run.load[run.load["offered_ops"] < 3000]
+    assert lead_limits(run, ["raft"]) == LeadLimits(25, None, None, None)
+
+
+@pytest.mark.parametrize(
+    ("raft", "first", "longer"),
+    [
+        (USUAL, [], []),
+        (USUAL[:58] + [3500] * 2, [], []),
+        (USUAL[8:] + [3500] * 8, [], [("raft", "epaxos")]),
+        ([3000] * 60, ["epaxos"], []),
+        ([0] * 9, ["raft"], []),
+        ([math.inf] * 9, ["epaxos"], []),
+    ],
+)
+def test_failover_differences_must_be_significant(run: Run, raft: list[float], first: Any, longer: Any) -> None:
+    times = {"raft": raft, "epaxos": USUAL}
+    rows = [(name, str(seed), OTHER_SITES, ms) for name in times for seed, ms in enumerate(times[name])]
+    run.scorecard_samples = pd.DataFrame(rows, columns=["protocol", "seed", "metric", "value"])
+    run.scorecard = run.scorecard_samples.groupby("protocol")["value"].median().rename(OTHER_SITES).reset_index()
+    assert (first_to_recover(run, OTHER_SITES), longer_tails(run)) == (first, longer)
+
+
+@pytest.mark.parametrize(
+    ("private", "contended", "keys"),
+    [
+        (5000, 1000, ["private_p99_ms", "contended_p99_ms"]),
+        (5000, 100, ["private_p99_ms", "contended_p90_ms"]),
+        (999, 99, ["private_p90_ms"]),
+    ],
+)
+def test_each_population_shows_the_tail_that_it_supports(run: Run, private: int, contended: int, keys: Any) -> None:
+    run.scorecard = pd.DataFrame(
+        {"protocol": run.protocols, "private_count": private, "contended_count": contended, "max_throughput_ops": None}
+    )
+    assert [row.key for row in score_rows(run) if row.topic == "latency"][2:] == keys
+
+
+def test_rates_have_two_digits() -> None:
+    assert [throughput_cell(ops) for ops in (43.3, 996, 7649, 1.23e6)] == ["43/s", "1k/s", "7.6k/s", "1,200k/s"]
+
+
+def test_the_setup_names_what_was_overridden() -> None:
+    data = run_folder.manifest(("raft", "epaxos"), 1)
+    assert "=" not in conditions(Manifest.of(data))
+    data["profile"] = {"name": "m5-large", "receive_us": 12.5, "fsync_ms": 15.0}
+    data["options"] = {"raft": {"thrifty": True, "reads": "lease"}, "epaxos": {"thrifty": True, "reads": "log"}}
+    given = {"raft": {"thrifty": True, "reads": "lease"}, "epaxos": {"thrifty": True}}
+    data["scenario"] = data["scenario"] | {"profile": {"fsync_ms": 15.0}, "options": given, "jitter": "none"}
+    words = conditions(Manifest.of(data)).replace(",", "").replace(";", "").split()
+    assert [word for word in words if "=" in word] == ["fsync_ms=15", "thrifty=true", "raft.reads=lease", "jitter=none"]
+
+
+def test_a_row_that_changes_after_it_was_printed_is_corrected(run: Run) -> None:
+    printed = print_scores(run, Console(file=StringIO()))
+    run.load["throughput_ops"] = 123.0
+    print_conclusions(run, Console(file=(out := StringIO())), printed)
+    assert [line.split()[-1] for line in out.getvalue().splitlines() if line.endswith(("/s", " ms"))] == ["120/s"]
+
+
+def test_the_default_output_fits_a_terminal() -> None:
+    print_summary(REFERENCE, Console(file=(out := StringIO()), width=80))
+    lines = out.getvalue().splitlines()
+    assert len(lines) + len(["Report", "Next"]) <= 24 and max(map(len, lines)) <= 80
