@@ -47,7 +47,7 @@ class Source(NamedTuple):
             source = self._replace(data=dict(kind.from_file(self.data)))
         except ConfigError as error:
             raise ConfigError(f"{self.where}: {error}") from error
-        return kind.of(source.overridden(overrides, kind), self.where)
+        return kind.of(kind.with_implied(source.overridden(overrides, kind)), self.where)
 
     def overridden(self, settings: Mapping[str, Any], kind: type[Config] = StudyOptions) -> dict[str, Any]:
         """Return the scenario's data with ``settings`` applied."""

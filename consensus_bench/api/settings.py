@@ -113,10 +113,12 @@ class ThroughputSettings(CommonSettings, total=False):
 
 
 class FailoverSettings(CommonSettings, total=False):
+    precision: float | str
     clients: int
     rate: float
     background: Sequence[str | AnyFault | Mapping[str, Any]]
     at: float
+    settle: float
     restart_after: float | None
     reroute: Mapping[str, str]
 

@@ -154,7 +154,7 @@ class StoredComparison(StoredRun):
 class StoredTrials(StoredRun):
     """The trials of one ``fault`` in the folder of a failover experiment, by default those of the first."""
 
-    def __init__(self, folder: Path, fault: str | None) -> None:
+    def __init__(self, folder: Path, fault: str | None, is_own: bool = False) -> None:
         import pandas as pd
 
         self.results = FailoverResults(folder)
@@ -166,12 +166,13 @@ class StoredTrials(StoredRun):
         with reading_table(path := folder / "operations.parquet"):
             self.operations = pd.read_parquet(path, filters=[("fault", "==", self.fault)])
         file = folder / SCENARIO_FILE
-        self.setup = prepare_failover(read_toml(file, lambda _note: None), f"scenario {file}")
+        data = self.results.recorded.settings if is_own else read_toml(file, lambda _note: None)
+        self.setup = prepare_failover(data, f"scenario {file}")
 
     def _runs(self, seed: int) -> Iterable[Run]:
-        setup = msgspec.structs.replace(
-            self.setup, scenario=msgspec.structs.replace(self.setup.scenario, seeds=(seed,))
-        )
-        for trial in trials(setup):
+        durations_s = self.results.durations_s(self.fault)
+        for trial in trials(self.setup, [seed]):
             if trial.fault == self.fault:
-                yield Run(trial.key, "main", trial.protocol, seed, None, trial.settings, trial.weight)
+                duration_s = float(durations_s.get((trial.protocol, str(seed)), trial.settings.duration_s))
+                settings = msgspec.structs.replace(trial.settings, duration_s=duration_s)
+                yield Run(trial.key, "main", trial.protocol, seed, None, settings, trial.weight)

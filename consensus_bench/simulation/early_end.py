@@ -43,7 +43,7 @@ def _watch(world: World, settle_ns: int) -> ProcessGenerator:
     env, fault = world.env, world.settings.faults[0]
     yield env.at(fault.time_ns("at") + 1)
     while not world.fault_log:  # the fault waits for a leader
-        yield env.at(env.now + _POLL_NS)
+        yield env.at(_next_poll_ns(env.now))
     fault_ns, issued = env.now, _issued(world)
     # A stopped process is noticed within the election timeout. A gray failure may be noticed at any time.
     noticed_ns = fault_ns + max(ns(world.options.election_timeout_ms[1]), _LEAST_NS)
@@ -51,18 +51,23 @@ def _watch(world: World, settle_ns: int) -> ProcessGenerator:
         if fault.stops and env.now >= noticed_ns:
             issued = _issued(world)
             break
-        yield env.at(env.now + _POLL_NS)
+        yield env.at(_next_poll_ns(env.now))
     while not all(_is_served(client, issued[client.number]) for client in _watched(world)):
-        yield env.at(env.now + _POLL_NS)
+        yield env.at(_next_poll_ns(env.now))
     calm_since_ns = env.now
     while env.now < calm_since_ns + settle_ns:
-        yield env.at(env.now + _POLL_NS)
+        yield env.at(_next_poll_ns(env.now))
         if any(map(_is_delayed, _watched(world))):
             calm_since_ns = env.now
         calm_since_ns = max(calm_since_ns, _latest_ns(world.elections), _latest_ns(world.suspicions))
     if env.now < world.stop_ns:
         world.stop_ns = env.now
         world.settings = msgspec.structs.replace(world.settings, duration_s=env.now / SECOND_NS)
+
+
+def _next_poll_ns(now_ns: int) -> int:
+    """Polls are at round times, so that a table can state the end exactly."""
+    return (now_ns // _POLL_NS + 1) * _POLL_NS
 
 
 def _issued(world: World) -> list[int]:

@@ -203,6 +203,15 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
         return data
 
     @classmethod
+    def with_implied(cls, data: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Add what the command itself chooses if neither the file nor the flags in ``data`` do."""
+        return data
+
+    def without_flags(self, default: Self) -> Self:
+        """Return the values that need no flag when the command repeats these settings, given ``with_implied``."""
+        return default
+
+    @classmethod
     def of(cls, data: Mapping[str, Any], where: str = "") -> Self:
         """Build and validate the settings from ``data`` in its stored form. ``where`` prefixes every error message."""
         try:

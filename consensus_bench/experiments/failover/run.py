@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+from collections.abc import Iterator
 from functools import partial
 
 import msgspec
@@ -9,10 +11,12 @@ import msgspec
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS, downtime_of
 from consensus_bench.experiments.failover.scenario import KIND, Failover, resolve_failover
 from consensus_bench.experiments.failover.tables import measured_trials, write_failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, do_trial, trials
 from consensus_bench.experiments.metrics.by_kind import check_kind
+from consensus_bench.experiments.metrics.intervals import MIN_RUNS, median_interval, more_seeds
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import Job, Notify, run_scenario, run_tasks
 from consensus_bench.experiments.runs.limits import Limit
@@ -55,9 +59,37 @@ def run_trials(
     parts: Checkpoints[TrialResult],
     work: Work[Trial, Checkpoints[TrialResult]] = do_trial,
 ) -> Done:
-    """Run the unfinished trials with ``work``, then write the tables."""
+    """Run the unfinished trials with ``work``, and those that the precision needs. Then write the tables."""
     planned = trials(setup)
-    return run_tasks([planned], work, scenario.jobs, progress, partial(_write, setup, scenario, planned), parts)
+
+    def batches() -> Iterator[list[Trial]]:
+        seeds = scenario.seeds
+        yield planned
+        while len(seeds) < scenario.most_trials and (imprecise := _imprecise(planned, parts, scenario.precision)):
+            done, seeds = len(seeds), more_seeds(seeds, min(scenario.most_trials, _next_count(len(seeds))))
+            planned.extend(trial for trial in trials(setup, seeds[done:]) if (trial.protocol, trial.fault) in imprecise)
+            yield planned
+
+    return run_tasks(batches(), work, scenario.jobs, progress, partial(_write, setup, scenario, planned), parts)
+
+
+def _next_count(trials_run: int) -> int:
+    return trials_run + max(MIN_RUNS, trials_run // 3)
+
+
+def _imprecise(planned: list[Trial], parts: Checkpoints[TrialResult], percent: float) -> set[tuple[str, str]]:
+    """Return each protocol and fault for which some site's median downtime is not known within ``percent``."""
+    samples: dict[tuple[str, str, str], list[float]] = {}
+    for trial, cost in measured_trials(planned, load_results(planned, parts)):
+        for site in trial.sites:
+            samples.setdefault((trial.protocol, trial.fault, site), []).append(downtime_of(cost.outages[site]))
+    return {(protocol, fault) for (protocol, fault, _), times in samples.items() if not _is_precise(times, percent)}
+
+
+def _is_precise(downtimes_ms: list[float], percent: float) -> bool:
+    median = median_interval(downtimes_ms)
+    tolerance_ms = max(median.mean * percent / 100, MIN_EXTRA_GAP_MS)
+    return median.low == median.high or (math.isfinite(median.high) and median.half <= tolerance_ms)
 
 
 def _write(setup: Setup, scenario: Failover, planned: list[Trial], parts: Checkpoints[TrialResult]) -> Done:
@@ -90,7 +122,7 @@ def _violations(scenario: Failover, planned: list[Trial], results: dict[str, Tri
 
 def trial_command(scenario: Scenario, trial: Trial) -> str:
     """Return the command that repeats all trials with the seed of ``trial``."""
-    return command_line(msgspec.structs.replace(scenario, seeds=(trial.seed,)), "failover", Failover())
+    return command_line(msgspec.structs.replace(scenario, seeds=(trial.seed,), precision=0.0), "failover", Failover())
 
 
 def _undecided(planned: list[Trial], results: dict[str, TrialResult]) -> list[str]:

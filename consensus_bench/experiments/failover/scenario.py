@@ -13,6 +13,7 @@ from consensus_bench.experiments.config import flag_values
 from consensus_bench.experiments.config import shared_settings as shared
 from consensus_bench.experiments.config.fields import Condition, Setting
 from consensus_bench.experiments.config.scenario import FAULT_TYPES, Scenario, make_scenario_of
+from consensus_bench.experiments.metrics.intervals import MAX_RUNS, MIN_RUNS
 from consensus_bench.experiments.metrics.latency import NS_PER_S
 from consensus_bench.experiments.workloads.sources import trace_end_s, with_default_clients
 from consensus_bench.simulation.faults import AnyFault, Fault
@@ -30,6 +31,10 @@ if TYPE_CHECKING:
 KIND: Final = "failover"
 """The value of ``kind`` in a failover scenario file."""
 DEFAULT_TRIALS: Final = 100
+SETTLE_S: Final = 2.0
+_PRECISION: Final = 10.0
+_FIRST_SEEDS: Final = tuple(range(1, MIN_RUNS + 1))
+_EARLY_AT_S: Final = 2.0
 CLIENTS: Final = 4
 """The default number of clients per site. The load is low so that queueing does not mask the fault."""
 
@@ -41,7 +46,13 @@ def _parse_reroute(name: str, value: Any) -> Any:
 
 def _starts_a_fault(setup: Setup) -> bool:
     scenario = cast(Failover, setup.scenario)
-    return any(fault.at == _seconds(scenario.at) for fault in scenario.faults)
+    is_implied = bool(scenario.settle) and scenario.at == _EARLY_AT_S
+    return is_implied or any(fault.at == _seconds(scenario.at) for fault in scenario.faults)
+
+
+def _starts_steady(warmup: Any, leader: Any, background: Any) -> bool:
+    """Whether a trial is in its steady state soon enough for a fault at ``_EARLY_AT_S``."""
+    return bool(warmup == Failover().warmup and leader != "none" and not background)
 
 
 def _ends_a_fault(setup: Setup) -> bool:
@@ -57,7 +68,6 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
     unsupported: ClassVar[Mapping[str, str]] = {
         "nemesis": "failover measures a single fault; use `consensus-bench soak` for random faults",
         "processes": "failover measures a single fault; run processes with compare or study",
-        "precision": "not supported by failover; set the number of trials with --runs",
         **dict.fromkeys(("load_rates", "conflict_levels"), "failover has no sweeps"),
     }
     unused: ClassVar[tuple[str, ...]] = (
@@ -70,7 +80,21 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     name: str = "failover"
     workload: Workload = Workload(swaps=0.5, clients=CLIENTS)
-    seeds: tuple[int, ...] = tuple(range(1, DEFAULT_TRIALS + 1))
+    seeds: Annotated[
+        tuple[int, ...],
+        replace(
+            Scenario.declared()["seeds"], default_text=f"as many as --precision needs; {DEFAULT_TRIALS} with --limit"
+        ),
+    ] = tuple(range(1, DEFAULT_TRIALS + 1))
+    precision: Annotated[
+        float,
+        replace(
+            Scenario.declared()["precision"],
+            help="Add trials until the confidence interval of each site's median downtime is within PERCENT of it, or "
+            "within 100 ms. With 0, no trials are added.",
+            default_text=f"{_PRECISION:g}; 0 with --runs or --limit",
+        ),
+    ] = 0.0
     duration: float = 20.0
     client_timeout_ms: float = shared.FAILOVER_TIMEOUT_MS
     load_rates: tuple[float, ...] = ()
@@ -82,7 +106,12 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "Faults", repeated="background", accepts=FAULT_TYPES, show=fault_line, always_saved=True)] = ()
     at: Annotated[float, Setting(
         "Start the fault at this simulated time, unless it has its own start time.", "SECONDS", "Faults",
+        default_text=f"{_EARLY_AT_S:g}; 5 with --duration, --warmup, --background or --leader none",
         always_saved=True, needs=(Condition(_starts_a_fault, "faults without a start time"),))] = 5.0
+    settle: Annotated[float, Setting(
+        "End a trial once every site has recovered and this much time has passed undisturbed. With 0, every trial has "
+        "the full duration.", "SECONDS", "Runs", least=0, most=3600, default_text=f"{SETTLE_S:g}; 0 with --duration",
+    )] = 0.0
     restart_after: Annotated[float | None, Setting(
         "End the fault this long after it starts, unless it has its own duration.", "SECONDS", "Faults",
         default_text="never", needs=(Condition(_ends_a_fault, "lasting faults without a duration"),))] = None
@@ -93,6 +122,38 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
         repeated="reroute", parse=_parse_reroute, default_text="the nearest other replica", always_saved=True,
     )] = msgspec.field(default_factory=dict)
     # fmt: on
+
+    @classmethod
+    def with_implied(cls, data: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Run no more trials, and no longer ones, than the medians need, unless their number or duration is given.
+
+        A limit applies to the worst trial, so it gets all of ``DEFAULT_TRIALS``.
+        """
+        implied: dict[str, Any] = {}
+        if not (data.keys() & {"seeds", "seed"} or data.get("limits") or data.get("precision") == 0):
+            implied |= {"seeds": _FIRST_SEEDS, "precision": _PRECISION}
+        if "duration" not in data:
+            implied["settle"] = SETTLE_S
+            if _starts_steady(data.get("warmup", cls().warmup), data.get("leader"), data.get("background")):
+                implied["at"] = _EARLY_AT_S
+        return {**implied, **data}
+
+    def without_flags(self, default: Self) -> Self:
+        """A value that no scenario has, such as no seeds, makes the command state the setting."""
+        if self.precision and self.seeds == _FIRST_SEEDS:
+            found = replace(default, seeds=_FIRST_SEEDS, precision=_PRECISION)
+        else:
+            found = replace(default, seeds=())
+        if not self.settle or self.duration != found.duration or self.workload.keys == "trace":
+            return replace(found, duration=0.0)
+        is_steady = _starts_steady(self.warmup, self.leader, self.background)
+        return replace(found, settle=SETTLE_S, at=_EARLY_AT_S if is_steady else found.at)
+
+    @property
+    def most_trials(self) -> int:
+        """The number of trials per protocol and fault at which ``precision`` gives up."""
+        wanted = round(DEFAULT_TRIALS * max(1, _PRECISION / self.precision) ** 2) if self.precision else 0
+        return max(len(self.seeds), min(wanted, MAX_RUNS))
 
     @classmethod
     def _of(cls, values: dict[str, Any]) -> Self:

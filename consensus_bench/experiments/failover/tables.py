@@ -49,7 +49,8 @@ def _site_rows(name: str, folder: Path) -> Iterator[dict[str, str]]:
 
 
 MEASUREMENTS: Final = Measurements(
-    {"detect_ms": TIME, "elect_ms": TIME, "unavailable_ms": TIME, "recovered_ms": TIME_UNTIL, "failed": FAILURES},
+    {"detect_ms": TIME, "elect_ms": TIME, "unavailable_ms": TIME, "recovered_ms": TIME_UNTIL, "failed": FAILURES}
+    | {"downtime_ms": TIME, "longest_wait_ms": TIME, "leader_changes": FAILURES},
     partial(_site_rows, "failover.csv"),
 )
 OF_WRITES: Final = Measurements({"write_unavailable_ms": TIME}, partial(_site_rows, "outages.csv"))

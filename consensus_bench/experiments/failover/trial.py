@@ -22,7 +22,8 @@ from consensus_bench.experiments.failover.scenario import Failover, reroute_pair
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, column
 from consensus_bench.experiments.metrics.outage import Outage, outage
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
-from consensus_bench.experiments.runs.measure import Result, run_and_check, window_of
+from consensus_bench.experiments.runs.measure import Result, _collector_paused, run_and_check, window_of
+from consensus_bench.simulation.early_end import end_after_recovery
 from consensus_bench.simulation.faults import Fault
 from consensus_bench.simulation.faults.effects import NO_EFFECT, Injected
 from consensus_bench.simulation.faults.kinds import AdminCommand
@@ -50,6 +51,8 @@ class Trial(msgspec.Struct, frozen=True):
     settings: Settings
     weight: float
     urgent: bool = True
+    settle_s: float | None = None
+    """If set, the trial ends this long after every site has recovered."""
 
 
 class FaultImpact(msgspec.Struct, frozen=True):
@@ -85,13 +88,16 @@ class TrialResult(msgspec.Struct, frozen=True):
     cost: FaultImpact | None
 
 
-def trials(setup: Setup) -> list[Trial]:
-    """Plan the trials seed by seed, so that an interruption leaves each protocol a similar number of trials."""
+def trials(setup: Setup, seeds: Sequence[int] = ()) -> list[Trial]:
+    """Plan the trials seed by seed, so that an interruption leaves each protocol a similar number of trials.
+
+    ``seeds`` overrides the scenario's.
+    """
     scenario = setup.scenario
     assert isinstance(scenario, Failover)
     found = []
     names = fault_names(scenario.faults)
-    for seed in scenario.seeds:
+    for seed in seeds or scenario.seeds:
         for number, fault in enumerate(scenario.faults):
             for entry in setup.entries:
                 options = entry.all_options(len(setup.sites))
@@ -105,9 +111,8 @@ def trials(setup: Setup) -> list[Trial]:
                 key = f"{entry.label}-fault{number}-seed{seed}"
                 rate = setup.workload.rate or len(setup.client_sites) * scenario.workload.clients / TYPICAL_LATENCY_S
                 weight = rate * scenario.duration
-                found.append(
-                    Trial(key, entry.label, seed, names[number], setup.client_sites, setup.sites, settings, weight)
-                )
+                trial = Trial(key, entry.label, seed, names[number], setup.client_sites, setup.sites, settings, weight)
+                found.append(msgspec.structs.replace(trial, settle_s=scenario.settle or None))
     return found
 
 
@@ -144,6 +149,7 @@ def fault_name(fault: Fault) -> str:
     return f"crash-site:{target}" if line == f"crash:{target},clients=true" else line
 
 
+@_collector_paused()
 def do_trial(trial: Trial, parts: Checkpoints[TrialResult], stop: Callable[[], bool]) -> None:
     """Run ``trial`` and save its result. Implements ``runner.Work``."""
     result, table = run_trial(trial, stop)
@@ -153,6 +159,7 @@ def do_trial(trial: Trial, parts: Checkpoints[TrialResult], stop: Callable[[], b
 def run_trial(trial: Trial, stop: Callable[[], bool]) -> tuple[TrialResult, Table]:
     """Run ``trial``, and return its result and its table of operations."""
     world = World(trial.settings)
+    end_after_recovery(world, trial.settle_s)
     verdict, table = run_and_check(trial.key, world, stop)
     return TrialResult(verdict, None if verdict.violated else cost(world, table, trial.sites)), table
 

@@ -184,7 +184,7 @@ class FaultTrial(msgspec.Struct, frozen=True):
 
     def hashed(self) -> tuple[str, Any]:
         settings = _portable(self.trial.settings, self.protocol)
-        return self.trial.settings.protocol, (settings, self.trial.fault)
+        return self.trial.settings.protocol, (settings, self.trial.fault, self.trial.settle_s)
 
     def do(self, stop: Callable[[], bool]) -> tuple[Rows, Sequence[Check]]:
         result, _ = run_trial(self.trial, stop)
@@ -196,7 +196,7 @@ class FaultTrial(msgspec.Struct, frozen=True):
         return Simulation(run, self.scenario, self.protocol)
 
     def with_seed(self, seed: int) -> Work:
-        raise ConfigError("precision: not supported by failover; set the number of trials with --runs")
+        raise ConfigError("precision: not supported by a study of failover; set the number of trials with --runs")
 
     def command(self) -> str:
         return trial_command(self.scenario, self.trial)

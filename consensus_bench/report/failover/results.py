@@ -18,7 +18,7 @@ from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.load import csv_table, read_table
 from consensus_bench.simulation.faults.effects import NO_EFFECT
-from consensus_bench.simulation.faults.kinds import AdminCommand, Fault
+from consensus_bench.simulation.faults.kinds import KINDS, AdminCommand, Fault, LinkFault
 from consensus_bench.simulation.faults.parsing import parse_fault, parse_faults
 from consensus_bench.simulation.faults.targets import sites_at
 
@@ -99,6 +99,11 @@ class FailoverResults:
             rows = rows[rows["outcome"] != NO_EFFECT]
         return rows.groupby(trial)["start_ms"].min()
 
+    def durations_s(self, fault: str) -> Series:
+        """Return when each trial of ``fault`` ended, indexed by protocol and seed."""
+        rows = self.outages[self.outages["fault"] == fault].fillna({"duration_s": self.recorded.scenario.duration})
+        return rows.groupby(["protocol", "seed"])["duration_s"].first()
+
     @property
     def no_effect_messages(self) -> list[str]:
         """A message for each fault that had no effect."""
@@ -120,11 +125,11 @@ class FailoverResults:
         return self.failover.merge(self.outages, on=["protocol", "seed", "fault", "site"])
 
     def trials_of(self, fault: str) -> Frame:
-        """Return the ``trials`` of ``fault``. For a crash, ``crashed`` marks the sites that lost their replica."""
-        trials = self.trials[self.trials["fault"] == fault]
-        if not fault.startswith("crash"):
+        """Return the ``trials`` of ``fault``. If it targets replicas, ``crashed`` marks the sites nearest to them."""
+        trials, tested = self.trials[self.trials["fault"] == fault], self.definition(fault)
+        if isinstance(tested, LinkFault | AdminCommand):
             return trials
-        crashes = self.injected[(self.injected["fault"] == fault) & (self.injected["kind"] == "crash")]
+        crashes = self.injected[(self.injected["fault"] == fault) & (self.injected["kind"] == tested.kind)]
         lost = set()
         for (protocol, seed), rows in split_by(crashes.dropna(subset="target"), ["protocol", "seed"]).items():
             for site in crashed_sites(self._nearest, ",".join(rows["target"])):
@@ -132,6 +137,16 @@ class FailoverResults:
         return trials.assign(
             crashed=[key in lost for key in zip(trials["protocol"], trials["seed"], trials["site"], strict=True)]
         )
+
+    def voters_left(self, fault: str) -> tuple[int, int]:
+        """Return the fewest voters that were still running at the end of a trial of ``fault``, and their number."""
+        learners = self.recorded.roles["learners"].sites if "learners" in self.recorded.roles else []
+        voters = {site: site for site in self.recorded.sites if site not in learners}
+        rows = self.injected[self.injected["fault"] == fault].join(self.durations_s(fault), on=["protocol", "seed"])
+        stops = rows["kind"].isin([name for name, kind in KINDS.items() if kind.stops])
+        lasting = rows[stops & (rows["end_ms"] >= 1000 * rows["duration_s"])].dropna(subset="target")
+        targets = (",".join(trial["target"]) for trial in split_by(lasting, ["protocol", "seed"]).values())
+        return len(voters) - max((len(crashed_sites(voters, each)) for each in targets), default=0), len(voters)
 
     @cached_property
     def _nearest(self) -> dict[str, str]:

@@ -44,8 +44,12 @@ class Timeline(NamedTuple):
         return f"up to {widths[-1]:g} s" if len(widths) > 1 else f"{widths[0]:g} s"
 
     def by_trial(self, protocol: str, column: str) -> Frame:
-        """Return ``column`` with a row per trial and a column per bin."""
+        """Return ``column`` with a row per trial and a column per bin.
+
+        Bins that most trials do not reach are empty, because the longest trials are those that recovered last.
+        """
         rows = self.bins[self.bins["protocol"] == protocol]
+        rows = rows[2 * rows.groupby("bin")["seed"].transform("size") >= rows["seed"].nunique()]
         return rows.pivot(index="seed", columns="bin", values=column).reindex(columns=range(len(self.edges) - 1))
 
 
@@ -55,15 +59,19 @@ def timeline_of(run: FailoverResults, fault: str) -> Timeline:
 
     starts_ms, scenario = run.fault_starts_ms(fault), run.recorded.scenario
     faults = run.injected[run.injected["fault"] == fault].join(starts_ms.rename("origin"), on=["protocol", "seed"])
+    durations_s = run.durations_s(fault)
+    outlasts = faults["end_ms"] >= 1000 * faults.join(durations_s, on=["protocol", "seed"])["duration_s"]
+    faults = faults.assign(end_ms=faults["end_ms"].mask(outlasts, faults["end_ms"] + 1000 * durations_s.max()))
     faults = faults.assign(**{end: faults[end] - faults["origin"] for end in ("start_ms", "end_ms")})
     faults, origin_s = faults.dropna(subset="origin"), starts_ms.median() / 1000
     if not run.has_operations:
         seconds = run.timeline[run.timeline["fault"] == fault].rename(columns={"second": "bin", "completed_ops": "ops"})
         bins = seconds.groupby(["protocol", "seed", "bin"], as_index=False)["ops"].sum()
-        edges = np.arange(math.ceil(scenario.duration) + 1) - origin_s
+        edges = np.arange(math.ceil(durations_s.max()) + 1) - origin_s
         return Timeline(edges, bins.assign(median_ms=math.nan, max_ms=math.nan), faults)
     width = _bin_s(run, fault)
-    first, last = (scenario.warmup - origin_s) / width, (scenario.duration - origin_s) / width
+    after_s = (durations_s - starts_ms / 1000).groupby("protocol").median().max()
+    first, last = (scenario.warmup - origin_s) / width, after_s / width
     edges = np.arange(math.ceil(first), math.floor(last) + 1) * width
     found = Timeline(edges, _binned(run, fault, starts_ms, edges), faults)
     if len(edges) <= _MAX_BINS:
@@ -95,13 +103,14 @@ def _binned(run: FailoverResults, fault: str, starts_ms: Series, edges: Any) -> 
     import pandas as pd
 
     scenario, kinds, parts = run.recorded.scenario, mixed_kinds(run.outages), list[Frame]()
+    durations_s = run.durations_s(fault)
     for (protocol, seed), rows in _trials(run, fault):
         if (protocol, seed) in starts_ms.index:
             times_s = edges + starts_ms[protocol, seed] / 1000
             done = rows.dropna(subset="answered_ns")
             place = np.searchsorted(times_s * NS_PER_S, done["answered_ns"], side="right") - 1
             latency_ms = (done["answered_ns"] - done["due_ns"]) / NS_PER_MS
-            within = np.flatnonzero((times_s[:-1] >= scenario.warmup) & (times_s[1:] <= scenario.duration))
+            within = np.flatnonzero((times_s[:-1] >= scenario.warmup) & (times_s[1:] <= durations_s[protocol, seed]))
             part = latency_ms.groupby(place).agg(ops="size", median_ms="median", max_ms="max").reindex(within)
             for kind in kinds:
                 groups = latency_ms.where(done["kind"].eq("get") == (kind == "read")).groupby(place)

@@ -62,7 +62,8 @@ VALUES = {
         "processes": [[f"{__name__}:idle"]],
     },
     Failover: COMMON | {
-        "background": [["slow-cpu:leader"]], "at": [4], "restart_after": [1], "heartbeat_ms": [50],
+        "background": [["slow-cpu:leader"]], "at": [4], "settle": [2],
+        "restart_after": [1], "heartbeat_ms": [50],
         "election_timeout_ms": [[500, 900]], "reroute": [{"Dublin": "Oregon"}],
     },
     Throughput: COMMON | {"load_rates": [[], [10]], "slo": [{"p99_ms": 300}]},

@@ -1,0 +1,71 @@
+"""By default, ``failover`` runs as many trials, and as long ones, as the medians need."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pandas as pd
+import pytest
+
+import consensus_bench
+from consensus_bench.api.scenarios import Source
+from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.failover.scenario import Failover
+from consensus_bench.experiments.runs.run_folder import Interrupted
+
+SMALL = {"sites": "Virginia,Ohio,Oregon", "protocols": ["raft", "epaxos"], "rate": 15, "client_timeout": 500, "jobs": 1}
+
+
+@pytest.mark.parametrize(
+    ("given", "expected", "flags"),
+    [
+        ({}, (10, 10, 2, 2), []),
+        ({"runs": 3}, (3, 0, 2, 2), ["--runs", "3"]),
+        ({"runs": 100}, (100, 0, 2, 2), ["--runs", "100"]),
+        ({"seed": 7}, (1, 0, 2, 2), ["--seed", "7"]),
+        ({"precision": 0}, (100, 0, 2, 2), ["--runs", "100"]),
+        ({"precision": 5}, (10, 5, 2, 2), ["--precision", "5"]),
+        ({"limits": ["downtime_ms=5000"]}, (100, 0, 2, 2), ["--runs", "100"]),
+        ({"duration": 20}, (10, 10, 0, 5), ["--duration", "20"]),
+        ({"settle": 0}, (10, 10, 0, 2), ["--duration", "20", "--at", "2"]),
+        ({"at": 5}, (10, 10, 2, 5), ["--at", "5"]),
+        ({"warmup": 3}, (10, 10, 2, 5), ["--warmup", "3"]),
+        ({"leader": "none"}, (10, 10, 2, 5), ["--leader", "none"]),
+    ],
+)
+def test_what_is_given_is_fixed_and_the_recorded_command_repeats_it(given, expected, flags) -> None:
+    scenario = Source({}).settings(Failover, given)
+    assert (len(scenario.seeds), scenario.precision, scenario.settle, scenario.at) == expected
+    command = command_line(scenario, "failover", Failover()).replace(" --clients 4", "")
+    assert command.split()[2:] == [*flags, "--fault", f"crash:leader@{scenario.at:g}"]
+    assert Source(scenario.as_data()).settings(Failover, {}) == scenario
+
+
+def test_a_scenario_that_a_release_saved_has_all_its_trials_at_full_length() -> None:
+    saved = {"version": 4, "kind": "failover", "seeds": list(range(1, 101)), "duration": 20.0, "at": 5.0}
+    scenario = Source(saved).settings(Failover, {})
+    assert (scenario.most_trials, scenario.settle, scenario.at) == (100, 0, 5)
+
+
+def trial_counts(folder: Path) -> dict[str, Any]:
+    return pd.read_csv(folder / "failover.csv").groupby("protocol")["seed"].nunique().to_dict()
+
+
+@pytest.mark.slow
+def test_only_imprecise_medians_get_more_trials_also_after_an_interruption(tmp_path: Path) -> None:
+    def interrupt(finished: int, _planned: int, _share: float) -> None:
+        if finished == 23:
+            raise KeyboardInterrupt
+
+    given = SMALL | {"client_sites": "Ohio", "leader": "Virginia", "precision": 20, "conflict": 0}
+    whole = consensus_bench.failover(**given, out=tmp_path / "whole").folder
+    counts = trial_counts(whole)
+    assert counts["epaxos"] == 10 < counts["raft"] < 100
+    with pytest.raises(Interrupted):
+        consensus_bench.failover(**given, out=tmp_path / "resumed", progress=interrupt)
+    resumed = consensus_bench.failover(**given, out=tmp_path / "resumed").folder
+    assert (resumed / "failover.csv").read_bytes() == (whole / "failover.csv").read_bytes()
+    [scene, *_] = consensus_bench.view(whole, protocols=["raft"], seed=counts["raft"]).scenes
+    assert "RequestVote" in [leg.text for leg in scene.panels[0].path]
+    assert pd.read_csv(whole / "outages.csv")["duration_s"].median() < 8
