@@ -29,7 +29,7 @@ A decision that the peers have compacted arrives as a snapshot (snapshots.py).
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Command, Context, Message, interferes
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, contains, including, union
@@ -40,6 +40,10 @@ from consensus_bench.protocols.flow_control import chunk_bytes, command_bytes
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.epaxos import EPaxos
+
+REPAIRING: Final = "repairing"
+"""The key of a mark that stays on disk until the repair of corrupt records is reported. Their decisions overwrite those
+records, so after a restart nothing else may show the repair."""
 
 
 class LostInstances(Message, frozen=True):
@@ -87,7 +91,6 @@ class Abstention(Fences):
     def abstain(self, epaxos: EPaxos, damaged: tuple[InstanceId, ...]) -> None:
         """Start to abstain from the instances, after a restart."""
         self.damaged = damaged
-        self.lost_state = bool(damaged)
         for instance_id in self._undecided(epaxos):
             epaxos._ensure_instance(instance_id)
             epaxos.index.accept_noop(instance_id)
@@ -133,7 +136,7 @@ class Abstention(Fences):
         """Do a running replica's share of all repairs. Called at the restart and on every tick."""
         self.skip_gaps(epaxos, ctx)
         self._await_disk(epaxos, ctx)
-        if self.damaged:
+        if self.lost_state:
             self._repair_records(epaxos, ctx)
         self._resume_recoveries(epaxos, ctx)
 
@@ -150,6 +153,7 @@ class Abstention(Fences):
             self._ask(epaxos, ctx)
         else:
             self.lost_state = False
+            ctx.forget(REPAIRING)
             epaxos.snapshots.resume(epaxos, ctx)
             self.finish(epaxos, ctx)
 

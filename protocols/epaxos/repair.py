@@ -48,7 +48,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from consensus_bench.contract import CORRUPT, LOST, Ballot, Command, Context, Message, TimerName
-from consensus_bench.protocols.epaxos.abstention import Abstention, LostInstances
+from consensus_bench.protocols.epaxos.abstention import REPAIRING, Abstention, LostInstances
 from consensus_bench.protocols.epaxos.attributes import InstanceId, contains
 from consensus_bench.protocols.epaxos.catch_up import first_missing
 from consensus_bench.protocols.epaxos.fences import FENCE_STRIDE, Fence, RepairQuery, RepairReply, epoch_of, fence_key
@@ -92,7 +92,7 @@ class Repair(Abstention):
 
     def read_disk(self, epaxos: EPaxos, ctx: Context, disk: Mapping[Any, Any]) -> dict[InstanceId, Any]:
         """Detect damage, restore the fences and the snapshot, and return the usable instance records."""
-        corrupt = [key for key in disk if disk[key] is CORRUPT]
+        corrupt = [key for key in disk if disk[key] is CORRUPT and key != REPAIRING]
         instances = {key: value for key, value in disk.items() if is_instance(key) and value is not CORRUPT}
         self.process = ctx.incarnation
         if LOST in disk or not all(map(is_instance, corrupt)):
@@ -113,6 +113,9 @@ class Repair(Abstention):
             self.skip_used_numbers(epaxos)
         self.update_filter(epaxos)
         self.abstain(epaxos, tuple(sorted(corrupt)))
+        if corrupt or REPAIRING in disk:
+            self.lost_state = True
+            ctx.persist(REPAIRING, True)
         return instances
 
     # --- the inputs ---------------------------------------------------------------------------------------------------
@@ -242,9 +245,8 @@ class Repair(Abstention):
 
     def fetch_below_bound(self, epaxos: EPaxos, ctx: Context) -> bool:
         """Request the first missing decision of each row, and return whether none is missing."""
-        incoming = epaxos.snapshots.incoming
-        executed = () if incoming is None else incoming.image.upto  # a late snapshot can exceed the bounds
-        for instance_id in (*enumerate(self.bound), *enumerate(executed)):
+        needed = epaxos.snapshots.with_incoming(tuple(self.bound))  # a late snapshot can exceed the bounds
+        for instance_id in enumerate(needed):
             self.skip_gaps_below(epaxos, Context(), instance_id)
         return epaxos.snapshots.fetch_missing(epaxos, ctx, tuple(self.bound))
 

@@ -237,12 +237,17 @@ class Snapshots(State):
         own = tuple(epaxos.compacted_upto)
         return own if self.incoming is None else union(own, self.incoming.image.collected)
 
-    def missing(self, epaxos: EPaxos, bounds: Dependencies) -> list[InstanceId]:
-        """Return each row's first missing decision that is within ``bounds`` or covered by the incoming snapshot."""
+    def with_incoming(self, bounds: Dependencies) -> Dependencies:
+        """Extend ``bounds`` to every instance that the incoming snapshot covers."""
         if self.incoming is not None:
             bounds = union(bounds, self.incoming.image.upto)
             for row, number in self.incoming.image.ahead:
                 bounds = including(bounds, row, number)
+        return bounds
+
+    def missing(self, epaxos: EPaxos, bounds: Dependencies) -> list[InstanceId]:
+        """Return each row's first missing decision that is within ``bounds`` or covered by the incoming snapshot."""
+        bounds = self.with_incoming(bounds)
         firsts = [(row, first_missing(epaxos, row, upto + 1)) for row, upto in enumerate(self.compacted(epaxos))]
         return [first for first in firsts if contains(bounds, first)]
 

@@ -69,6 +69,9 @@ if TYPE_CHECKING:
 
 MAX_REPORTED: Final = 16_384
 """Maximum number of chosen slots in one RepairReply."""
+_REPAIRING: Final = "repairing"
+"""The key of a mark that stays on disk until the repair of unreadable slots is reported. Ordinary votes overwrite those
+slots, so after a restart nothing else may show the repair."""
 
 
 class RepairQuery(Message, frozen=True, gc=False):
@@ -127,12 +130,15 @@ class Repair(State):
         damaged = {key for key in disk if disk[key] is CORRUPT}
         self.lost_state = LOST in disk or not damaged.isdisjoint(("promised", "snapshot", "incarnation"))
         self.incarnation = ctx.incarnation if self.lost_state else disk.get("incarnation", 0)
-        if not damaged and not self.lost_state:
+        if not (damaged or self.lost_state or _REPAIRING in disk):
             return disk
         self.damaged = tuple(sorted(key for key in damaged if isinstance(key, int)))
-        if not self.damaged and not self.lost_state:  # only "committed" is unreadable, and it can be relearned
-            ctx.persist("committed", FIRST_SLOT)
-            ctx.note("repaired")
+        if "committed" in damaged:
+            ctx.persist("committed", FIRST_SLOT)  # it can be relearned
+        if self.damaged:
+            ctx.persist(_REPAIRING, True)
+        elif not self.lost_state:
+            _report_repair(ctx)
         ignored = {*damaged, LOST, "promised"} if self.lost_state else damaged
         readable = {key: disk[key] for key in disk if key not in ignored}
         committed = readable.get("committed", FIRST_SLOT)
@@ -190,8 +196,8 @@ class Repair(State):
         """Query the replicas that have not replied with the highest ballot, or finish if no damage remains."""
         if not self.is_damaged_from(paxos, paxos.slot_out):
             if self.damaged:
-                ctx.note("repaired")
-            self.damaged = ()
+                self._drop_unreadable(paxos, ctx)
+                _report_repair(ctx)
             self.replies.clear()
         elif not self.lost_state or min(paxos.phase1_quorum, paxos.phase2_quorum) > 1:
             ballot, self.queried_from = self.highest_promised, paxos.slot_out
@@ -306,13 +312,10 @@ class Repair(State):
             stored = log.ballot(slot)
             if slot >= committed and (stored is None or ballot > stored) and log.accept(slot, ballot, command):
                 ctx.persist(slot, (ballot, command))
-        for slot in self.damaged:
-            if slot >= committed and log.ballot(slot) is None:
-                ctx.forget(slot)  # no replica reported a value for this slot
-        self.damaged = ()
+        self._drop_unreadable(paxos, ctx)
         self.replies.clear()
         if not self.lost_state:
-            ctx.note("repaired")
+            _report_repair(ctx)
             return
         self.lost_state = False
         paxos.leader = None  # learned from the next heartbeat
@@ -320,8 +323,15 @@ class Repair(State):
         ctx.forget(LOST)
         ctx.persist("incarnation", self.incarnation)
         paxos._save_promise(ctx)
-        ctx.note("repaired")
+        _report_repair(ctx)
         paxos.snapshots.save_after_rejoining(paxos, ctx)
+
+    def _drop_unreadable(self, paxos: MultiPaxos, ctx: Context) -> None:
+        """Delete the records that are still corrupt: a snapshot covers their slots, or no replica reported a value."""
+        for slot in self.damaged:
+            if slot < paxos.log.first or paxos.log.ballot(slot) is None:
+                ctx.forget(slot)
+        self.damaged = ()
 
     def reported(self, paxos: MultiPaxos) -> dict[int, tuple[Ballot, Command]]:
         """Return the highest-ballot value reported for each slot, if it may be adopted."""
@@ -330,3 +340,8 @@ class Repair(State):
         if ballot == self.fence:
             return highest
         return {slot: vote for slot, vote in highest.items() if paxos.abstention.may_adopt(paxos, vote[0], ballot)}
+
+
+def _report_repair(ctx: Context) -> None:
+    ctx.forget(_REPAIRING)
+    ctx.note("repaired")

@@ -16,7 +16,8 @@ index unchanged. A snapshot is installed as if a leader had sent it: it holds on
 first adopts the sender's term, so that it rejects the earlier leaders whose logs may conflict with them.
 
 *Liveness.* An entry is restored from a peer that can read both it and an entry of the next saved entry's term. If a
-majority stores each, there is such a peer. Otherwise the saved entries are not committed, and survey.py gives them up.
+majority stores each, there is such a peer. Otherwise survey.py gives the saved entries up, unless they may be
+committed. Then the cluster waits, because a record does not show the term of its predecessor.
 """
 
 from __future__ import annotations

@@ -4,15 +4,17 @@ A server with unreadable entries votes only for logs that reach its *goal* (repa
 does. The goal is too high if the lost entries were never committed, or if the last one is unreadable, so that its term
 is unknown. If a majority of the servers have such goals, nobody can be elected.
 
-At each election timeout the damaged server therefore surveys the logs of its peers. A log is *sufficient* if the
-servers that may have acknowledged a later entry, or have not replied, are no majority of any set of members in that
-log's latest configuration. The server lowers its goal to the end of the least sufficient log, which may be its own.
+At each election timeout the damaged server therefore surveys the logs of its peers. A log is *sufficient* if, at each
+index, the servers that may have acknowledged a later entry there, or have not replied, are no majority of any set of
+members in that log's latest configuration. The server lowers its goal to the end of the least sufficient log, which may
+be its own.
 
 *Safety.* Entries are ordered by (term, index), and "committed" here means committed by counting replicas (section
 5.4.2), now or in the future. The goal must cover each committed entry that the server acknowledged and then lost.
 
-1. Each committed entry that a server has acknowledged is at most its ``best`` readable entry, or has an index that it
-   reports as ``unreadable``. The server persists both before it truncates its log.
+1. Each committed entry that a server has acknowledged is in its log, or in one of the *spans* that it persists whenever
+   it truncates a damaged log. A span bounds the terms at its indexes: terms do not decrease along a log, so that of an
+   unreadable entry is at most that of the next readable one, or else the server's own.
 2. The lost acknowledgements are from terms up to the *fence*, the server's term when it began the survey. It uses only
    replies to a survey of a higher term, which their senders adopt first, so they acknowledge nothing more in the fenced
    terms. A sender that loses its disk learns that term again from the surveying server. If it rejoins at a barrier
@@ -38,9 +40,9 @@ from consensus_bench.protocols.quorums import majority
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.raft import Raft
 
-_Ranges: TypeAlias = tuple[tuple[int, int], ...]
-"""The first and last index of each range."""
-_EVERY_INDEX: Final[_Ranges] = ((1, NEVER),)
+_Spans: TypeAlias = tuple[tuple[int, int, int], ...]
+"""The first index, the last index and the highest possible term of each span of entries."""
+_ANY_ENTRY: Final[_Spans] = ((1, NEVER, NEVER),)
 
 
 class AskLog(Message, frozen=True, gc=False):
@@ -53,59 +55,56 @@ class AskLog(Message, frozen=True, gc=False):
 class LogReport(Message, frozen=True, gc=False):
     """The response to AskLog, whose ``process`` and ``term`` it echoes.
 
-    The sender's log is complete up to the (term, index) ``last``, and has the configuration ``members``. ``best`` and
-    ``unreadable`` are as in ``Survey``, but ``best`` is at least ``last``.
+    The sender's log is complete up to the (term, index) ``last``, and has the configuration ``members``. ``truncated``
+    is as in ``Survey``.
     """
 
     process: int
     term: int
     last: tuple[int, int]
     members: tuple[int, ...]
-    best: tuple[int, int]
-    unreadable: _Ranges
+    truncated: _Spans
 
 
 class Survey(State):
     """What a server knows about the entries that it has lost, and the reports of its peers."""
 
-    __slots__ = ("best", "fence", "reports", "unreadable")
+    __slots__ = ("fence", "reports", "truncated")
 
     def __init__(self) -> None:
-        self.best = (0, 0)
-        """The (term, index) of the last readable entry of the damaged log."""
-        self.unreadable: _Ranges = ()
-        """The indexes of the unreadable entries after that one."""
+        self.truncated: _Spans = ()
+        """The entries, readable or not, that damage has removed from the log since the repair began."""
         self.fence: int | None = None
         """The term in which this process first surveyed its peers."""
         self.reports: dict[int, LogReport] = {}
 
     def read_disk(self, raft: Raft, ctx: Context, disk: Mapping[Any, Any]) -> None:
-        """If a repair is in progress, record where the log on ``disk`` ended before it was truncated."""
+        """If a repair is in progress, record the entries on ``disk`` that are no longer in the log."""
         if not raft.repair.is_damaged():
             return
-        saved = disk.get("survey", CORRUPT if "repair" in disk else (self.best, self.unreadable))
-        indexes = sorted(key for key in disk if isinstance(key, int))
+        saved = disk.get("survey", CORRUPT if "repair" in disk else ())
+        indexes = sorted(key for key in disk if isinstance(key, int) and key > raft.log.base_index)
         has_lost_snapshot = disk.get("snapshot") is CORRUPT
         if raft.repair.vote_lost or saved is CORRUPT or (has_lost_snapshot and not indexes):
-            self.unreadable = _EVERY_INDEX
+            self.truncated = _ANY_ENTRY
             ctx.forget("survey")
             return
-        self.best, self.unreadable = saved
-        readable = [index for index in indexes if disk[index] is not CORRUPT]
-        if readable:
-            self.best = max(self.best, (disk[readable[-1]].term, readable[-1]))
-        if indexes and disk[indexes[-1]] is CORRUPT:
-            start_of_log = 1 if has_lost_snapshot else indexes[0]
-            self.unreadable += ((readable[-1] + 1 if readable else start_of_log, indexes[-1]),)
+        first = 1 if has_lost_snapshot else min((index for index in indexes if disk[index] is CORRUPT), default=NEVER)
+        terms = {index: self.highest_term(raft, disk[index]) for index in indexes if index >= first}
+        self.truncated = (*saved, *_spans(first, terms))
         self.save(ctx)
+
+    def highest_term(self, raft: Raft, record: Any) -> int:
+        """Return the highest term that the entry in a log record can have."""
+        return raft.current_term if record is CORRUPT else int(record.term)
 
     def save(self, ctx: Context) -> None:
         """Persist what the truncated log no longer shows."""
-        ctx.persist("survey", (self.best, self.unreadable))
+        ctx.persist("survey", self.truncated)
 
     def discard(self, ctx: Context) -> None:
         """Forget the loss once the repair is complete."""
-        self.best, self.unreadable, self.fence, self.reports = (0, 0), (), None, {}
+        self.truncated, self.fence, self.reports = (), None, {}
         ctx.forget("survey")
 
     def ask(self, raft: Raft, ctx: Context) -> None:
@@ -128,8 +127,7 @@ class Survey(State):
     def report(self, raft: Raft, request: AskLog) -> LogReport:
         """Describe this server's log."""
         last = (raft.log.last_term, raft.log.last_index)
-        members = raft.membership.members
-        return LogReport(request.process, request.term, last, members, max(last, self.best), self.unreadable)
+        return LogReport(request.process, request.term, last, raft.membership.members, self.truncated)
 
     def on_log_report(self, raft: Raft, ctx: Context, source: int, message: LogReport) -> None:
         """If a sufficient log ends below the goal, lower the goal, or first repeat the survey in a higher term."""
@@ -156,10 +154,11 @@ class Survey(State):
     def is_sufficient(self, log: LogReport, reports: Mapping[int, LogReport]) -> bool:
         """Return whether ``reports`` rule out that any entry beyond the end of ``log`` is committed.
 
-        The servers that cannot read an index are most numerous at the start of some range, so only those are tried.
+        The servers that may hold such an entry are most numerous right after that end or at the start of some span, so
+        only those indexes are tried.
         """
-        starts = {first for report in reports.values() for first, _ in report.unreadable}
-        for index in (0, *starts):
+        starts = {first for report in reports.values() for first, _, _ in report.truncated}
+        for index in (log.last[1] + 1, *starts):
             lacking = sum(1 << server for server, report in reports.items() if not self.may_hold(report, log, index))
             if any((mask & ~lacking).bit_count() >= majority(mask.bit_count()) for mask in log.members):
                 return False
@@ -168,4 +167,20 @@ class Survey(State):
     def may_hold(self, report: LogReport, log: LogReport, index: int) -> bool:
         """Return whether the sender of ``report`` may have acknowledged an entry at ``index`` that is later than the
         end of ``log``."""
-        return report.best > log.last or any(first <= index <= last for first, last in report.unreadable)
+        if report.last > log.last:
+            return True
+        return any(first <= index <= last and (term, index) > log.last for first, last, term in report.truncated)
+
+
+def _spans(first: int, terms: Mapping[int, int]) -> _Spans:
+    """Return the spans from index ``first`` on. ``terms`` bounds the term at some indexes, and so at all before."""
+    last_of_term: dict[int, int] = {}
+    lowest = NEVER
+    for index in sorted(terms, reverse=True):
+        lowest = min(lowest, terms[index])
+        last_of_term.setdefault(lowest, index)
+    spans = []
+    for term, last in sorted(last_of_term.items()):
+        spans.append((first, last, term))
+        first = last + 1
+    return tuple(spans)

@@ -16,7 +16,7 @@ import msgspec
 
 from consensus_bench.checking.attacks.rules import raft as rules
 from consensus_bench.checking.attacks.rules import with_part
-from consensus_bench.contract import Command, Context, Snapshot
+from consensus_bench.contract import CORRUPT, Command, Context, Snapshot
 from consensus_bench.protocols.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
 from consensus_bench.protocols.leadership import NEVER, NO_LEASE
 from consensus_bench.protocols.quorums import majority
@@ -1083,8 +1083,19 @@ class ReportOmitsUnreadableEntries(Survey):
 
     __slots__ = ()
 
-    def report(self, raft: Raft, request: AskLog) -> LogReport:
-        return msgspec.structs.replace(super().report(raft, request), unreadable=())
+    def read_disk(self, raft: Raft, ctx: Context, disk: Any) -> None:
+        end = max((key for key in disk if isinstance(key, int) and disk[key] is not CORRUPT), default=0)
+        super().read_disk(raft, ctx, {key: disk[key] for key in disk if not isinstance(key, int) or key <= end})
+
+
+@with_part(Mutant, killed_by=UNREADABLE)
+class ReportAssumesTermOfEarlierEntry(Survey):
+    """Assumes that an unreadable entry has the term of the readable one before it."""
+
+    __slots__ = ()
+
+    def highest_term(self, raft: Raft, record: Any) -> int:
+        return raft.log.last_term if record is CORRUPT else record.term
 
 
 @with_part(Mutant, killed_by=UNREADABLE)
@@ -1093,9 +1104,8 @@ class ReportOmitsSavedEntries(Survey):
 
     __slots__ = ()
 
-    def report(self, raft: Raft, request: AskLog) -> LogReport:
-        report = super().report(raft, request)
-        return msgspec.structs.replace(report, best=report.last)
+    def highest_term(self, raft: Raft, record: Any) -> int:
+        return raft.current_term if record is CORRUPT else 0
 
 
 @with_part(Mutant, killed_by=UNREADABLE)
@@ -1105,7 +1115,7 @@ class LostEntriesNotDurable(Survey):
     __slots__ = ()
 
     def save(self, ctx: Context) -> None:
-        ctx.persist("survey", (self.best, ()))
+        ctx.persist("survey", ())
 
 
 @with_part(Mutant, killed_by=UNREADABLE)
@@ -1140,7 +1150,7 @@ class IgnoresTermOfPeerSnapshot(Salvage):
 
 UNSCORED = (
     ReportOmitsUnreadableEntries, ReportOmitsSavedEntries, LostEntriesNotDurable, SurveysWithoutFence,
-    SurveyIgnoresMembership, IgnoresTermOfPeerSnapshot,
+    SurveyIgnoresMembership, IgnoresTermOfPeerSnapshot, ReportAssumesTermOfEarlierEntry,
 )  # fmt: skip
 MUTANTS: tuple[type[Mutant], ...] = (
     ReadsUncommittedLocally,

@@ -12,7 +12,7 @@ from consensus_bench.contract import CORRUPT, Context, interferes
 from consensus_bench.contract.steps import Deliver
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.protocols.epaxos import EPaxos
-from consensus_bench.protocols.epaxos.abstention import KnownCommand, LostInstances
+from consensus_bench.protocols.epaxos.abstention import REPAIRING, KnownCommand, LostInstances
 from consensus_bench.protocols.epaxos.attributes import contains
 from consensus_bench.protocols.epaxos.batching import AcceptBatch
 from consensus_bench.protocols.epaxos.messages import (
@@ -362,3 +362,20 @@ def test_a_simulated_cluster_serves_again_after_two_replicas_lose_their_newest_r
     )  # fmt: skip
     outcome = run_scenario(scenario)
     assert outcome.property == "" and outcome.simulated_s < 4
+
+
+@pytest.mark.parametrize("corrupt_again", [[], [REPAIRING]], ids=["intact", "corrupt mark"])
+def test_a_repair_is_reported_once_although_a_restart_follows_its_last_write(corrupt_again):
+    cluster = EPaxosCluster(3)
+    cluster.request(0, put(1))
+    cluster.settle()
+    corrupt(cluster, {1: [X]})
+    cluster.settle()
+    cluster.request(1, put(2))  # also persists the decision of X
+    cluster.settle()
+    assert [note for note in cluster.notes if note[0] == "repaired"] == []
+    corrupt(cluster, {1: corrupt_again})
+    assert not cluster.replicas[1].repair.lost
+    corrupt(cluster, {1: []})
+    assert recovers(cluster)
+    assert len([note for note in cluster.notes if note[0] == "repaired"]) == 1

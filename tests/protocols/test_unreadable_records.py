@@ -154,6 +154,38 @@ def test_a_record_that_only_damaged_replicas_acknowledged_blocks_elections(proto
     assert network.world.leaders() == []
 
 
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+@pytest.mark.parametrize("leader_loses", [7, 8])
+def test_different_unreadable_records_of_which_one_was_never_sent(protocol: type[Replica], leader_loses: int) -> None:
+    """All have record 5, replicas 0 and 1 have record 6, and only the leader has 7 and 8."""
+    network = two_leaderships(protocol)
+    for commands, among in (([put(2)], (0, 1, 2)), ([put(3)], (0, 1)), ([put(4), put(5)], (1,))):
+        network.submit(1, *commands)
+        network.exchange(among=among)
+    power_failure(network, {0: (6,), 1: (leader_loses,), 2: (5,)})
+    assert recovers(network)
+
+
+def unsent_entries_of_a_later_term() -> Network:
+    """Servers 0 and 1 commit entries 1 to 3 in term 1. Server 1 leads term 2, in which nobody gets its entries."""
+    network = committed_without_server_2(Raft)
+    network.world.in_flight.clear()
+    network.fire(1, "election")
+    network.exchange(among=(0, 1), keep=AppendEntries)
+    network.submit(1, C, D)
+    assert [entry.term for entry in network.replica(1).log.entries] == [1, 1, 1, 2, 2, 2]
+    return network
+
+
+@pytest.mark.parametrize("second_loses", [(4,), (4, 5), (4, 6), (2, 4), (1, 4, 5, 6)], ids=str)
+def test_raft_gives_up_a_later_term_although_a_peer_cannot_read_its_last_entry(second_loses: tuple[int, ...]) -> None:
+    """Entry 3 of server 0 could be of term 2, but server 1 knows that its own was not."""
+    network = unsent_entries_of_a_later_term()
+    power_failure(network, {0: (3,), 1: second_loses})
+    assert recovers(network)
+    assert [entry.command for entry in network.replica(2).log.entries[1:3]] == [A, B]
+
+
 def compacted_by_the_peers(protocol: type[Replica]) -> Network:
     """Replica 2 has missed the commit index and still has its whole log. The others have compacted its start."""
     network = Network(protocol, 3, 0, snapshot_every=2)
@@ -174,6 +206,36 @@ def test_a_compacted_record_is_restored_from_a_snapshot(protocol: type[Replica])
     last = max(key for key in network.world.servers[1].disk if isinstance(key, int))
     power_failure(network, {0: (last,), 2: (1,)})
     assert recovers(network)
+
+
+def corrupt_keys(network: Network) -> list[Any]:
+    return [key for server in network.world.servers for key, record in server.disk.items() if record is CORRUPT]
+
+
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_a_repair_deletes_the_records_that_a_snapshot_replaces(protocol: type[Replica]) -> None:
+    network = compacted_by_the_peers(protocol)
+    power_failure(network, {2: (1,)})
+    assert recovers(network)
+    power_failure(network, {})
+    assert (corrupt_keys(network), network.world.summary.notes["repaired"]) == ([], 1)
+
+
+@pytest.mark.parametrize("mark_is_corrupt", [False, True])
+def test_multi_paxos_reports_a_repair_that_a_restart_interrupts_after_the_last_write(mark_is_corrupt: bool) -> None:
+    network = Network(MultiPaxos, 3, 0)
+    network.exchange()
+    network.submit(0, A)
+    [accept] = [packet for packet in network.in_flight(Accept) if packet[1] == 1]
+    network.deliver(0, 1, Accept)
+    damage_disk(network, 1, 1)
+    network.world.in_flight[:] = [accept]
+    network.deliver(0, 1, Accept)
+    assert corrupt_keys(network) == [] and network.world.servers[1].damaged
+    power_failure(network, {1: ("repairing",) if mark_is_corrupt else ()})
+    power_failure(network, {})
+    assert recovers(network)
+    assert (corrupt_keys(network), network.world.summary.notes["repaired"]) == ([], 1)
 
 
 def test_raft_elects_the_only_server_with_the_last_entry_although_its_gap_is_compacted() -> None:
@@ -335,6 +397,19 @@ def gaps_on_the_majority(protocol: type[Replica]) -> None:
     run_timers(network, rounds=3)
 
 
+def later_term_at_an_index_of_a_stale_log(protocol: type[Replica]) -> None:
+    """Server 0 has unsent entries of term 1 up to index 4. Servers 1 and 2 commit 2 and 3 in term 2, and lose both."""
+    network = RaftNetwork(protocol, 3, 0, **PLAIN)
+    network.exchange()
+    network.submit(0, A, B, C)
+    network.world.in_flight.clear()
+    network.elect(1, among=(1, 2))
+    network.submit(1, D)
+    network.exchange(among=(1, 2))
+    power_failure(network, {1: (2, 3), 2: (2, 3)})
+    run_timers(network, rounds=3)
+
+
 def acknowledged_after_the_report(protocol: type[Replica]) -> None:
     """Server 1 acknowledges A to leader 0 and loses it. Servers 2 to 4 report to 1, and only then does A reach 2.
     Servers 1, 3 and 4 hold an election."""
@@ -378,6 +453,7 @@ SCHEDULES = [
     (last_entries_lost_on_the_majority, raft_mutants.ReportOmitsUnreadableEntries, "agreement"),
     (last_entries_lost_on_the_majority, raft_mutants.LostEntriesNotDurable, "agreement"),
     (gaps_on_the_majority, raft_mutants.ReportOmitsSavedEntries, "agreement"),
+    (later_term_at_an_index_of_a_stale_log, raft_mutants.ReportAssumesTermOfEarlierEntry, "agreement"),
     (acknowledged_after_the_report, raft_mutants.SurveysWithoutFence, "agreement"),
     (committed_by_the_new_members, raft_mutants.SurveyIgnoresMembership, "agreement"),
 ]
