@@ -165,7 +165,7 @@ def _clock_drift(protocol: str, source: str) -> Attack:
     return Attack(
         name=f"lease-clock-drift-{protocol}",
         protocol=protocol,
-        assumption="the rates of two clocks differ by at most clock_drift_bound",
+        assumption="the rates of two clocks differ by at most clock_drift_bound, and no clock steps forward or back",
         guarantee="lease reads are linearizable",
         change=f"the leader's clock runs at half speed ({SLOW_CLOCK}), so its lease outlasts the followers' promises "
         f"during a partition ({DEPOSED})",
