@@ -6,7 +6,7 @@ test_mutants.py describes the class attributes.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import ClassVar
+from typing import Any, ClassVar
 
 from epaxos_mutants import Mutant
 from msgspec import structs
@@ -14,8 +14,18 @@ from msgspec import structs
 from consensus_bench.checking.attacks.rules import with_part
 from consensus_bench.contract import Ballot, Context
 from consensus_bench.protocols.epaxos.attributes import InstanceId
-from consensus_bench.protocols.epaxos.messages import ACCEPTED, Accept, Instance, RecoverOk, Refused
-from consensus_bench.protocols.epaxos.recovery import CorrectedRules
+from consensus_bench.protocols.epaxos.messages import (
+    ACCEPTED,
+    Accept,
+    AcceptOk,
+    Instance,
+    PreAcceptOk,
+    PreAcceptReply,
+    RecoverOk,
+    Refused,
+)
+from consensus_bench.protocols.epaxos.published import TryPreAcceptReply
+from consensus_bench.protocols.epaxos.recovery import CorrectedRules, ValidateOk
 
 
 class _Recovery(Mutant):
@@ -35,6 +45,81 @@ class CountsRecoverOkOfPreviousAttempt(_Recovery):
         if recovery is not None and message.ballot[0] == recovery.ballot[0] - 1:
             message = structs.replace(message, ballot=recovery.ballot)
         super().on_recover_ok(ctx, source, message)
+
+
+def _as_current(reply: Any, attempts: Any) -> Any:
+    """Return ``reply`` with the ballot of the attempt that is in progress in its instance."""
+    attempt = attempts.get(reply.instance)
+    return reply if attempt is None else structs.replace(reply, ballot=attempt.ballot)
+
+
+class CountsStaleAcceptOk(_Recovery):
+    """Counts an AcceptOk of an earlier ballot."""
+
+    __slots__ = ()
+
+    def on_accept_ok(self, ctx: Context, source: int, message: AcceptOk) -> None:
+        super().on_accept_ok(ctx, source, _as_current(message, self.leading))
+
+
+class CountsStalePreAcceptOk(_Recovery):
+    """Counts a PreAcceptOk of an earlier ballot after a recovery has restarted phase 1."""
+
+    __slots__ = ()
+    settings: ClassVar[dict[str, Any]] = {"rules": "sosp13"}
+
+    def on_pre_accept_ok(self, ctx: Context, source: int, message: PreAcceptOk) -> None:
+        super().on_pre_accept_ok(ctx, source, _as_current(message, self.leading))
+
+
+class CountsStalePreAcceptReply(_Recovery):
+    """Counts a PreAcceptReply of an earlier ballot after a recovery has restarted phase 1."""
+
+    __slots__ = ()
+    settings: ClassVar[dict[str, Any]] = {"rules": "sosp13"}
+
+    def on_pre_accept_reply(self, ctx: Context, source: int, message: PreAcceptReply) -> None:
+        super().on_pre_accept_reply(ctx, source, _as_current(message, self.leading))
+
+
+class CountsStaleValidateOk(_Recovery):
+    """Counts a ValidateOk of an earlier ballot."""
+
+    __slots__ = ()
+
+    def on_validate_ok(self, ctx: Context, source: int, message: ValidateOk) -> None:
+        super().on_validate_ok(ctx, source, _as_current(message, self.recovering))
+
+
+class CountsStaleTryPreAcceptReply(_Recovery):
+    """Counts a TryPreAcceptReply of an earlier ballot."""
+
+    __slots__ = ()
+    settings: ClassVar[dict[str, Any]] = {"rules": "sosp13"}
+    killed_by = (
+        "tests/protocols/test_epaxos_stale_replies.py::test_a_stale_reply_exposes_the_mutant_and_not_the_protocol"
+    )
+
+    def on_try_pre_accept_reply(self, ctx: Context, source: int, message: TryPreAcceptReply) -> None:
+        super().on_try_pre_accept_reply(ctx, source, _as_current(message, self.recovering))
+
+
+class KeepsVotersOfEarlierProposal(_Recovery):
+    """Keeps the AcceptOk replies that it has collected when it proposes again at a higher ballot."""
+
+    __slots__ = ("earlier_voters",)
+    replicas: ClassVar[int] = 5
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.earlier_voters: dict[InstanceId, int] = {}
+
+    def on_accept_ok(self, ctx: Context, source: int, message: AcceptOk) -> None:
+        leading = self.leading.get(message.instance)
+        if leading is not None and leading.accepting and leading.ballot == message.ballot:
+            leading.voters |= self.earlier_voters.get(message.instance, 0)
+            self.earlier_voters[message.instance] = leading.voters | 1 << source
+        super().on_accept_ok(ctx, source, message)
 
 
 class KeepsBallotOfRepeatedVote(_Recovery):
@@ -149,7 +234,8 @@ class RecoveryComparesRoundsOnly(CorrectedRules):
 MUTANTS = ()
 UNSCORED = (
     CountsRecoverOkOfPreviousAttempt, KeepsBallotOfRepeatedVote, LateRecoverLowersPromise,
-    KeepsRepliesOfEarlierAttempt,
+    KeepsRepliesOfEarlierAttempt, CountsStaleAcceptOk, CountsStalePreAcceptOk, CountsStalePreAcceptReply,
+    CountsStaleValidateOk, CountsStaleTryPreAcceptReply, KeepsVotersOfEarlierProposal,
     AcceptComparesRoundsOnly, ReportsPromiseAsVoteBallot, ReportsInitialBallotOfVote, LateRefusalLowersPromise,
     RecoversAnyAcceptedValue, RecoveryComparesRoundsOnly,
 )  # fmt: skip

@@ -11,6 +11,7 @@ decides a different value. Random runs rarely get that far. These invariants fai
 - *Reads*: a deposed leader does not serve reads from its local state.
 - *Conflicts*: after voting for a command, a replica reports it as a dependency of interfering ones (conflicts.py).
 - *Fresh instances*: no new command is proposed in an instance on which a committed command depends (instances.py).
+- *Current ballots*: the proposer of an instance counts only the replies to its current ballot (ballots.py).
 
 The durability of each decision is also checked at its first commit (durability.py). The checks inspect replicas through
 ``Replica.view()``, so they apply to any protocol. Those about ballots or leaders are skipped if the protocol has none,
@@ -22,6 +23,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
+from consensus_bench.checking.harness.ballots import BallotMonitor
 from consensus_bench.checking.harness.conflicts import ConflictMonitor
 from consensus_bench.checking.harness.durability import (
     DURABILITY,
@@ -34,7 +36,7 @@ from consensus_bench.checking.harness.durability import (
     overruling_quorum,
 )
 from consensus_bench.checking.harness.instances import InstanceMonitor
-from consensus_bench.checking.harness.world import World
+from consensus_bench.checking.harness.world import Packet, World
 from consensus_bench.contract import AtPosition, Ballot, Command, Entry, PropertyViolated, Replica, ReplicaId, View
 from consensus_bench.contract.replica import exemption_hint
 
@@ -61,6 +63,7 @@ class InvariantChecker:
     """The invariant monitor of one run. Violations raise ``PropertyViolated`` with the name ``DURABILITY``."""
 
     __slots__ = (
+        "_ballots",
         "_committed",
         "_conflicts",
         "_decided",
@@ -84,6 +87,9 @@ class InvariantChecker:
         self.world = world
         self._conflicts = ConflictMonitor(world)
         self._instances = InstanceMonitor(world)
+        self._ballots = BallotMonitor(world)
+        if world.protocol.decides == "graph":
+            world.delivering, world.delivered = self._ballots.delivering, self._on_delivery
         self._known: set[Any] = set()
         """Positions that some replica has committed."""
         self._committed, world.verifier.committed = world.verifier.committed, self._on_commit
@@ -133,6 +139,9 @@ class InvariantChecker:
         """Forward a decision to the verifier, and record its dependencies."""
         self._decided(me, position, decision)
         self._instances.decided(position, decision)
+
+    def _on_delivery(self, packet: Packet) -> None:
+        self._require("current ballots", self._ballots.delivered(packet))
 
     # --- periodic check -----------------------------------------------------------------------------------------------
 

@@ -121,8 +121,9 @@ class World:
     """
 
     __slots__ = (
-        "answered", "clock", "cluster", "context", "draw", "in_flight", "local_reads", "looked_up", "now_ns",
-        "observer", "options", "protocol", "read_locally", "servers", "summary", "verifier", "voters",
+        "answered", "clock", "cluster", "context", "delivered", "delivering", "draw", "in_flight", "local_reads",
+        "looked_up", "now_ns", "observer", "options", "protocol", "read_locally", "servers", "summary", "verifier",
+        "voters",
     )  # fmt: skip
 
     def __init__(
@@ -156,6 +157,10 @@ class World:
         """Reads that some replica served as local reads. The linearizability check leaves them out."""
         self.summary = Summary()
         self.context = Context()
+        self.delivering: Callable[[Packet], None] | None = None
+        """Called before a replica handles a message."""
+        self.delivered: Callable[[Packet], None] | None = None
+        """Called after a replica has handled a message."""
 
     # --- replica state ------------------------------------------------------------------------------------------------
 
@@ -217,7 +222,11 @@ class World:
         if handler is not None:
             seen = self.summary.messages
             seen[kind.__name__] = seen.get(kind.__name__, 0) + 1
+            if self.delivering is not None:
+                self.delivering(packet)
             self._step(to, server, getattr(replica, handler), Deliver, source, message)
+            if self.delivered is not None:
+                self.delivered(packet)
 
     def drop(self, position: int) -> None:
         """Drop the message at ``position``."""

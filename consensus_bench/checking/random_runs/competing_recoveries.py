@@ -6,6 +6,9 @@ different values at different ballots. Whatever an attempt leaves undelivered ar
 while the recoverer waits for new ones, and old requests between them. Decisions are withheld, so that the rivals of a
 successful attempt carry on.
 
+An *orphaned* instance has reached few replicas, and its proposer takes no part in the attempts. A recovery then tends
+to need a second exchange before it proposes, to rule out a fast-path decision. Those replies are often late.
+
 The storyline knows messages only by their fields ``instance`` and ``ballot``.
 """
 
@@ -30,6 +33,11 @@ _AVOIDS_VALUE: Final = (0.85, 0.5)
 """The probability that an attempt avoids the latest accepted value, while there is one value and once there are two."""
 _TRIES_AGAIN: Final = 0.7
 """The probability that an attempt is made by a replica that has made one before, and so has late replies to come."""
+_SECOND_REPLIES: Final = 3
+"""The message delays after which the replies of an attempt's second exchange are in flight."""
+_STALLS: Final = 0.6
+"""The probability that an attempt at an orphaned instance ends there, if it has not proposed yet. Its recoverer then
+tries again."""
 _MAX_TIMEOUTS: Final = 80
 """How often a timer may fire before its replica must start a recovery. Repeated recoveries back off exponentially."""
 _LATE_REPLIES: Final = 0.5
@@ -53,6 +61,8 @@ class CompetingRecoveries(Storylines):
         self._delivered: list[Packet] = []
         self._recovery_timer: TimerName | None = None
         """The timer that was seen to start a recovery."""
+        self._has_orphans = False
+        """Whether the contested instances of this run are orphaned."""
 
     def _competing_recoveries(self) -> bool:
         """Leave up to three requests unfinished, and let several attempts compete for the instance of the last."""
@@ -65,11 +75,16 @@ class CompetingRecoveries(Storylines):
             self._advance_group(None)
             self._undelivered += self._hold()
         known = set(self.world.views()[proposer].entries)
-        self._form_group(proposer, random.randint(self.size // 2 + 1, self.size))
+        majority = self.size // 2 + 1
+        self._form_group(proposer, random.randint(*((2, majority) if self._has_orphans else (majority, self.size))))
         self._propose(proposer)
         instances = sorted(set(self.world.views()[proposer].entries) - known)  # type: ignore[type-var]
         if instances:
-            self._run_attempt(proposer, instances[0])
+            if self._has_orphans:
+                self._advance_group(instances[0])
+                self._undelivered += self._hold()
+            else:
+                self._run_attempt(proposer, instances[0])
             self._compete_for(instances[0], proposer)
         self._archive_all(self._undelivered + self._hold())
         self._undelivered, self._delivered = [], []
@@ -85,6 +100,8 @@ class CompetingRecoveries(Storylines):
             if not undecided:
                 return
             avoided = (entries.keys() - undecided) | self._draw_avoided_voters(entries)
+            if self._has_orphans:
+                avoided.add(proposer)
             candidates = [me for me in undecided if me not in avoided] or undecided
             if random.random() < _TRIES_AGAIN:
                 candidates = [me for me in candidates if me in rivals] or candidates
@@ -137,8 +154,15 @@ class CompetingRecoveries(Storylines):
         random = self.random
         subject = None if random.random() < _RECOVERS_ALL else instance
         ballot, rounds_since_proposal = self._promised(recoverer, instance), 0
-        for _ in range(_MAX_ROUNDS):
+        for delays in range(_MAX_ROUNDS):
             rounds_since_proposal += self._has_proposed(recoverer, instance)
+            may_stall = self._has_orphans and delays == _SECOND_REPLIES and not rounds_since_proposal
+            if may_stall and random.random() < _STALLS:
+                self._undelivered += self._hold()
+                self._form_group(recoverer, self.size // 2 + 1, {instance[0]})
+                if self._start_recovery(recoverer, instance):
+                    self._run_attempt(recoverer, instance)
+                break
             others = sorted(self._group - {recoverer})
             if others and random.random() < _DROPS_OUT[min(rounds_since_proposal, 2)]:
                 self._group -= set(random.sample(others, random.choice((1, 1, len(others)))))

@@ -78,6 +78,8 @@ _STORYLINES: Final = 0.35
 """The fraction of runs with storylines, and with late messages from earlier ballots in the middle of an exchange."""
 _COMPETITIONS: Final = 0.5
 """The fraction of leaderless runs with competing recoveries, at the start and after each branch point."""
+_ORPHANS: Final = 0.15
+"""The further fraction in which the recoveries compete for orphaned instances."""
 _COMPETITIONS_IN_A_ROW: Final = 3
 _REPLAYS: Final = 0.4
 """The fraction of runs with the storyline of replayed reads, if reads bypass the log."""
@@ -107,6 +109,7 @@ class Episodes(CompetingRecoveries):
         self._has_storylines = self.size > 2 and Random(f"storylines {self.seed}").random() < _STORYLINES
         self._replay_rate = float(self.size > 2 and Random(f"replays {self.seed}").random() < _REPLAYS)
         """The probability of replayed reads before the next episode."""
+        self._has_orphans = self._competition_draw >= _COMPETITIONS
         self._archive.indexes_subjects = self._has_storylines
         self._draw_biases()
 
@@ -161,7 +164,11 @@ class Episodes(CompetingRecoveries):
     @property
     def _has_competitions(self) -> bool:
         """Whether the run has competing recoveries."""
-        return self._is_leaderless and self.size > 2 and Random(f"competitions {self.seed}").random() < _COMPETITIONS
+        return self._is_leaderless and self.size > 2 and self._competition_draw < _COMPETITIONS + _ORPHANS
+
+    @property
+    def _competition_draw(self) -> float:
+        return Random(f"competitions {self.seed}").random()
 
     # --- fault phase --------------------------------------------------------------------------------------------------
 

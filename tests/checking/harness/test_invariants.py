@@ -28,7 +28,9 @@ from consensus_bench.checking.random_runs import Episodes, ScheduleViolated, run
         ("multi_paxos", "BallotOmitsReplicaId", "were both accepted at", {}, 3),
         ("multi_paxos", "PromiseOmitsUnchosenValues", "may have decided", {}, 5),
         ("epaxos", "RefusalNotDurable", "after a crash, replica", {}, 5),
-        ("epaxos", "CountsStaleRecoverOk", "of which only", {}, 3),
+        ("epaxos", "CountsStaleRecoverOk", "although it has promised", {}, 3),
+        ("epaxos_recovery", "KeepsRepliesOfEarlierAttempt", "of which only", {}, 5),
+        ("epaxos_recovery", "KeepsVotersOfEarlierProposal", "have voted", {}, 5),
         ("epaxos", "TryPreAcceptOverwritesAccept", "had voted at", {"rules": "sosp13"}, 5),
     ],
 )

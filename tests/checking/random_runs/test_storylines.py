@@ -103,6 +103,15 @@ def test_competing_recoveries_alone_expose_a_wrong_ballot(bug: str, monkeypatch:
     assert run("epaxos", found.run.seed) is None
 
 
+def test_recoveries_of_an_orphaned_instance_expose_a_stale_validation(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(episodes, "_COMPETITIONS", 0.0)
+    monkeypatch.setattr(episodes, "_ORPHANS", 1.0)
+    spec = f"{ROOT / 'tests' / 'mutants' / 'epaxos_recovery_mutants.py'}:CountsStaleValidateOk"
+    run = partial(violation_in, size=5, style=Episodes, faults=EpisodeFaults(episodes=0))
+    found = first_hit("orphaned instance", lambda seed: run(spec, seed), range(10))
+    assert run("epaxos", found.run.seed) is None
+
+
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos"])
 def test_fresh_records_become_unreadable_on_several_replicas_and_are_repaired(protocol: str) -> None:
     replica, faults = find_protocol(protocol), EpisodeFaults(episodes=1, unreadable=50.0, crash=0.0)
