@@ -98,6 +98,8 @@ class _Handler(BaseHTTPRequestHandler):
             return self._refuse(400, str(error))
         except multiprocessing.TimeoutError:
             return self._refuse(503, "the protocol took too long")
+        except Exception as error:  # a user's protocol can fail outside its handlers, such as in view()
+            return self._refuse(500, f"{type(error).__name__}: {error}")
         return self._send(200, "application/json", reply)
 
     def _is_foreign(self) -> bool:

@@ -21,7 +21,7 @@ from live_browser import opened_tab
 
 from consensus_bench.checking.game import server as serving
 from consensus_bench.checking.game import static
-from consensus_bench.checking.game.stages import shipped_stages
+from consensus_bench.checking.game.stages import shipped_stages, stage_of
 
 STAGES = shipped_stages()
 LEVELS = [name for name, stage in STAGES.items() if not stage.is_free]
@@ -29,8 +29,8 @@ needs_browser = pytest.mark.skipif(BROWSER is None or os.name != "posix", reason
 
 
 @contextmanager
-def running(seconds=300, server=None):
-    with server or serving.GameServer(STAGES["basic-paxos"], seconds=seconds) as server:
+def running(server=None):
+    with server or serving.GameServer(STAGES["basic-paxos"], seconds=300) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         try:
             yield server.server_address
@@ -58,9 +58,20 @@ def test_each_refusal():
 
 
 @pytest.mark.slow
-def test_a_request_that_exceeds_its_time_is_refused():
-    with running(seconds=0) as address:
-        assert status(address) == 503
+def test_a_protocol_that_fails_or_never_returns_does_not_stop_the_server(tmp_path):
+    (file := tmp_path / "mine.py").write_text(
+        "import time\nfrom consensus_bench.protocols.basic_paxos import BasicPaxos\n"
+        "class Mine(BasicPaxos):\n    __slots__ = ()\n"
+        "    def on_request(self, ctx, command):\n        time.sleep(3600)\n"
+    )
+    server = serving.GameServer(stage_of(f"{file}:Mine"), seconds=300)
+    with running(server=server) as address:
+        assert status(address, body=b'{"text": "level yours"}') == 200
+        server._seconds = 0.2
+        assert status(address, body=b'{"text": "level yours; request 0 x=1"}') == 503
+        server._seconds = 300
+        file.unlink()  # the next worker cannot load it
+        assert [status(address, body=b'{"text": "level yours"}'), status(address)] == [500, 200]
 
 
 @pytest.mark.slow
@@ -128,6 +139,7 @@ def test_clicking_wins_every_level(tab, page, width):
         tab.click("[data-do=intact]")
         versions = tab.value("document.querySelectorAll('.rule pre').length")
         assert (tab.has(".won"), versions) == (False, 0 if STAGES[name].is_duel else 2)
+        assert not versions or -1 < tab.value("document.querySelector('.rule').getBoundingClientRect().top") < 600
         assert tab.value("document.documentElement.scrollWidth") <= width
     assert tab.errors == []
 
@@ -158,6 +170,17 @@ def test_the_keyboard_plays_undoes_and_redoes_and_the_address_keeps_the_position
         assert moves(tab) == solution[:count]
     tab.open(tab.value("location.href"))
     assert moves(tab) == solution[:5]
+
+
+@pytest.mark.slow
+@needs_browser
+def test_a_damaged_link_plays_up_to_its_bad_move_and_earlier_steps_can_be_seen(tab, page):
+    tab.open(f"{page}#raft-figure-8/timeout+0+election,crash+%zz,crash+1")
+    assert (moves(tab), tab.has(".news .violation")) == (["timeout 0 election"], True)
+    offset = "document.querySelector('.diagram svg g').getAttribute('transform')"
+    before = tab.value(offset)
+    tab.click(".earlier input")
+    assert (tab.value(offset) != before, len(moves(tab))) == (True, 1)
 
 
 @pytest.mark.slow

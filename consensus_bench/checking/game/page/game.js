@@ -46,9 +46,9 @@ async function show(text) {
 }
 
 function followAddress() {
-  const [name, lines = ""] = decodeURIComponent(location.hash.slice(1)).split("/");
+  const [name, lines = ""] = new URLSearchParams(`game=${location.hash.slice(1)}`).get("game").split("/");
   game.undone = [];
-  return show(name && [`level ${name}`, ...lines.replaceAll("+", " ").split(",")].join("\n"));
+  return show(name && [`level ${name}`, ...lines.split(",")].join("\n"));
 }
 
 function draw() {
@@ -85,7 +85,11 @@ function drawDiagram(scene, narrow) {
   const width = Math.max(200, svg.clientWidth - gutter);
   const axis = stepAxis({ stops: scene.stops, end: Math.max(scene.last + 1, 6) }, width + 50, true);
   const diagram = new Diagram(scene, panel, { ...axis, narrow, gutter, width, pitch });
-  fill(svg, diagram.draw(scene.last, scene.last, Math.max(0, axis.x(scene.last + 1) + 12 - width)));
+  const [slider, hiddenWidth] = [$(".earlier input"), Math.max(0, axis.x(scene.last + 1) + 12 - width)];
+  const paint = () => fill(svg, diagram.draw(scene.last, scene.last, Number(slider.value)));
+  Object.assign(slider, { max: hiddenWidth, value: hiddenWidth, oninput: paint });
+  $(".earlier").hidden = hiddenWidth < 40;
+  paint();
 }
 
 function takeBack(count) {
@@ -111,6 +115,7 @@ const ACTIONS = {
   intact() {
     game.showsIntact = !game.showsIntact;
     draw();
+    if (game.showsIntact) $(".rule section")?.scrollIntoView({ block: "nearest" });
   },
   replay() {
     game.undone = [];
@@ -129,7 +134,7 @@ document.addEventListener("click", ({ target }) => {
 });
 document.addEventListener("keydown", (event) => {
   const action = { ArrowLeft: "undo", ArrowRight: "redo" }[event.key];
-  if (action && !event.altKey && !event.metaKey && !event.target.matches("textarea")) enqueue(ACTIONS[action]);
+  if (action && !event.altKey && !event.metaKey && !event.target.matches("textarea, input")) enqueue(ACTIONS[action]);
 });
 document.addEventListener("pointerover", ({ target }) => {
   const index = target.closest(".chip")?.dataset.flying;
