@@ -179,9 +179,13 @@ def _attack_scene(source: AttackResult | str) -> Scene:
 def _file_scene(path: Path) -> Scene:
     from consensus_bench.checking.game.files import play_file
     from consensus_bench.checking.game.moves import holds_moves
+    from consensus_bench.checking.report.missing_rule import mark_missing_rule
     from consensus_bench.checking.report.trace_views import replayed_scene
 
-    return play_file(path).scene() if holds_moves(path) else replayed_scene(path)
+    if not holds_moves(path):
+        return replayed_scene(path)
+    game = play_file(path)
+    return mark_missing_rule(game.scene(), game.trace())
 
 
 def _selection(

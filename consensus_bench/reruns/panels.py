@@ -10,9 +10,10 @@ from typing import Any, Final
 
 from consensus_bench.contract import Command, Entry, View
 from consensus_bench.report.common.formatting import display_name, joined
-from consensus_bench.report.player.scene import DOWN, Arrow, Cell, Leg, Mark, Panel, State, Step
+from consensus_bench.report.player.scene import DOWN, LEADER, Arrow, Cell, Leg, Mark, Panel, Partition, State, Step
 from consensus_bench.report.player.wording import NO_VOTE, dotted, listed, role_of, sends, transitions
 from consensus_bench.reruns.critical_path import Path, name_of, timer_name
+from consensus_bench.reruns.partitions import calls_after, splits_of
 from consensus_bench.reruns.stored_run import Subject
 from consensus_bench.simulation.calls import CLIENT, Call, RecordedWorld, Sent
 
@@ -26,6 +27,17 @@ def _view(world: RecordedWorld, me: int) -> View | None:
         return None
     view = world.machines[me].replica.view()
     return View(dict(view.entries), view.ballot, view.leader)
+
+
+def _overwritten(before: View, after: View) -> int:
+    """Count the uncommitted entries of a log that are replaced or cut off."""
+    count = 0
+    for at, entry in before.entries.items():
+        if entry.status == "accepted" and at in after.entries:
+            count += after.entries[at].command != entry.command
+        elif entry.status == "accepted" and after.entries:
+            count += at > max(after.entries)  # an earlier one has gone into a snapshot
+    return count
 
 
 class PanelBuilder:
@@ -46,24 +58,37 @@ class PanelBuilder:
         self._client_lanes: dict[int, int] = {}
         self._states: dict[int, list[State]] = {}  # before and after each call, by number
         self._instances: list[Any] = []
+        self._overwrites: dict[int, int] = {}  # the number of entries, by the number of the call
+        self._repairs: dict[int, dict[int, State]] = {}  # all states, which have moved on since the last drawn call
+        self._splits = splits_of(world)
         self._panel = Panel(self._lanes, title=display_name(subject.run.protocol), tone=subject.tone, disputed=disputed)
 
     def build(self, calls: Collection[Call], messages: Iterable[Sent], responses: Iterable[Sent] = ()) -> Panel:
-        """Draw ``calls``, ``messages``, the arrival of ``responses``, and the path."""
+        """Draw ``calls``, ``messages``, the arrival of ``responses``, and the path.
+
+        If a partition begins at the origin, its healing and the repair of the logs are drawn too.
+        """
         panel, path = self._panel, self._path
-        ordered = sorted({*calls, *path.calls}, key=lambda call: call.number)
+        split = next((each for each in self._splits if each.start_ns == self._origin_ns > 0 and not self._focus), None)
+        later = {*calls_after(self._world, split)} - {*calls, *path.calls} if split else set()
+        ordered = sorted({*calls, *path.calls, *later}, key=lambda call: call.number)
+        current = self._read_states(ordered, later)
+        ordered = [call for call in ordered if call not in later or call.number in self._repairs]
+        repairs = [call.cause for call in ordered if call in later and isinstance(call.cause, Sent)]
         on_path = [part.message for part in path.parts if part.message is not None]
-        drawn = [sent for sent in dict.fromkeys([*messages, *responses, *on_path]) if sent.has_left]
-        current = self._read_states(ordered)
+        drawn = [sent for sent in dict.fromkeys([*messages, *responses, *on_path, *repairs]) if sent.has_left]
         panel.initial = [state.since(State(), lane) for lane, state in enumerate(current)]
         drawn_set = set(drawn)
         for call in ordered:
             if step := self._step(call, drawn_set):
-                after = self._states[call.number][1]
-                if after != current[call.replica]:
-                    step.changes, current[call.replica] = [after.since(current[call.replica], call.replica)], after
+                states = self._repairs.get(call.number) or {call.replica: self._states[call.number][1]}
+                for me, after in states.items():
+                    if after != current[me]:
+                        step.changes.append(after.since(current[me], me))
+                        current[me] = after
                 panel.steps.append(step)
         self._add_clients(drawn, responses)
+        self._add_partitions(() if split is None else (split.start_ns, split.end_ns))
         panel.steps.sort(key=lambda step: step.t)
         panel.arrows = [arrow for sent in drawn if (arrow := self._arrow(sent, sent in on_path))]
         start_ns = path.start_ns
@@ -102,8 +127,11 @@ class PanelBuilder:
 
     # States.
 
-    def _read_states(self, calls: list[Call]) -> list[State]:
-        """Fill ``_states``, and return the state of each replica before the first call."""
+    def _read_states(self, calls: list[Call], later: Collection[Call]) -> list[State]:
+        """Fill ``_states``, and return the state of each replica before the first call.
+
+        ``_repairs`` gets those of the ``later`` calls at which a replica steps down or loses entries.
+        """
         initial: list[State] = []
         by_number = {call.number: call for call in calls}
 
@@ -119,7 +147,11 @@ class PanelBuilder:
             else:
                 views = before.pop(), view
                 self._follow_instances(call, *views)
+                if views[0] and views[1] and world.protocol.decides == "log":
+                    self._overwrites[number] = _overwritten(views[0], views[1])
                 self._states[number] = [self._state(call.replica, each) for each in views]
+                if call in later and self._is_repair(call):
+                    self._repairs[number] = {me: self._state(me, _view(world, me)) for me in range(len(world.machines))}
 
         if calls:
             self._subject.watch(by_number, calls[-1].at_ns + 1, watch)
@@ -174,6 +206,9 @@ class PanelBuilder:
         said += listed("commits", [*map(self._name, committed)])
         if self._focus in call.executed:
             said.append(f"executes {'it' if committed else self._name(self._focus)}")
+        if (lost := self._overwrites.get(call.number)) and call.kind == "deliver" and self._focus is None:
+            said.append(f"overwrites {lost} uncommitted {'entry' if lost == 1 else 'entries'}")
+            mark, tag = "overwrite", "overwrites"
         if committed and call in self._path.calls:
             mark, tag = "commit", "commit"
         if "elected" in call.notes:
@@ -219,6 +254,27 @@ class PanelBuilder:
             caption = f"The client at {self._lanes[lane]} receives the response to {self._name(sent.message)}."
             tag = "response" if self._path.parts else ""
             self._panel.steps.append(Step(self.ms(sent.arrive_ns), lane, caption, mark="answer", tag=tag))
+
+    def _is_repair(self, call: Call) -> bool:
+        before, after = self._states[call.number]
+        return bool(self._overwrites.get(call.number)) or before.role == LEADER != after.role
+
+    def _add_partitions(self, always_ns: Collection[int | None]) -> None:
+        """Add the bands, and a step where one begins or heals among the other steps or at one of ``always_ns``."""
+        panel, times = self._panel, [step.t for step in self._panel.steps]
+        times += [self.ms(at_ns) for at_ns in always_ns if at_ns is not None]
+        first, last = min(times, default=0), max(times, default=0)
+        starts_ns = {split.start_ns for split in self._splits}
+        for split in self._splits:
+            t0, t1 = self.ms(split.start_ns), None if split.end_ns is None else self.ms(split.end_ns)
+            if t0 > last or (t1 is not None and t1 < first):
+                continue
+            sides, text = split.sides(), split.text(self._lanes)
+            panel.partitions.append(Partition(t0, sides, f"Partition: {text}.", t1))
+            if self._focus is None and t0 >= first:
+                panel.steps.insert(0, Step(t0, sides[0][0], "A partition begins.", mark="partition", tag="partition"))
+            if self._focus is None and t1 is not None and t1 <= last and split.end_ns not in starts_ns:
+                panel.steps.append(Step(t1, sides[0][0], "The partition heals.", mark="heal", tag="heals"))
 
     def _arrow(self, sent: Sent, hot: bool) -> Arrow | None:
         source, to = self.ends(sent)

@@ -15,6 +15,7 @@ from consensus_bench.checking.attacks.duel import SETTINGS, Duel
 from consensus_bench.checking.attacks.explored import NO_PRE_VOTE, Explored
 from consensus_bench.checking.attacks.level import HintBounds, Level
 from consensus_bench.checking.attacks.scheduled import Scheduled
+from consensus_bench.checking.report.missing_rule import SHIPPED, shipped_base, supported_settings
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import GROUP, find_protocol, make_options, refuse_hosted
 from consensus_bench.report.common.formatting import display_name
@@ -22,7 +23,6 @@ from consensus_bench.report.common.formatting import display_name
 FIRST_STAGE: Final = paxos.PAXOS
 OWN_STAGE: Final = "yours"
 """The name of the protocol that the command line supplies."""
-_SHIPPED: Final = "consensus_bench.protocols."
 _FREE_COMMANDS: Final = 9
 _FREE_BOUNDS: Final = (HintBounds(), HintBounds(timeouts=1), HintBounds(timeouts=2), HintBounds(timeouts=3, crashes=1))
 
@@ -44,12 +44,10 @@ class Stage(msgspec.Struct, frozen=True, kw_only=True):
 
     def intact(self) -> Stage | None:
         """Return this stage on the nearest shipped class that its protocol extends, or None if it extends none."""
-        protocol = find_protocol(self.spec)
-        base = next((each for each in protocol.__mro__ if each.__module__.startswith(_SHIPPED)), None)
-        if base is None or base is protocol:
+        spec = shipped_base(self.spec)
+        if spec is None:
             return None
-        spec = f"{base.__module__}:{base.__name__}"
-        return msgspec.structs.replace(self, spec=spec, settings=_supported(spec, self.settings))
+        return msgspec.structs.replace(self, spec=spec, settings=supported_settings(spec, self.settings))
 
 
 @cache
@@ -57,7 +55,7 @@ def shipped_stages() -> Mapping[str, Stage]:
     """Return the stages by name, in the order of play. Only these can be named in a file or a request."""
     levels = [_level(each, each.level) for each in (*paxos.ATTACKS, *multi_paxos.ATTACKS, *raft.ATTACKS) if each.level]
     levels.sort(key=lambda stage: stage.level.number)
-    names = sorted(point.name for point in entry_points(group=GROUP) if point.module.startswith(_SHIPPED))
+    names = sorted(point.name for point in entry_points(group=GROUP) if point.module.startswith(SHIPPED))
     others = [_free_play(name, name) for name in names if name != FIRST_STAGE]
     return {stage.name: stage for stage in (_intact_paxos(), *levels, *others)}
 
@@ -103,9 +101,4 @@ def _free_play(name: str, spec: str) -> Stage:
         commands=_FREE_COMMANDS,
         hint_bounds=_FREE_BOUNDS,
     )
-    return Stage(name=name, level=level, spec=spec, settings=_supported(spec, NO_PRE_VOTE))
-
-
-def _supported(spec: str, settings: dict[str, Any]) -> dict[str, Any]:
-    known = find_protocol(spec).options_type.__struct_fields__
-    return {name: value for name, value in settings.items() if name in known}
+    return Stage(name=name, level=level, spec=spec, settings=supported_settings(spec, NO_PRE_VOTE))

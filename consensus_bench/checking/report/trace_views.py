@@ -10,6 +10,7 @@ from consensus_bench.checking.harness.lesson import correct_run
 from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.checking.harness.replay import rerun
 from consensus_bench.checking.harness.trace import Trace, read_trace
+from consensus_bench.checking.report.missing_rule import mark_missing_rule
 from consensus_bench.checking.report.trace_scene import trace_scene
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol
@@ -19,6 +20,10 @@ from consensus_bench.report.player.scene import Scene
 
 def attack_scene(attack: Attack, trace: Trace) -> Scene:
     """Show an execution of a broken variant, with the variant's walkthrough if that is about this execution."""
+    return mark_missing_rule(_told(attack, trace), trace, attack)
+
+
+def _told(attack: Attack, trace: Trace) -> Scene:
     subtitle = f"{display_name(attack.protocol)} without the assumption that {attack.assumption}."
     scene = trace_scene(trace, attack.name, subtitle, attack.story)
     [panel] = scene.panels
@@ -31,12 +36,12 @@ def replayed_scene(path: Path) -> Scene:
     """Show a trace as it was recorded, with a notice if the current code does not reproduce it."""
     trace = read_trace(path)
     if attack := ATTACKS.get(path.stem):
-        scene = attack_scene(attack, trace)
+        scene = _told(attack, trace)
     else:
         protocol = display_name(trace.protocol.rpartition(":")[2])
         scene = trace_scene(trace, path.stem, f"{protocol} with {plural(trace.replicas, 'replica')}.")
     scene.notice = _divergence(trace)
-    return scene
+    return scene if scene.notice else mark_missing_rule(scene, trace, attack)
 
 
 def _divergence(trace: Trace) -> str:

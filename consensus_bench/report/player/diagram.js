@@ -101,6 +101,7 @@ class Diagram {
         ${scene.compact && this.drawFinish(t)}
         ${labelled.map((arrow) => this.drawLabel(arrow, arrow.kind, `label ${this.tone(arrow)}`))}
         ${panel.steps.filter((step) => visible(step.t)).map((step) => this.drawStep(step, t))}
+        ${this.drawDeparture()}
         ${arriving && this.drawPill(arriving)}
       </g></svg>`;
   }
@@ -136,11 +137,33 @@ class Diagram {
     const idle = ([a, b]) => [box(x(a), TOP, x(b), bottom, "shortened"), above("≈ shortened ≈", (x(a) + x(b)) / 2)];
     return [
       panel.cycle && box(x(panel.cycle.first - 0.5), TOP, x(panel.cycle.last + 0.5), bottom, "cycle"),
+      panel.departure && box(x(panel.departure.first - 0.5), TOP, x(panel.departure.first + 0.5), bottom, "departs"),
       this.idle.map(idle),
+      panel.partitions.map((partition) => this.drawPartition(partition)),
       ticks.map((tick) => [line(x(tick), TOP, x(tick), bottom, "grid"), above(number(tick, this.digits), x(tick))]),
       panel.lanes.map((_, lane) => line(left, this.y(lane), left + width, this.y(lane), "lane")),
       panel.bands.map(band),
     ];
+  }
+
+  // Shade the lanes that are cut off, with a barrier towards each neighbour on another side.
+  drawPartition({ t0, t1, sides }) {
+    const [x0, x1] = [t0 < this.scene.first ? 0 : this.x(t0), t1 <= this.scene.last ? this.x(t1) : this.left + this.width];
+    const sideOf = (lane) => sides.findIndex((side) => side.includes(lane));
+    return this.panel.lanes.map((_, lane) => {
+      const top = this.y(lane - 0.5);
+      return [
+        sideOf(lane) >= 0 && box(x0, top, x1, top + this.pitch, "cut-off"),
+        lane > 0 && sideOf(lane) !== sideOf(lane - 1) && line(x0, top, x1, top, "barrier"),
+      ];
+    });
+  }
+
+  // Label the column of the step at which the missing rule first matters.
+  drawDeparture() {
+    const { departure } = this.panel;
+    const cx = departure && this.x(departure.first);
+    return departure && text("rule missing", cx, this.bottom - 8, "halo tag departure");
   }
 
   drawPlayhead(t) {
@@ -231,7 +254,8 @@ function drawLegend({ panels, timed, compact, footnote }) {
   const icon = (content, label, width = 16) =>
     html`<span><svg width="${width}" viewBox="${-width / 2} -8 ${width} 16">${content}</svg>${label}</span>`;
   const any = (list, test) => panels.some((panel) => panel[list].some(test));
-  const marks = { request: "request", timer: "timeout", elected: "elected", crash: "crash", commit: "commit", answer: "response" };
+  const marks = { request: "request", timer: "timeout", elected: "elected", crash: "crash", commit: "commit", answer: "response",
+    partition: "partition", heal: "healing", overwrite: "entries overwritten" };
   const statuses = { preaccepted: "pre-accepted", accepted: "accepted", executed: "committed or executed" };
   const hasStatus = (status) => status === "executed" || any("cells", (cell) => cell.status === status);
   return [
@@ -240,6 +264,8 @@ function drawLegend({ panels, timed, compact, footnote }) {
     any("arrows", (arrow) => arrow.lost || arrow.t1 === null) &&
       icon(html`<g class="arrow t0">${cross(0, 0)}</g>`, "not delivered"),
     panels.some((panel) => panel.cycle) && icon(box(-8, -8, 8, 8, "cycle"), "cycle"),
+    any("partitions", () => true) && icon([box(-12, -6, 12, 6, "cut-off"), line(-12, 6, 12, 6, "barrier")], "cut off", 24),
+    panels.some((panel) => panel.departure) && icon(mark("departure"), "the missing rule matters"),
     timed && any("path", () => true) && icon(box(-4, -8, 4, 8, "leg waiting"), "waiting"),
     !compact && [
       Object.entries(statuses).map(([status, label]) =>

@@ -9,6 +9,10 @@ const SHAPES = {
   elected: "M0-7 7 0 0 7-7 0Z",
   timer: "M-5 0a5 5 0 1 0 10 0a5 5 0 1 0-10 0M0-3V0H2.5",
   crash: "M-5-5 5 5M-5 5 5-5",
+  partition: "M-6-6h4V6h-4ZM2-6h4V6H2Z",
+  heal: "M-2.5-7h5v4.5H7v5H2.5V7h-5V2.5H-7v-5h4.5Z",
+  overwrite: "M-5.5-5.5h11v11h-11Z",
+  departure: "M-5 8V-8L8-3.5-2.5 1V8Z",
   commit: STAR,
   conflict: STAR,
 };

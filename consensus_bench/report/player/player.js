@@ -24,11 +24,17 @@ function drawNarration(scene, panel, t) {
   const story = panel.story.find(covers);
   const earlier = panel.steps.find((each) => each.mark === "conflict" && each.t < scene.last);
   const showsViolation = t === scene.last && panel.violation;
+  const partition = panel.partitions.find(({ t0, t1 = Infinity }) => t0 <= t && t < t1);
+  const { departure } = panel;
   return html`<p class="caption">${caption}</p>
+    ${partition && html`<p class="story">${partition.text}</p>`}
     ${story && !showsViolation && html`<p class="story">${story.text}</p>`}
     ${panel.cycle && t >= panel.cycle.first && html`<p class="livelock">${panel.cycle.text}</p>`}
     ${showsViolation && html`<p class="violation">${panel.violation}
-      ${earlier && html`<a href="#" data-go="${earlier.t}">See ${scene.timed ? `${number(earlier.t, 1)} ms` : `step ${earlier.t}`}</a>`}</p>`}`;
+      ${earlier && html`<a href="#" data-go="${earlier.t}">See ${scene.timed ? `${number(earlier.t, 1)} ms` : `step ${earlier.t}`}</a>`}</p>`}
+    ${covers(departure) && html`<p class="departure">${departure.text}</p>`}
+    ${t === scene.last && departure?.first < t && html`<p class="departure">
+      <a href="#" data-go="${departure.first}">The missing rule first matters at step ${departure.first}.</a></p>`}`;
 }
 
 function drawMessages(scene, panel, t) {
@@ -61,9 +67,10 @@ function drawMessages(scene, panel, t) {
 // overlap in `width` pixels, the rarer kind is shown, and then the later one.
 function drawOverview({ panels: [panel], first, last, timed, compact }, width) {
   const percent = (t) => (100 * (t - first)) / (last - first || 1);
-  const kinds = ["conflict", "crash", "elected", "answer", timed ? "timer" : "commit"];
-  const ofKinds = (count) => panel.steps.filter((step) => kinds.slice(0, count).includes(step.mark));
-  const wanted = [5, 4, 3, 2].map(ofKinds).find((found) => found.length <= 30) ?? ofKinds(1);
+  const kinds = ["conflict", "departure", "crash", "partition", "heal", "overwrite", "elected", "answer", timed ? "timer" : "commit"];
+  const flag = panel.departure ? [{ t: panel.departure.first, mark: "departure", tag: "the missing rule matters" }] : [];
+  const ofKinds = (count) => [...flag, ...panel.steps].filter((step) => kinds.slice(0, count).includes(step.mark));
+  const wanted = kinds.map((_, i) => ofKinds(i + 1)).findLast((found) => found.length <= 30) ?? ofKinds(1);
   const steps = [];
   for (const step of wanted.sort((a, b) => kinds.indexOf(a.mark) - kinds.indexOf(b.mark) || b.t - a.t)) {
     if (steps.every(({ t }) => Math.abs(percent(t) - percent(step.t)) * width >= 100 * MARK)) steps.push(step);
@@ -114,6 +121,12 @@ function drawFrame(scenes, scene) {
     <footer class="legend">${drawLegend(scene)}</footer>`;
 }
 
+// Open at the end, where all is drawn. A window opens where a partition begins or heals.
+function openingOf({ panels: [panel], last }) {
+  const change = !panel.path.length && panel.steps.find(({ mark }) => mark === "partition" || mark === "heal");
+  return change ? change.t : last;
+}
+
 // --- the element ---
 
 class TracePlayer extends HTMLElement {
@@ -140,7 +153,7 @@ class TracePlayer extends HTMLElement {
 
   open(scene) {
     cancelAnimationFrame(this.frame);
-    Object.assign(this, { scene, playing: false, now: scene.timed ? scene.last : scene.first });
+    Object.assign(this, { scene, playing: false, now: openingOf(scene) });
     fill(this.root, drawFrame(this.scenes, scene));
     this.sections = [...this.root.querySelectorAll("section")];
     this.layOut();

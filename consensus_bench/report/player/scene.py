@@ -14,7 +14,9 @@ DOWN: Final = "down"
 _TONES: Final = 6
 """The number of colours for commands. Tones count from 1, in the order of ``colours.COLOURS``; 0 is grey."""
 
-Mark: TypeAlias = Literal["", "request", "timer", "crash", "elected", "commit", "answer", "conflict"]
+Mark: TypeAlias = Literal[
+    "", "request", "timer", "crash", "elected", "commit", "answer", "conflict", "partition", "heal", "overwrite"
+]
 
 
 class _Record(msgspec.Struct, omit_defaults=True):
@@ -107,6 +109,15 @@ class Passage(_Record):
     text: str
 
 
+class Partition(_Record):
+    """From ``t0`` until ``t1``, or to the end, each of the ``sides`` is a group of lanes that is cut off."""
+
+    t0: float
+    sides: list[list[int]]
+    text: str
+    t1: float | None = None
+
+
 class Panel(_Record):
     """One execution. ``initial`` holds the changes from empty states."""
 
@@ -126,6 +137,9 @@ class Panel(_Record):
     """The position at which the property is violated. The cards always show it."""
     flying: list[Arrow] = []
     """The messages that are still in flight after the last step, in the order sent."""
+    partitions: list[Partition] = []
+    departure: Passage | None = None
+    """The first step at which a broken variant differs from the intact protocol."""
 
 
 class Scene(_Record):

@@ -73,6 +73,7 @@ class FaultyLink:
         "_original",
         "_pause_queue",
         "_transit_queue",
+        "cut_times_ns",
         "impairments",
         "origin",
         "target",
@@ -91,7 +92,15 @@ class FaultyLink:
         self.target = target
         name = f"{origin.site}/{origin.replica} to {target.site}/{target.replica}"
         self.impairments = link.impairments = Impairments(world.seed, name, target.machine, base_ns, back_ns)
+        self.cut_times_ns: list[int] = []
+        """When the link was cut and when it healed, in turn."""
         link.callback = self.arrive
+
+    def note_cut(self) -> None:
+        """Update ``cut_times_ns`` after a change of the impairments."""
+        was_cut = len(self.cut_times_ns) % 2 == 1
+        if self.impairments.has_cut() != was_cut:
+            self.cut_times_ns.append(self.world.env.now)
 
     def set_latency(self, one_way_ns: int) -> None:
         """Change the link's base latency, scaling its jitter in proportion."""

@@ -154,6 +154,7 @@ class _Switch:
                 link.impairments.append(self._impairment)
             else:
                 link.impairments.remove(self._impairment)
+            link.note_cut()
 
     def end(self) -> None:
         """Remove the impairment permanently."""

@@ -22,6 +22,7 @@ function checkScene(frame, player, problems) {
   const shown = () => find(".position").textContent + [...root.querySelectorAll(".say")].map((say) => say.textContent);
   const visited = new Map();
   const [tops, lengths] = [new Set(), new Set()];
+  const opensAtEnd = find(".next").ariaDisabled === "true";
   press("Home");
   for (let more = true; more; press("ArrowRight")) {
     more = find(".next").ariaDisabled !== "true";
@@ -41,7 +42,8 @@ function checkScene(frame, player, problems) {
   marks.sort((a, b) => a.left - b.left);
   expect(marks.slice(1).every((mark, i) => mark.left > marks[i].right - 0.5), "the slider's marks overlap");
   const links = [...visited.keys()];
-  const summary = { steps: links.length - 1, text: find(".player").textContent };
+  const summary = { steps: links.length - 1, text: find(".player").textContent, opensAtEnd };
+  summary.barriers = root.querySelectorAll(".diagram .barrier").length;
   Object.assign(summary, { violation: find(".violation") !== null, cycle: find(".diagram .cycle") !== null });
   summary.marks = [...root.querySelectorAll(".marks svg")].map((mark) => Number(mark.dataset.go)).sort((a, b) => a - b);
   summary.disputed = [...root.querySelectorAll(".cell.disputed")].map((cell) => cell.querySelector("i").textContent);

@@ -34,6 +34,7 @@ def test_every_attack_trace_plays_to_its_end(tmp_path):
     for file in TRACES:
         trace, [scene] = read_trace(file), shown[file.stem]
         assert (scene["steps"], scene["violation"]) == (trace.length, trace.violation is not None), file.stem
+        assert scene["opensAtEnd"]
     assert shown["raft-figure-8"][0]["marks"] == [4, 8, 15, 20, 24, 31]  # on a phone, the election at 27 has no room
 
 
@@ -80,6 +81,16 @@ def test_a_failover_trial_with_roles_and_a_saved_scenario_play(tmp_path, monkeyp
     shown = stepped(tmp_path, pages)
     assert (len(shown["run"]), [scene["violation"] for scene in shown["seed-1"]]) == (3, [True])
     assert shown["run"][0]["names"] == ["Virginia", "Oregon", "Dublin", "Cape Town"]
+
+
+def test_a_partition_is_drawn_between_its_sides(tmp_path):
+    (file := tmp_path / "seed-1.toml").write_text(
+        "protocols = ['raft']\nsites = ['us-east-1', 'us-east-2', 'us-west-2']\nwarmup = 0.5\nduration = 2\n"
+        "faults = ['partition:us-east-2|*@1+0.1']\nworkload.clients = 1\n"
+    )
+    page = consensus_bench.view(file, between=(0.95, 1.15), out=tmp_path / "page.html").file
+    [scene] = stepped(tmp_path, [page])["page"]
+    assert (scene["barriers"], scene["opensAtEnd"], {1000, 1100} <= {*scene["marks"]}) == (2, False, True)
 
 
 def test_the_cards_of_a_saved_scenario_show_the_disputed_position(tmp_path):
