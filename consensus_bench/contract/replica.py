@@ -17,7 +17,7 @@ from consensus_bench.contract.values import Ballot, Command, Message, Position, 
 NS_PER_MS: Final = 1_000_000
 INVARIANTS: Final = (
     "durable decisions", "durable no-ops", "durable state", "votes", "elections", "safe proposals", "reads",
-    "conflicts", "fresh instances", "current ballots", "steady state", "healthy sites",
+    "conflicts", "fresh instances", "current ballots", "restarted leaders", "steady state", "healthy sites",
 )  # fmt: skip
 """The checks of ``soak`` that assume a particular design, and that a protocol may list in ``Replica.exempt_from``."""
 

@@ -44,3 +44,15 @@ def edited(tmp_path):
         return f"exec:{tmp_path / 'mine.py'}"
 
     return write
+
+
+@pytest.fixture
+def host(tmp_path):
+    """``host(code)`` writes a host that builds on the example, and returns its spec."""
+
+    def write(code):
+        imports = f"import sys; sys.path.append({str(Path(__file__).parent)!r}); from featured_host import *\n"
+        (tmp_path / "mine.py").write_text(imports + code, encoding="utf-8")
+        return f"exec:{tmp_path / 'mine.py'}"
+
+    return write

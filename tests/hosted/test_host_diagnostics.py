@@ -69,7 +69,7 @@ def test_a_log_that_cannot_be_written_is_refused(edited, tmp_path, monkeypatch):
 def test_a_slow_seed_reports_its_simulated_time(monkeypatch):
     printed, notes = threading.Event(), []
     monkeypatch.setattr(slow_seeds, "_INTERVAL_S", 0.01)
-    stream = SimpleNamespace(write=notes.append, flush=printed.set)
+    stream = SimpleNamespace(write=notes.append, flush=printed.set, isatty=bool)
     monkeypatch.setattr(slow_seeds, "sys", SimpleNamespace(stderr=stream, __stderr__=None))
     with slow_seeds.watched(6, announce=True) as activity:
         verdict = run_scenario(draw("raft", 6, Fixed(3)), activity=activity)

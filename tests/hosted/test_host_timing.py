@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 
 import pytest
 from test_hosted_runs import simulate
@@ -40,18 +39,6 @@ serve(Host, FEATURED | {description})
 """
 REPORTS = {"features": ["snapshots", "snapshot_status"], "snapshot_messages": ["Snap"]}
 SEND_SNAPSHOT = '[["send", 2, "Snap", 1, 0, "[]", [], false]]'
-
-
-@pytest.fixture
-def host(tmp_path):
-    """``host(code)`` writes a host that builds on the example, and returns its spec."""
-
-    def write(code):
-        imports = f"import sys; sys.path.append({str(Path(__file__).parent)!r}); from featured_host import *\n"
-        (tmp_path / "mine.py").write_text(imports + code, encoding="utf-8")
-        return f"exec:{tmp_path / 'mine.py'}"
-
-    return write
 
 
 class Streaming(Context):

@@ -6,6 +6,7 @@ decides a different value. Random runs rarely get that far. These invariants fai
 - *Decisions*: all replicas decide the same value at a position, and never change it.
 - *Votes*: a ballot has one command per position, and only a vote at a higher ballot replaces an earlier one.
 - *Elections*: a ballot has one leader, elected by a quorum of every active configuration.
+- *Restarted leaders*: a leader that restarts does not lead at its former ballot again.
 - *Safe proposals* ("SafeAt" in Lamport's proofs): no value is proposed while a quorum may have chosen another at a
   lower ballot. A vote counts here even if its replica has since lost its disk.
 - *Reads*: a deposed leader does not serve reads from its local state.
@@ -46,6 +47,7 @@ NEVER_REACHED: Final = (1 << 62, 0)
 """Higher than every ballot."""
 _DURABLE: Final = "durable decisions"
 _DURABLE_NOOPS: Final = "durable no-ops"
+_RESTARTED: Final = "restarted leaders"
 
 
 class _Votes:
@@ -181,6 +183,8 @@ class InvariantChecker:
         self.members_changed |= any(view.members not in ((), everyone) for view in changed.values())
         for me, view in changed.items():
             self._require("elections", self._two_leaders(me, view))
+            if "elections" not in protocol.exempt_from:  # that exemption includes this one
+                self._require(_RESTARTED, self._resumed_leadership(me, view))
             self._require("safe proposals", self._stale_leader(me, view))
             self._require("elections", self._config_mismatch(me, view))
         self._require(_DURABLE, overruling_quorum(self.world))
@@ -291,16 +295,36 @@ class InvariantChecker:
         return {me for me, disk in disks.items() if disk is None or disk.ballot >= ballot}
 
     def _two_leaders(self, me: ReplicaId, view: View) -> str:
-        """Check that each ballot is led by a single incarnation of a single replica."""
+        """Check that each ballot is led by a single replica."""
         if view.leader != me:
             return ""
         self.elected = max(self.elected, view.ballot)
         leader = me, self.world.servers[me].incarnation
         first = self.leaders.setdefault(view.ballot, leader)
-        if first == leader:
+        if first[0] == me:
             return ""
         who = f"replica {me} (incarnation {leader[1]}) and by replica {first[0]} (incarnation {first[1]})"
         return f"ballot {view.ballot} is led by {who}"
+
+    def _resumed_leadership(self, me: ReplicaId, view: View) -> str:
+        """Check that a ballot is led by a single incarnation. A later one may lack proposals that were already sent."""
+        first, incarnation = self.leaders.get(view.ballot), self.world.servers[me].incarnation
+        if view.leader != me or first is None or first[0] != me or first[1] == incarnation:
+            return ""
+        return f"ballot {view.ballot} is led by replica {me} both before and after a restart"
+
+    def _forget_lost_proposals(self, me: ReplicaId) -> None:
+        """Let a leader that may resume its ballot reuse the positions of the proposals that it lost in a crash.
+
+        If such a proposal had been sent and is accepted later, it conflicts with the new one as usual.
+        """
+        views = [*self.world.views().values(), *(view for view, _ in self.seen.values())]
+        held = {(position, entry.ballot) for view in views for position, entry in view.entries.items()}
+        led = [ballot for ballot, (leader, _) in self.leaders.items() if leader == me]
+        for position, proposals in self.proposals.items():
+            for ballot in led:
+                if ballot in proposals and not proposals[ballot].voters and (position, ballot) not in held:
+                    del proposals[ballot]
 
     def _stale_leader(self, me: ReplicaId, view: View) -> str:
         """Check that a leader holds no value that was accepted only at ballots higher than its own.
@@ -401,6 +425,8 @@ class InvariantChecker:
         server = self.world.servers[me]
         self.restarted = True
         self.seen.pop(me, None)  # check the new process even if its view is unchanged
+        if self.world.protocol.exempt_from.keys() & {_RESTARTED, "elections"}:
+            self._forget_lost_proposals(me)
         if server.damaged:
             self._conflicts.disk_damaged(me)
             self.votes = {vote: held for vote, held in self.votes.items() if vote[0] != me}

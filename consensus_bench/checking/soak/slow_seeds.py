@@ -47,7 +47,7 @@ def watched(seed: int, announce: bool) -> Iterator[Activity]:
             if ended.wait(_INTERVAL_S):
                 return
             # A worker writes past the progress bar of its parent. In the parent, the bar replaces sys.stderr.
-            clear = _CLEAR_LINE if sys.stderr is sys.__stderr__ and sys.stderr.isatty() else ""
+            clear = _CLEAR_LINE if sys.stderr.isatty() and sys.stderr is sys.__stderr__ else ""
             note = f"note: seed {seed} is still running after {intervals * _INTERVAL_S:g} s: {activity}"
             print(clear + note, file=sys.stderr, flush=True)
 
