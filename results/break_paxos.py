@@ -22,18 +22,16 @@
 #
 # It accompanies sections 2 and 3 of Lamport's *Paxos Made Simple* (2001). To run it, install the package into the
 # kernel's environment with `pip install .` in a clone. Every cell can be edited and run again.
+#
+# Each part also has a level in [the game](../docs/play.md), in which you find the execution yourself.
 
 # %%
 import os
 
 os.environ["CONSENSUS_BENCH_PURE"] = "1"  # step through the Python classes, even if the compiled engine is installed
 
-from IPython.display import HTML
-
 from consensus_bench import explore, view
-from consensus_bench.checking.attacks.scheduled import finding, swap
 from consensus_bench.checking.harness.manual import ManualNetwork
-from consensus_bench.checking.report.model_check import as_html
 from consensus_bench.protocols.basic_paxos import Accepted, BasicPaxos
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 
@@ -51,8 +49,10 @@ from consensus_bench.protocols.multi_paxos import MultiPaxos
 # | 2b | `Accepted` | An acceptor accepts the value, unless it has promised a higher ballot. |
 #
 # A value is *chosen* when a majority has accepted it at one ballot. **Agreement** means that at most one value is ever
-# chosen. First, step through a run in which nothing goes wrong: use the buttons, or click the player and press the
-# arrow keys. Each card shows a replica's ballot, its accepted value and its disk.
+# chosen. First, look at a run in which nothing goes wrong. The player opens at its end: press the play button, or click
+# the player and use the arrow keys. Each card shows a replica's ballot, its accepted value and its disk.
+#
+# **Play** [intact Paxos](../docs/play.md#levels): `consensus-bench break --play basic-paxos`
 
 # %%
 view("basic-paxos")
@@ -75,11 +75,11 @@ explore(BasicPaxos, **small)
 # **Predict:** each proposer's `Prepare` arrives between the two phases of the other. Which value is chosen?
 
 # %%
-network = ManualNetwork("basic-paxos", settings={}, size=3, commands=[swap(0), swap(1)])
+network = ManualNetwork("basic-paxos", strict=True)  # an impossible move raises an error
 turns = [(0, 1), (1, 0)]
 
 for proposer, rival in turns:
-    network.submit(proposer, swap(proposer))  # the client request x=1 or x=2
+    network.submit(proposer, network.commands[proposer])  # the client request x=1 or x=2
     network.deliver(proposer, rival, "Prepare")
 
 for proposer, rival in turns * 1:  # raise the factor for a longer duel
@@ -90,9 +90,10 @@ for proposer, rival in turns * 1:  # raise the factor for a longer duel
 
 # network.exchange([0, 1])  # deliver all remaining messages, with no further timeouts
 
-duel = finding(network).trace
-chosen = {commit.command.value for step in duel.steps for commit in step.committed}
-HTML(as_html(f"chosen: {chosen or 'nothing'}", [], duel))
+entries = network.replica(0).view().entries.values()
+chosen = {entry.command.value for entry in entries if entry.status in ("committed", "executed")}
+print(f"chosen: {chosen or 'nothing'}")
+view(network)
 
 # %% [markdown]
 # Time runs from left to right. A proposer also sends each message to itself. These messages are not drawn, so one reply
@@ -102,7 +103,10 @@ HTML(as_html(f"chosen: {chosen or 'nothing'}", [], duel))
 # proposers are where they were after step 4, two rounds higher, so the duel can continue forever. This is a *livelock*.
 #
 # **Try it:** uncomment `network.exchange`. One uninterrupted ballot is enough to choose a value. Real systems make that
-# likely with a randomized backoff or a leader.
+# likely with a randomized backoff or a leader. `network.drop(0, 1, "Accept")` loses a message, and `network.crash(1)`
+# restarts a replica from its disk.
+#
+# **Play** [level 1, Duel](../docs/play.md#levels): `consensus-bench break --play dueling-proposers`
 #
 # A tempting alternative is to stop rejecting late proposals. **Predict:** what does that cost?
 
@@ -127,7 +131,8 @@ explore(NeverRejects, **small)
 # Both proposers finish, with different values. A `Promise` that reports no value is useful only if the acceptor never
 # accepts a lower ballot afterwards. Paxos gives up guaranteed progress to keep agreement.
 #
-# **Try it:** find the first step at which an acceptor breaks its promise. Then restore the rule and run the cell again.
+# **Try it:** go to the flagged step, at which an acceptor breaks its promise. Then restore the rule, and run the cell
+# again.
 #
 # ## 2. A promise that was not on disk
 #
@@ -164,6 +169,8 @@ explore(VolatilePromise, crashes=1, **small)
 # `ctx.persist("promised", self.promised)`
 #
 # </details>
+#
+# **Play** [level 4, Lost promise](../docs/play.md#levels): `consensus-bench break --play promise-not-on-disk`
 #
 # ## 3. The leader transition
 #
@@ -236,6 +243,9 @@ explore(AdoptsFirstReport, **three_ballots)
 # induction, all those ballots carry the chosen value. A lower ballot may carry any value.
 #
 # </details>
+#
+# **Play** [level 3, Own value](../docs/play.md#levels), and then level 5 for Multi-Paxos:
+# `consensus-bench break --play own-value`, `consensus-bench break --play new-leader-own-value`
 #
 # ## Exercises
 #

@@ -42,6 +42,8 @@ class ViewResult(msgspec.Struct, frozen=True):
     """The player's tabs; empty for an export."""
     file: Path | None = None
     """The page or the export, if ``out`` was given."""
+    trace: Trace | None = None
+    """The execution, if a trace or a ``ManualNetwork`` was given. It is drawn where a notebook runs no scripts."""
 
     @property
     def critical_paths(self) -> DataFrame:
@@ -67,7 +69,10 @@ class ViewResult(msgspec.Struct, frozen=True):
         return f"<ViewResult {', '.join(scene.title for scene in self.scenes) or self.file}>"
 
     def _repr_html_(self) -> str | None:
-        return notebook_player(self.scenes) if self.scenes else None
+        from consensus_bench.checking.report.still import still_diagram
+
+        still = still_diagram(self.trace) if self.trace and self.trace.length else ""
+        return notebook_player(self.scenes, still) if self.scenes else None
 
 
 def view(
@@ -113,7 +118,16 @@ def view(
         scenes = [_single_scene(source, selection != Selection() or format != "html")]
     if file is not None:
         _write(file, player_page(scenes).encode())
-    return ViewResult(scenes, file)
+    return ViewResult(scenes, file, None if path else _trace_of(source))
+
+
+def _trace_of(source: object) -> Trace | None:
+    from consensus_bench.checking.harness.manual import ManualNetwork
+    from consensus_bench.checking.harness.trace import Trace
+
+    if isinstance(source, ManualNetwork):
+        return source.trace()
+    return source if isinstance(source, Trace) else None
 
 
 def _rerun(path: Path, selection: Selection) -> list[Scene]:

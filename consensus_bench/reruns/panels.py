@@ -32,11 +32,12 @@ def _view(world: RecordedWorld, me: int) -> View | None:
 def _overwritten(before: View, after: View) -> int:
     """Count the uncommitted entries of a log that are replaced or cut off."""
     count = 0
+    log: dict[Any, Entry] = after.entries
     for at, entry in before.entries.items():
-        if entry.status == "accepted" and at in after.entries:
-            count += after.entries[at].command != entry.command
-        elif entry.status == "accepted" and after.entries:
-            count += at > max(after.entries)  # an earlier one has gone into a snapshot
+        if entry.status == "accepted" and at in log:
+            count += log[at].command != entry.command
+        elif entry.status == "accepted" and log:
+            count += max(log) < at  # an earlier one has gone into a snapshot
     return count
 
 

@@ -17,11 +17,13 @@ from nbclient import NotebookClient
 
 import consensus_bench
 from consensus_bench import load
+from consensus_bench.checking.game.stages import shipped_stages
 from consensus_bench.contract import ConfigError
 
 RESULTS = Path(__file__).resolve().parents[2] / "results"
 PASSES, FAILS = ("no violation", False), ("violated: agreement", True)
-LESSON = [PASSES, ("chosen: nothing", True), FAILS, PASSES, FAILS, FAILS, PASSES, FAILS]
+DIAGRAM = ("no verdict", True)
+LESSON = [PASSES, ("chosen: nothing", False), DIAGRAM, FAILS, PASSES, FAILS, FAILS, PASSES, FAILS]
 """The results that the text of "Break Paxos" describes, in order."""
 
 
@@ -48,8 +50,8 @@ def execute(notebook: nbformat.NotebookNode, wheel: Path, folder: Path) -> list[
 def verdicts(outputs: list[nbformat.NotebookNode]) -> list[tuple[str, bool]]:
     """Return each verdict of the lesson, and whether it has a diagram."""
     pages = [output.get("text") or output.data["text/html"] for output in outputs]
-    matches = [re.search(r"no violation|violated: \w+|chosen: [^<]+", page) for page in pages]
-    return [(match[0], "<img" in match.string) for match in matches if match]
+    matches = [(re.search(r"no violation|violated: \w+|^chosen: .+", page), "<img" in page) for page in pages]
+    return [(match[0] if match else "no verdict", is_drawn) for match, is_drawn in matches if match or is_drawn]
 
 
 @pytest.mark.slow
@@ -74,7 +76,23 @@ def test_the_lesson_finds_each_bug_and_its_solutions_pass(wheel: Path, tmp_path:
         for old, new in edits.items():
             source = source.replace(old, new)
         notebook.cells.append(nbformat.v4.new_code_cell(source))
-    assert verdicts(execute(notebook, wheel, tmp_path)) == [*LESSON, ("chosen: {2}", True), PASSES, PASSES, PASSES]
+    assert verdicts(execute(notebook, wheel, tmp_path)) == [
+        *LESSON,
+        ("chosen: {2}", False),
+        DIAGRAM,
+        PASSES,
+        PASSES,
+        PASSES,
+    ]
+
+
+def test_the_lesson_imports_documented_names_and_links_each_chapter_to_a_level() -> None:
+    source = (RESULTS / "break_paxos.py").read_text(encoding="utf-8")
+    manual = "".join(page.read_text(encoding="utf-8") for page in RESULTS.parent.glob("docs/*.md"))
+    for line in re.findall(r"^from consensus_bench\..*", source, re.MULTILINE):
+        assert line in manual
+    levels = [re.findall(r"--play ([\w-]+)", chapter) for chapter in re.split(r"# ## \d", source)[1:]]
+    assert [[shipped_stages()[name].level.number for name in names] for names in levels] == [[1], [4], [3, 5]]
 
 
 def test_the_committed_lesson_is_small_and_shows_its_counterexamples() -> None:

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 import msgspec
 
+from consensus_bench.checking import require_sources
 from consensus_bench.checking.attacks.attack import Attack
 from consensus_bench.checking.attacks.explored import Explored, same_schedule
 from consensus_bench.checking.attacks.scheduled import Scheduled
@@ -65,8 +66,9 @@ def supported_settings(spec: str, settings: dict[str, Any]) -> dict[str, Any]:
 def mark_missing_rule(scene: Scene, trace: Trace, attack: Attack | None = None) -> Scene:
     """Mark the first step of a counterexample at which the intact protocol, if there is one, does something else."""
     try:
+        require_sources()
         intact = _intact_trace(trace, attack) if trace.violation else None
-    except ConfigError:  # the protocol cannot be loaded, or its base cannot run with these options
+    except ConfigError:  # the protocol is compiled or cannot be loaded, or its base cannot run with these options
         return scene
     found = first_departure(trace, intact) if intact is not None and intact.violation is None else None
     if found is not None and found.is_possible:  # otherwise the labels hide the difference that came before
