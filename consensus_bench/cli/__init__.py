@@ -54,6 +54,8 @@ _GROUPS = {
     },
 }
 COMMANDS = {name: summary for commands in _GROUPS.values() for name, summary in commands.items()}
+_MOST_NEEDED = ("compare", "plan", "failover", "throughput", "study", "view", "break", "soak", "explore", "list")
+"""The commands that ``-h`` lists."""
 CHECKING = (*_GROUPS["Checking"],)
 """The commands that check correctness. They always run uncompiled protocols."""
 EXIT_STATUSES = {
@@ -89,14 +91,25 @@ class _LazyGroup(click.Group):
             raise ConfigError(f"command '{name}' is unknown{did_you_mean(name, COMMANDS)}")
         return super().resolve_command(ctx, args)
 
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        ctx.meta["short_help"] = "-h" in args and "--help" not in args
+        return super().parse_args(ctx, args)
+
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        if ctx.meta.get("short_help"):
+            with formatter.section("Commands"):
+                formatter.write_dl([(name, COMMANDS[name]) for name in _MOST_NEEDED])
+            return
         for title, commands in _GROUPS.items():
             with formatter.section(title):
                 formatter.write_dl([(name.ljust(max(map(len, COMMANDS))), text) for name, text in commands.items()])
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        with formatter.section("Exit status"):
-            formatter.write_dl([(str(status), meaning) for status, meaning in EXIT_STATUSES.items()])
+        if ctx.meta.get("short_help"):
+            formatter.write(f"\n--help lists all {len(COMMANDS)} commands and the exit statuses.")
+        else:
+            with formatter.section("Exit status"):
+                formatter.write_dl([(str(status), meaning) for status, meaning in EXIT_STATUSES.items()])
         package = Path(__file__).parents[1]
         root = package / "_manual" if (package / "_manual").is_dir() else package.parent  # a wheel, or a clone
         formatter.write(f"\nThe manual (docs/...) starts at {root / 'docs' / 'README.md'}\n")
