@@ -18,7 +18,7 @@ from consensus_bench.checking.explorer.prefix import read_prefix, split_prefix
 from consensus_bench.checking.explorer.properties import property_label
 from consensus_bench.checking.explorer.reachability import witness
 from consensus_bench.checking.explorer.walks import Plan
-from consensus_bench.checking.harness.formatting import show_violation
+from consensus_bench.checking.harness.formatting import show_detail
 from consensus_bench.checking.harness.replay import rerun
 from consensus_bench.checking.harness.trace import Trace, write_trace
 from consensus_bench.checking.report import model_check
@@ -68,7 +68,7 @@ class ExploreResult(TraceResult, frozen=True):
     def verdict(self) -> str:
         """The result in one line."""
         if self.violation is not None:
-            return f"violated: {self.violation.property}: {show_violation(self.violation.detail)}"
+            return f"violated: {self.violation.property}: {show_detail(self.violation.detail)}"
         if self.inconclusive:
             return "inconclusive: no violation found before the search stopped"
         if self.report.missing:

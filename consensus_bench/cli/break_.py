@@ -131,7 +131,7 @@ def _print_verdict(outcome: AttackResult) -> None:
 
 
 def _print_details(outcome: AttackResult) -> None:
-    from consensus_bench.checking.harness.formatting import show_violation
+    from consensus_bench.checking.harness.formatting import show_detail
     from consensus_bench.checking.report.attacks import step_descriptions, verdict_text, what_is_violated
     from consensus_bench.report.common.formatting import display_name
 
@@ -144,7 +144,7 @@ def _print_details(outcome: AttackResult) -> None:
     click.echo(
         f"verdict:    {what_is_violated(found)}" + (f" (counterexample of {found.steps} steps)" if found.steps else "")
     )
-    click.echo(f"            {show_violation(found.detail)}")
+    click.echo(f"            {show_detail(found.detail)}")
     click.echo(f"control:    {verdict_text(control.verdict)}: {control.detail}")
     if not outcome.as_expected:
         click.echo(f"expected:   {attack.expected}, and a control without a violation")

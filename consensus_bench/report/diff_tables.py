@@ -9,16 +9,15 @@ from typing import Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, BY_SITE, MAXIMA, SCORECARD_LATENCIES
-from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.elections import tables as elections
 from consensus_bench.experiments.failover import tables as failover
 from consensus_bench.experiments.metrics.by_kind import prefixed, split_kind, variants
 from consensus_bench.experiments.metrics.definition import RATE, TIME_UNTIL, Metric
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.limits import metrics_of
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.store import read_results
 from consensus_bench.experiments.throughput import tables as throughput
-from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
 from consensus_bench.report.elections import ElectionTimes
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, Series, split_by
@@ -88,7 +87,7 @@ def read_compared(folder: Path) -> Compared:
 
 def _elections(folder: Path) -> Frame:
     frame = ElectionTimes(folder).results.rename(columns={"trial": "seed"})
-    frame.insert(0, "protocol", recorded_scenario(read_manifest(folder) or {})["protocol"])
+    frame.insert(0, "protocol", Manifest.of(read_manifest(folder) or {}).scenario.protocol)
     return frame
 
 
@@ -143,7 +142,6 @@ def _scorecard(run: Run) -> Iterator[Series]:
 
 
 def _scorecard_definitions(run: Run) -> dict[str, str]:
-    method = recorded_scenario(read_manifest(run.folder) or {}).get("method", Scenario().method)
     is_weighted = SCORECARD_LATENCIES[0] in _samples(run)  # neither method weights the sites of a replayed trace
     latency = "sites weighted by share" if is_weighted else "over all operations"
-    return dict.fromkeys(_WEIGHTED, latency) | dict.fromkeys(_BY_METHOD, f"method {method}")
+    return dict.fromkeys(_WEIGHTED, latency) | dict.fromkeys(_BY_METHOD, f"method {run.recorded.scenario.method}")

@@ -22,20 +22,16 @@ from consensus_bench.verification.order import (
     OnCommit,
     OnDecision,
     OnExecute,
+    is_vector,
     raise_changed_command,
     raise_different_decision,
     raise_disagreement,
 )
 
 
-def _is_vector(deps: Any) -> bool:
-    """Whether ``deps`` holds the highest instance number of each replica, rather than a set of instances."""
-    return isinstance(deps, tuple) and len(deps) > 0 and type(deps[0]) is int
-
-
 def depends_on(deps: Any, leader: int, number: int) -> bool:
     """Whether ``deps``, in either format of ``Context.commit``, includes the instance (``leader``, ``number``)."""
-    return bool(number <= deps[leader] if _is_vector(deps) else (leader, number) in deps)
+    return bool(number <= deps[leader] if is_vector(deps) else (leader, number) in deps)
 
 
 class _Key:
@@ -166,14 +162,14 @@ class GraphOrder:
         if chosen.command.kind == "noop":
             return
         command, instances = chosen.command, chosen.key.instances
-        vector = _is_vector(deps)
+        vector = is_vector(deps)
         for row, numbers in instances.items():
             upto: int = deps[row] if vector else -1
             if numbers[-1] > upto:
                 decisions = self._decisions[row]
                 for other in numbers[bisect_right(numbers, upto) :]:
                     other_deps = decisions[other].deps
-                    if vector and _is_vector(other_deps) and other_deps[leader] >= number:
+                    if vector and is_vector(other_deps) and other_deps[leader] >= number:
                         continue  # on a hot key, this loop visits every command in flight
                     known = self._chosen[row][other]
                     if (

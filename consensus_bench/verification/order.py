@@ -58,11 +58,24 @@ def raise_changed_command(known: Command, command: Command, where: str, position
 
 
 def raise_different_decision(replica: ReplicaId, position: Position, known: Any, decision: Any) -> NoReturn:
-    raise PropertyViolated(
-        AGREEMENT,
-        f"replica {replica} commits {decision} at position {position}, but {known} is already decided there",
-        position,
-    )
+    commits = f"replica {replica} commits {_decision_text(decision)} at position {position}"
+    raise PropertyViolated(AGREEMENT, f"{commits}, but {_decision_text(known)} is already decided there", position)
+
+
+def _decision_text(decision: Any) -> str:
+    """Format a decision. If its ``deps`` is a vector, list the last instance of each replica that has one."""
+    if not (hasattr(decision, "__struct_fields__") and is_vector(getattr(decision, "deps", None))):
+        return str(decision)
+    fields = {name: repr(getattr(decision, name)) for name in decision.__struct_fields__}
+    instances = ", ".join(f"{row}.{number}" for row, number in enumerate(decision.deps) if number >= 0)
+    fields["deps"] = f"{{{instances}}}"
+    listed = ", ".join(f"{name}={text}" for name, text in fields.items())
+    return f"{type(decision).__name__}({listed})"
+
+
+def is_vector(deps: Any) -> bool:
+    """Whether ``deps`` holds the highest instance number of each replica, rather than a set of instances."""
+    return isinstance(deps, tuple) and len(deps) > 0 and type(deps[0]) is int
 
 
 def watch_decisions() -> OnDecision:

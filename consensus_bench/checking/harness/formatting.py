@@ -17,13 +17,6 @@ INFINITY: Final = 1 << 62
 FENCE: Final = 1 << 32
 """After a disk repair, EPaxos continues with ballot rounds that start at a multiple of this."""
 
-_SENTINELS: Final = (
-    (rf"\({INFINITY}, 0\)", "chosen"),
-    (rf"\b{INFINITY}\b", "none"),
-    (r"\b(accepted_ballot=|waives=|promised = )\(0, 0\)", r"\1none"),
-    (r"\bterm=-1\b", "term=unknown"),
-    (r"(\(|, )-1(?=[,)])", r"\1none"),
-)
 _COMMAND: Final = re.compile(
     r"Command\(client=(-?\d+), sequence=(\d+), kind='(\w+)', key='?(\w*)'?, value=(-?\d+), size=\d+\)"
 )
@@ -73,21 +66,6 @@ def show_detail(detail: str) -> str:
         return short(found) + (f" (client {found[1]}, request {found[2]})" if len(alike) > 1 else "")
 
     return _COMMAND.sub(distinct, detail)
-
-
-def show_violation(detail: str) -> str:
-    """Shorten the Python values in a violation's message. It is free text, so no diagram takes any data from it."""
-
-    def instances(found: re.Match[str]) -> str:
-        return f"{found[1]}={{{show_instances(map(int, found[2].split(',')))}}}"
-
-    def fenced_round(found: re.Match[str]) -> str:
-        return show_round(*divmod(int(found[0]), FENCE))
-
-    text = re.sub(r"(deps|upto)=\((-?\d+(?:, -?\d+)*)\)", instances, show_detail(detail))
-    for pattern, meaning in _SENTINELS:
-        text = re.sub(pattern, meaning, text)
-    return re.sub(r"(?<=\()\d{10,}(?=, \d+\))", fenced_round, text)
 
 
 def show_round(fence: int, number: int) -> str:

@@ -20,7 +20,14 @@ from consensus_bench.checking.harness.declarations import (
     typed_fields,
     typed_position,
 )
-from consensus_bench.checking.harness.formatting import show_command, show_violation
+from consensus_bench.checking.harness.formatting import (
+    FENCE,
+    INFINITY,
+    show_command,
+    show_detail,
+    show_instances,
+    show_round,
+)
 from consensus_bench.checking.harness.trace import Envelope, Trace, TraceStep
 from consensus_bench.checking.harness.trace_state import (
     CommandValue,
@@ -53,6 +60,13 @@ _SHIPPED_FIELDS: Final[dict[str, Any]] = {
 }
 """The same for the shipped protocols, in which these names have one meaning."""
 
+_SENTINELS: Final = (
+    (rf"\({INFINITY}, 0\)", "chosen"),
+    (rf"\b{INFINITY}\b", "none"),
+    (r"\b(accepted_ballot=|waives=|promised = )\(0, 0\)", r"\1none"),
+    (r"\bterm=-1\b", "term=unknown"),
+    (r"(\(|, )-1(?=[,)])", r"\1none"),
+)
 SHORT: Final = (
     (r"\bPreAccept\(", "(pre-accepted "),
     (r"\bCommit\(", "(committed "),
@@ -93,6 +107,8 @@ def upgraded(trace: Trace) -> Trace:
     violation = trace.violation
     if violation is not None and violation.position is None and (position := _position_text(violation.detail)):
         violation = replace(violation, position=_position(position))
+    if violation is not None and shipped:
+        violation = replace(violation, detail=_without_sentinels(violation.detail))
     decides = "graph" if any("instance" in envelope.fields for envelope in trace.messages) else "log"
     return replace(trace, decides=decides, messages=messages, steps=steps, violation=violation)
 
@@ -203,7 +219,22 @@ def position_in(detail: str) -> str:
 
 def readable(text: str) -> str:
     """Replace the sentinel values in the text of a step or record with their meanings."""
-    return show_violation(_INSTANCE.sub(_instance_record, text))
+    return _without_sentinels(_INSTANCE.sub(_instance_record, text))
+
+
+def _without_sentinels(detail: str) -> str:
+    """Shorten the commands, and write the shipped protocols' vectors, sentinels and fenced rounds as diagrams do."""
+
+    def instances(found: re.Match[str]) -> str:
+        return f"{found[1]}={{{show_instances(map(int, found[2].split(',')))}}}"
+
+    def fenced_round(found: re.Match[str]) -> str:
+        return show_round(*divmod(int(found[0]), FENCE))
+
+    text = re.sub(r"(deps|upto)=\((-?\d+(?:, -?\d+)*)\)", instances, show_detail(detail))
+    for pattern, meaning in _SENTINELS:
+        text = re.sub(pattern, meaning, text)
+    return re.sub(r"(?<=\()\d{10,}(?=, \d+\))", fenced_round, text)
 
 
 def _instance_record(match: re.Match[str]) -> str:

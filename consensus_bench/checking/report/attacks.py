@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from consensus_bench.checking.attacks.attack import HOLDS, LIVENESS, SAFETY, UNDECIDED
 from consensus_bench.checking.harness.events import OWN_INVARIANTS
-from consensus_bench.checking.harness.formatting import show_violation
+from consensus_bench.checking.harness.formatting import show_detail
 from consensus_bench.checking.harness.older_traces import upgraded
 from consensus_bench.checking.report.labels import record_text
 from consensus_bench.checking.report.model_check import counted, numbered_steps
@@ -212,5 +212,5 @@ def _section(outcome: AttackResult) -> Section:
 
 
 def _sentence(detail: str) -> str:
-    text = show_violation(detail)
+    text = show_detail(detail)
     return f"{text[0].upper()}{text[1:]}." if text else ""

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from consensus_bench.checking.harness.formatting import show_violation
+from consensus_bench.checking.harness.formatting import show_detail
 from consensus_bench.checking.soak.run import DRAIN_S, Recording, record
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.resolve import prepare
@@ -80,7 +80,7 @@ def _rerun(path: Path, selection: Selection) -> tuple[Window, Recording]:
 
 def _worded(detail: str, replicas: Sequence[str]) -> str:
     """Name the commands and replicas in the text of a violation as the cards do."""
-    detail = show_violation(re.sub(r"Command\(client=(\d+), sequence=(\d+),[^()]*\)", r"\1:\2 (\g<0>)", detail))
+    detail = show_detail(re.sub(r"Command\(client=(\d+), sequence=(\d+),[^()]*\)", r"\1:\2 (\g<0>)", detail))
     names = {f"replica {me}": name for me, name in enumerate(replicas)} | {"noop": "no-op"}
     return re.sub(r"\b(?:replica \d+|noop)\b", lambda found: names.get(found[0], found[0]), detail)
 

@@ -10,7 +10,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from consensus_bench.checking.harness.formatting import show_violation
+from consensus_bench.checking.harness.formatting import show_detail
 from consensus_bench.checking.harness.trace import read_trace
 from consensus_bench.checking.report.spacetime import write_space_time
 from consensus_bench.checking.soak.campaign import summary_sentence
@@ -50,7 +50,7 @@ class Soak(Folder):
     def summary_section(self) -> Section:
         """Return the summary, and each violation with the command that reproduces it."""
         violated = [
-            f"{each.property}: {show_violation(each.detail)}; to reproduce: {each.replay}{_view_hint(each.file)}"
+            f"{each.property}: {show_detail(each.detail)}; to reproduce: {each.replay}{_view_hint(each.file)}"
             for each in self.recorded.violations
         ]
         return Section(
@@ -122,7 +122,7 @@ def space_time(recording: Recording) -> Figure:
     verdict = recording.verdict
     if verdict.property:
         axes.axvline(recording.end_ns / NS_PER_MS, color=FAULT, lw=1.2, ls=(0, (4, 2)))
-    title = f"{verdict.property}: {show_violation(verdict.detail)}" if verdict.property else "no violation found"
+    title = f"{verdict.property}: {show_detail(verdict.detail)}" if verdict.property else "no violation found"
     axes.set_title("\n".join(filled(title, 125).splitlines()[:3]), fontsize=9, loc="left", color=FAULT)
     axes.set_ylim(len(recording.sites) - 0.45 + 0.32 * len(lanes), -0.6)
     axes.set_yticks(range(len(recording.sites)), [f"{n}: {site}" for n, site in enumerate(recording.sites)])

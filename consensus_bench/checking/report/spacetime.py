@@ -11,7 +11,7 @@ from itertools import accumulate, pairwise
 from math import dist, inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from consensus_bench.checking.harness.formatting import show_violation
+from consensus_bench.checking.harness.formatting import show_detail
 from consensus_bench.checking.harness.older_traces import upgraded
 from consensus_bench.checking.report.labels import command_label, label_of
 from consensus_bench.checking.report.step_notes import (
@@ -118,7 +118,7 @@ class Picture:
         self._notes = self._collect_notes()
         heading = Line(title, INK, bold=True)
         if trace.violation is not None and not title:
-            detail = show_violation(trace.violation.detail)
+            detail = show_detail(trace.violation.detail)
             heading = Line(f"Violation of {trace.violation.property}: {detail}", LOST, bold=True)
         footer = [*(Line(paragraph, INK) for paragraph in story), Line(self.legend, FAINT)]
         with literal_text():

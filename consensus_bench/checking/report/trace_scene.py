@@ -10,7 +10,7 @@ from functools import partial
 from itertools import chain
 from typing import Final
 
-from consensus_bench.checking.harness.formatting import show_violation
+from consensus_bench.checking.harness.formatting import show_detail
 from consensus_bench.checking.harness.older_traces import upgraded
 from consensus_bench.checking.harness.trace import Trace, TraceStep, Violation
 from consensus_bench.checking.harness.trace_state import CommandValue, Items, LogPosition, Record, ReplicaState, Value
@@ -66,7 +66,7 @@ def _commands(value: Value) -> Iterator[Command]:
 
 def _sentence(violation: Violation) -> str:
     """Name replicas and commands in the violation's message as the cards do."""
-    detail = re.sub(r"\breplica (\d+)", r"R\1", show_violation(violation.detail))
+    detail = re.sub(r"\breplica (\d+)", r"R\1", show_detail(violation.detail))
     detail = re.sub(r"\b(?:swap|put) (?=\w+=)", "", detail)
     detail = re.sub(r"\bnoop\b", "no-op", detail)
     return f"Violation of {violation.property}: {textwrap.shorten(detail, 600)}."

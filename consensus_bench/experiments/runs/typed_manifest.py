@@ -44,6 +44,7 @@ class RecordedScenario(msgspec.Struct, frozen=True):
     warmup: float = _DEFAULT.warmup
     route: str | None = None
     """None before 0.3.0, when responses always went directly to the client."""
+    method: int = _DEFAULT.method
     client_timeout_ms: float = _DEFAULT.client_timeout_ms
     local_rtt_ms: float = 0.0
     faults: list[dict[str, Any]] = []
@@ -262,6 +263,8 @@ def _rearranged(manifest: Mapping[str, Any]) -> dict[str, Any]:
     scenario, profile, code = data.get("scenario"), data.get("profile"), data.get("code")
     if isinstance(scenario, Mapping):
         data["settings"] = scenario
+        if "route" not in scenario:  # 0.3.0 added the route and the second method
+            data["scenario"] = {"method": 1, **scenario}
         if data.get("kind", "compare") not in _RESOLVED_KINDS:
             data["scenario"] = {key: scenario[key] for key in _ALWAYS_TYPED if key in scenario}
     if isinstance(profile, Mapping):
