@@ -56,8 +56,9 @@ lint: $(STAMP) lint-hosts ## Check style, types and import layers
 		consensus_bench/report/templates/charts.js tests/report; \
 	else echo "SKIPPED: ESLint needs npm and a current Node.js"; fi
 
-lint-hosts: ## Check the hosts with gofmt, go vet, cargo fmt and clippy
-	@$(call NEEDS,go); echo "go: $(HOSTS)/etcd-raft"; cd $(HOSTS)/etcd-raft && ! gofmt -l . | grep . && CGO_ENABLED=0 go vet -trimpath .
+lint-hosts: ## Check the hosts and the reference program with gofmt, go vet, cargo fmt and clippy
+	@$(call NEEDS,go); for program in $(HOSTS)/etcd-raft benchmarks/hashicorp; do echo "go: $$program"; \
+		(cd $$program && ! gofmt -l . | grep . && CGO_ENABLED=0 go vet -trimpath .) || exit 1; done
 	@$(call NEEDS,cargo); $(call EACH_CRATE,cargo fmt --check && cargo clippy --quiet --release --locked --all-targets -- -D warnings)
 
 format: $(STAMP) ## Format the code and apply lint fixes

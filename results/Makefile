@@ -6,7 +6,7 @@ endif
 GENERATE := $(BIN)/python -m benchmarks.reports
 COMPRESS := $(GENERATE).compress
 RESULTS := reference break-even notebook plan reproduce live failover reads protection break liveness speed \
-	soak track-record explored state-counts libraries sensitivity
+	soak track-record explored state-counts libraries hashicorp sensitivity
 
 .PHONY: results elections quepaxa throughput conflicts $(RESULTS)
 
@@ -87,6 +87,9 @@ state-counts: $(STAMP) ## State counts of the correct protocols
 
 libraries: $(STAMP) ## The libraries' scorecard and soaks (needs Go and Rust)
 	$(GENERATE).libraries $(ARGS)
+
+hashicorp: $(STAMP) ## raft-hashicorp against hashicorp/raft, and the tables of docs/hashicorp.md (needs Go)
+	$(GENERATE).hashicorp $(ARGS)
 
 sensitivity: $(STAMP) ## The scorecard under other client settings, in docs/measures.md
 	$(GENERATE).sensitivity

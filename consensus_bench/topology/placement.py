@@ -35,7 +35,7 @@ Objective: TypeAlias = Literal["mean", "p99", "worst"]
 Loss: TypeAlias = Literal["region", "leader"]
 ReadMode: TypeAlias = Literal["log", "index", "lease", "quorum", "local"]
 
-LEADER_BASED: Final = ("multi-paxos", "raft", "raft-etcd")
+LEADER_BASED: Final = ("multi-paxos", "raft", "raft-etcd", "raft-hashicorp")
 """The leader-based protocols."""
 LEADERLESS: Final = ("epaxos",)
 MAX_SETS: Final = 5_000_000

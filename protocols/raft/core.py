@@ -559,7 +559,8 @@ class RaftCore(Replica):
         up-to-date follower. One that cannot keep up with the load (``ctx.keeping_up``) is sent only the chunk.
         """
         progress, match, last = self.progress[follower], self.match_index[follower], self.log.last_index
-        next_index, end = max(progress.next_index, match + 1), match + self.options.window
+        next_index = max(progress.next_index, match + 1)
+        end = self._last_sendable(match, next_index)
         chunk_end = progress.chunk_end if match < progress.chunk_end else 0
         credit = progress.credit if chunk_end else self._chunk_bytes(ctx)
         while next_index <= min(last, end) and credit > 0:
@@ -573,6 +574,10 @@ class RaftCore(Replica):
         self._set_progress(follower, PAUSED, next_index)
         if chunk_end or credit <= 0:
             progress.chunk_end, progress.credit = chunk_end or next_index - 1, min(credit, 0)
+
+    def _last_sendable(self, match: int, next_index: int) -> int:
+        """Return the last index that flow control allows for a follower that has acknowledged ``match``."""
+        return match + self.options.window
 
     def _chunk_bytes(self, ctx: Context) -> int:
         """Return the catch-up chunk size. It is larger if commits are blocked until a lagging follower catches up."""
@@ -591,8 +596,11 @@ class RaftCore(Replica):
         if entries and first <= self.commit_index:
             ctx.send_catch_up(to, message)
         else:
-            ctx.send_unsynced(to, message)
+            self._send_append(ctx, to, message)
         return len(entries)
+
+    def _send_append(self, ctx: Context, to: int, message: AppendEntries) -> None:
+        ctx.send_unsynced(to, message)
 
     def _pause(self, prev_log_index: int, last: int) -> None:
         """Pause each follower for which the new entries, ending at ``last``, would exceed ``window`` entries in

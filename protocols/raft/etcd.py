@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Literal
 
-from consensus_bench.contract import Context
 from consensus_bench.protocols.raft.raft import Raft, RaftOptions
 
 
@@ -21,6 +20,7 @@ class EtcdOptions(RaftOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     follower_reads: bool = True
     one_read_batch: bool = True
     broadcast_commit: bool = True
+    noop_first: bool = True
 
 
 class RaftEtcd(Raft):
@@ -29,15 +29,3 @@ class RaftEtcd(Raft):
     __slots__ = ()
     name = "raft-etcd"
     options_type = EtcdOptions
-
-    def become_leader(self, ctx: Context) -> None:
-        """Send only the new leader's no-op in the first AppendEntries, as etcd does.
-
-        Each follower is sent the queued writes once it has acknowledged the no-op. This is equivalent to the writes
-        arriving just after the election, so it does not affect safety.
-        """
-        writes = [command for command in self.queue if command.kind != "get"]
-        self.queue = [command for command in self.queue if command.kind == "get"]
-        super().become_leader(ctx)
-        for command in writes:
-            self.on_request(ctx, command)

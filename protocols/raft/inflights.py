@@ -2,7 +2,11 @@
 
 Replication to a follower pauses at the limit. After the next acknowledgement, the accumulated entries are sent together
 and count as one message. A higher load therefore makes messages larger instead of more frequent. A pause is equivalent
-to network delay, so safety is unaffected.
+to network delay, so safety is unaffected. With ``max_append_entries``, a message takes only that many of them.
+
+With ``commit_notice_ms``, a follower that has been sent nothing for a while is sent the commit index. The notice is a
+heartbeat, except that it counts as a message in flight. On a long link, notices therefore delay entries even at a light
+load, as they do in hashicorp/raft.
 """
 
 from __future__ import annotations
@@ -10,29 +14,48 @@ from __future__ import annotations
 from bisect import bisect_right
 from typing import TYPE_CHECKING, ClassVar
 
-from consensus_bench.contract import State
-from consensus_bench.protocols.raft.core import PAUSED, REPLICATE
+from consensus_bench.contract import Context, Message, State
+from consensus_bench.protocols.raft.core import PAUSED, REPLICATE, AppendEntries
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.raft import Raft
 
 
+class CommitNotice(Message, frozen=True, gc=False):
+    """A heartbeat that counts as a message in flight. ``number`` counts those sent to the receiver in this term."""
+
+    append: AppendEntries
+    number: int
+
+
+class Noticed(Message, frozen=True, gc=False):
+    """Acknowledges the notices of ``term`` up to ``number``."""
+
+    term: int
+    number: int
+
+
 class Inflights(State):
     """The leader's record of unacknowledged messages."""
 
-    __slots__ = ("last_indexes", "limit")
+    __slots__ = ("last_indexes", "limit", "noticed", "notices", "notices_at_retry")
     constants: ClassVar[tuple[str, ...]] = ("limit",)
 
     def __init__(self, size: int, limit: int) -> None:
         self.limit = limit
         self.last_indexes: list[list[int]] = [[] for _ in range(size)]
         """For each follower, the last index of each message in flight, in ascending order."""
+        self.notices = [0] * size
+        """For each follower, the number of the last notice sent."""
+        self.noticed = [0] * size
+        """For each follower, the number of the last notice that is acknowledged or considered lost."""
+        self.notices_at_retry = [0] * size
 
     def is_full(self, raft: Raft, follower: int) -> bool:
         """Drop the acknowledged messages, and return whether the remaining ones reach the limit."""
         indexes = self.last_indexes[follower]
         del indexes[: bisect_right(indexes, raft.match_index[follower])]
-        return len(indexes) >= self.limit
+        return len(indexes) + self.notices[follower] - self.noticed[follower] >= self.limit
 
     def record(self, raft: Raft, follower: int) -> None:
         """Record the entries just sent to ``follower``, if any, and pause replication at the limit."""
@@ -46,3 +69,33 @@ class Inflights(State):
     def reset(self, follower: int) -> None:
         """Treat all messages in flight to ``follower`` as lost."""
         self.last_indexes[follower].clear()
+        self.noticed[follower] = self.notices[follower]
+
+    # --- commit notices -----------------------------------------------------------------------------------------------
+
+    def restart_idle_timer(self, raft: Raft, ctx: Context, follower: int) -> None:
+        """Schedule the next notice, unless replication to ``follower`` is paused."""
+        if raft.notice_ns and follower in raft.replicating:
+            ctx.set_timer(("notice", follower), raft.notice_ns, 2 * raft.notice_ns)
+
+    def send_notice(self, raft: Raft, ctx: Context, follower: int) -> None:
+        """Send the commit index to an idle follower."""
+        if follower in raft.replicating:
+            self.notices[follower] += 1
+            append = raft._commit_notice(raft.log.last_index).append
+            ctx.send(follower, CommitNotice(append, self.notices[follower]))  # after entries that wait for the disk
+            self.record(raft, follower)
+            self.restart_idle_timer(raft, ctx, follower)
+
+    def release(self, raft: Raft, ctx: Context, follower: int, number: int) -> None:
+        """Stop counting the notices up to ``number``, and resume replication."""
+        if self.noticed[follower] < number:
+            self.noticed[follower] = number
+            if raft.progress[follower].state == PAUSED:
+                raft._send_missing(ctx, follower)
+
+    def release_lost(self, raft: Raft, ctx: Context) -> None:
+        """Give up the notices that were sent before the retry timer last fired."""
+        for follower in raft.others:
+            self.release(raft, ctx, follower, self.notices_at_retry[follower])
+        self.notices_at_retry = self.notices[:]

@@ -2,7 +2,7 @@
 
 The server extends the core protocol (core.py) and holds one component per extension:
 
-    elections.py     PreVote
+    elections.py     PreVote, and when a follower suspects its leader
     reads.py         ReadIndex and lease reads, also at followers (protocols/follower_reads.py)
     transfer.py      leadership transfer and CheckQuorum
     membership.py    membership changes by joint consensus
@@ -65,7 +65,7 @@ from consensus_bench.protocols.raft.core import (
     Vote,
 )
 from consensus_bench.protocols.raft.elections import Elections, PreVote, PreVoteReply
-from consensus_bench.protocols.raft.inflights import Inflights
+from consensus_bench.protocols.raft.inflights import CommitNotice, Inflights, Noticed
 from consensus_bench.protocols.raft.log import LogEntry
 from consensus_bench.protocols.raft.membership import Membership
 from consensus_bench.protocols.raft.reads import Confirm, Confirmed, Reads
@@ -97,6 +97,8 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     section 6.2). A server that has heard from a leader within that time ignores RequestVote (thesis section 4.2.3)."""
     periodic_quorum_check: bool = False
     """Run the quorum check once per minimum election timeout, as etcd does, instead of at every heartbeat."""
+    quorum_timeout_share: float = 1.0
+    """The share of the minimum election timeout after which the quorum check fails; 0.5 in hashicorp/raft."""
     transfer_on_step_down: bool = True
     """A leader that fails the quorum check asks a follower to campaign at once, and so does one that is clearly slower
     than a follower would be. Otherwise the followers wait for their election timeouts and a slow leader stays, as in
@@ -107,6 +109,17 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     whole_ticks: bool = False
     """With ``tick_timeouts``, first round the minimum election timeout down to whole heartbeat intervals, as etcd does.
     The maximum shrinks in proportion."""
+    polled_timeouts: bool = False
+    """Messages from the leader do not reset a follower's timer. Whenever it expires, the follower checks whether the
+    leader has been silent for the minimum election timeout, as in hashicorp/raft."""
+    sticky_leader: bool = False
+    """A follower refuses other candidates until its own timeout has expired, as in hashicorp/raft, instead of for the
+    minimum election timeout. An election then waits for a majority of the timers, not for the first."""
+    dial_peers: bool = False
+    """A server's first PreVote to each peer waits one round trip for a connection. In hashicorp/raft, followers have no
+    connections to each other."""
+    noop_first: bool = False
+    """A new leader sends its no-op alone. Queued writes follow once it is acknowledged, one round trip later."""
     resubmit_requests: bool = True
     """After a leader change, send the unexecuted requests of the old leader to the new one. Otherwise those missing
     from the new leader's log wait for a client retry, as in etcd. In Multi-Paxos, ``epochs = true`` disables
@@ -114,6 +127,14 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     max_inflight: int = 0
     """Maximum number of unacknowledged AppendEntries messages per follower; 0 means no limit. Ignored with ``thrifty``,
     where some followers do not acknowledge each message."""
+    max_append_entries: int = 0
+    """Maximum number of entries in one AppendEntries; 0 means 256, or a whole batch if that is larger."""
+    commit_notice_ms: float = 0.0
+    """Send the commit index to a follower that has been sent nothing for one to two times this long, in a message that
+    counts toward ``max_inflight``; 0 disables this. Ignored with ``thrifty``."""
+    write_before_send: bool = False
+    """The leader sends entries only once they are on its own disk, instead of in parallel (thesis section 10.2.1).
+    Ignored with ``thrifty``."""
     broadcast_commit: bool = False
     """Send each new commit index to the followers at once, as etcd does. They acknowledge it, so this doubles the
     messages per write. Otherwise they learn it from the next entry or heartbeat."""
@@ -160,6 +181,11 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
             raise ConfigError(f"batch_ms = {self.batch_ms}: must not be negative")
         if self.max_inflight < 0:
             raise ConfigError(f"max_inflight = {self.max_inflight}: must not be negative (0: no limit)")
+        for name in ("max_append_entries", "commit_notice_ms"):
+            if not 0 <= getattr(self, name) < NEVER:
+                raise ConfigError(f"{name} = {getattr(self, name)}: must be finite and not negative")
+        if not 0 < self.quorum_timeout_share <= 1:
+            raise ConfigError(f"quorum_timeout_share = {self.quorum_timeout_share}: must be above 0 and at most 1")
         if self.snapshot_every < 0:
             raise ConfigError(f"snapshot_every = {self.snapshot_every}: must not be negative (0: no snapshots)")
         if self.first_members < 0 or self.first_members > size:
@@ -176,10 +202,12 @@ class Raft(RaftCore):
 
     __slots__ = (
         "barrier", "batch_ns", "batches", "broadcasts_commit", "elections", "follower_reads", "forwarder", "health",
-        "inflights", "membership", "omits_ack", "queues", "reads", "repair", "roles", "salvage", "snapshots",
-        "succession", "survey", "term_start", "thrifty", "transfer", "wake_at",
+        "inflights", "membership", "notice_ns", "omits_ack", "polls", "queues", "reads", "repair", "roles", "salvage",
+        "snapshots", "succession", "survey", "term_start", "thrifty", "transfer", "wake_at", "writes_first",
     )  # fmt: skip
-    constants: ClassVar[tuple[str, ...]] = ("batch_ns", "batches", "broadcasts_commit", "queues", "roles", "wake_at")
+    constants: ClassVar[tuple[str, ...]] = (
+        "batch_ns", "batches", "broadcasts_commit", "notice_ns", "polls", "queues", "roles", "wake_at", "writes_first",
+    )  # fmt: skip
     name = "raft"
     options_type = RaftOptions
     repairs_disks = True
@@ -189,7 +217,7 @@ class Raft(RaftCore):
         Confirm, Confirmed, TimeoutNow, Declined, Durable, Resigned, HandOver, ChangeMembers, AskTerm, TermReply,
         Snapshot, InstallSnapshot, ReadsAnswered, FetchGap, GapEntries, AskBarrier, BarrierCommitted, ForwardBatch,
         AppendNoAck, Probe, ProbeReply, ReadIndexRequest, ReadIndexReply, Poll, Reach, Reached, Ready, Attempted,
-        GapSnapshot, AskLog, LogReport, Measure, Report, Ping, Pong,
+        GapSnapshot, AskLog, LogReport, Measure, Report, Ping, Pong, CommitNotice, Noticed,
     )  # fmt: skip
 
     elections_type: ClassVar[type[Elections]] = Elections
@@ -211,7 +239,7 @@ class Raft(RaftCore):
             self.election_ns = ticked_range(self.election_ns, self.heartbeat_ns, options.whole_ticks)
             if options.whole_ticks:
                 quorum_timeout_ns = rounded_timeout(quorum_timeout_ns, self.heartbeat_ns)
-        self.max_entries = max(self.max_entries, options.batch_size)
+        self.max_entries = options.max_append_entries or max(self.max_entries, options.batch_size)
         self.batches = options.batch_size > 1
         self.roles = Roles(me, cluster, options)
         self.queues = self.batches or self.roles.is_witness
@@ -219,6 +247,9 @@ class Raft(RaftCore):
         self.batch_ns = ns(options.batch_ms) if self.batches else 0
         self.forwarder = Forwarder(cluster.size, options.batch_size, self.batch_ns, self.heartbeat_ns)
         self.broadcasts_commit = options.broadcast_commit
+        self.polls = options.polled_timeouts
+        self.notice_ns = ns(options.commit_notice_ms)
+        self.writes_first = options.write_before_send and not options.thrifty
         self.term_start = 0
         """On a leader, the index of the first entry of its term."""
         self.wake_at = NEVER
@@ -226,7 +257,7 @@ class Raft(RaftCore):
         self.thrifty: Thrifty | None = None
         """Set on a leader with the ``thrifty`` option."""
         self.inflights: Inflights | None = None
-        """Set on a leader with the ``max_inflight`` option."""
+        """Set on a leader with the option ``max_inflight`` or ``commit_notice_ms``."""
         self.omits_ack = False
         """True while an ``AppendNoAck`` is handled."""
         self.elections = self.elections_type()
@@ -286,7 +317,7 @@ class Raft(RaftCore):
             self.repair.send_queries(self, ctx)
         elif name == "quorum":
             ctx.set_timer("quorum", self._quorum_period_ns())
-            self.transfer.require_quorum(self, ctx, self.transfer.election_timeout_heartbeats - 1)
+            self.transfer.require_quorum(self, ctx, self.transfer.quorum_heartbeats(self) - 1)
         elif name == "transfer":
             self.transfer.fail(self, ctx, "the leadership transfer timed out")
         elif name == "read":
@@ -295,6 +326,11 @@ class Raft(RaftCore):
             self.forwarder.flush(ctx)
         elif name == "batch":
             self._append_queue(ctx)
+        elif name == "poll":
+            self.elections.poll(self, ctx)
+        elif isinstance(name, tuple) and name[0] == "notice":
+            if self.inflights is not None:
+                self.inflights.send_notice(self, ctx, name[1])
         else:
             super().on_timer(ctx, name)
 
@@ -302,6 +338,8 @@ class Raft(RaftCore):
 
     def _on_election_timeout(self, ctx: Context) -> None:
         """Start a pre-vote or an election if this server is eligible."""
+        if self.polls and self.elections.awaits_poll(self, ctx):
+            return
         if self.roles.is_witness and self.elections.defer(self, ctx):
             return
         self.leader = None
@@ -334,7 +372,7 @@ class Raft(RaftCore):
         if not self._may_vote():
             return
         if not message.transfer:
-            if self.options.check_quorum and message.term > self.current_term and self._has_active_leader(ctx):
+            if self.options.check_quorum and message.term > self.current_term and self._keeps_leader(ctx, source):
                 return
             if self.reads.has_promised(self, ctx):
                 ctx.send(source, Vote(self.current_term, False, message.incarnation))
@@ -343,6 +381,13 @@ class Raft(RaftCore):
 
     def _may_vote(self) -> bool:
         return not (self.repair.vote_lost or self.roles.is_learner)
+
+    def _keeps_leader(self, ctx: Context, candidate: int) -> bool:
+        """Return whether this server refuses ``candidate`` in favour of its leader. A sticky follower does not refuse
+        the leader itself, which has evidently stepped down or restarted."""
+        if self.options.sticky_leader:
+            return self.reads.has_promised(self, ctx) or (self.leader is not None and self.leader != candidate)
+        return self._has_active_leader(ctx)
 
     def _has_active_leader(self, ctx: Context) -> bool:
         """Return whether an election would disrupt a leader that appears healthy."""
@@ -385,6 +430,7 @@ class Raft(RaftCore):
         Queued reads that bypass the log are handled only after the first AppendEntries messages have been sent.
         """
         voters = [server for server in range(self.cluster.size) if self.votes >> server & 1]
+        writes = self._take_queued_writes() if self.options.noop_first else []
         self.term_start = self.log.last_index + 1
         self._reclaim_requests()
         reads = self.reads.take_waiting(self)
@@ -396,8 +442,8 @@ class Raft(RaftCore):
             self.on_request(ctx, command)
         if self.options.thrifty:
             self.thrifty = Thrifty(self, voters)
-        elif self.options.max_inflight:
-            self.inflights = Inflights(self.cluster.size, self.options.max_inflight)
+        elif self.options.max_inflight or self.notice_ns:
+            self.inflights = Inflights(self.cluster.size, self.options.max_inflight or NEVER)
         self._plan_wake()
         self.health.begin(ctx)
         if self.options.check_quorum:
@@ -412,6 +458,14 @@ class Raft(RaftCore):
         self.follower_reads.retry(ctx, self.me)
         self.transfer.respond_for_previous_leader(self, ctx)
         self._poll_successors(ctx)
+        for command in writes:
+            self.on_request(ctx, command)
+
+    def _take_queued_writes(self) -> list[Command]:
+        """Remove the writes from the queue. Handling them later is equivalent to their arriving later."""
+        writes = [command for command in self.queue if command.kind != "get"]
+        self.queue = [command for command in self.queue if command.kind == "get"]
+        return writes
 
     def _poll_successors(self, ctx: Context) -> None:
         self.succession.poll(ctx, max(self.commit_index, self.term_start))
@@ -426,7 +480,7 @@ class Raft(RaftCore):
             self.pending = {}
 
     def _quorum_period_ns(self) -> int:
-        return self.transfer.election_timeout_heartbeats * self.heartbeat_ns
+        return self.transfer.quorum_heartbeats(self) * self.heartbeat_ns
 
     def _stop_leading(self, ctx: Context) -> None:
         """Reset the components' leader state, and queue unconfirmed reads for the next leader."""
@@ -461,6 +515,8 @@ class Raft(RaftCore):
         self._reclaim_requests()
         super()._follow(ctx, term, leader)
         self.follower_reads.retry(ctx, leader)
+        if self.polls:
+            self.elections.start_polling(self, ctx)
 
     # --- requests -----------------------------------------------------------------------------------------------------
 
@@ -505,7 +561,7 @@ class Raft(RaftCore):
         """Append all queued requests, split into batches that respect the limits on count and size."""
         queue, start = self.queue, 0
         self.queue = []
-        limit = self.options.batch_size if self.batches else self.max_entries
+        limit = min(self.options.batch_size, self.max_entries) if self.batches else self.max_entries
         while start < len(queue):
             end = start + count_fitting(queue[start : start + limit], BATCH_BYTES)
             self._append(ctx, tuple([LogEntry(self.current_term, command) for command in queue[start:end]]))
@@ -523,21 +579,49 @@ class Raft(RaftCore):
     # --- log replication ----------------------------------------------------------------------------------------------
 
     def _replicate(self, ctx: Context, message: AppendEntries) -> None:
-        if self.thrifty is None:
+        if self.writes_first:
+            ctx.broadcast(self.replicating, message)
+        elif self.thrifty is None:
             ctx.broadcast_unsynced(self.replicating, message)
         else:
             self.thrifty.replicate(self, ctx, message)
         if self.inflights is not None and message.entries:
             for follower in self.replicating:
                 self.inflights.record(self, follower)
+                self.inflights.restart_idle_timer(self, ctx, follower)
+
+    def _send_append(self, ctx: Context, to: int, message: AppendEntries) -> None:
+        """With ``write_before_send``, only heartbeats bypass the disk. They refer to an acknowledged entry, so they may
+        overtake other messages."""
+        if self.writes_first and (message.entries or message.prev_log_index > self.match_index[to]):
+            ctx.send(to, message)
+        else:
+            ctx.send_unsynced(to, message)
+
+    def _last_sendable(self, match: int, next_index: int) -> int:
+        """With ``max_append_entries``, each message counts toward ``max_inflight``, so they are sent one by one."""
+        last = super()._last_sendable(match, next_index)
+        if self.inflights is not None and self.options.max_append_entries:
+            return min(last, next_index + self.max_entries - 1)
+        return last
+
+    def _fill_pipeline(self, ctx: Context, follower: int, inflights: Inflights) -> None:
+        """Send unsent entries until none is left or a limit is reached."""
+        progress = self.progress[follower]
+        while not inflights.is_full(self, follower):
+            before = progress.next_index
+            super()._send_missing(ctx, follower)
+            inflights.record(self, follower)
+            if not self.options.max_append_entries or progress.state != PAUSED or progress.next_index == before:
+                break
+        inflights.restart_idle_timer(self, ctx, follower)
 
     def _send_missing(self, ctx: Context, follower: int) -> None:
         was_probed = self.progress[follower].state == PROBE
         if self.inflights is None:
             super()._send_missing(ctx, follower)
-        elif not self.inflights.is_full(self, follower):
-            super()._send_missing(ctx, follower)
-            self.inflights.record(self, follower)
+        else:
+            self._fill_pipeline(ctx, follower, self.inflights)
         if self.match_index[follower] == self.log.last_index:  # no entry is left to carry a commit index that it missed
             if self.broadcasts_commit:
                 self._send_entries(ctx, follower, self.log.last_index + 1, 0)
@@ -554,6 +638,16 @@ class Raft(RaftCore):
         super()._retry(ctx)
         if self.thrifty is not None:
             self.thrifty.collect(self, ctx)
+        if self.inflights is not None:
+            self.inflights.release_lost(self, ctx)
+
+    def on_commit_notice(self, ctx: Context, source: int, message: CommitNotice) -> None:
+        self.on_append_no_ack(ctx, source, AppendNoAck(message.append))
+        ctx.send(source, Noticed(message.append.term, message.number))
+
+    def on_noticed(self, ctx: Context, source: int, message: Noticed) -> None:
+        if message.term == self.current_term and self.inflights is not None:
+            self.inflights.release(self, ctx, source, message.number)
 
     def on_append_no_ack(self, ctx: Context, source: int, message: AppendNoAck) -> None:
         self.omits_ack = True
@@ -655,12 +749,17 @@ class Raft(RaftCore):
 
     def _record_leader_contact(self, ctx: Context) -> None:
         """Record a message from the leader and reset the election timer."""
-        self.elections.heard_ns = ctx.clock_ns
         ctx.set_timer("election", *self.election_ns)
+        self._hear_leader(ctx)
+
+    def _hear_leader(self, ctx: Context) -> None:
+        self.elections.heard_ns = ctx.clock_ns
+        if self.polls:
+            self.elections.end_silence(self, ctx)
 
     def _acknowledge(self, ctx: Context, leader: int, message: AppendEntries) -> None:
         """Record leader contact, apply configuration entries and check repair progress before acknowledging."""
-        self.elections.heard_ns = ctx.clock_ns
+        self._hear_leader(ctx)
         if self.batches and message.entries:
             self.forwarder.observe(ctx, len(message.entries), message.entries[0].command)
         for entry in message.entries:
@@ -675,7 +774,7 @@ class Raft(RaftCore):
 
     def _report_conflict(self, ctx: Context, leader: int, message: AppendEntries) -> None:
         """Record contact with the leader, even though its AppendEntries is rejected."""
-        self.elections.heard_ns = ctx.clock_ns
+        self._hear_leader(ctx)
         super()._report_conflict(ctx, leader, message)
 
     def _truncate(self, ctx: Context, first: int) -> None:
@@ -713,6 +812,8 @@ class Raft(RaftCore):
     def on_probe_reply(self, ctx: Context, source: int, message: ProbeReply) -> None:
         if self.thrifty is not None:
             self.thrifty.rotation.on_reply(ctx, source, message)
+        if self.options.dial_peers:
+            self.elections.on_dialled(self, ctx, source)
 
     def on_hand_over(self, ctx: Context, source: int, message: HandOver) -> None:
         self.succession.on_hand_over(ctx, message)

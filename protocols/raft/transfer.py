@@ -18,6 +18,7 @@ stall, because a candidate's term must be durable before it requests votes.
 
 from __future__ import annotations
 
+import math
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Context, HandOver, Message
@@ -150,7 +151,12 @@ class Transfer(Leadership):
         if raft.health.is_overwhelmed(ctx) and gives_way(raft.options):
             self.resign(raft, ctx)
         elif not raft.options.periodic_quorum_check:
-            self.require_quorum(raft, ctx, self.election_timeout_heartbeats)
+            self.require_quorum(raft, ctx, self.quorum_heartbeats(raft))
+
+    def quorum_heartbeats(self, raft: Raft) -> int:
+        """Return the number of heartbeats for which a leader stays without a quorum."""
+        share: float = raft.options.quorum_timeout_share
+        return math.ceil(share * self.election_timeout_heartbeats)
 
     def require_quorum(self, raft: Raft, ctx: Context, max_silence: int) -> None:
         """Step down unless a quorum and the leader's own disk have responded within ``max_silence`` heartbeats."""

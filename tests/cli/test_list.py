@@ -72,7 +72,7 @@ def test_lines_wrap_at_the_terminal_width(monkeypatch: pytest.MonkeyPatch, capsy
         (["compare"], "--client-s", ["--client-sites"]),
         (["compare", "--sites"], "us-east-1,us-w", ["us-east-1,us-west-1", "us-east-1,us-west-2"]),
         (["compare", "--topology", "gcp-2019", "--leader"], "us-c", ["us-central1"]),
-        (["compare", "--protocols"], "epaxos,r", ["epaxos,raft", "epaxos,raft-etcd"]),
+        (["compare", "--protocols"], "epaxos,r", ["epaxos,raft", "epaxos,raft-etcd", "epaxos,raft-hashicorp"]),
         (["run", "x.toml", "--profile"], "z", ["zero"]),
         (["compare", "--workload"], "ycsb-a", ["ycsb-a"]),
         (["compare", "--topology"], "aws-20", ["aws-2020", "aws-2021", "aws-2025"]),

@@ -48,6 +48,7 @@ EVERY: Final = 3
 """Seeds that are a multiple of this cycle through ``KINDS``. The seed after each has a bad replica."""
 LIMITS: Final = frozenset(
     {"window", "queue_limit", "phase1_quorum", "phase2_quorum", "first_members", "epochs", "execution_order", *ROLES}
+    | {"max_append_entries", "commit_notice_ms"}
 )
 """Options that give up throughput or availability by design. They keep their defaults unless a scenario sets them. The
 "leases" scenario is an exception: it keeps their randomly drawn values."""
@@ -405,6 +406,7 @@ def _catch_up_of_small_commands(builder: _ScenarioBuilder) -> Scenario | None:
     return builder.scenario(
         [fault], Workload(rate=round(250_000 / builder.rtt_ms), conflict=0.0), builder.sites[:1], 8,
         snapshot_every=0, batch_size=8, batch_ms=2.0, thrifty=False, toq=False, toq_slack_ms=4.0, **_GUARDS,
+        max_append_entries=0,
     )  # fmt: skip
 
 

@@ -25,6 +25,7 @@ import msgspec
 from consensus_bench.checking.random_runs.faults import survivable
 from consensus_bench.checking.soak.faults import START_S, Timing, draw_faults, possible_kinds, turbulent
 from consensus_bench.checking.soak.pairs import Combination, combination, rarity
+from consensus_bench.checking.soak.raft_options import draw_raft_options
 from consensus_bench.checking.soak.roles import draw_roles, fit_roles, may_lead
 from consensus_bench.checking.soak.world import BOUND_S
 from consensus_bench.contract import ConfigError, Replica
@@ -68,7 +69,7 @@ AT_DEFAULT: Final = {
     "last_votes": "the default (true) also covers the code for false, which runs whenever the leader does not wait",
     "whole_ticks": "it only shortens the election timeout, which is drawn; a soak of raft-etcd has it on",
     **dict.fromkeys(
-        ("periodic_quorum_check", "transfer_on_step_down", "tick_timeouts", "max_inflight", "resubmit_requests"),
+        ("periodic_quorum_check", "transfer_on_step_down", "tick_timeouts", "resubmit_requests"),
         "a soak of raft-etcd covers the non-default value; for Multi-Paxos, see test_raft_etcd.py",
     ),
 }
@@ -111,6 +112,7 @@ def draw(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario:
     topology, sites, client_sites, timing = _deployment(seed, fixed.replicas)
     duration = round(START_S + timing.faults_s + timing.calm_s, 3)
     drawn, variant = _history(found, fixed.replicas, (seed - 1) // _BLOCK).choice(seed)
+    drawn = drawn | draw_raft_options(found, seed, timing)
     options = _with_fixed(drawn, fixed.parsed(found).options, len(sites))
     random = plain_stream(seed, "soak", "setting")
     leader = random.choice(("best", "best", "none", random.choice(sites)))
@@ -139,7 +141,9 @@ def draw(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario:
 
 def draw_options(protocol: type[Replica], seed: int, size: int, settings: dict[str, Any]) -> dict[str, Any]:
     """Return random options that include ``settings``, without regard to faults."""
-    drawn = _options(protocol, plain_stream(seed, "soak", "options"), size, _deployment(seed, size)[3])
+    timing = _deployment(seed, size)[3]
+    drawn = _options(protocol, plain_stream(seed, "soak", "options"), size, timing)
+    drawn |= draw_raft_options(protocol, seed, timing)
     drawn |= _roles(protocol, plain_stream(seed, "soak", "roles"), size)
     return _with_fixed(drawn, Fixed(size, settings).parsed(protocol).options, size)
 

@@ -14,10 +14,14 @@ from consensus_bench.experiments.workloads.sources import parse_workload, source
 from consensus_bench.simulation.profiles import find_profile, profile_names
 
 _OPTION_NEEDS: Final[Mapping[str, tuple[str, tuple[object, ...]]]] = {
+    "commit_notice_ms": ("thrifty", (False,)),
+    "dial_peers": ("pre_vote", (True,)),
     "follower_reads": ("reads", ("index", "lease")),
     "one_read_batch": ("reads", ("index", "lease")),
+    "quorum_timeout_share": ("check_quorum", (True,)),
     "unsafe_any_quorum": ("rules", ("sosp13",)),
     "whole_ticks": ("tick_timeouts", (True,)),
+    "write_before_send": ("thrifty", (False,)),
 }
 """Like ``PREREQUISITES``, for options that random scenarios combine freely."""
 

@@ -16,6 +16,7 @@ NAMES: Final = {
     "multi-paxos": "Multi-Paxos",
     "raft": "Raft",
     "raft-etcd": "Raft (etcd)",
+    "raft-hashicorp": "Raft (HashiCorp)",
     "epaxos": "EPaxos",
     "basic-paxos": "Basic Paxos",
 }

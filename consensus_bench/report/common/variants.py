@@ -14,6 +14,7 @@ VARIANTS: Final = {
     "multi-paxos": "Multi-Paxos, stable leader",
     "raft": "Raft (ATC 2014)",
     "raft-etcd": "Raft, configured like etcd",
+    "raft-hashicorp": "Raft, configured like hashicorp/raft",
 }
 
 

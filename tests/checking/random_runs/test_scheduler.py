@@ -45,7 +45,16 @@ TESTED_ELSEWHERE: dict[str, set[str]] = {
         *("Extend", "Extended", "ReadQuery", "ReadReply", "Fill", "HandOver", "TakeOver", "Outdated", "Alive"),
         *("Declined", "Attempted", *HEALTH),
     },
-    "raft": {"Declined", "AskBarrier", "BarrierCommitted", "GapSnapshot", "Attempted", *HEALTH},
+    "raft": {
+        "Declined",
+        "AskBarrier",
+        "BarrierCommitted",
+        "GapSnapshot",
+        "Attempted",
+        "CommitNotice",
+        "Noticed",
+        *HEALTH,
+    },
 }
 """Messages that need admin commands, options, faults or a whole probation. The protocols' own tests cover them."""
 BATCHED = {"batch_size": 2, "thrifty": True}

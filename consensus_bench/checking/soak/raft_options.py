@@ -1,0 +1,41 @@
+"""Draws the options that model Raft libraries. They have their own random stream."""
+
+from __future__ import annotations
+
+from random import Random
+from typing import Any, Final
+
+from consensus_bench.checking.soak.faults import Timing
+from consensus_bench.contract import Replica
+from consensus_bench.simulation.randomness import plain_stream
+
+_VARIED: Final = 0.3
+"""The fraction of seeds that draw these options. The others test the protocol or preset as it is."""
+_SWITCHES: Final = ("polled_timeouts", "sticky_leader", "dial_peers", "noop_first", "write_before_send")
+_LEASE_ROUND_TRIPS: Final = 3
+"""The quorum check is shortened only if the minimum election timeout lasts this many round trips."""
+
+
+def draw_raft_options(protocol: type[Replica], seed: int, timing: Timing) -> dict[str, Any]:
+    """Return a value for each of these options that ``protocol`` has."""
+    if protocol.host_spec:
+        return {}
+    random, known = plain_stream(seed, "soak", "raft options"), protocol.options_type.__struct_fields__
+    is_varied = random.random() < _VARIED
+    options = {name: value for name, value in _drawn(random, timing).items() if name in known}
+    if options and not is_varied:
+        defaults = protocol.options_type()
+        options = {name: getattr(defaults, name) for name in options}
+    if "quorum_timeout_share" in options and timing.timeout_ms[0] < _LEASE_ROUND_TRIPS * timing.rtt_ms:
+        options["quorum_timeout_share"] = 1.0
+    return options
+
+
+def _drawn(random: Random, timing: Timing) -> dict[str, Any]:
+    return {
+        **{name: random.random() < 0.5 for name in _SWITCHES},
+        "quorum_timeout_share": random.choice((0.5, 1.0)),
+        "max_inflight": random.choice((0, 2, 512)),
+        "max_append_entries": random.choice((0, 16, 64)),
+        "commit_notice_ms": random.choice((0.0, timing.heartbeat_ms)),
+    }

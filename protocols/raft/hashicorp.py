@@ -1,0 +1,32 @@
+"""Raft with its options set to behave as hashicorp/raft does. docs/hashicorp.md gives the source of each value."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from consensus_bench.protocols.raft.raft import Raft, RaftOptions
+
+
+class _HashicorpOptions(RaftOptions, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Raft's options with the defaults of hashicorp/raft."""
+
+    polled_timeouts: bool = True
+    sticky_leader: bool = True
+    dial_peers: bool = True
+    quorum_timeout_share: float = 0.5
+    transfer_on_step_down: bool = False
+    resubmit_requests: bool = False
+    noop_first: bool = True
+    max_inflight: int = 2
+    max_append_entries: int = 64
+    commit_notice_ms: float = 50.0
+    write_before_send: bool = True
+    reads: Literal["log", "index", "lease", "local"] = "index"
+
+
+class RaftHashicorp(Raft):
+    """A Raft server configured like hashicorp/raft, the library of Consul, Vault and Nomad."""
+
+    __slots__ = ()
+    name = "raft-hashicorp"
+    options_type = _HashicorpOptions
