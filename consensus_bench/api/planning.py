@@ -29,6 +29,7 @@ from consensus_bench.experiments.placement.steady_state import (
     simulated_verdicts,
     steady_state,
 )
+from consensus_bench.experiments.placement.system_downtime import system_downtimes
 from consensus_bench.experiments.placement.timeouts import max_rtt_for, timeouts_for
 from consensus_bench.experiments.placement.traffic import traffic_of
 from consensus_bench.experiments.runs.limits import Limit, LimitVerdict
@@ -76,7 +77,9 @@ class PlanResult(msgspec.Struct, frozen=True):
     @property
     def violations(self) -> list[str]:
         """The properties that were violated in the simulations of the deployments."""
-        return list(dict.fromkeys(name for validation in self.plan.validations for name in validation.violated))
+        by_deployment = [name for each in self.plan.validations for name in each.violated]
+        by_system = [name for each in self.plan.system_downtimes.values() for name in each.violated]
+        return list(dict.fromkeys(by_deployment + by_system))
 
     @property
     def ok(self) -> bool:
@@ -206,6 +209,9 @@ def plan(
     if not given.no_proof:
         with progress_or_default(progress) as on_progress:
             ranked = _with_steady_state(_simulated(ranked, demand, on_progress, given.jobs), placement, limits)
+            if leader_based is not None:
+                downtimes = system_downtimes(matrix, leader_based, ranked.settings, on_progress, given.jobs)
+                ranked = msgspec.structs.replace(ranked, system_downtimes=downtimes)
     scenarios = {"plan.toml": _scenario(ranked, demand, best), RAFT_PLAN: _scenario(ranked, raft_demand, raft)}
     _write(ranked, demand, scenarios, folder)
     return PlanResult(folder, ranked, demand, unmeasured)
@@ -266,5 +272,6 @@ def _write(plan: Plan, demand: Demand, scenarios: Mapping[str, str], folder: Pat
         for name, scenario in scenarios.items():
             (stage / name).write_text(scenario, encoding="utf-8")
         (stage / "plan.json").write_text(json.dumps(text.plan_as_data(plan), indent=1), encoding="utf-8")
-        write_planner(topology, demand, plan.rows, stage / "plan.html", plan.today, text.details(plan), plan.settings)
+        choices = plan.deployable_first
+        write_planner(topology, demand, choices, stage / "plan.html", plan.today, text.details(plan), plan.settings)
         draw_plan(topology, demand, best, stage)

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
+import shlex
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from consensus_bench.cli.options import Command, flags_of
-from consensus_bench.cli.running import plain_console, print_error, show_progress
+from consensus_bench.cli.options import Command, details_option, flags_of
+from consensus_bench.cli.running import closing_lines, plain_console, print_error, show_progress
 from consensus_bench.contract.errors import PropertyViolated
 from consensus_bench.experiments.placement.settings import Planning
 
@@ -20,19 +21,28 @@ MAX_LISTED_SITES = 10
 
 @click.command("plan", cls=Command)
 @flags_of(Planning)
+@click.option(
+    "--system",
+    type=click.Choice(("etcd", "consul", "cockroachdb"), case_sensitive=False),
+    default="etcd",
+    show_default=True,
+    help="Print the settings and the downtime of this system. plan.html and --json have all three.",
+)
+@details_option
 @click.option("--json", "as_json", is_flag=True, help="Print the deployments as one JSON object.")
-def command(as_json: bool, **flags: Any) -> None:
+def command(as_json: bool, system: str = "etcd", details: bool = False, **flags: Any) -> None:
     """Find the replica and leader placement with the lowest latency for your users.
 
     Deployments are ranked by their latency, calculated in closed form from measured round-trip times. Without load,
     jitter and hardware overhead, the simulator matches these values to 0.01 ms. The recommended timeouts, preferred
-    leaders, roles and read mode are printed as settings for etcd, Consul and CockroachDB.
+    leaders, roles and read mode are translated into settings for etcd, Consul and CockroachDB.
 
     The command writes plan.toml (the best deployment, as a scenario for `compare` and `failover`), plan-raft.toml (the
     best Raft deployment, with its timeouts), plan.html (an interactive map) and map.png.
 
     \b
     consensus-bench plan --users Virginia=5,Frankfurt=3,Tokyo
+    consensus-bench plan --users Virginia,Ohio --system consul
     consensus-bench plan --users Frankfurt,Tokyo --replicas 3 --survive region --today eu-central-1,us-east-1,sa-east-1
     consensus-bench plan --users Virginia,Ohio --candidates Virginia,Ohio --witnesses best
     consensus-bench plan --users Virginia,Sydney --learners Sydney --read-percent 95 --read-by local
@@ -46,7 +56,7 @@ def command(as_json: bool, **flags: Any) -> None:
     if as_json:
         click.echo(json.dumps(result.to_dict(), indent=1))
     else:
-        _print(result)
+        _print(result, system, details)
     for each in result.limits:
         if each.verdict in ("exceeded", "inconclusive"):
             print_error(f"limit {each.verdict}: {each}")
@@ -55,18 +65,24 @@ def command(as_json: bool, **flags: Any) -> None:
     click.get_current_context().exit(result.exit_status)
 
 
-def _print(result: PlanResult) -> None:
-    from consensus_bench.api.planning import RAFT_PLAN
-    from consensus_bench.report.placement.text import print_plan
+def _warnings(skipped: list[str]) -> list[str]:
+    more = f" and {len(skipped) - MAX_LISTED_SITES:,} more" if len(skipped) > MAX_LISTED_SITES else ""
+    listed = ", ".join(skipped[:MAX_LISTED_SITES])
+    return [f"Not considered for replicas because RTTs are missing: {listed}{more}."] if skipped else []
 
-    plan, skipped = result.plan, result.unmeasured
-    print_plan(plan, plain_console())
-    click.echo(f"\nCompared {plan.found.considered:,} deployments by closed-form latency on {plan.topology.name}.")
-    if skipped:
-        more = f" and {len(skipped) - MAX_LISTED_SITES:,} more" if len(skipped) > MAX_LISTED_SITES else ""
-        click.echo(
-            f"Not considered for replicas because RTTs are missing: {', '.join(skipped[:MAX_LISTED_SITES])}{more}."
-        )
-    click.echo(f"{result.folder / 'plan.html'}: an interactive map for trying other deployments")
-    click.echo(f"{result.scenario}: the best deployment, for `consensus-bench compare` and `failover`")
-    click.echo(f"{result.folder / RAFT_PLAN}: the best Raft deployment with its timeouts, for `consensus-bench live`")
+
+def _print(result: PlanResult, system: str, details: bool) -> None:
+    from consensus_bench.api.planning import RAFT_PLAN
+    from consensus_bench.report.placement.answer import print_answer, print_settings
+    from consensus_bench.report.placement.text import print_tables
+
+    plan, console = result.plan, plain_console()
+    print_answer(plan, _warnings(result.unmeasured), console)
+    if details:
+        print_tables(plan, console)
+    for each in plan.settings:
+        if each.system.lower() == system:
+            print_settings(plan, each, console, details)
+    is_raft = plan.led is not None and plan.led != result.best and plan.led.protocols != ("multi-paxos",)
+    scenario = result.folder / RAFT_PLAN if is_raft else result.scenario
+    click.echo(closing_lines(result.folder / "plan.html", f"compare {shlex.quote(str(scenario))}"))

@@ -10,8 +10,10 @@ from typing import Any
 
 import pytest
 from click.testing import CliRunner
+from rich.console import Console
 from text_checks import in_order, mentions
 
+from benchmarks.reports import hashicorp
 from consensus_bench.cli.compare import command as compare
 from consensus_bench.cli.plan import command
 from consensus_bench.contract import ConfigError
@@ -60,11 +62,10 @@ def test_best_plan_matches_the_closed_form(route: str, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_saved_plan_is_a_runnable_scenario(tmp_path: Path) -> None:
-    output = plan(
-        tmp_path, "--users", USERS, "--replicas", "3", "--candidates", "us-east-1,us-east-2,ca-central-1,Dublin"
-    )
+    candidates = "us-east-1,us-east-2,ca-central-1,Dublin"
+    output = plan(tmp_path, "--users", USERS, "--replicas", "3", "--candidates", candidates, "--details")
     file = tmp_path / "plan.toml"
-    assert str(file) in output
+    assert Path(output.split()[-1]).is_file()
     short = "--no-sweeps --runs 1 --duration 1 --warmup 0.2 --clients 1 --jobs 1 --json --out".split()
     result = CliRunner().invoke(compare, [str(file), *short, str(tmp_path / "run")], catch_exceptions=False)
     assert result.exit_code == 0
@@ -90,6 +91,42 @@ def test_terminal_output_when_the_current_deployment_is_best(tmp_path: Path, gol
     golden("plan.txt", output.replace(str(tmp_path), "DIR"))
 
 
+NEAR = {("a", "b"): 15.5, ("a", "c"): 16.5, ("b", "c"): 28}
+SETTING_OF = {"etcd": "--election-timeout=", "Consul": "raft_multiplier", "CockroachDB": "COCKROACH_RAFT"}
+
+
+@pytest.mark.parametrize("system", SETTING_OF)
+def test_the_terminal_shows_the_chosen_system_and_the_files_all(system, tmp_path):
+    output = plan(tmp_path, "--topology", write_table(tmp_path, NEAR), "--users", "a", "--system", system)
+    assert [name for name, setting in SETTING_OF.items() if setting in output] == [system]
+    for name in ("plan.json", "plan.html"):
+        assert all(setting in (tmp_path / name).read_text(encoding="utf-8") for setting in SETTING_OF.values())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("system", ["etcd", "cockroachdb"])
+def test_the_output_fits_a_terminal_and_leads_with_raft(system, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("consensus_bench.cli.plan.plain_console", lambda: Console(width=80, markup=False))
+    args = ["--users", USERS, "--candidates", f"{USERS},Ohio,London", "--today", "Frankfurt,Virginia,Tokyo"]
+    lines = plan(Path("out"), *args, "--system", system).splitlines()
+    assert len(lines) <= 24 and max(map(len, lines)) <= 80
+    assert load_scenario(Path("out/plan.toml")).protocols == ("epaxos",)
+    assert "Raft" in lines[3] and lines[-1].endswith("plan-raft.toml")
+
+
+@pytest.mark.slow
+def test_each_system_has_its_own_downtime(tmp_path):
+    args = ["--topology", write_table(tmp_path, NEAR), "--users", "a", "--protocols", "raft", "--jobs", "1", "--json"]
+    result = CliRunner().invoke(command, [*args, "--out", str(tmp_path)], catch_exceptions=False)
+    etcd, consul, cockroach = json.loads(result.stdout)["settings"]
+    measured_ms = hashicorp.read("library")["near 1000 ms crash-leader"]["downtime p50"]
+    assert consul["downtime"]["median_ms"] == pytest.approx(measured_ms, rel=0.15)
+    assert 1 < etcd["downtime"]["median_ms"] / etcd["election_timeout_ms"] < 2
+    assert cockroach["downtime"] is None
+    assert f"{consul['downtime']['median_ms'] / 1000:.1f} s" in (tmp_path / "plan.html").read_text(encoding="utf-8")
+
+
 @pytest.mark.slow
 def test_downtime_target_limits_the_distance_between_replicas(tmp_path: Path) -> None:
     args = ["--users", "Virginia,Tokyo", "--replicas", "3", "--protocols", "raft", "--json"]
@@ -113,11 +150,11 @@ def test_a_more_resilient_alternative_is_suggested(tmp_path: Path) -> None:
     best, second = json.loads(plan(tmp_path, *args, "--json"))["front"][:2]
     assert best["mean_ms"] < second["mean_ms"] < 1.05 * best["mean_ms"]
     assert second["after_ms"] < 0.9 * best["after_ms"]
-    advice, table, *_ = plan(tmp_path, *args).split("\n\n")
-    assert regions(advice) == [*leader_first(best), best["leader"], *leader_first(second), second["leader"]]
-    assert f"{best['after_ms']:.1f}" in table and f"{second['after_ms']:.1f}" in table
-    advice, *_ = plan(tmp_path, *args, "--survive", "region").split("\n\n")
-    assert regions(advice) == [*leader_first(second), second["leader"]], "the best plan is already resilient"
+    _, table, advice, *_ = plan(tmp_path, *args).split("\n\n")
+    assert regions(advice) == [*leader_first(best), *leader_first(second)]
+    assert f"{best['after_ms']:.0f} ms" in table and f"{second['after_ms']:.0f} ms" in table
+    _, _, advice, *_ = plan(tmp_path, *args, "--survive", "region").split("\n\n")
+    assert regions(advice) == leader_first(second), "the best plan is already resilient"
 
 
 def write_table(tmp_path: Path, rtt_ms: dict[tuple[str, str], float]) -> str:
@@ -206,7 +243,7 @@ def test_sites_with_missing_rtts_get_no_replica(tmp_path: Path) -> None:
     )
     printed = plan(tmp_path, "--users", "Berlin=3,Lima", "--topology", str(table))
     assert ": Berlin, Lima." in printed
-    assert re.search(r"leader \w+ Frankfurt \(eu-central-1\)\.", " ".join(printed.split()))
+    assert "Frankfurt (eu-central-1) (leader)" in " ".join(printed.split())
     assert "null" in (tmp_path / "plan.html").read_text(encoding="utf-8")
     with pytest.raises(ConfigError, match=in_order("RTT", "Berlin", "Lima")):
         plan(tmp_path, "--users", "Lima", "--topology", str(table), "--candidates", "Berlin,Irland,Virginia")
@@ -233,7 +270,7 @@ def test_survive_region_changes_the_ranking(tmp_path: Path) -> None:
         (["--users", "Frankfurt", "--avoid", "Dublin", "--leader", "Dublin"], "excluded"),
         (["--users", "Frankfurt", "--replicas", "three"], "integers"),
         (["--users", "Frankfurt", "--replicas", "3", "--candidates", "Dublin,London"], "at most 2"),
-        (["--users", "Frankfurt", "--protocols", "zab"], "multi-paxos, raft, raft-etcd, epaxos"),
+        (["--users", "Frankfurt", "--protocols", "zab"], "multi-paxos, raft, raft-etcd, raft-hashicorp, epaxos"),
         (["--users", "Frankfurt", "--conflict", "200"], "between 0 and 100"),
         (["--users", "Frankfurt", "--leader", "Dublin", "--protocols", "epaxos"], "EPaxos has no leader"),
         (["--users", "Frankfurt", "--outage", "0.1"], "failover takes 0.23 s even within a region"),
@@ -303,6 +340,6 @@ def test_an_unreachable_limit_gives_the_closest_deployment_and_status_1(tmp_path
 @pytest.mark.slow
 def test_the_role_table_compares_latency_after_a_failure_with_that_of_the_same_operations(tmp_path):
     args = "--users Virginia=3,Sydney --candidates Virginia,Ohio,Montreal --learners Sydney --read-percent 95".split()
-    text = plan(tmp_path, *args, "--read-by", "local")
+    text = plan(tmp_path, *args, "--read-by", "local", "--details")
     write_ms, before_ms, after_ms = map(float, re.search(r"recommended .* (\S+) +(\S+) → (\S+)", text).groups())
     assert before_ms == pytest.approx(0.05 * write_ms, abs=0.06) and before_ms < after_ms

@@ -11,7 +11,7 @@ import msgspec
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.experiments.config.shared_settings import FAILOVER_TIMEOUT_MS
 from consensus_bench.experiments.placement.system_roles import Layout
-from consensus_bench.experiments.placement.system_settings import SystemSettings, system_settings
+from consensus_bench.experiments.placement.system_settings import SystemDowntime, SystemSettings, system_settings
 from consensus_bench.experiments.placement.timeouts import Timeouts, farthest_pair
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.topology import Topology
@@ -116,7 +116,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
 
     ``role_effects``, the verdicts on limits and ``per_kind_ms``, the mean latency by kind of operation and client site,
     describe the best deployment. ``read_by`` is None without reads. ``not_applicable`` gives the reason for each
-    requested protocol that could not be ranked.
+    requested protocol that could not be ranked. ``system_downtimes`` are those of ``led`` under each system, by name.
     """
 
     topology: Topology
@@ -139,6 +139,12 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
     calculated_limits: list[LimitVerdict] = []
     simulated_limits: list[LimitVerdict] = []
     not_applicable: dict[str, str] = {}
+    system_downtimes: dict[str, SystemDowntime] = {}
+
+    @property
+    def deployable_first(self) -> list[Deployment]:
+        """``rows``, starting with the leader-based deployments, which production systems can run."""
+        return sorted(self.rows, key=lambda each: each.leader is None)
 
     @property
     def limits(self) -> list[LimitVerdict]:
@@ -161,7 +167,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
         roles = self.led.voters, self.led.witnesses, self.led.learners, self.led.preferred_leaders
         voters, witnesses, learners, leaders = ([region_of(self.topology, site) for site in sites] for sites in roles)
         layout = Layout(voters, witnesses, learners, leaders, self.read_by)
-        return system_settings(self.timeouts, farthest_pair(self.topology, self.led.replicas)[0], layout)
+        systems = system_settings(self.timeouts, farthest_pair(self.topology, self.led.replicas)[0], layout)
+        return [msgspec.structs.replace(each, downtime=self.system_downtimes.get(each.system)) for each in systems]
 
     def validation_of(self, deployment: Deployment) -> Validation | None:
         """The simulation of ``deployment``, if there was one."""

@@ -38,11 +38,22 @@ _COCKROACH_SUPPORT_MS: Final = 3000
 """The default duration of store liveness support, whose expiry reveals a failure under leader leases."""
 
 
+class SystemDowntime(msgspec.Struct, frozen=True):
+    """A system's downtime after a leader crash, at the worst surviving replica's site. It is infinite if service did
+    not resume. ``violated`` names the properties that a trial violated."""
+
+    median_ms: float
+    p90_ms: float
+    trials: int
+    violated: tuple[str, ...] = ()
+
+
 class SystemSettings(msgspec.Struct, frozen=True):
     """The configuration ``lines`` for one system, and ``where`` to put them.
 
     ``heartbeat_ms`` and ``election_timeout_ms`` are the heartbeat interval and minimum election timeout that they set.
     ``notes`` say to which versions they apply. ``features`` cover the roles, preferred leaders and reads.
+    ``protocol`` is the preset that models the system, if there is one, and ``downtime`` is simulated with it.
     """
 
     system: str
@@ -53,6 +64,8 @@ class SystemSettings(msgspec.Struct, frozen=True):
     warnings: list[str]
     notes: list[str] = []
     features: list[Feature] = []
+    protocol: str = ""
+    downtime: SystemDowntime | None = None
 
 
 def system_settings(timeouts: Timeouts, rtt_ms: float, layout: Layout | None = None) -> list[SystemSettings]:
@@ -74,7 +87,8 @@ def _etcd(heartbeat_ms: float, election_ms: float) -> SystemSettings:
     ticks = max(math.ceil(election_ms / tick), ETCD_MIN_ELECTION_TICKS)
     timeout = tick * min(ticks, ETCD_MAX_ELECTION_MS // tick)
     flags = f"--heartbeat-interval={tick} --election-timeout={timeout} --pre-vote=true"
-    return SystemSettings("etcd", "flags of every member", [flags], tick, timeout, _capped(timeout, election_ms))
+    warnings = _capped(timeout, election_ms)
+    return SystemSettings("etcd", "flags of every member", [flags], tick, timeout, warnings, protocol="raft-etcd")
 
 
 def _consul(election_ms: float, rtt_ms: float) -> SystemSettings:
@@ -86,7 +100,9 @@ def _consul(election_ms: float, rtt_ms: float) -> SystemSettings:
             f"Consul requires an average RTT below {CONSUL_MAX_RTT_MS} ms; the largest here is {rtt_ms:,.0f} ms."
         )
     line = f"performance {{ raft_multiplier = {multiplier} }}"
-    return SystemSettings("Consul", "configuration of every server", [line], heartbeat, timeout, warnings)
+    return SystemSettings(
+        "Consul", "configuration of every server", [line], heartbeat, timeout, warnings, protocol="raft-hashicorp"
+    )
 
 
 def _cockroach(heartbeat_ms: float, election_ms: float, rtt_ms: float) -> SystemSettings:

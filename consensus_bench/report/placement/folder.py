@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.page import MISSING, Section, Table, number
@@ -25,24 +26,31 @@ class _Row(msgspec.Struct):
     worst_ms: float
 
 
+class _PlanFile(msgspec.Struct):
+    """The parts of ``plan.json`` that are read back. Only ``limits`` means what it does in a manifest."""
+
+    plans: list[dict[str, Any]]
+    limits: list[LimitVerdict] = []
+
+
 class PlanFolder(Folder):
     """A finished plan. ``manifest`` holds the data that ``plan --json`` prints."""
 
     def __init__(self, folder: Path) -> None:
         try:
             super().__init__(folder, json.loads((folder / "plan.json").read_bytes()))
-            self._rows = msgspec.convert(self.manifest["plans"], list[_Row])
+            self._saved = msgspec.convert(self.manifest, _PlanFile)
+            self._rows = msgspec.convert(self._saved.plans, list[_Row])
         except (OSError, LookupError, TypeError, ValueError, RecursionError, msgspec.MsgspecError) as error:
             raise ConfigError(f"{folder}: plan.json is missing or damaged; open plan.html, or repeat `plan`") from error
-        # Only this key of plan.json means what it does in a manifest.
-        self.recorded = Manifest.of({"kind": "plan", "limits": self.manifest.get("limits", [])})
+        self.recorded = Manifest(kind="plan", limits=self._saved.limits)
 
     @property
     def deployments(self) -> DataFrame:
         """A row per protocol and deployment, best first."""
         import pandas as pd
 
-        return pd.json_normalize(self.manifest["plans"])
+        return pd.json_normalize(self._saved.plans)
 
     def summary_section(self) -> Section:
         rows = [

@@ -18,6 +18,7 @@ from consensus_bench.experiments.placement.system_settings import SystemSettings
 from consensus_bench.report.common.maps import world_map
 from consensus_bench.report.common.page import Section, Table, load_template, number
 from consensus_bench.report.common.style import literal_text, save
+from consensus_bench.report.placement.answer import downtime_sentence
 from consensus_bench.report.placement.names import cities, city, family, leader_first, preferred_leaders, with_cities
 from consensus_bench.topology import Topology, shipped_folder
 from consensus_bench.topology.loading import NOT_STATED
@@ -62,6 +63,7 @@ def write_planner(
         ranking=_ranking(topology, choices, today),
         sections=sections,
         settings=settings,
+        downtime_sentence=downtime_sentence,
         with_cities=partial(with_cities, topology),
         leaders=next((preferred_leaders(topology, each) for each in choices if each.leader), ""),
         demand=demand,

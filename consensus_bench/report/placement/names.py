@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
-from consensus_bench.report.common.formatting import Places, display_name
+from consensus_bench.experiments.placement.results import Plan
+from consensus_bench.report.common.formatting import Places, display_name, seconds
 from consensus_bench.topology import Topology
 from consensus_bench.topology.placement import Deployment, region_of
 
+DEPLOYMENT: Final = "replicas, leader first"
 OBJECTIVES: Final = {"mean": "the mean latency", "p99": "the p99 latency", "worst": "the slowest site's mean latency"}
 
 
@@ -46,6 +49,17 @@ def cities(topology: Topology, sites: Iterable[str], deployment: Deployment | No
     return [
         name + (f" ×{count}" if count > 1 else "") + (role and f" ({role})") for (name, role), count in counts.items()
     ]
+
+
+def deployment_name(plan: Plan, each: Deployment) -> str:
+    """Name a row of a table, as in "Raft: Ohio, Oregon, Montreal"."""
+    places = cities(plan.topology, leader_first(each), each)
+    return f"{'today' if each is plan.today else family(each)}: {', '.join(places)}"
+
+
+def outage(ms: float) -> str:
+    """Format a downtime."""
+    return (seconds(ms) if ms else "0") if math.isfinite(ms) else "no recovery"
 
 
 def preferred_leaders(topology: Topology, deployment: Deployment) -> str:

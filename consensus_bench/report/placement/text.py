@@ -1,9 +1,8 @@
-"""The terminal and JSON output of ``plan``: placement, downtime, timeouts, traffic and settings."""
+"""The tables and the JSON output of ``plan``: placement, downtime, timeouts and traffic."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
 from statistics import median
 from typing import TYPE_CHECKING, Any, Final
 
@@ -20,17 +19,19 @@ from consensus_bench.experiments.placement.results import (
     Validation,
 )
 from consensus_bench.experiments.placement.timeouts import DEFAULTS, Timeouts, farthest_pair, timeouts_for
-from consensus_bench.report.common.formatting import display_name, filled, joined, seconds
-from consensus_bench.report.common.page import MISSING, Section, Table, print_lines, print_table
+from consensus_bench.report.common.brief import print_paragraphs
+from consensus_bench.report.common.formatting import display_name, joined, seconds
+from consensus_bench.report.common.page import MISSING, Section, Table, print_table
+from consensus_bench.report.placement.answer import print_answer, print_settings
 from consensus_bench.report.placement.names import (
+    DEPLOYMENT,
     OBJECTIVES,
     cities,
     city,
+    deployment_name,
     family,
-    leader_first,
+    outage,
     preferred_leaders,
-    role_of,
-    with_cities,
 )
 from consensus_bench.report.placement.roles import cost, kinds_section, limits_section, roles_section
 from consensus_bench.simulation.profiles import find_profile
@@ -43,29 +44,23 @@ if TYPE_CHECKING:
 
 SHOWN: Final = 4
 """The maximum number of deployments listed for each protocol family (leader-based or leaderless)."""
-DEPLOYMENT: Final = "replicas, leader first"
 
 
 def print_plan(plan: Plan, console: Console) -> None:
-    """Print the recommendation for each protocol family, the tables and the settings."""
-    for kind in dict.fromkeys(each.protocols for each in plan.rows):
-        best = next(each for each in plan.rows if each.protocols == kind)
-        console.print(filled(_advice(plan, best), console.width))
+    """Print the recommendation, the tables and the settings of all systems."""
+    print_answer(plan, (), console)
+    print_tables(plan, console)
+    for each in plan.settings:
+        print_settings(plan, each, console, details=True)
+
+
+def print_tables(plan: Plan, console: Console) -> None:
+    """Print what ``--details`` adds to the recommendation."""
     for section in (latency_section(plan), *details(plan)):
-        console.print(f"\n{section.title}")
+        console.print(section.title)
         for table in section.tables:
             print_table(table, console)
-        for text in section.text:
-            console.print(filled(text, console.width))
-    for each in plan.settings:
-        console.print(f"\n{each.system} ({each.where}; election timeout {each.election_timeout_ms:,} ms)")
-        for line in each.lines:
-            console.print(f"    {line}", soft_wrap=True)  # a wrapped line could not be pasted
-        print_lines([*each.notes, *(f"Warning: {warning}" for warning in each.warnings)], console)
-        for feature in each.features:
-            print_lines([f"{feature.topic.capitalize()}: {with_cities(plan.topology, feature.text)}"], console)
-            for line in feature.lines:
-                console.print(f"    {line}", soft_wrap=True, markup=False)
+        print_paragraphs(section.text, console)
 
 
 def details(plan: Plan) -> list[Section]:
@@ -74,17 +69,13 @@ def details(plan: Plan) -> list[Section]:
         (plan.limits, limits_section),
         (plan.per_kind_ms, kinds_section),
         (plan.role_effects, roles_section),
+        (plan.system_downtimes, _downtime_by_system),
         (plan.validations, _downtime),
     )
     found = [section(plan) for content, section in optional if content]
     if plan.led is not None and plan.timeouts is not None:
         found.append(timeouts_section(plan.topology, plan.led, plan.timeouts, plan.elections, plan.outage_s))
     return [*found, _traffic(plan)] if plan.traffic else found
-
-
-def _name(plan: Plan, each: Deployment) -> str:
-    places = cities(plan.topology, leader_first(each), each)
-    return f"{'today' if each is plan.today else family(each)}: {', '.join(places)}"
 
 
 def latency_section(plan: Plan) -> Section:
@@ -96,7 +87,7 @@ def latency_section(plan: Plan) -> Section:
         slowest = f"{city(topology, each.worst_site)} {each.worst_ms:.1f}"
         simulated = [f"{validation.mean_ms:.1f}" if validation else ""] if plan.validations else []
         by_kind = [f"{getattr(each, f'{kind}_ms'):.1f}" for kind in kinds]
-        rows.append([_name(plan, each), f"{each.mean_ms:.1f}", slowest, after, *simulated, *by_kind])
+        rows.append([deployment_name(plan, each), f"{each.mean_ms:.1f}", slowest, after, *simulated, *by_kind])
     columns = [DEPLOYMENT, "mean", "slowest site", "after failure"]
     failure = "the worst failure of one region (with --survive leader, of one replica)"
     text = [f"After failure: {OBJECTIVES[plan.objective]} after {failure}."]
@@ -106,16 +97,29 @@ def latency_section(plan: Plan) -> Section:
         text.append(f"Simulated: mean latency with CPU, network and disk overhead, such as {fsync_ms:g} ms per fsync.")
     if failing := dict.fromkeys(family(each) for each in plan.rows if each.over_limit_ms):
         text.append(f"No deployment of {joined(failing, 'or')} meets the limits. The closest are listed.")
+    if plan.led is not None and plan.led.preferred_leaders:
+        text.append(f"Preferred leaders: {preferred_leaders(topology, plan.led)}.")
     sites = sorted({region_of(topology, site) for each, _ in plan.shown for site in each.replicas})
     if labels := [topology.label(site) for site in sites if topology.label(site) != site]:
         text.append(f"Regions: {', '.join(labels)}.")
     return Section("latency", "Latency, ms", text, [Table("", [*columns, *kinds], rows)])
 
 
+def _downtime_by_system(plan: Plan) -> Section:
+    rows = [
+        [each.system, each.protocol, seconds(each.election_timeout_ms), outage(found.median_ms), outage(found.p90_ms)]
+        for each in plan.settings
+        if (found := each.downtime) is not None
+    ]
+    caption = "After a leader crash, at the worst of the other replicas' sites, with each system's settings"
+    table = Table(caption, ["system", "simulated as", "election timeout", "median", "p90"], rows, 2)
+    return Section("systems", "Downtime by system", [], [table])
+
+
 def _downtime(plan: Plan) -> Section:
     rows = [
         [
-            _name(plan, each),
+            deployment_name(plan, each),
             _by_clients(validation, "leader", validation.leader_dies_ms),
             _by_clients(validation, validation.worst_region, validation.region_dies_ms),
             city(plan.topology, validation.worst_region),
@@ -133,19 +137,15 @@ def _downtime(plan: Plan) -> Section:
     if plan.read_by == "local":
         text += " These trials have only writes, because local reads continue at every replica that is up."
     columns = [DEPLOYMENT, "leader crash", "worst region loss", "region"]
-    caption = "Clients at the other sites / clients at the crashed site"
-    return Section("downtime", "Downtime", [text], [Table(caption, columns, rows)])
+    caption = "With the recommended timeouts: clients at the other sites / at the crashed site"
+    return Section("downtime", "Downtime by protocol", [text], [Table(caption, columns, rows)])
 
 
 def _by_clients(validation: Validation, fault: str, worst_ms: float) -> str:
     times = [each.get(fault) for each in (validation.other_sites_ms, validation.crashed_site_ms)]
     if times == [None, None]:  # the loss leaves no majority, so it was not simulated
-        return _outage(worst_ms)
-    return " / ".join(MISSING if ms is None else _outage(ms) for ms in times)
-
-
-def _outage(ms: float) -> str:
-    return (seconds(ms) if ms else "0") if math.isfinite(ms) else "no recovery"
+        return outage(worst_ms)
+    return " / ".join(MISSING if ms is None else outage(ms) for ms in times)
 
 
 def _traffic(plan: Plan) -> Section:
@@ -167,61 +167,6 @@ def _flow(prices: Prices, origin: str, target: str) -> str:
     if origin == target:
         return f"between zones of {origin}"
     return f"from {origin} to {target}" if any(origin == known for known, _ in prices.usd_per_gb) else f"from {origin}"
-
-
-def _more_resilient(rows: Sequence[Deployment], best: Deployment) -> Deployment | None:
-    """Find a deployment that is at most 5 % slower than ``best`` and at least 10 % faster after a region failure.
-
-    If ``best`` does not survive a region failure, any deployment that does qualifies.
-    """
-    limit_ms = 1.05 * best.mean_ms if math.isfinite(best.after_ms) else math.inf
-    near = [each for each in rows if each.protocols == best.protocols and each.mean_ms <= limit_ms]
-    safest = min(near, key=lambda each: each.after_ms)
-    return safest if safest.after_ms < 0.9 * best.after_ms else None
-
-
-def _advice(plan: Plan, best: Deployment) -> str:
-    """The recommendation, and an alternative that fares much better when a region is lost."""
-    topology, today = plan.topology, plan.today
-    latency, current = rounded(best.mean_ms), today and rounded(today.mean_ms)
-    gain = "" if current is None else ", as today" if current == latency else f" instead of {current} ms today"
-    advice = f"{family(best)}: {_where(topology, best)}. Mean latency: {latency} ms{gain}."
-    if best.preferred_leaders:
-        advice += f" Preferred leaders: {preferred_leaders(topology, best)}."
-    if best.over_limit_ms:
-        advice += f" It misses a limit by {rounded(best.over_limit_ms)} ms."
-    advice += _worst_outage(plan, best)
-    safer = _more_resilient(plan.rows, best) if plan.objective == "mean" else None
-    if safer is not None:
-        advice += (
-            f" An alternative with lower latency after a failure ({rounded(safer.after_ms)} ms) has "
-            f"{_where(topology, safer)}.{_worst_outage(plan, safer)}"
-        )
-    return advice
-
-
-def _worst_outage(plan: Plan, each: Deployment) -> str:
-    validation = plan.validation_of(each)
-    if validation is None:
-        return ""
-    region = _site_and_city(plan.topology, validation.worst_region)
-    other_ms = validation.other_sites_ms.get(validation.worst_region, math.inf)
-    waiting = other_ms < validation.region_dies_ms
-    others = f" ({_outage(other_ms)} for clients that need no timeout to reach a replica)" if waiting else ""
-    return f" Worst downtime: {_outage(validation.region_dies_ms)}, when {region} is lost{others}."
-
-
-def _where(topology: Topology, deployment: Deployment) -> str:
-    places: dict[str, list[str]] = {}
-    for site in leader_first(deployment):
-        places.setdefault(role_of(deployment, site), []).append(_site_and_city(topology, site))
-    full = places.pop("")
-    roles = "".join(f", {role} in {joined(sites)}" for role, sites in places.items())
-    return f"replicas in {joined(full)}{roles}" + ("" if deployment.leader is None else f", leader in {full[0]}")
-
-
-def _site_and_city(topology: Topology, site: str) -> str:
-    return site if topology.names_location(site) else f"{topology.city(site)} ({site})"
 
 
 def timeouts_section(
@@ -285,7 +230,7 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
         "timeouts": None
         if plan.led is None or plan.timeouts is None
         else _timeouts_as_data(plan, plan.led, plan.timeouts),
-        "settings": msgspec.to_builtins(plan.settings),
+        "settings": msgspec.json.decode(msgspec.json.encode(plan.settings)),
         "per_kind_ms": plan.per_kind_ms,
         "limits": msgspec.to_builtins(plan.limits),
         "role_effects": [_effect_as_data(each, plan.prices) for each in plan.role_effects],

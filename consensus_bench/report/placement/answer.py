@@ -1,0 +1,111 @@
+"""The default terminal output of ``plan``: the best deployments, the advice, and one system's settings."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.experiments.placement.results import Plan
+from consensus_bench.experiments.placement.system_settings import SystemSettings
+from consensus_bench.report.common.brief import Brief, print_brief
+from consensus_bench.report.common.formatting import filled, joined
+from consensus_bench.report.common.page import Table, print_lines, text_width
+from consensus_bench.report.placement.names import (
+    DEPLOYMENT,
+    deployment_name,
+    family,
+    leader_first,
+    outage,
+    role_of,
+    with_cities,
+)
+from consensus_bench.topology.placement import Deployment
+
+if TYPE_CHECKING:
+    from rich.console import Console
+
+_VALUES_WIDTH: Final = 38
+"""The columns that the table's three latencies need."""
+
+
+def print_answer(plan: Plan, warnings: Sequence[str], console: Console) -> None:
+    """Print the recommendation, its alternatives and the current deployment."""
+    first = plan.deployable_first[0]
+    safer = _more_resilient(plan.rows, first) if plan.objective == "mean" else None
+    leaderless = next((each for each in plan.rows if each.leader is None and each is not first), None)
+    name_width = text_width(console) - _VALUES_WIDTH
+    rows = [
+        [filled(deployment_name(plan, each), name_width), *map(_ms, (each.mean_ms, each.worst_ms, each.after_ms))]
+        for each in (first, safer, leaderless, plan.today)
+        if each is not None
+    ]
+    conclusions = [_advice(plan, first)]
+    if safer is not None:
+        conclusions.append(f"The second row is faster after a failure: {_where(safer)}.")
+    if leaderless is not None and leaderless.mean_ms < first.mean_ms:
+        conclusions.append(f"{family(leaderless)} is faster, but etcd, Consul and CockroachDB run Raft.")
+    setup = f"Network latency of the best of {plan.found.considered:,} deployments on {plan.topology.name}"
+    table = Table("", [DEPLOYMENT, "mean", "slowest site", "after failure"], rows)
+    print_brief(Brief(setup, table, conclusions, [*warnings]), console)
+
+
+def _ms(value: float) -> str:
+    return f"{rounded(value)} ms" if math.isfinite(value) else "no majority"
+
+
+def _more_resilient(rows: Sequence[Deployment], best: Deployment) -> Deployment | None:
+    """Find a deployment that is at most 5 % slower than ``best`` and at least 10 % faster after a region failure.
+
+    If ``best`` does not survive a region failure, any deployment that does qualifies.
+    """
+    limit_ms = 1.05 * best.mean_ms if math.isfinite(best.after_ms) else math.inf
+    near = [each for each in rows if each.protocols == best.protocols and each.mean_ms <= limit_ms]
+    safest = min(near, key=lambda each: each.after_ms)
+    return safest if safest.after_ms < 0.9 * best.after_ms else None
+
+
+def _advice(plan: Plan, best: Deployment) -> str:
+    advice = f"Place the replicas in {_where(best)}"
+    if best.read_ms is not None and best.write_ms is not None and len(plan.per_kind_ms) > 1:
+        advice += f"; reads take {_ms(best.read_ms)} and writes {_ms(best.write_ms)}"
+    if best.over_limit_ms:
+        advice += f"; this misses a limit by {_ms(best.over_limit_ms)}"
+    elif best == plan.rows[0] and {each.verdict for each in plan.limits} == {"passed"}:
+        advice += "; this meets the limits"
+    return advice + "."
+
+
+def _where(deployment: Deployment) -> str:
+    roles = {
+        site: "leader" if site == deployment.leader else role_of(deployment, site) for site in leader_first(deployment)
+    }
+    return joined(f"{site} ({role})" if role else site for site, role in roles.items())
+
+
+def downtime_sentence(system: SystemSettings) -> str:
+    """Say how long ``system`` is down with its settings, or why that is unknown. Empty if it was not simulated."""
+    if not system.protocol:
+        return f"No downtime is given: {system.system} also waits for leases, which are not modelled."
+    if system.downtime is None:
+        return ""
+    median, p90 = outage(system.downtime.median_ms), outage(system.downtime.p90_ms)
+    return f"Downtime at the other sites after a leader crash: {median} (p90 {p90})."
+
+
+def print_settings(plan: Plan, system: SystemSettings, console: Console, details: bool) -> None:
+    """Print one system's timeouts and downtime, and with ``details`` its notes and its commands for roles and reads."""
+    width = text_width(console)
+    print_lines([f"{system.system}, in the {system.where}:"], console, width)
+    _print_code(system.lines, console)
+    print_lines([downtime_sentence(system), *system.warnings, *(system.notes if details else ())], console, width)
+    for feature in system.features if details else ():
+        print_lines([f"{feature.topic.capitalize()}: {with_cities(plan.topology, feature.text)}"], console, width)
+        _print_code(feature.lines, console)
+    console.print()
+
+
+def _print_code(lines: Sequence[str], console: Console) -> None:
+    for line in lines:
+        console.print(f"    {line}", soft_wrap=True, markup=False)  # a wrapped line could not be pasted
