@@ -125,12 +125,13 @@ func (r request) load(c *cluster, report func(site int, sent time.Time, gap time
 
 func (r request) addLatencies(c *cluster, samples [][]float64) {
 	start := time.Now().Add(warmup)
+	time.Sleep(warmup / 2) // the simulator's open loop also starts halfway through the warm-up
 	stop := r.load(c, func(site int, sent time.Time, _ time.Duration) {
 		if time.Now().After(start) {
 			samples[site] = append(samples[site], milliseconds(time.Since(sent)))
 		}
 	})
-	time.Sleep(warmup + duration(1000*r.Seconds))
+	time.Sleep(time.Until(start) + duration(1000*r.Seconds))
 	stop()
 }
 

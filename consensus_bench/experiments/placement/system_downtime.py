@@ -29,7 +29,7 @@ _WRITES_PER_TIMEOUT: Final = 8
 """The load at each site. It is an open loop, so that the client timeout does not determine the downtime."""
 _FAULT_AT: Final = 2
 _DURATION: Final = 10
-"""The time of the crash and the length of a trial, in minimum election timeouts."""
+"""The time of the crash and the longest trial, in minimum election timeouts."""
 
 
 @phase("measuring each system's downtime")
@@ -67,6 +67,7 @@ def _trials(topology: Topology, deployment: Deployment, system: SystemSettings) 
         "warmup": timeout_s,
         "at": _FAULT_AT * timeout_s,
         "duration": _DURATION * timeout_s,
+        "settle": timeout_s / 2,
         "workload": {"rate": _WRITES_PER_TIMEOUT * len(survivors.users) / timeout_s},
     }
     return trials(prepare_failover(merged(scenario, changes)))
