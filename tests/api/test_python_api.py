@@ -57,7 +57,7 @@ def test_example_returns_a_frame_a_figure_and_html(name, table, column):
     assert re.search("<table|<img", result._repr_html_())
 
 
-@pytest.mark.parametrize("name", ["load", "replay", "check_history"])
+@pytest.mark.parametrize("name", ["load", "replay", "check_history", "play_moves"])
 def test_example(name):
     run_example(name)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from base64 import b64encode
 from collections.abc import Iterator, Sequence
 from html import escape
 
@@ -125,21 +124,17 @@ def step_lines(trace: Trace) -> Iterator[str]:
 
 def as_html(verdict: str, details: Sequence[str], trace: Trace | None) -> str:
     """Render a verdict for a notebook, with ``trace`` in the player. Where scripts do not run, a diagram is shown."""
-    from consensus_bench.checking.report.spacetime import space_time
+    from consensus_bench.checking.report.missing_rule import mark_missing_rule
+    from consensus_bench.checking.report.still import still_diagram
     from consensus_bench.checking.report.trace_scene import trace_scene
-    from consensus_bench.report.common.style import svg
     from consensus_bench.report.player.page import notebook_player
 
     html = f"<p><strong>{escape(show_detail(verdict))}</strong></p><p>{'<br>'.join(map(escape, details))}</p>"
     if trace is None:
         return html
-    # An <img> survives the sanitizer of an untrusted notebook, and prevents SVG id clashes between diagrams.
-    figure, steps = space_time(trace), escape("\n".join(step_lines(trace)))
-    source = f"data:image/svg+xml;base64,{b64encode(svg(figure).encode()).decode()}"
-    size = f"max-width:100%;min-width:{66 * figure.get_figwidth():.0f}px"
-    still = f'<div style="overflow-x:auto"><img alt="Space-time diagram" style="{size}" src="{source}"></div>'
+    scene, steps = mark_missing_rule(trace_scene(trace), trace), escape("\n".join(step_lines(trace)))
     return (
-        f"{html}{notebook_player([trace_scene(trace)], still)}"
+        f"{html}{notebook_player([scene], still_diagram(trace))}"
         f'<details><summary>{counted(trace.length, "step")}</summary><pre style="overflow-x:auto">{steps}</pre>'
         "</details>"
     )

@@ -39,3 +39,4 @@ def test_a_users_variant_is_marked_at_the_vote_that_it_should_refuse(tmp_path):
     write_trace(file := tmp_path / "mine.json", found.trace)
     [panel] = consensus_bench.view(file).scenes[0].panels
     assert [arrow.kind for arrow in panel.arrows if arrow.t0 == panel.departure.first] == ["Vote"]
+    assert f'"departure":{{"first":{panel.departure.first},' in found._repr_html_()
