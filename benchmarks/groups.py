@@ -22,6 +22,11 @@ from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.simulation.world import World
 
 ROUNDS = 3
+LOADS: dict[str, dict[str, Any]] = {
+    "default": {"duration": 8},
+    "500 ops/s": {"rate": 500, "duration": 5},
+    "2,000 ops/s": {"rate": 2000, "duration": 3},
+}
 
 
 def _run(protocol: str, groups: int, **keys: Any) -> tuple[float, int]:
@@ -38,7 +43,7 @@ def _run(protocol: str, groups: int, **keys: Any) -> tuple[float, int]:
 def cost() -> None:
     print("protocol     load         us/op with 1 group    with 25   ratio")
     for protocol in ("raft", "multi-paxos"):
-        for load, keys in (("default", {"duration": 8}), ("2,000 ops/s", {"rate": 2000, "duration": 3})):
+        for load, keys in LOADS.items():
             runs = [[_run(protocol, groups, **keys) for groups in (1, 25)] for _ in range(ROUNDS)]
             one, many = (min(1e6 * seconds / count for seconds, count in each) for each in zip(*runs, strict=True))
             print(f"{protocol:12} {load:12} {one:18.0f} {many:10.0f} {many / one:7.2f}")
