@@ -15,6 +15,7 @@ from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.elections import run as elections
 from consensus_bench.experiments.elections import tables as election_tables
+from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.trial import ALL, FaultImpact, run_trial, trials
 from consensus_bench.experiments.metrics import latency
 from consensus_bench.experiments.metrics.availability import response_gaps
@@ -123,7 +124,8 @@ def _from_trial(name: str, site: str, cost: FaultImpact) -> float:
     infinity if there was no such commit, or if the outage lasted until the end of the run."""
     if name == "recovery_ms":
         return math.inf if cost.elect_ms is None else cost.elect_ms
-    return math.inf if cost.outages[site].ongoing else cost.outages[site].unavailable_ms
+    outage = cost.outages[site]
+    return downtime_of(outage) if outage.ongoing or outage.unavailable_ms is None else outage.unavailable_ms
 
 
 def _elections(task: Task, prepared: elections.Prepared, stop: Callable[[], bool]) -> dict[str, float | None]:

@@ -10,6 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.registry import has_groups
 from consensus_bench.experiments.config.flag_values import check_choice
 from consensus_bench.experiments.config.run_list import expected_operations
 from consensus_bench.experiments.failover.scenario import KIND as FAILOVER
@@ -49,6 +50,10 @@ class _Selected:
         self.stored, self.selection = stored, selection
         table = stored.operations
         known = [name for name in stored.protocols if (table["protocol"] == name).any()]
+        grouped = [entry.label for entry in stored.setup.entries if has_groups(entry.spec)]
+        known = [name for name in known if name not in grouped]
+        if grouped and (not known or any(name in grouped for name in selection.protocols)):
+            raise ConfigError("the player shows one group, so it cannot show a protocol with +groups")
         for protocol in selection.protocols:
             check_choice("--protocols", protocol, known)
         self.protocols = [*dict.fromkeys(selection.protocols or known)]

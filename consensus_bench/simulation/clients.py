@@ -53,7 +53,7 @@ class Client:
 
     __slots__ = (
         "contact", "contacts", "enabled", "failed", "idle", "leader", "nearest", "number", "owner", "pending",
-        "read_contact", "sequence", "site", "stream",
+        "read_contact", "sequence", "sessions", "site", "stream",
     )  # fmt: skip
 
     def __init__(self, number: int, site: ClientSite, stream: Iterator[Operation]) -> None:
@@ -66,6 +66,7 @@ class Client:
         first_leader = site.world.settings.first_leader
         self.leader = first_leader if site.world.follows_leader and first_leader is not None else NO_LEADER
         self.owner: Client = self
+        self.sessions: list[Client] = []
         self.failed: dict[int, int] = {}  # with groups, the session that last gave up on each machine
         self.nearest = site.contacts  # those of the site's contacts that serve this session
         self.contacts = site.starting_at(self.leader)
@@ -76,6 +77,10 @@ class Client:
     def follow(self, leader: int) -> None:
         """Send new requests to ``leader`` first, or to the nearest replica if it is ``NO_LEADER``."""
         self.leader, self.contacts, self.contact = leader, self.site.starting_at(leader, self.nearest), 0
+
+    def requests(self) -> list[_Request]:
+        """Return the operations in flight, in all of this client's sessions."""
+        return [request for session in (self, *self.sessions) for request in session.pending.values()]
 
     def oldest_in_flight(self) -> int:
         """Return the lowest sequence number in flight or, if there is none, the next one to be issued."""
@@ -190,6 +195,7 @@ class Population:
         if session is None:
             session = self._sessions[number] = Client(number, client.site, client.stream)
             session.owner = client
+            client.sessions.append(session)
             session.nearest = tuple([machine for machine in client.nearest if machine in groups.layout.members[group]])
             session.follow(NO_LEADER if client.leader == NO_LEADER else groups.layout.homes[group])
             groups.issued[number] = []
@@ -250,6 +256,16 @@ class Population:
             client.enabled = position < count
             if client.enabled and client.idle:
                 self._start_staggered(client)
+
+    def write_once(self, site: ClientSite, keys: list[int]) -> None:
+        """Add a client at ``site`` that writes each of ``keys`` now, and nothing else."""
+        number, size = len(self.clients), self.world.workload.size
+        writes = [("put", key, ((number + 1) << 32) + count, size) for count, key in enumerate(keys, 1)]
+        client = Client(number, site, iter(writes))
+        client.enabled = False
+        self.clients.append(client)
+        for _ in writes if site.alive else []:
+            self._issue(client, self.world.env.now)
 
     def _issue(self, client: Client, due_ns: int) -> None:
         kind, key, value, size = next(client.stream)

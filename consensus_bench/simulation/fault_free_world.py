@@ -48,6 +48,10 @@ class Usage(msgspec.Struct, frozen=True):
     """The share of the TCP window that is in flight, on the outgoing link where it is highest."""
     for_quorum: dict[str, float] = {}
     """Replaces those of ``link``, ``tcp_window`` and ``disk_bandwidth`` that also serve replicas which may lag."""
+    groups_led: int | None = None
+    """With several groups, how many the machine leads at the end of the load."""
+    groups_hosted: int | None = None
+    """With several groups, how many have a replica on the machine."""
 
     def limiting(self, resource: str) -> float:
         """Return the utilization of ``resource`` as far as commits wait for it."""
@@ -78,6 +82,7 @@ class FaultFreeWorld(WorldState):
         self.progress: list[Progress] = []
         """Samples at even intervals of the measured time."""
         self._quorums: dict[int, list[int]] = {}  # by proposer, at the end of the load
+        self._leaders: list[int] = []  # of the groups, at the end of the load
         self._build()
 
     def _build(self) -> None:
@@ -160,9 +165,18 @@ class FaultFreeWorld(WorldState):
 
     def set_clients(self, site: int, count: int) -> None:
         """Set the number of closed-loop clients at a client site, and connect any new ones."""
+        self.population.set_clients(self.sites[site], count)
+        self._connect_new_clients(site)
+
+    def write_once(self, keys: list[int]) -> None:
+        """Write each of ``keys`` now, from a further client at every site."""
+        for site in self.sites:
+            self.population.write_once(site, keys)
+            self._connect_new_clients(site.index)
+
+    def _connect_new_clients(self, site: int) -> None:
         clients = self.population.clients
         first = next(client.number for client in clients if client.site.index == site)
-        self.population.set_clients(self.sites[site], count)
         for machine in self.machines:
             links = machine.response_links
             links.extend([links[first]] * (len(clients) - len(links)))
@@ -205,6 +219,7 @@ class FaultFreeWorld(WorldState):
             yield env.before(self.stop_ns)
         self._counter_samples.append(self._counters())
         self._quorums = self._fastest_quorums()
+        self._leaders = [m for m in self.groups.current_leaders() if self.machines[m].alive] if self.groups else []
         end = self.stop_ns + round(self.settings.drain_s * SECOND_NS)
         while self.population.in_flight() and env.now < end:
             yield env.before(env.now + DRAIN_STEP_NS)
@@ -276,7 +291,11 @@ class FaultFreeWorld(WorldState):
             nic = sent_bytes * m.ps_per_byte / 1000 / SECOND_NS / seconds
             link, window = max(links[::2]), max(links[1::2])
             for_quorum = self._for_quorum(i, links[::2], links[1::2])
-            out.append(
-                Usage(cpu, nic, disk, sent, received, sent_bytes, fsyncs, link, transfer, messages, window, for_quorum)
+            own = Usage(
+                cpu, nic, disk, sent, received, sent_bytes, fsyncs, link, transfer, messages, window, for_quorum
             )
+            if self.groups is not None and self.groups.layout.count > 1:
+                hosted = len([members for members in self.groups.layout.members if i in members])
+                own = msgspec.structs.replace(own, groups_led=self._leaders.count(i), groups_hosted=hosted)
+            out.append(own)
         return out

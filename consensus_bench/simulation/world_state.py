@@ -136,6 +136,11 @@ class WorldState(ABC):
             self.groups = Groups(layout, self.env, self.keeps_disks, self.transfers, self.visible_stores)
             self.verifier, self.sessions_per_client = self.groups.verifier, layout.count
 
+    @property
+    def group_elections(self) -> list[tuple[int, int, int]]:
+        """(time in ns, group, machine) of each election, if the protocol has groups."""
+        return [] if self.groups is None else self.groups.elections
+
     def profile_of(self, replica: int) -> Profile:
         """Return the cost profile of one replica."""
         geography = self.settings.geography

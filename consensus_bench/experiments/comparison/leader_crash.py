@@ -27,6 +27,8 @@ from consensus_bench.experiments.runs.tables import ALL, Row, write_csv
 from consensus_bench.simulation.faults.effects import Injected
 from consensus_bench.simulation.faults.kinds import Crash
 from consensus_bench.simulation.faults.times import time_text
+from consensus_bench.simulation.groups.fault_writes import has_several_groups
+from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.workload import Workload, arrivals_ns
 from consensus_bench.simulation.world import Settings
 
@@ -53,6 +55,8 @@ MAX_AFTER_S: Final = 120.0
 BIN_S: Final = 0.25
 RECOVERIES: Final = ("failover_other_sites_ms", "failover_crashed_site_ms", "failover_contended_ms")
 _OTHER_SITES, _CRASHED_SITE, _CONTENDED = RECOVERIES
+LONGEST_WAIT: Final = "failover_longest_wait_ms"
+"""If a protocol has several groups, which hide an outage from gaps, all are compared by the longest wait instead."""
 _SHORT_TIMEOUT_MS: Final = 500.0
 _PROBE_RATE: Final = 10.0
 """Writes per second and site in a probe trial."""
@@ -94,7 +98,9 @@ def crash_runs(setup: Setup) -> list[Run]:
         runs += [planner.closed_loop(seed, config["client_timeout_ms"]) for seed in few]
         if not config["probe_trials"]:
             continue
-        if planner.has_leader:  # it orders all keys alike, so a contended key needs no trials of its own
+        if planner.has_several_groups:  # each trial has many elections, and costs as many times more
+            runs += [planner.probe_groups(seed, config["client_timeout_ms"]) for seed in few]
+        elif planner.has_leader:  # it orders all keys alike, so a contended key needs no trials of its own
             runs += [planner.probe(_OTHER_SITES, seed) for seed in more_seeds(few, config["probe_trials"])]
         else:
             runs += [planner.probe(name, seed) for seed in few for name in (_OTHER_SITES, _CONTENDED)]
@@ -113,6 +119,7 @@ class _Planner:
         first_election_s = self._two_elections_s if setup.settled_leader is None else 0
         self._warmup_s = max(0.5, 2 * self._rtt_ms / 1000) + first_election_s
         self.has_leader = entry.protocol.decides == "log"
+        self.has_several_groups = setup.has_several_groups(entry)
 
     def closed_loop(self, seed: int, client_timeout_ms: float) -> Run:
         """Plan a trial with the scenario's workload."""
@@ -141,6 +148,11 @@ class _Planner:
         base = replace(base, trace=None, route=route, client_timeout_ms=_NEVER_MS)
         settings = replace(_crashing(base, _during_a_write_s(base, at_s), after_s), drain_s=0.0)
         return self._run(name, settings, rate * (at_s + self._two_elections_s / 2), 0.0)
+
+    def probe_groups(self, seed: int, client_timeout_ms: float) -> Run:
+        """Plan a probe trial in which every write ends. Clients retry, because a group's nearest member may crash."""
+        run = self.probe(_OTHER_SITES, seed)
+        return replace(run, settings=replace(run.settings, client_timeout_ms=client_timeout_ms, drain_s=self._outage_s))
 
     def _crash_s(self, seed: int, before_s: float) -> float:
         spread_ms = fault_spread_ms(self._setup.scenario, self._options)
@@ -179,34 +191,40 @@ class _Observed(NamedTuple):
     fault_log: list[Injected]
     suspicions: list[tuple[int, int]]
     elections: list[tuple[int, int]]
+    group_elections: list[tuple[int, int, int]]
 
     @classmethod
     def of(cls, run: Run, numbers: Numbers) -> _Observed:
         settings = replace(run.settings, duration_s=numbers.duration_s or run.settings.duration_s)
-        return cls(settings, numbers.faults, numbers.suspicions, numbers.elections)
+        return cls(settings, numbers.faults, numbers.suspicions, numbers.elections, numbers.group_elections)
 
 
 def recoveries(
     setup: Setup, runs: Sequence[Run], results: Mapping[str, Result], parts: Checkpoints[Result]
 ) -> Iterator[tuple[str, int, str, float]]:
-    """Yield the protocol, seed, name in ``RECOVERIES`` and value of each finished trial that has such clients.
+    """Yield the protocol, seed, name (in ``RECOVERIES``, or ``LONGEST_WAIT``) and value of each finished trial.
 
     The value is infinite if the sites do not recover.
     """
     sites, geography = setup.client_sites, setup.geography
     nearest = {site: setup.sites[geography.contacts(number)[0]] for number, site in enumerate(sites)}
     contended = {run.protocol for run in runs if _name(run) == _CONTENDED}
+    compares_waits = any(map(setup.has_several_groups, setup.entries))
     for run in runs:
         result, name = results.get(run.key), _name(run)
         if result is None or result.violated:
             continue
-        ms: float | None = math.inf  # if the protocol raised an exception
+        worst: _Worst | None = _Worst(math.inf, math.inf)  # if the protocol raised an exception
         if result.numbers is not None:
-            ms = _worst_downtime_ms(run, result.numbers, parts.table(run.key), nearest)
-        if ms is not None:
-            yield run.protocol, run.seed, name, ms
+            worst = _worst_site(run, result.numbers, parts.table(run.key), nearest)
+        if worst is None:
+            continue
+        if compares_waits and name == _OTHER_SITES:
+            yield run.protocol, run.seed, LONGEST_WAIT, worst.wait_ms
+        if not has_several_groups(run.settings):
+            yield run.protocol, run.seed, name, worst.downtime_ms
             if name == _OTHER_SITES and run.protocol not in contended:
-                yield run.protocol, run.seed, _CONTENDED, ms
+                yield run.protocol, run.seed, _CONTENDED, worst.downtime_ms
 
 
 def _name(run: Run) -> str:
@@ -215,15 +233,33 @@ def _name(run: Run) -> str:
     return _CRASHED_SITE if not workload.rate else _CONTENDED if workload.conflict else _OTHER_SITES
 
 
-def _worst_downtime_ms(run: Run, numbers: Numbers, table: Table, nearest: Mapping[str, str]) -> float | None:
-    """Return the longest downtime among the sites that ``run`` measures, or None if there is none, or no crash."""
+class _Worst(NamedTuple):
+    downtime_ms: float
+    wait_ms: float
+
+
+def _worst_site(run: Run, numbers: Numbers, table: Table, nearest: Mapping[str, str]) -> _Worst | None:
+    """Return the longest times among the sites that ``run`` measures, or None if there is none, or no crash.
+
+    A probe trial ends with writes in flight. Their wait counts only if the site has not recovered.
+    """
     observed = _Observed.of(run, numbers)
     if (fault_ns := fault_start_ns(observed)) is None:
         return None
     crashed, wants_crashed = crashed_sites(nearest, numbers.faults[0].target), _name(run) == _CRASHED_SITE
     measured = [number for number, site in enumerate(nearest) if (site in crashed) == wants_crashed]
-    outages = (outage_in(observed, table[column(table, "site") == number], fault_ns) for number in measured)
-    return max(map(downtime_of, outages), default=None)
+    if not measured:
+        return None
+    by_site = [table[column(table, "site") == number] for number in measured]
+    downtime_ms = max(downtime_of(outage_in(observed, rows, fault_ns)) for rows in by_site)
+    wait_ms = max(_longest_answered_ms(rows, fault_ns) for rows in by_site)
+    return _Worst(downtime_ms, math.inf if math.isinf(downtime_ms) else wait_ms)
+
+
+def _longest_answered_ms(table: Table, fault_ns: int) -> float:
+    answered_ns = column(table, "answered_ns")
+    waits_ns = (answered_ns - column(table, "due_ns"))[(answered_ns != NEVER) & (answered_ns >= fault_ns)]
+    return int(waits_ns.max(initial=0)) / NS_PER_MS
 
 
 def write_crashes(setup: Setup, runs: Sequence[Run], results: Mapping[str, Result], parts: Checkpoints[Result]) -> None:
@@ -247,7 +283,7 @@ def write_crashes(setup: Setup, runs: Sequence[Run], results: Mapping[str, Resul
         if impact is None:
             continue
         for site, found in impact.outages.items():
-            downtime_ms = math.inf if found.ongoing else found.unavailable_ms
+            downtime_ms = math.inf if found.ongoing and found.unavailable_ms is not None else found.unavailable_ms
             rows.append((run.protocol, run.seed, site, downtime_ms, found.before_ms, found.after_ms, impact.duration_s))
         crash_ns, window = impact.fault_ns, window_of(observed.settings)
         edges = np.arange(-BEFORE_S, (window.end_ns - crash_ns) / NS_PER_S, BIN_S)

@@ -7,7 +7,7 @@ from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, recoveries
+from consensus_bench.experiments.comparison.leader_crash import LONGEST_WAIT, RECOVERIES, recoveries
 from consensus_bench.experiments.comparison.limits import FAILOVER_TAIL, SCORECARD_LATENCIES
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run, two_digits
@@ -42,7 +42,7 @@ SCORECARD: Final = (
     "max_throughput_batched_ops", "bottleneck", "failover_ms", "failover_worst_site_ms", "bottleneck_batched",
     "worst_site", "batch_size", "cpu_us_per_op", "flip_factor", "safety", *RECOVERIES, *variants(SCORECARD_LATENCIES),
     "max_throughput_configured_ops", "max_throughput_best_ops", "best_variant", FAILOVER_TAIL, "leader_changes",
-    *(f"{keys}_{name}" for keys in _POPULATIONS for name in ("count", "p50_ms", "p90_ms", "p99_ms")),
+    *(f"{keys}_{name}" for keys in _POPULATIONS for name in ("count", "p50_ms", "p90_ms", "p99_ms")), LONGEST_WAIT,
 )  # fmt: skip
 SAMPLES_FILE: Final = "scorecard_samples.csv"
 SAMPLES: Final = ("protocol", "seed", "metric", "value")
@@ -74,7 +74,7 @@ def write_scorecard(
             }
     samples: dict[tuple[str, str], list[float]] = {}
     for line in read_csv(folder / SAMPLES_FILE):
-        if line["seed"] == ALL or line["metric"] in RECOVERIES:
+        if line["seed"] == ALL or line["metric"] in (*RECOVERIES, LONGEST_WAIT):
             samples.setdefault((line["protocol"], line["metric"]), []).append(float(line["value"]))
     for (label, name), values in samples.items():
         rows[label][name] = quantile(sorted(values), 0.5)
@@ -84,7 +84,7 @@ def write_scorecard(
     unbatched: dict[str, Capacity] = {}
     for label, row in rows.items():
         row["safety"] = _safety([results[run.key] for run in runs if run.protocol == label and run.key in results])
-        row |= _downtime([line for line in crashes if line["protocol"] == label])
+        row |= _downtime([line for line in crashes if line["protocol"] == label and line["downtime_ms"]])
         own = [each for each in findings if each.search.entry.label == label]
         if found := maximum([each for each in own if each.search.variant == "unbatched"]):
             unbatched[label] = next(e.capacity for e in own if e.capacity and e.search.variant == "unbatched")
@@ -125,10 +125,14 @@ def _finished_main_runs(runs: Sequence[Run], results: Mapping[str, Result]) -> l
 
 
 def _leader_changes(run: Run, result: Result) -> list[tuple[int, int]]:
-    """Return the time and winner of each election during the measurement, except for the run's first."""
+    """Return the time and winner of each election during the measurement, except for each group's first."""
     assert result.numbers is not None
-    window = window_of(run.settings)
-    return [(ns, winner) for ns, winner in result.numbers.elections[1:] if window.start_ns <= ns < window.end_ns]
+    window, elected, changes = window_of(run.settings), set(), []
+    for ns, group, winner in result.numbers.group_elections or [(ns, 0, by) for ns, by in result.numbers.elections]:
+        if group in elected and window.start_ns <= ns < window.end_ns:
+            changes.append((ns, winner))
+        elected.add(group)
+    return changes
 
 
 def write_leaders(folder: Path, setup: Setup, runs: Sequence[Run], results: Mapping[str, Result]) -> None:

@@ -150,6 +150,10 @@ class Setup(msgspec.Struct, frozen=True, metaclass=RenamedFields):
         """The site of the initial leader."""
         return None if self.first_leader is None else self.sites[self.first_leader]
 
+    def has_several_groups(self, entry: ProtocolEntry) -> bool:
+        """Whether a protocol has more than one leader."""
+        return has_groups(entry.spec) and getattr(entry.all_options(len(self.sites)), "groups", 1) > 1
+
     def layout(self, entry: ProtocolEntry) -> Layout | None:
         """The placement of a protocol's groups, or None if it has none."""
         if not has_groups(entry.spec):

@@ -22,7 +22,7 @@ from consensus_bench.experiments.runs.tables import Row, read_csv, write_csv
 FAILOVER: Final = (
     "protocol", "seed", "fault", "site", "detect_ms", "elect_ms", "unavailable_ms", "recovered_ms", "failed",
     "given_up", "retried", "duplicates", "recovered90_ms", "downtime_ms", "longest_wait_ms", "delayed_share",
-    "leader_changes",
+    "leader_changes", "last_leader_ms",
 )  # fmt: skip
 _OUTAGE_ONLY_COLUMNS: Final = tuple(name for name in Outage.__struct_fields__ if name not in FAILOVER)
 OUTAGES: Final = (
@@ -50,7 +50,7 @@ def _site_rows(name: str, folder: Path) -> Iterator[dict[str, str]]:
 
 MEASUREMENTS: Final = Measurements(
     {"detect_ms": TIME, "elect_ms": TIME, "unavailable_ms": TIME, "recovered_ms": TIME_UNTIL, "failed": FAILURES}
-    | {"downtime_ms": TIME, "longest_wait_ms": TIME, "leader_changes": FAILURES},
+    | {"downtime_ms": TIME, "longest_wait_ms": TIME, "last_leader_ms": TIME, "leader_changes": FAILURES},
     partial(_site_rows, "failover.csv"),
 )
 OF_WRITES: Final = Measurements({"write_unavailable_ms": TIME}, partial(_site_rows, "outages.csv"))
@@ -95,8 +95,9 @@ def rows_of_trial(trial: Trial, cost: FaultImpact) -> Iterator[tuple[Any, ...]]:
     for site, o in cost.outages.items():
         yield (
             trial.protocol, trial.seed, trial.fault, site, cost.detect_ms, cost.elect_ms, o.unavailable_ms,
-            o.recovered_ms, o.failed, o.given_up, o.retried, cost.duplicates, o.recovered_ms, downtime_of(o),
-            o.longest_wait_ms, o.delayed_share, cost.leader_changes,
+            o.recovered_ms, o.failed, o.given_up, o.retried, cost.duplicates, o.recovered_ms,
+            None if o.unavailable_ms is None else downtime_of(o), o.longest_wait_ms, o.delayed_share,
+            cost.leader_changes, cost.last_leader_ms,
         )  # fmt: skip
 
 

@@ -29,6 +29,7 @@ from consensus_bench.simulation.faults.effects import NO_EFFECT, Injected
 from consensus_bench.simulation.faults.kinds import AdminCommand
 from consensus_bench.simulation.faults.parsing import SHORT, fault_line
 from consensus_bench.simulation.faults.times import time_text
+from consensus_bench.simulation.groups.fault_writes import FIRST_KEY, has_several_groups, write_at_fault
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.randomness import plain_stream
 from consensus_bench.simulation.world import Settings, World
@@ -79,6 +80,8 @@ class FaultImpact(msgspec.Struct, frozen=True):
     """How often another replica was elected after the fault."""
     duration_s: float | None = None
     """When the load ended."""
+    last_leader_ms: float | None = None
+    """When every group that held an election after the fault had a new leader."""
 
 
 class TrialResult(msgspec.Struct, frozen=True):
@@ -159,6 +162,7 @@ def do_trial(trial: Trial, parts: Checkpoints[TrialResult], stop: Callable[[], b
 def run_trial(trial: Trial, stop: Callable[[], bool]) -> tuple[TrialResult, Table]:
     """Run ``trial``, and return its result and its table of operations."""
     world = World(trial.settings)
+    write_at_fault(world)
     end_after_recovery(world, trial.settle_s)
     verdict, table = run_and_check(trial.key, world, stop)
     return TrialResult(verdict, None if verdict.violated else cost(world, table, trial.sites)), table
@@ -190,18 +194,56 @@ def cost(world: ObservedRun, table: Table, sites: tuple[str, ...]) -> FaultImpac
     detected = [at for at, _ in world.suspicions if at >= fault_ns]
     elected = [(at, replica) for at, replica in world.elections if at >= fault_ns]
     elections = _without_transfers(world) if _is_steered(world) else world.elections
-    return FaultImpact(
+    impact = FaultImpact(
         fault_ns=fault_ns,
         detect_ms=(detected[0] - fault_ns) / NS_PER_MS if detected else None,
         elect_ms=_first_commit_ms(table, elected[0][0], fault_ns) if elected else None,
         outages=outages,
-        timeline={site: _per_second(rows, world.settings.duration_s) for site, rows in by_site.items()},
+        timeline={site: _per_second(_of_workload(rows), world.settings.duration_s) for site, rows in by_site.items()},
         new_leader=elected[-1][1] if elected else None,
         false_alarms=sum(at in before_fault for at, _ in world.suspicions),
         false_elections=sum(at in before_fault for at, _ in elections),
         leader_changes=sum(at >= fault_ns and old != new for (_, old), (at, new) in pairwise(world.elections)),
         duration_s=world.settings.duration_s,
+        last_leader_ms=(elected[0][0] - fault_ns) / NS_PER_MS if elected else None,
     )
+    return _over_groups(impact, world, table) if has_several_groups(world.settings) else impact
+
+
+def _over_groups(impact: FaultImpact, world: ObservedRun, table: Table) -> FaultImpact:
+    """Replace what follows one leader by the elections of all groups."""
+    elections = _group_elections(world)
+    leaders: dict[int, int] = {}
+    first_ns: dict[int, int] = {}
+    changes = 0
+    for at_ns, group, machine in elections:
+        if at_ns >= impact.fault_ns:
+            first_ns.setdefault(group, at_ns)
+            changes += leaders.get(group, machine) != machine
+        leaders[group] = machine
+    last_ms = (max(first_ns.values()) - impact.fault_ns) / NS_PER_MS if first_ns else None
+    keys, is_answered = column(table, "key"), column(table, "answered_ns") != NEVER
+    if first_ns and set(keys[keys >= FIRST_KEY].tolist()) - set(keys[is_answered].tolist()):
+        last_ms = math.inf  # one of the affected groups never served a write
+    before_fault = range(window_of(world.settings).start_ns, impact.fault_ns)
+    return msgspec.structs.replace(
+        impact,
+        elect_ms=None,
+        new_leader=None,
+        false_elections=sum(at_ns in before_fault for at_ns, _, _ in elections),
+        leader_changes=changes,
+        last_leader_ms=last_ms,
+    )
+
+
+def _group_elections(world: ObservedRun) -> list[tuple[int, int, int]]:
+    return list(getattr(world, "group_elections", ()))  # a live run has no groups
+
+
+def _of_workload(table: Table) -> Table:
+    """Drop the writes to the affected groups, which would bias every count and share."""
+    rows: Table = table[column(table, "key") < FIRST_KEY]
+    return rows
 
 
 def fault_start_ns(world: ObservedRun) -> int | None:
@@ -225,9 +267,25 @@ def outage_in(world: ObservedRun, table: Table, fault_ns: int) -> Outage:
     """
     window = window_of(world.settings)
     moves_ns = [at for at, _ in world.elections if fault_ns <= at < window.end_ns and _is_steered(world)]
-    found = outage(table, window, fault_ns, max(moves_ns, default=0))
+    if has_several_groups(world.settings):
+        found = _partial_outage(world, table, fault_ns)
+    else:
+        found = outage(table, window, fault_ns, max(moves_ns, default=0))
     is_open_loop = world.settings.workload.rate > 0  # blocked clients of a closed loop issue no operations to delay
     return found if is_open_loop else msgspec.structs.replace(found, delayed_share=None)
+
+
+def _partial_outage(world: ObservedRun, table: Table, fault_ns: int) -> Outage:
+    """Measure an outage of some groups. Gaps between responses would hide it, so they are left out."""
+    window = window_of(world.settings)
+    last_election_ns = max((at for at, _, _ in _group_elections(world) if at < window.end_ns), default=0)
+    longest_ms = outage(table, window, fault_ns).longest_wait_ms
+    return msgspec.structs.replace(
+        outage(_of_workload(table), window, fault_ns, last_election_ns),
+        **dict.fromkeys(("unavailable_ms", "usual_ms", "write_unavailable_ms", "write_usual_ms")),
+        **dict.fromkeys(("ongoing", "write_ongoing"), longest_ms == math.inf),
+        longest_wait_ms=longest_ms,
+    )
 
 
 def _is_steered(world: ObservedRun) -> bool:

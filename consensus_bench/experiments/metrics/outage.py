@@ -61,11 +61,11 @@ class Outage(msgspec.Struct, frozen=True):
       less than a second remains to be measured.
     - ``read_before_ms`` and so on: the same for one kind of operation. Reads can hide an outage of writes.
 
-    A mean latency is None if no operation completed.
+    A mean latency is None if no operation completed. With several groups the gaps are None, because they hide outages.
     """
 
-    unavailable_ms: float
-    usual_ms: float
+    unavailable_ms: float | None
+    usual_ms: float | None
     recovered_ms: float | None
     concerned: int
     waited: int

@@ -114,6 +114,8 @@ def _leaders(setup: Setup, runs: list[Run], results: dict[str, Result]) -> dict[
         numbers = results[run.key].numbers if run.key in results else None
         if run.purpose == runs[0].purpose and numbers is not None:
             seen[run.protocol] |= {replica for _, replica in numbers.elections}
+    for entry in filter(setup.has_several_groups, setup.entries):
+        seen[entry.label].clear()
     return {
         label: setup.sites[next(iter(replicas))] if len(replicas) == 1 else None for label, replicas in seen.items()
     }
@@ -122,10 +124,11 @@ def _leaders(setup: Setup, runs: list[Run], results: dict[str, Result]) -> dict[
 def _leader_shares(setup: Setup, runs: list[Run], results: dict[str, Result]) -> dict[str, dict[str, float]]:
     """Return the share of the main runs' measured time for which each site was the last to have been elected.
 
-    A protocol is omitted if it elected no replica other than the initial leader.
+    A protocol is omitted if it elected no replica other than the initial leader, or has several groups.
     """
     led: dict[str, Counter[str]] = {}
-    for run in (run for run in runs if run.purpose == "main" and run.key in results):
+    labels = [entry.label for entry in setup.entries if not setup.has_several_groups(entry)]
+    for run in (run for run in runs if run.purpose == "main" and run.key in results and run.protocol in labels):
         numbers, window = results[run.key].numbers, window_of(run.settings)
         for (start_ns, replica), (end_ns, _) in pairwise([*(numbers.elections if numbers else ()), (window.end_ns, 0)]):
             measured_ns = min(end_ns, window.end_ns) - max(start_ns, window.start_ns)

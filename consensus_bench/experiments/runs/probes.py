@@ -15,6 +15,7 @@ from consensus_bench.contract import Options
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.experiments.metrics.backlog import TRANSIENT
 from consensus_bench.experiments.runs.measure import Numbers
+from consensus_bench.simulation.groups.fault_writes import has_several_groups
 from consensus_bench.simulation.world import Settings
 
 RESOURCES_THAT_LIMIT: Final = {
@@ -93,7 +94,8 @@ def slowed(settings: Settings, factor: float) -> Settings:
     if factor == 1:
         return settings
     options = make_options(find_protocol(settings.protocol), settings.options, len(settings.geography.replicas))
-    changes = longer_timers(options, max(1.0, factor / 10))
+    # The heartbeats of many groups are a real share of the load, which must stay the same.
+    changes = longer_timers(options, factor if has_several_groups(settings) else max(1.0, factor / 10))
     if window := getattr(options, "window", 0):
         changes["window"] = max(1, round(window / factor))
     if delay_ms := getattr(options, "batch_ms", 0):

@@ -89,6 +89,8 @@ RESOURCES: Final = (
     "disk",
     "lag_commands",
     "falls_behind",
+    "groups_led",
+    "groups_hosted",
 )
 BOUNDS: Final = ("protocol", "site", "metric", "bound_ms", "floor_ms")
 FAULTS: Final = ("protocol", "seed", "kind", "target", "start_ms", "end_ms", "outcome", "fault")
@@ -348,6 +350,7 @@ def _resources(setup: Setup, done: list[tuple[Run, Numbers]]) -> Iterator[Row]:
             yield (
                 run.protocol, run.seed, replica, setup.sites[replica], _capped(usage.cpu), _capped(usage.network_card),
                 _capped(usage.disk), *((lag.commands, int(lag.grows)) if lag else (None, None)),
+                usage.groups_led, usage.groups_hosted,
             )  # fmt: skip
 
 

@@ -34,7 +34,7 @@ CAPACITY: Final = (
     "batch_size", "batch_ms", "window", "thrifty", "low_ops", "high_ops",
 )  # fmt: skip
 PROBES: Final = ("protocol", "seed", "variant", "slowdown", "offered_ops", "throughput_ops", "utilisation", "saturated")
-LAG: Final = ("protocol", "seed", "variant", "site", "offered_ops", "falls_behind")
+LAG: Final = ("protocol", "seed", "variant", "site", "offered_ops", "falls_behind", "cpu", "groups_led")
 CAPACITY_FILES: Final = ("capacity.csv", "probes.csv", "lag.csv")
 _FITTED_FACTOR: Final = 1.5
 """Messages with dependencies may cost this many times more, or less, CPU than the profile says. On the default profile,
@@ -93,8 +93,8 @@ def _lags(findings: Iterable[Findings]) -> Iterator[Row]:
     """Yield a row per replica for the highest sustained probe of each search."""
     for each in findings:
         if each.capacity and (probe := each.capacity.probe):
-            for site, lag in zip(each.search.setup.sites, probe.numbers.lags, strict=False):
-                yield (*_name(each), site, probe.offered_ops, int(lag.grows))
+            for site, lag, usage in zip(each.search.setup.sites, probe.numbers.lags, probe.numbers.usage, strict=False):
+                yield (*_name(each), site, probe.offered_ops, int(lag.grows), min(1.0, usage.cpu), usage.groups_led)
 
 
 def _searches(findings: Iterable[Findings]) -> Iterator[Row]:

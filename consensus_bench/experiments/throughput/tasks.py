@@ -34,6 +34,7 @@ from consensus_bench.experiments.throughput.search import (
     predicted,
     within_slo,
 )
+from consensus_bench.simulation.groups.fault_writes import has_several_groups
 from consensus_bench.simulation.world import Settings
 from consensus_bench.topology.closed_forms import Route
 
@@ -321,14 +322,16 @@ class Findings:
         """Estimate the maximum with a search on slowed machines.
 
         With batching, extrapolate from the utilization of one probe with full batches instead, unless that probe
-        does not sustain its load or the limit on commands in flight (``window``) may be the bottleneck.
+        does not sustain its load or the limit on commands in flight (``window``) may be the bottleneck. Several
+        groups divide the load too finely to fill their batches in such a probe.
         """
         search = self.search
         rate = search.unbatched_leader_ops / 4
         slowdown = search.slowdown(rate / PILOT_RATE)
         pilot = self._probe_with(search.settings(rate, slowdown, PILOT_OPERATIONS), slowdown)
         guess = predicted(pilot) or rate
-        if search.batch_size > 1 and pilot.utilization and _variant(search, "batched", batch_ms=BATCH_WAIT_MS):
+        fills_batches = search.batch_size > 1 and not search.setup.has_several_groups(search.entry)
+        if fills_batches and pilot.utilization and _variant(search, "batched", batch_ms=BATCH_WAIT_MS):
             full = self._probe_with(search.with_full_batches(guess), confirm=False)
             guess = full.offered_ops / full.utilization
             latency_s = min((pilot.numbers.commit.mean_ms or math.inf) / 1000, 1.0)
@@ -379,7 +382,7 @@ class Findings:
         search, full_s, least = self.search, settings.duration_s - settings.warmup_s, 1 / 3
         if search.variant != "configured" and search.setup.scenario.method > 1:
             least = min(least, max(_SHORTEST_SHARE, 1.1 * latency_s / full_s))
-        if search.setup.learners or search.entry.options.get("reads") == "local":
+        if search.setup.learners or search.entry.options.get("reads") == "local" or has_several_groups(settings):
             # A few operations are then much slower than most. They must fit into half the run, or count as unbounded.
             writes = self.probes[0].numbers.by_kind.get("write_execute", self.probes[0].numbers.execute)
             least = max(least, 3 * (writes.p99_ms or 0) / 1000 / full_s)

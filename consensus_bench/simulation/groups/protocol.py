@@ -1,4 +1,7 @@
-"""Derives the protocol ``NAME+groups``, and its options, from the log protocol ``NAME``."""
+"""Many independent groups of a log protocol on shared machines.
+
+This module derives the protocol ``NAME+groups`` and its options from the protocol ``NAME``.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,6 @@ def grouped(protocol: type[Replica]) -> type[Replica]:
     attributes = {
         "__slots__": (),
         "__module__": __name__,
-        "__doc__": f"Many groups of {name.removesuffix(GROUPED)} on shared machines.",
         "name": name,
         "member_type": protocol,
         "options_type": _options_type(protocol.options_type),

@@ -33,6 +33,10 @@ class Groups:
         self.issued: dict[int, list[int]] = {}
         """By session, the client's own sequence number of each operation."""
 
+    def current_leaders(self) -> list[int]:
+        """Return the machine that each group elected last or, before any election, its home."""
+        return [self.leaders.get(group, home) for group, home in enumerate(self.layout.homes)]
+
     def as_issued(self, command: Command) -> Command:
         """Return a session's command in its client's numbering. One that was never issued gets the sequence 0."""
         numbers = self.issued.get(command.client, [])

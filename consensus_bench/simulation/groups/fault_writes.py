@@ -1,0 +1,61 @@
+"""Writes to every group that a trial's fault affects, at the time of the fault.
+
+Most groups are idle at any moment, so the workload alone would miss their outages. The writes come from one further
+client per site, and count only toward the longest wait.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import count
+from typing import Final
+
+from consensus_bench.contract.registry import find_protocol, has_groups, parse_options
+from consensus_bench.simulation.clock import ProcessGenerator
+from consensus_bench.simulation.groups.layout import Layout
+from consensus_bench.simulation.groups.state import Groups
+from consensus_bench.simulation.world import SECOND_NS, Settings, World
+
+FIRST_KEY: Final = 1 << 60
+"""No workload has keys as high as those of these writes."""
+_POLL_NS: Final = SECOND_NS // 100
+
+
+def has_several_groups(settings: Settings) -> bool:
+    """Whether some keys of a run can be served while others have no leader."""
+    if not has_groups(settings.protocol):
+        return False
+    return int(getattr(parse_options(find_protocol(settings.protocol), settings.options), "groups", 1)) > 1
+
+
+def write_at_fault(world: World) -> None:
+    """Make a fresh ``world`` issue the writes when its first fault begins, if it has several groups."""
+    if world.groups is not None and world.groups.layout.count > 1:
+        world.env.spawn(_write(world, world.groups))
+
+
+def _write(world: World, groups: Groups) -> ProcessGenerator:
+    env, fault = world.env, world.settings.faults[0]
+    earliest_ns = max(fault.time_ns("at"), world.warmup_ns + 1)
+    yield env.at(earliest_ns + 1)
+    while not any(entry.kind == fault.kind and entry.start_ns >= earliest_ns for entry in world.fault_log):
+        yield env.at(env.now + _POLL_NS)
+    if env.now < world.stop_ns:
+        world.write_once(_keys_in(groups.layout, _affected(world, groups)))
+
+
+def _affected(world: World, groups: Groups) -> Iterable[int]:
+    """Return the groups that a stopped machine leads. If no machine has stopped, the fault may affect any group."""
+    stopped = {machine.me for machine in world.machines if not machine.alive or machine.is_paused()}
+    return [group for group, leader in enumerate(groups.current_leaders()) if leader in stopped or not stopped]
+
+
+def _keys_in(layout: Layout, groups: Iterable[int]) -> list[int]:
+    """Return one key of each of ``groups``."""
+    missing, keys, candidates = set(groups), [], count(FIRST_KEY)
+    while missing:
+        key = next(candidates)
+        if (group := layout.group_of(key)) in missing:
+            missing.remove(group)
+            keys.append(key)
+    return keys

@@ -1,0 +1,65 @@
+"""An outage of some groups shows in the longest wait, although the other groups keep responding."""
+
+from __future__ import annotations
+
+import math
+
+import pytest
+
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
+from consensus_bench.experiments.failover.trial import run_trial, trials
+from consensus_bench.experiments.throughput.tasks import Search
+
+OTHER_SITES = ("us-west-2", "eu-west-1", "ap-northeast-1", "ap-southeast-1")
+
+
+def rows_of(protocol="raft+groups", **keys):
+    """The rows of ``failover.csv`` by site, for one trial."""
+    data = {"protocols": [protocol], "seeds": 1, "at": 1.5, "duration": 7, "leader": "us-east-1", **keys}
+    [trial] = trials(prepare_failover(make_data(data)))
+    result, _ = run_trial(trial, lambda: False)
+    rows = [dict(zip(FAILOVER, row, strict=True)) for row in rows_of_trial(trial, result.cost)]
+    return {row["site"]: row for row in rows}
+
+
+def make_data(data):
+    return {"options": {"*": {"groups": data.pop("groups")}}, **data} if "groups" in data else data
+
+
+def test_idle_groups_show_their_outage():
+    rows = rows_of(groups=10, workload={"rate": 0.5})
+    for site in OTHER_SITES:
+        row = rows[site]
+        assert (row["unavailable_ms"], row["downtime_ms"], row["elect_ms"]) == (None, None, None)
+        assert 900 < row["last_leader_ms"] < row["longest_wait_ms"] < row["last_leader_ms"] + 600
+    assert rows["ALL"]["leader_changes"] == 2
+
+
+@pytest.mark.slow
+def test_only_the_affected_groups_share_of_operations_is_delayed():
+    rows = rows_of(groups=10, workload={"rate": 1000}, duration=5.5)
+    assert sum(rows[site]["delayed_share"] for site in OTHER_SITES) / 4 == pytest.approx(0.2, abs=0.08)
+
+
+def test_groups_without_a_majority_never_recover():
+    fault = {"kind": "crash", "target": "us-east-1,us-west-2"}
+    options = {"raft+groups": {"groups": 5, "group_size": 3}}
+    row = rows_of(options=options, faults=[fault], workload={"rate": 1}, duration=5)["ap-southeast-1"]
+    assert row["longest_wait_ms"] == math.inf
+    assert row["last_leader_ms"] in (None, math.inf)
+
+
+def test_one_group_has_the_downtime_of_the_plain_protocol():
+    keys = {"workload": {"rate": 30}}
+    plain, grouped = rows_of("raft", **keys), rows_of(groups=1, **keys)
+    assert [row | {"protocol": ""} for row in grouped.values()] == [row | {"protocol": ""} for row in plain.values()]
+    assert plain["eu-west-1"]["downtime_ms"] > 900
+
+
+def test_slowed_machines_keep_the_heartbeats_share_of_the_load():
+    setup = prepare(make_scenario({"protocols": ["raft+groups"]}))
+    settings = Search(setup, setup.entries[0], 1, "unbatched").settings(20_000, slowdown=12)
+    assert settings.options["heartbeat_ms"] == 1200
