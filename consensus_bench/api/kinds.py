@@ -82,6 +82,8 @@ def _throughput() -> Experiment:
         read=report.Throughput,
         write_report=report.write_throughput_report,
         print_summary=report.print_throughput,
+        print_details=report.print_details,
+        next_command=report.next_command,
     )
 
 
@@ -131,6 +133,8 @@ def _study() -> Experiment:
         read=store.read_results,
         write_report=sections.write_study_report,
         print_summary=sections.print_results,
+        print_details=sections.print_study,
+        next_command=sections.next_command,
     )
 
 

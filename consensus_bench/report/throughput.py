@@ -2,32 +2,51 @@
 
 from __future__ import annotations
 
+import math
+import shlex
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.checkpoints import read_manifest
-from consensus_bench.report.common.caveats import NOT_SATURATED, hosted_libraries
-from consensus_bench.report.common.checks import alerts, safety, verification
-from consensus_bench.report.common.formatting import Places, display_name
-from consensus_bench.report.common.lag import up_to_date
-from consensus_bench.report.common.page import MISSING, Section, Table, number, print_section, print_table
-from consensus_bench.report.common.roles import role_lines
+from consensus_bench.report.common.brief import Brief, print_brief
+from consensus_bench.report.common.caveats import NOT_SATURATED
+from consensus_bench.report.common.checks import alerts, tally, verification
+from consensus_bench.report.common.formatting import Places, display_name, under_each
+from consensus_bench.report.common.lag import falling_behind
+from consensus_bench.report.common.page import (
+    MISSING,
+    Card,
+    Section,
+    Table,
+    collapsed,
+    latency_cell,
+    number,
+    print_table,
+)
 from consensus_bench.report.common.settings import settings
 from consensus_bench.report.common.write import write_run_report
 from consensus_bench.report.compare.best import highest
 from consensus_bench.report.compare.capacity import OPEN_LOOP, bottleneck, load_table
-from consensus_bench.report.compare.figures import RunWithFigures
+from consensus_bench.report.compare.figures import FIGURES, RunWithFigures
+from consensus_bench.report.compare.opening import LOAD_CAPTION, card_table, row_table
+from consensus_bench.report.compare.rows import ScoreRow, Topic
+from consensus_bench.report.compare.scorecard import setup_text
+from consensus_bench.report.compare.significance import MIN_SAMPLES
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_note
-from consensus_bench.report.compare.summary import kinds_of
+from consensus_bench.report.compare.summary import kinds_of, load_sweep
 from consensus_bench.report.compare.write import draw_panels
-from consensus_bench.report.frames import Frame, Row, records
+from consensus_bench.report.frames import Frame, Row, Series, records
 
 if TYPE_CHECKING:
     from rich.console import Console
 
 KIND: Final = "throughput"
 _TIE: Final = 0.05
+_HIGH_LOAD: Final = 0.85
+"""The share of the maximum throughput at which the summary gives the latency."""
 ESTIMATED: Final = (
     "The maximum is estimated from the runs just below and above saturation. Arrivals are random, so a run at a "
     "slightly lower load can already saturate."
@@ -47,58 +66,121 @@ class Throughput(RunWithFigures):
 
     def summary_section(self) -> Section:
         """Build the summary, with each protocol's maximum throughput and bottleneck."""
-        found, slo = self.by_protocol(self.throughput), self.recorded.scenario.slo
-        rows = {"Max throughput (ops/s)": [_maximum(row, bool(slo)) for row in records(found)]}
-        text = alerts(self)
-        if slo:
-            rows["  without the latency target (ops/s)"] = [number(ops, 0) for ops in found["saturation_ops"]]
-            text.append(f"Latency target: {', '.join(f'{name} ≤ {ms:g}' for name, ms in slo.items())}.")
-        if "all_up_to_date" in found:
-            flags = found["all_up_to_date"]
-            rows["  keeps all replicas up to date"] = [up_to_date(self, name, flags[name]) for name in self.protocols]
-        rows |= {
-            "Bottleneck": [Places(self.recorded).named(bottleneck(cell)) for cell in found["bottleneck"]],
-            "CPU per operation, all replicas (µs)": [*map(number, found["cpu_us_per_op"])],
-            "  at the busiest replica (µs)": [*map(number, found["busiest_cpu_us_per_op"])],
-            "Batch size": [str(self.recorded.options_of(name).get("batch_size", "")) for name in self.protocols],
-            "Safety checks": [safety(self, name) for name in self.protocols],
-        }
-        cells = [[name, *(cell or MISSING for cell in row)] for name, row in rows.items()]
         figures = [
             ("throughput", "Maximum throughput."),
-            ("load", "Median latency against throughput. Open markers: saturated."),
-            ("load_p99", "Tail latency against throughput, at the loads with enough operations."),
+            ("latency_by_load", LOAD_CAPTION),
         ]
-        footnote = ESTIMATED if found["bottleneck"].ne(NOT_SATURATED).any() else ""
-        unsaturated = found.index[found["bottleneck"] == NOT_SATURATED]
-        winner = highest(found["max_throughput_ops"], _TIE, unsaturated) if is_comparable(self) else None
-        best = frozenset([(0, 1 + self.protocols.index(winner), 0)] if winner else [])
-        table = Table("", ["", *map(display_name, self.protocols)], cells, footnote=footnote, best=best)
-        text += stale_note(self)
-        if is_comparable(self) and not slo:
-            text += _ranking(found)
-        text += [*role_lines(self.recorded), *hosted_libraries(self.recorded)]
-        return Section("answer", "Scorecard", text, figures=figures, headline=[table])
+        return _brief(self).section(figures)
+
+
+def _found(run: Throughput) -> Frame:
+    return run.by_protocol(run.throughput)
+
+
+def _brief(run: Throughput) -> Brief:
+    table = row_table(run.protocols, [*_maxima(run), *_latencies(run), *_cpu_times(run)])
+    setup = setup_text(run)
+    if slo := run.recorded.scenario.slo:
+        setup = f"{setup.removesuffix('.')}. Target: {', '.join(f'{name} ≤ {ms:g}' for name, ms in slo.items())}."
+    conclusions = [*_ranking(run), _bottlenecks(run), f"Safety: {tally(run)}."]
+    return Brief(setup, table, conclusions, [*alerts(run), *stale_note(run), *falling_behind(run)])
+
+
+def _row(topic: Topic, label: str, unit: str, values: Series, cells: list[str], best: str | None = None) -> ScoreRow:
+    numbers = {str(protocol): float(value) for protocol, value in values.items()}
+    return ScoreRow(str(values.name), topic, label, unit, numbers, dict(zip(numbers, cells, strict=True)), best)
+
+
+def _rate(ops: float) -> str:
+    """Format a rate to three digits, which is the resolution of a search."""
+    return MISSING if math.isnan(ops) else f"{float(f'{ops:.3g}'):,.9g}/s"
+
+
+def _maxima(run: Throughput) -> Iterator[ScoreRow]:
+    found, has_target = _found(run), bool(run.recorded.scenario.slo)
+    cells = [_maximum(row, has_target) for row in records(found)]
+    yield _row("throughput", "Max throughput", "ops/s", found["max_throughput_ops"], cells, _winner(run))
+    if has_target:
+        ops = found["saturation_ops"]
+        yield _row("throughput", "  without the target", "ops/s", ops, [*map(_rate, ops)])
 
 
 def _maximum(row: Row, has_target: bool) -> str:
     if has_target and row["max_throughput_ops"] == 0:
         return "target not met"
-    return ("≥ " if row["bottleneck"] == NOT_SATURATED else "") + number(row["max_throughput_ops"], 0)
+    return ("≥ " if row["bottleneck"] == NOT_SATURATED else "") + _rate(row["max_throughput_ops"])
 
 
-def _ranking(found: Frame) -> list[str]:
-    """Compare the two highest throughputs, and state how much more CPU cost per operation would reverse their order."""
-    ranked = found[found["max_throughput_ops"] > 0].sort_values("max_throughput_ops", ascending=False)
-    if len(ranked) < 2 or ranked["bottleneck"].eq(NOT_SATURATED).any():
+def _latencies(run: Throughput) -> Iterator[ScoreRow]:
+    """Yield the latency at the load ``_HIGH_LOAD``, if the sweep has it for every protocol."""
+    for part in kinds_of(run, "load") or [run] * bool(len(run.load)):
+        levels = load_sweep(part)
+        share = levels["offered_ops"] / levels["protocol"].map(_found(run)["max_throughput_ops"])
+        levels = levels[(share - _HIGH_LOAD).abs() < _TIE].groupby("protocol").mean(numeric_only=True)
+        if len(levels) < len(run.protocols):
+            continue
+        name = f"{part.operation_kind} latency".strip().capitalize()
+        labels = {"p50_ms": f"{name} at {100 * _HIGH_LOAD:g} % of the maximum, median", "p99_ms": "  p99"}
+        for column, label in labels.items():
+            if not (levels["count"] < MIN_SAMPLES.get(column, 0)).any():
+                ms = levels[column].reindex(run.protocols)
+                yield _row("latency", label, "ms", ms, [*map(latency_cell, ms)])
+
+
+def _cpu_times(run: Throughput) -> Iterator[ScoreRow]:
+    labels = {"busiest_cpu_us_per_op": "CPU per operation, busiest replica", "cpu_us_per_op": "  all replicas"}
+    for column, label in labels.items():
+        if (times := _found(run)[column]).sum() > 0:
+            cells = [MISSING if math.isnan(us) else f"{rounded(us)} µs" for us in times]
+            yield _row("throughput", label, "µs", times, cells)
+
+
+def _is_ranked(run: Throughput) -> bool:
+    """Stale reads are not ranked against linearizable ones, nor is a library, which batches by itself."""
+    found, is_library = _found(run), {name in run.recorded.code.hosts for name in run.protocols}
+    has_rivals = (found["max_throughput_ops"] > 0).sum() > 1 and found["bottleneck"].ne(NOT_SATURATED).all()
+    return bool(has_rivals) and is_comparable(run) and len(is_library) == 1
+
+
+def _winner(run: Throughput) -> str | None:
+    """Return the protocol whose lead survives the seeds and the uncertainty of the fitted costs."""
+    best = highest(_found(run)["max_throughput_ops"], _TIE) if _is_ranked(run) else None
+    if best is None or not len(run.capacity):
+        return best
+    searches = run.capacity.set_index("protocol")
+    low, high = (searches.get(name, searches["max_throughput_ops"]) for name in ("low_ops", "high_ops"))
+    return best if low[[best]].min() > (1 + _TIE) * high.drop(best).max() else None
+
+
+def _ranking(run: Throughput) -> list[str]:
+    if not _is_ranked(run):
         return []
-    (first, second), (best_ops, second_ops) = map(display_name, ranked.index[:2]), ranked["max_throughput_ops"].iloc[:2]
-    if best_ops <= (1 + _TIE) * second_ops:
-        return [f"{first} and {second} are within {100 * _TIE:g} % of each other."]
-    text = [f"{first} sustains {best_ops / second_ops:.1f}× the throughput of {second}."]
-    if (cpu_us := ranked["busiest_cpu_us_per_op"].iloc[0]) > 0:
-        text.append(f"The ranking flips if {first} needs about {1e6 / cpu_us / second_ops:.1f}× its modelled CPU time.")
-    return text
+    ops = _found(run)["max_throughput_ops"].dropna().sort_values(ascending=False, kind="stable")
+    (first, second), ratio = map(display_name, ops.index[:2]), ops.iloc[0] / ops.iloc[1]
+    if _winner(run):
+        return [f"With these options, {first} sustains {ratio:.1f}× the throughput of {second}."]
+    if ratio <= 1 + _TIE:
+        return [f"There is no winner: {first} and {second} are within {100 * _TIE:g} % of each other."]
+    return [f"There is no winner: {first} leads by {100 * (ratio - 1):.0f} %, which is within the model's uncertainty."]
+
+
+def _bottlenecks(run: Throughput) -> str:
+    named, limits = Places(run.recorded).named, _found(run)["bottleneck"]
+    return f"Bottleneck: {under_each({protocol: named(bottleneck(limits[protocol])) for protocol in run.protocols})}."
+
+
+def _opening(run: Throughput) -> Section:
+    section = _brief(run).opening()
+    for title, rows, figure, caption in (
+        ("Maximum", _maxima(run), "throughput", "The highest load at which no backlog grows."),
+        ("Latency", _latencies(run), "latency_by_load", LOAD_CAPTION),
+        ("CPU", _cpu_times(run), "cpu", "CPU time at the maximum."),
+    ):
+        if shown := [*rows]:
+            section.cards.append(Card(title, card_table(run.protocols, shown), figure, caption))
+        elif FIGURES[figure][1](run):
+            section.figures.append((figure, caption))
+    return section
 
 
 def _load_tables(run: Throughput) -> list[Table]:
@@ -116,30 +198,47 @@ def _probe_cells(probe: Row) -> list[str]:
     ]
 
 
-def _load_section(run: Throughput) -> Section:
-    section = Section("load", "Throughput", tables=_load_tables(run), notes=[OPEN_LOOP])
-    if len(run.probes):
-        rows = [_probe_cells(probe) for probe in records(run.in_order(run.probes))]
-        columns = ["protocol", "offered ops/s", "achieved ops/s", "utilization", "saturated", "slowdown"]
-        caption = (
-            "Runs of the search. Utilization: that of the busiest resource, above 100 % if work arrives faster than it "
-            "is served. Slowdown: the factor by which machines were slowed to save simulation time."
-        )
-        section.tables.append(Table(caption, columns, rows, grouped=True, collapsed="Runs of the search"))
-    return section
+def _probes(run: Throughput) -> list[Table]:
+    if not len(run.probes):
+        return []
+    rows = [_probe_cells(probe) for probe in records(run.in_order(run.probes))]
+    columns = ["protocol", "offered ops/s", "achieved ops/s", "utilization", "saturated", "slowdown"]
+    caption = (
+        "Runs of the search. Utilization: that of the busiest resource, above 100 % if work arrives faster than it "
+        "is served. Slowdown: the factor by which machines were slowed to save simulation time."
+    )
+    return [Table(caption, columns, rows, grouped=True, collapsed="Runs of the search")]
 
 
 def write_throughput_report(folder: Path) -> Path:
     """Write ``report.html``, ``report.md`` and ``figures/``, and return the HTML's path."""
     run = Throughput(folder)
-    parts = [run.summary_section(), _load_section(run), verification(run), settings(run)]
-    names = [name for name, _ in parts[0].figures]
+    opening = _opening(run)
+    opening.tables = [*(collapsed(table, "Latency by offered load") for table in _load_tables(run)), *_probes(run)]
+    opening.notes = [OPEN_LOOP, ESTIMATED]
+    parts = [opening, verification(run), settings(run)]
+    names = [name for part in parts for name in part.figure_names]
     return write_run_report(run, "Maximum throughput", parts, lambda stage: draw_panels(run, stage, names))
 
 
 def print_throughput(folder: Path, console: Console) -> None:
-    """Print the maximum throughputs and the latency at each offered load."""
+    """Print the maximum throughputs and their bottlenecks."""
+    print_brief(_brief(Throughput(folder)), console)
+
+
+def print_details(folder: Path, console: Console) -> None:
+    """Print the latency at each offered load, and the runs of the search."""
     run = Throughput(folder)
-    print_section(run.summary_section(), console)
-    for table in _load_tables(run):
+    for table in (*_load_tables(run), *_probes(run)):
         print_table(table, console)
+
+
+def next_command(folder: Path) -> str:
+    """Suggest the same search with batching or, if it had that, with thrifty quorums."""
+    options = Throughput(folder).recorded.options.values()
+    command = ["throughput", str(folder / "scenario.toml")]
+    if any(each.get("batch_size") == 1 for each in options):
+        return shlex.join([*command, "--set", "batch_size=100"])
+    if any(each.get("thrifty") is False for each in options):
+        return shlex.join([*command, "--set", "thrifty=true"])
+    return shlex.join([*command, "--size", "4KB"])

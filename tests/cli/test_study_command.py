@@ -35,13 +35,12 @@ def test_a_saved_study_file_can_be_extended(tmp_path: Path) -> None:
     result = study(*QUICK, "--protocols", "raft", "--vary", "clients=1,2", "--out", out)
     assert result.exit_code == 0
     assert result.stderr.startswith("2 runs (2 ") and result.stderr.count("\n") == 1
-    title, header, *rows, report, last = result.stdout.splitlines()
-    assert f">{rows[0].split()[1]}<" in Path(report.removeprefix("report: ")).read_text("utf-8")
-    assert (title, header.split(), last) == (
-        "mean latency, ms", ["clients", "raft"], f'2 runs: pandas.read_parquet("{out}/results")'
-    )  # fmt: skip
+    _, table, _, (report, following) = (part.splitlines() for part in result.stdout.split("\n\n"))
+    header, *rows = (row.split() for row in table[1:])
+    assert f">{rows[0][1]}<" in Path(report.removeprefix("Report: ")).read_text("utf-8")
+    assert (header, following.split()[2:]) == (["clients", "Raft"], ["study", f"{out}/scenario.toml", "--runs", "3"])
     means = curves(out, PlotSpec("clients")).intervals()["raft"]
-    assert [row.split() for row in rows] == [[str(clients), f"{mean.mean:.1f}"] for clients, mean in means.items()]
+    assert rows == [[str(clients), f"{mean.mean:.1f}", "ms"] for clients, mean in means.items()]
     again = study(f"{out}/scenario.toml", "--vary", "clients=1,2,3", "--out", out, "--jobs", "1")
     assert re.findall(r"\d+", again.stderr)[:3] == ["3", "3", "2"], "runs, combinations and cached runs"
     assert set(pd.read_parquet(f"{out}/results").clients) == {1, 2, 3}
@@ -51,9 +50,7 @@ def test_a_saved_study_file_can_be_extended(tmp_path: Path) -> None:
 
 def test_latency_under_faults_is_shown_with_availability(tmp_path: Path) -> None:
     args = ("--protocols", "raft", "--vary", "clients=1", "--out", str(tmp_path), "--fault", "pause:leader@0.5")
-    assert re.search(
-        r"^ +1 +\S+ \(\d+\.\d% within 1 s\)$", study(*QUICK, *args, "--duration", "3").stdout, re.MULTILINE
-    )
+    assert re.search(r"^1 +\d+\.\d%$", study(*QUICK, *args, "--duration", "3").stdout, re.MULTILINE)
 
 
 def test_a_violation_prints_a_replay_command(tmp_path: Path) -> None:
@@ -64,7 +61,7 @@ def test_a_violation_prints_a_replay_command(tmp_path: Path) -> None:
     assert [each["purpose"] for each in json.loads(result.stdout)["violations"]] == ["clients=2"]
     again = study(*QUICK, *args[:-1])
     prefixes = [line.partition(":")[0] for line in again.stdout.splitlines() if line]
-    assert (again.exit_code, prefixes) == (1, ["VIOLATED", "report", "1 run (cached)"]), (
+    assert (again.exit_code, prefixes[-3:]) == (1, ["VIOLATED", "Report", "Next"]), (
         "a violation suppresses the latencies"
     )
 

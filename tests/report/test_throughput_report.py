@@ -28,5 +28,25 @@ def test_only_a_clear_and_comparable_maximum_is_marked(tmp_path, epaxos_ops, raf
     pd.DataFrame(found).to_csv(folder / "throughput.csv", index=False)
     section = Throughput(folder).summary_section()
     assert section.headline[0].best == best
-    assert any(line.startswith("EPaxos") for line in section.text) == is_ranked
-    assert any("stale" in line for line in section.text) == (raft_reads == "local")
+    assert (len(section.text) == 3) == is_ranked
+    assert any("stale" in line for line in section.warnings) == (raft_reads == "local")
+
+
+@pytest.mark.parametrize(
+    ("searches", "hosts", "has_winner"),
+    [
+        ([("raft", 1000, 1000), ("epaxos", 1100, 1700)], {}, True),
+        ([("raft", 1000, 1000), ("epaxos", 1020, 1700)], {}, False),
+        ([("raft", 800, 800), ("raft", 1200, 1200), ("epaxos", 1240, 1240)], {}, False),
+        ([("raft", 1000, 1000), ("epaxos", 1240, 1240)], {"epaxos": {"library": "batches by itself"}}, False),
+    ],
+)
+def test_a_lead_must_survive_the_seeds_and_the_fitted_cost(tmp_path, searches, hosts, has_winner):
+    folder = run_folder.write(tmp_path, kind="throughput", code={"hosts": hosts})
+    found = {"protocol": ["raft", "epaxos"], "max_throughput_ops": [1000, 1240], "bottleneck": "CPU at us-east-1"}
+    pd.DataFrame(found | {"cpu_us_per_op": 9, "busiest_cpu_us_per_op": 3}).to_csv(
+        folder / "throughput.csv", index=False
+    )
+    ranges = pd.DataFrame(searches, columns=["protocol", "low_ops", "high_ops"])
+    ranges.assign(max_throughput_ops=ranges["low_ops"]).to_csv(folder / "capacity.csv", index=False)
+    assert Throughput(folder).summary_section().headline[0].best == ({(0, 2, 0)} if has_winner else set())

@@ -26,16 +26,23 @@ class Brief(msgspec.Struct, frozen=True):
 
     def section(self, figures: Iterable[tuple[str, str]] = ()) -> Section:
         """Return the same content as the first section of a report."""
-        table = msgspec.structs.replace(self.table, caption=self.setup)
+        table = msgspec.structs.replace(self.table, caption=f"{self.setup} {self.table.caption}".strip())
         return Section(
             "answer", "Scorecard", [*self.conclusions], figures=[*figures], headline=[table], warnings=[*self.warnings]
         )
+
+    def opening(self) -> Section:
+        """Return the first section of a report that shows cards or figures instead of the table."""
+        first, *others = self.conclusions or [""]
+        setup = [f"{self.setup.removesuffix('.')}."]
+        return Section("answer", "Scorecard", others, warnings=[*self.warnings], result=first, setup=setup)
 
 
 def print_brief(brief: Brief, console: Console) -> None:
     """Print the setup, the table, the warnings and the conclusions, each followed by an empty line."""
     print_paragraphs([brief.setup], console)
-    print_table(brief.table, console)
+    if brief.table.rows:
+        print_table(brief.table, console)
     print_paragraphs([*brief.warnings, " ".join(brief.conclusions)], console)
 
 

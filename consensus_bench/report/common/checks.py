@@ -65,7 +65,7 @@ def tally(run: Run) -> str:
 
 def verification(run: Run) -> Section:
     """Build the Verification section, with the verdict for each property and protocol."""
-    section = Section("checks", "Verification", [f"{tally(run)}."])
+    section = Section("checks", "Verification", result=f"{tally(run)}.")
     if not len(run.checks):
         return section
     verdicts: dict[str, dict[str, str]] = {}
@@ -82,8 +82,9 @@ def verification(run: Run) -> Section:
         "summed over all runs. Throughput searches and leader-crash trials stop with operations in flight, so the "
         "completion of operations is not checked in them."
     )
+    has_passed = bool(run.checks["verdict"].eq("holds").all())
     section.tables = [
-        Table("", ["property", *map(display_name, run.protocols)], rows),
+        Table("", ["property", *map(display_name, run.protocols)], rows, collapsed="Properties" * has_passed),
         Table(
             caption, columns, details, 3, grouped=True, collapsed="" if _count(run, "violated") else "What was checked"
         ),

@@ -22,13 +22,6 @@ def falling_behind(run: Run) -> list[str]:
     return []
 
 
-def up_to_date(run: Run, protocol: str, flag: float) -> str:
-    """Format a protocol's ``all_up_to_date``, with the replicas that fall behind. Return "" if it is unknown."""
-    if flag != 0:
-        return "yes" if flag == 1 else ""
-    return f"no: {_named(run, [site for label, site in _flagged(run.lag) if label == protocol])} behind"
-
-
 def _flagged(table: Frame) -> list[tuple[str, str]]:
     """Return the protocol and site of each replica that falls behind."""
     return [(row["protocol"], row["site"]) for row in records(table) if row.get("falls_behind") == 1]

@@ -62,5 +62,5 @@ def table_markdown(table: Table) -> list[str]:
 
     rule = ["---"] * table.texts + ["---:"] * (len(table.columns) - table.texts)
     caption = [f"*{escaped(table.caption)}*", ""] if table.caption else []
-    footnote = [f"*{escaped(table.marked_footnote)}*", ""] if table.marked_footnote else []
+    footnote = [f"*{escaped(table.footnote)}*", ""] if table.footnote else []
     return [*caption, row(table.columns), row(rule), *map(row, table.shown_rows, count()), "", *footnote]

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
+from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.formatting import display_name, filled
 from consensus_bench.report.common.style import NARROW_INCHES
 
@@ -47,9 +48,8 @@ class Table(msgspec.Struct, frozen=True):
 
     @property
     def marked_footnote(self) -> str:
-        """The footnote for an output that shows bold text."""
-        legend = "bold: the best of a row, unless it is a tie" if self.best else ""
-        return (". " if self.footnote.endswith(".") else "; ").join(filter(None, [legend, self.footnote]))
+        """The same as ``footnote``."""
+        return self.footnote
 
     @property
     def shown_rows(self) -> list[list[str]]:
@@ -114,6 +114,13 @@ def number(value: float | None, digits: int = 1, infinite: str = "unbounded") ->
     return infinite if math.isinf(value) else f"{value:,.{digits}f}"
 
 
+def latency_cell(ms: float, infinite: str = "unbounded") -> str:
+    """Format a latency with its unit, as in "141 ms"."""
+    if not math.isfinite(ms):
+        return MISSING if math.isnan(ms) else infinite
+    return f"{rounded(ms)} ms"
+
+
 def print_table(table: Table, console: Console) -> None:
     """Print the caption, the table and an empty line. No cell is read as markup or cut short."""
     from rich.padding import Padding
@@ -132,7 +139,7 @@ def print_table(table: Table, console: Console) -> None:
     if not console.is_terminal:  # in a pipe or a file, each row is one line
         grid.width = console.measure(grid, options=console.options.update_width(10 * WIDTH)).maximum
     console.print(grid, soft_wrap=False, crop=False)
-    print_lines([table.marked_footnote if console.color_system else table.footnote], console)
+    print_lines([table.footnote], console)
     console.print()
 
 

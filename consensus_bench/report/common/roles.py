@@ -8,6 +8,7 @@ from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.common.impact import after_fault
+from consensus_bench.report.common.members import CHANGE_MEMBERS
 from consensus_bench.report.common.page import MISSING, Table
 from consensus_bench.report.frames import Frame, split_by
 
@@ -51,6 +52,8 @@ def role_lines(manifest: AnyManifest) -> list[str]:
     manifest = Manifest.of(manifest)
     lines, places = [], Places(manifest)
     for role, found in manifest.roles.items():
+        if role == "learners" and not found.missing and _only_wait_to_join(manifest):
+            continue
         wording, sites = _ROLES[role], [places.city(site) for site in found.sites]
         sentences = [f"{wording.one if len(sites) == 1 else wording.several}: {_where(role, sites)}."]
         for label, reason in found.missing.items():
@@ -60,6 +63,12 @@ def role_lines(manifest: AnyManifest) -> list[str]:
             sentences.append(f"{display_name(label)}: {MISSING}, because {why}{instead}.")
         lines.append(" ".join(sentences))
     return lines
+
+
+def _only_wait_to_join(manifest: Manifest) -> bool:
+    """Whether the only learners are the replicas that ``first_members`` leaves out until a membership change."""
+    has_change = any(fault.get("kind") == CHANGE_MEMBERS for fault in manifest.scenario.faults)
+    return has_change and not any(options.get("learners") for options in manifest.options.values())
 
 
 def _where(role: str, sites: list[str]) -> str:

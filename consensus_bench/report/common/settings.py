@@ -18,7 +18,7 @@ from consensus_bench.experiments.runs.typed_manifest import (
 )
 from consensus_bench.report.common.caveats import hosted_libraries
 from consensus_bench.report.common.formatting import Places, display_name, plural
-from consensus_bench.report.common.page import MISSING, Section, Table
+from consensus_bench.report.common.page import MISSING, Section, Table, collapsed
 from consensus_bench.report.common.roles import leader_notes
 from consensus_bench.report.common.variants import variants
 from consensus_bench.report.load import Run
@@ -45,7 +45,10 @@ def settings(run: Run) -> Section:
     notes.append(
         "manifest.json holds the full configuration. The command 'consensus-bench list' describes each option."
     )
-    tables = [variants(manifest), Table("", ["setting", "value"], rows, texts=2, collapsed="All settings")]
+    tables = [
+        collapsed(variants(manifest), "Protocol options"),
+        Table("", ["setting", "value"], rows, texts=2, collapsed="All settings"),
+    ]
     figures = [("world", "Sites and round-trip times.")]
     return Section("settings", "Configuration", preamble(manifest), tables, figures, notes=notes)
 

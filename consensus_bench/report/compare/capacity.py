@@ -8,7 +8,7 @@ from typing import Final
 from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
 from consensus_bench.report.common.caveats import FULL_UTILISATION, NOT_SATURATED, saturated
 from consensus_bench.report.common.formatting import Places, display_name
-from consensus_bench.report.common.page import MISSING, Section, Table, number
+from consensus_bench.report.common.page import MISSING, Section, Table, collapsed, number
 from consensus_bench.report.compare.significance import percentile
 from consensus_bench.report.compare.stale_reads import stale_protocols
 from consensus_bench.report.compare.summary import kinds_of, latency_name, load_sweep
@@ -78,21 +78,20 @@ def sensitivity(run: Run) -> list[str]:
 
 def throughput_section(run: Run) -> Section:
     """Build the Throughput section of a comparison."""
-    section = Section("load", "Throughput", sensitivity(run))
+    section = Section("load", "Throughput")
+    section.figures = [("searches", "Maximum throughput by options."), ("cpu", "CPU time without batching.")]
     if has_estimates(run) and len(run.capacity):
-        section.tables.append(estimates_table(run))
+        section.tables.append(collapsed(estimates_table(run), "Options and bottlenecks"))
         section.notes.append(
             "To save simulation time, unbatched throughput is measured on machines slowed by a constant factor and "
             "scaled back up. Batched throughput is extrapolated from the utilization with full batches. Latencies, "
             "and the results of 'consensus-bench throughput', are measured on machines at their normal speed."
         )
     if len(run.load):
-        section.tables += [load_table(run), *map(load_table, kinds_of(run, "load"))]
+        section.tables += (collapsed(load_table(part), "Latency by load") for part in (run, *kinds_of(run, "load")))
         section.notes.append(OPEN_LOOP)
     elif has_estimates(run) and stale_protocols(run):
-        section.text.append(_NO_SWEEP)
-    else:
-        section.text.append("This run had no load sweep.")
+        section.notes.append(_NO_SWEEP)
     return section
 
 

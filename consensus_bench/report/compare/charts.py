@@ -4,30 +4,46 @@ from __future__ import annotations
 
 import math
 import textwrap
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY, infinite_labels
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.faults import FAULT
 from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.style import BOUND
-from consensus_bench.report.compare.latency import CAUSES, breakdown_at
+from consensus_bench.report.compare.distributions import distribution as distribution
+from consensus_bench.report.compare.distributions import legend_name
+from consensus_bench.report.compare.latency import CAUSES, UNATTRIBUTED, breakdown_at, has_commits
+from consensus_bench.report.compare.rows import throughput_cell
 from consensus_bench.report.compare.significance import MIN_SAMPLES
 from consensus_bench.report.compare.stale_reads import labelled
-from consensus_bench.report.compare.summary import availability_label, latency_name, lower_bounds, overall, sites_of
-from consensus_bench.report.frames import indexed_rows, records
+from consensus_bench.report.compare.summary import (
+    availability_label,
+    conflict_sweeps,
+    latency_name,
+    load_sweep,
+    lower_bounds,
+    sites_of,
+)
+from consensus_bench.report.frames import Frame, Series, records, split_by
 from consensus_bench.report.load import Run
 
 CAUSE_COLOURS: Final = ("#c9d1d8", "#333333", "#E69F00", "#CC79A7")
+_MAX_REPLICAS: Final = 5
+_VARIANTS: Final = {
+    "configured": "as configured",
+    "unbatched": "unbatched",
+    "thrifty": "thrifty",
+    "batched": "batched, sent to the leader",
+    "forwarded": "batched at every replica",
+    "tuned": "batched and thrifty",
+}
 
 
 def _latency(run: Run) -> str:
     return latency_name(run).lower()
-
-
-def _name(run: Run, protocol: str) -> str:
-    """The panels of reads and writes share a legend, so there the title names the protocols with stale reads."""
-    return display_name(protocol) if run.operation_kind else labelled(run, protocol)
 
 
 def _row_y(run: Run, site: str, protocol: str) -> float:
@@ -67,7 +83,7 @@ def latency_by_site(axes: Any, run: Run) -> None:
             rows["p50_ms"],
             y,
             ls="",
-            label=_name(run, protocol),
+            label=legend_name(run, protocol),
             clip_on=False,
             **looks.marks(protocol) | {"ms": 5.5},
         )
@@ -91,9 +107,11 @@ def breakdown(axes: Any, run: Run, name: str) -> None:
     rows = breakdown_at(run, name)
     y = [_row_y(run, row["site"], row["protocol"]) for row in records(rows)]
     left = 0 * rows["total_ms"]
-    for (column, label), colour in zip(CAUSES.items(), CAUSE_COLOURS, strict=True):
-        axes.hlines(y, left, left + rows[column], color=colour, lw=9, capstyle="butt", label=label)
-        left = left + rows[column]
+    for (column, label), colour in zip((CAUSES | UNATTRIBUTED).items(), (*CAUSE_COLOURS, "#8fa6b8"), strict=True):
+        if rows[column].notna().any():
+            right = left + rows[column].fillna(0)
+            axes.hlines(y, left, right, color=colour, lw=9, capstyle="butt", label=label)
+            left = right
     for row, at in zip(records(rows), y, strict=True):
         _annotate(axes, display_name(row["protocol"]), row["total_ms"], at)
     for y_at, site in enumerate(run.client_sites):
@@ -102,37 +120,6 @@ def breakdown(axes: Any, run: Run, name: str) -> None:
     _site_axis(axes, run)
     axes.set_xlim(0, 1.35 * rows["total_ms"].max() or 1)
     axes.set_xlabel(f"{name} {_latency(run)}, ms")
-
-
-def distribution(axes: Any, run: Run, tail: bool = False) -> None:
-    """Draw the latency CDF or, with ``tail``, its complement on a log scale.
-
-    The CDF stays below 100 % if the run was too short to measure the latency of some operations.
-    """
-    import numpy as np
-
-    totals = indexed_rows(overall(run))
-    looks = Looks(run.protocols)
-    for protocol in run.protocols:
-        values, slower = run.latency_survival(protocol)
-        if not len(values):
-            continue
-        body_indexes = np.linspace(0, len(values) - 1, 400)
-        tail_indexes = len(values) - np.geomspace(1, len(values), 200)
-        keep = np.unique(np.concatenate([body_indexes, tail_indexes]).astype(int))
-        label = _name(run, protocol)
-        if totals[protocol]["in_time_share"] < FULL_AVAILABILITY:
-            label += f", {availability_label(totals[protocol])}"
-        shares = np.append(1.0, slower) if tail else 1 - slower
-        axes.step(values[keep], shares[keep], where="post", label=label, **looks.line(protocol))
-    if tail:
-        axes.set_yscale("log")
-        axes.minorticks_off()
-    else:
-        axes.set_ylim(0, 1.01)
-    axes.yaxis.set_major_formatter(lambda share, _: f"{100 * share:g} %")
-    axes.set_xlim(left=0)
-    axes.set(xlabel=f"{_latency(run)}, ms", ylabel=f"share {'slower' if tail else 'faster'}")
 
 
 def maximum(axes: Any, run: Run) -> None:
@@ -147,21 +134,87 @@ def maximum(axes: Any, run: Run) -> None:
     _throughput_axis(axes)
 
 
-def load(axes: Any, run: Run, name: str) -> None:
+def _grouped_bars(axes: Any, run: Run, groups: Mapping[str, Series], text: Callable[[float], str]) -> None:
+    """Draw a group of labelled bars for each series in ``groups``, which is indexed by protocol."""
+    looks, height = Looks(run.protocols), 0.8 / len(run.protocols)
+    for number, protocol in enumerate(run.protocols):
+        values = {row: each.get(protocol, math.nan) for row, each in enumerate(groups.values())}
+        values = {row - 0.4 + (number + 0.5) * height: value for row, value in values.items() if math.isfinite(value)}
+        if values:
+            style = {"color": looks.colour(protocol), "label": labelled(run, protocol)}
+            bars = axes.barh([*values], [*values.values()], 0.9 * height, **style)
+            axes.bar_label(bars, [*map(text, values.values())], padding=3, fontsize="small")
+    axes.set_yticks(range(len(groups)), [textwrap.fill(name, 14) for name in groups])
+    axes.set_ylim(len(groups) - 0.5, -0.5)
+    axes.set_xmargin(0.18)
+    axes.grid(axis="y", visible=False)
+
+
+def searches(axes: Any, run: Run) -> None:
+    """Draw the result of each kind of search for the maximum throughput."""
+    found = run.capacity.groupby(["variant", "protocol"], sort=False)["max_throughput_ops"].mean()
+    groups = {label: found[variant] for variant, label in _VARIANTS.items() if variant in found}
+    _grouped_bars(axes, run, groups, lambda ops: throughput_cell(ops).removesuffix("/s"))
+    _throughput_axis(axes)
+
+
+def cpu(axes: Any, run: Run) -> None:
+    """Draw the CPU time per operation at the maximum throughput, which in a comparison is the unbatched one."""
+    rows = run.capacity[run.capacity["variant"].isin(["configured", "unbatched"])].groupby("protocol")
+    columns = {"busiest replica": "busiest_cpu_us_per_op", "all replicas": "cpu_us_per_op"}
+    _grouped_bars(axes, run, {name: rows[column].mean() for name, column in columns.items()}, rounded)
+    axes.set_xlabel("CPU time per operation, µs")
+
+
+def messages(axes: Any, run: Run) -> None:
+    """Draw the messages per committed command."""
+    rows = run.costs.groupby("protocol")
+    columns = {"in and out, busiest replica": "leader_messages_per_commit", "sent, all replicas": "messages_per_commit"}
+    _grouped_bars(axes, run, {name: rows[column].mean() for name, column in columns.items()}, "{:.1f}".format)
+    axes.set_xlabel("messages per committed command")
+
+
+def utilization(axes: Any, run: Run) -> None:
+    """Draw the CPU utilization of each replica, or of the busiest ones if there are many."""
+    used = run.resources.groupby(["site", "protocol"], sort=False)["cpu"].mean()
+    busiest, city = used.groupby("site").max().nlargest(_MAX_REPLICAS).index, Places(run.recorded).city
+    sites = [site for site in run.resources["site"].unique() if site in busiest]
+    _grouped_bars(axes, run, {city(site): 100 * used[site] for site in sites}, "{:.1f}".format)
+    axes.set_xlabel("CPU utilization, %")
+
+
+def _load_latencies(run: Run, name: str) -> Frame:
+    """Return the load levels with the percentile ``name`` as ``ms``: infinite if saturated, NaN with few samples."""
+    levels = load_sweep(run).sort_values("offered_ops", kind="stable")
+    ms = levels[f"{name}_ms"].mask(levels["count"] < MIN_SAMPLES.get(f"{name}_ms", 0))
+    return levels.assign(ms=ms.mask(levels["saturated"].eq(1), math.inf) if "saturated" in levels else ms)
+
+
+def load_with_tail(axes: Any, run: Run) -> None:
+    """Draw the median (solid) and p99 (dashed) against achieved throughput."""
+    tails, looks = _load_latencies(run, "p99"), Looks(run.protocols)
+    tails = tails.assign(ms=tails["ms"].where(tails["ms"] < math.inf))
+    load(axes, run, "p50", 1.12 * tails["ms"].fillna(0).max())
+    for (protocol, _), rows in split_by(tails, ["protocol", "seed"]).items():
+        axes.plot(rows["throughput_ops"], rows["ms"], ls="--", lw=1.2, label="_: p99", **looks.marks(protocol, 3.5))
+    if tails["ms"].notna().any():
+        axes.plot([], [], ls="--", color=BOUND, label="p99")
+        axes.set_ylabel(f"{_latency(run)}, ms")
+
+
+def load(axes: Any, run: Run, name: str, least_top_ms: float = 0.0) -> None:
     """Draw the percentile ``name`` against achieved throughput, with one line per seed.
 
     Unbounded latency is drawn as a dotted line to an open marker at the top.
     """
-    levels = run.load.sort_values("offered_ops", kind="stable")
-    ms = levels[f"{name}_ms"].mask(levels["count"] < MIN_SAMPLES.get(f"{name}_ms", 0))
-    levels = levels.assign(ms=ms.mask(levels["saturated"].eq(1), math.inf) if "saturated" in levels else ms)
-    top = 1.5 * max(filter(math.isfinite, levels["ms"]), default=1) or 1
+    levels = _load_latencies(run, name)
+    top = max(least_top_ms, 1.5 * max(filter(math.isfinite, levels["ms"]), default=1)) or 1
     looks = Looks(run.protocols)
     for protocol in run.protocols:
         style = looks.marks(protocol)
         for i, (_, rows) in enumerate(levels[levels["protocol"] == protocol].groupby("seed", sort=False)):
             ops, unbounded = rows["throughput_ops"], rows["ms"].eq(math.inf)
-            axes.plot(ops, rows["ms"], label="_" if i else _name(run, protocol), **style)
+            axes.plot(ops, rows["ms"], label="_" if i else legend_name(run, protocol), **style)
             if unbounded.any():
                 axes.plot(ops, rows["ms"].clip(upper=top), ls=":", lw=1, color=style["color"], label="_guide")
                 axes.plot(
@@ -193,25 +246,28 @@ def crash(axes: Any, run: Run) -> None:
     axes.set(xlabel="time since the crash, s", ylabel="throughput, ops/s")
 
 
-def conflict(axes: Any, run: Run) -> None:
-    """Draw mean execution latency (solid) and commit latency (dotted) by conflict rate."""
-    looks = Looks(run.protocols)
+def conflict(axes: Any, run: Run, name: str = "mean") -> None:
+    """Draw the mean or a percentile of the latency by conflict rate. The mean has the commit latency too, dotted."""
+    looks, sweeps = Looks(run.protocols), conflict_sweeps(run)
+    sweeps = sweeps.assign(ms=sweeps[f"{name}_ms"].mask(sweeps["count"] < MIN_SAMPLES.get(f"{name}_ms", 0)))
+    shows_commits = name == "mean" and has_commits(run)
     for protocol in run.protocols:
-        name, style = _name(run, protocol), looks.marks(protocol)
-        curves = [(run.conflict, "execute", name, style), (run.conflict, "commit", "_: commit", style | {"ls": ":"})]
-        if len(published := run.conflict_published) and protocol in {*published["protocol"]}:
-            other = {"ls": (0, (3, 1.5)), "color": _darker(style["color"]), "marker": "x", "ms": 6}
-            curves.append((published, "execute", f"{name}, published order", style | other))
-        for sweep, metric, label, look in curves:
-            rows = sweep[(sweep["protocol"] == protocol) & (sweep["metric"] == metric)]
-            mean = rows.groupby("conflict_percent")["mean_ms"].mean()
-            axes.plot(mean.index, mean, label=label, **look)
-    axes.plot([], [], ls=":", color=BOUND, label="commit")
+        label, style = legend_name(run, protocol), looks.marks(protocol)
+        other = style | {"ls": (0, (3, 1.5)), "color": _darker(style["color"]), "marker": "x", "ms": 6}
+        curves = [
+            (protocol, "execute", label, style),
+            (f"{display_name(protocol)}, published order", "execute", f"{label}, published order", other),
+        ]
+        if shows_commits:
+            curves.append((protocol, "commit", "_: commit", style | {"ls": ":"}))
+        for sweep, metric, text, look in curves:
+            if len(rows := sweeps[(sweeps["protocol"] == sweep) & (sweeps["metric"] == metric)]):
+                mean = rows.groupby("conflict_percent")["ms"].mean()
+                axes.plot(mean.index, mean, label=text, **look)
+    if shows_commits:
+        axes.plot([], [], ls=":", color=BOUND, label="commit")
     axes.set_ylim(bottom=0)
-    axes.set(
-        xlabel="operations on the hot key, %",
-        ylabel=" ".join(filter(None, ("mean", run.operation_kind, "latency, ms"))),
-    )
+    axes.set(xlabel="operations on the hot key, %", ylabel=f"{name} {_latency(run)}, ms")
 
 
 def _darker(colour: str) -> str:

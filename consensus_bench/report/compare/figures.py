@@ -17,9 +17,11 @@ from consensus_bench.report.common.faults import lanes, shade, with_cities
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.common.style import NARROW_INCHES, PANEL, RC, legend_above, literal_text, svg
-from consensus_bench.report.compare import charts
+from consensus_bench.report.compare import charts, distributions
 from consensus_bench.report.compare.latency import breakdown_at
 from consensus_bench.report.compare.metrics import metrics_figure
+from consensus_bench.report.compare.over_time import latency_timeline
+from consensus_bench.report.compare.significance import MIN_SAMPLES
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of
 from consensus_bench.report.load import Run
@@ -54,12 +56,38 @@ def _breakdown(name: str, beside: str = "") -> Chart:
     )
 
 
+def _by_key(contended: bool, beside: str = "") -> Chart:
+    return Chart(partial(distributions.by_key, contended=contended), distributions.has_two_kinds_of_key, beside)
+
+
+def _downtime(metric: str) -> Chart:
+    return Chart(
+        partial(distributions.downtime, metric=metric), lambda run: len(distributions.trial_times(run, metric)) > 0
+    )
+
+
+def _has_tail_by_conflict(run: Run) -> bool:
+    return len(run.conflict) > 0 and not (run.conflict["count"] < MIN_SAMPLES["p99_ms"]).all()
+
+
+_PAIRS: Final = ("distribution", "keys")
+"""The figures that have the chart beside them in a report too."""
 CHARTS: Final = {
     "latency_by_site": Chart(charts.latency_by_site, _has("summary"), bar_inches=0.14, table="summary"),
     "breakdown": _breakdown("p50", "breakdown_p99"),
     "breakdown_p99": _breakdown("p99"),
-    "distribution": Chart(charts.distribution, _has("operations"), "tail", table="operations"),
-    "tail": Chart(partial(charts.distribution, tail=True), _has("operations"), table="operations"),
+    "distribution": Chart(distributions.distribution, _has("operations"), "tail", table="operations"),
+    "tail": Chart(partial(distributions.distribution, tail=True), _has("operations"), table="operations"),
+    "keys": _by_key(False, "contended_key"),
+    "contended_key": _by_key(True),
+    "searches": Chart(charts.searches, _has("capacity")),
+    "cpu": Chart(charts.cpu, lambda run: len(run.capacity) > 0 and run.capacity["cpu_us_per_op"].sum() > 0),
+    "messages": Chart(charts.messages, lambda run: len(run.costs) > 0 and run.costs["messages_per_commit"].count() > 0),
+    "utilization": Chart(charts.utilization, lambda run: len(run.resources) > 0 and run.resources["cpu"].sum() > 0),
+    "latency_by_load": Chart(charts.load_with_tail, _has("load"), table="load"),
+    "downtime": _downtime("failover_other_sites_ms"),
+    "downtime_contended": _downtime("failover_contended_ms"),
+    "conflict_p99": Chart(partial(charts.conflict, name="p99"), _has_tail_by_conflict, table="conflict"),
     "throughput": Chart(charts.maximum, _has("throughput")),
     "load": Chart(partial(charts.load, name="p50"), _has("load"), "load_p99", table="load"),
     "load_p99": Chart(partial(charts.load, name="p99"), _has("load"), table="load"),
@@ -157,6 +185,7 @@ def has_places(run: Run) -> bool:
 FIGURES: Final[dict[str, tuple[Callable[[Run], Figure], Callable[[Run], bool]]]] = {
     **{name: (partial(_figure, name), chart.has_data) for name, chart in CHARTS.items()},
     "timeline": (timeline, _has("timeline")),
+    "latency_timeline": (latency_timeline, _has("operations")),
     "metrics": (metrics_figure, _has("metrics")),
     "world": (world, has_places),
 }
@@ -168,7 +197,7 @@ def panel(run: Run, name: str) -> Figure:
     if name == "world":
         return world(run)
     with literal_text(RC | PANEL):
-        return _figure(name, run, alone=name != "distribution") if name in CHARTS else FIGURES[name][0](run)
+        return _figure(name, run, alone=name not in _PAIRS) if name in CHARTS else FIGURES[name][0](run)
 
 
 class RunWithFigures(Run, Folder):
@@ -178,7 +207,7 @@ class RunWithFigures(Run, Folder):
         """Return the SVG of each figure in the summary, by name."""
         import matplotlib.pyplot as plt
 
-        drawn = {name: panel(self, name) for name, _ in self.summary_section().figures if FIGURES[name][1](self)}
+        drawn = {name: panel(self, name) for name in self.summary_section().figure_names if FIGURES[name][1](self)}
         for figure in drawn.values():
             plt.close(figure)
         return {name: svg(figure) for name, figure in drawn.items()}

@@ -1,8 +1,4 @@
-"""The Latency section of a comparison report: latency by site, by cause, and over all sites.
-
-Each table says whether its means are over operations or over sites: a closed loop completes more operations at fast
-sites, so a mean over operations favours them.
-"""
+"""The Latency section of a comparison report: latency by site, by cause, and over all sites."""
 
 from __future__ import annotations
 
@@ -10,11 +6,12 @@ from itertools import product
 from typing import Final
 
 from consensus_bench.experiments.metrics.availability import SITE_METRICS
-from consensus_bench.report.common.caveats import coordinated_omission, infinite_labels, offered_load
-from consensus_bench.report.common.formatting import Places, display_name, joined, percent
-from consensus_bench.report.common.page import Section, Table, number
-from consensus_bench.report.compare.significance import MIN_SAMPLES, differences, percentile, speedup_summaries
-from consensus_bench.report.compare.stale_reads import labelled, stale_note, staleness_tables
+from consensus_bench.report.common.caveats import infinite_labels
+from consensus_bench.report.common.formatting import Places, percent, under_each
+from consensus_bench.report.common.members import membership_changes
+from consensus_bench.report.common.page import Section, Table, collapsed, latency_cell, number
+from consensus_bench.report.compare.significance import MIN_SAMPLES, differences, percentile
+from consensus_bench.report.compare.stale_reads import labelled, staleness_tables
 from consensus_bench.report.compare.summary import (
     by_site_and_protocol,
     kinds_of,
@@ -23,7 +20,7 @@ from consensus_bench.report.compare.summary import (
     sites_of,
     with_kind,
 )
-from consensus_bench.report.frames import Frame, Row, indexed_rows, records
+from consensus_bench.report.frames import Frame, Row, indexed_rows, records, split_by
 from consensus_bench.report.load import Run
 
 CAUSES: Final = {
@@ -32,12 +29,14 @@ CAUSES: Final = {
     "slow_path_ms": "slow path",
     "dependencies_ms": "dependency wait",
 }
+UNATTRIBUTED: Final = {"unattributed_ms": "not attributed"}
+"""Replaces queueing where that remainder also holds downtime or an unknown propagation delay."""
 NOTES: Final = (
     "Execution latency: from an operation's arrival until the client has its result. Commit latency omits the time "
-    "between commit and execution. A percentile is blank if there are too few samples, and 'unbounded' if it grows "
-    "with the length of the run.",
+    "between commit and execution. Over all sites, each site counts by its share of the clients. A percentile is blank "
+    "if there are too few samples, and 'unbounded' if it grows with the length of the run.",
     "Network minimum (closed form): the propagation delay of the protocol's fastest path. Lower bound: the smallest "
-    "propagation delay possible for any protocol that must reach a majority.",
+    "propagation delay possible for any protocol that must reach a majority. Local and lease reads need no majority.",
     "Queueing and disk: also includes CPU time and jitter. Slow path: the extra time to commit a command that missed "
     "the fast path. Dependency wait: the time from commit to execution.",
 )
@@ -45,60 +44,68 @@ NOTES: Final = (
 
 def latency_section(run: Run) -> Section:
     """Build the Latency section. The run's summary must not be empty."""
-    significance = differences(run)
-    figures = [
+    significance, kinds = differences(run), kinds_of(run)
+    section = Section("sites", "Latency", result=" ".join(filter(None, map(_site_range, kinds or [run]))))
+    section.figures = [
+        ("distribution", "The distribution over all sites, and its tail."),
         ("breakdown", "Median latency by cause."),
         ("breakdown_p99", "Tail latency by cause."),
-        ("distribution", "Latency distribution over operations, and its tail."),
     ]
-    notes = [*NOTES, *(metric.meaning for metric in SITE_METRICS.values() if metric.meaning)]
-    kinds = kinds_of(run)
-    breakdowns = [table for part in kinds or [run] for table in _breakdowns(part)]
-    tables = [
-        _all_sites(run),
-        *map(_of_kind, kinds),
-        *staleness_tables(run),
-        _by_site(run),
-        *breakdowns,
+    section.tables = [
+        collapsed(_all_sites(run), "All sites"),
+        *(collapsed(_of_kind(part), f"{part.operation_kind.capitalize()}s") for part in kinds),
+        *(collapsed(table, "Staleness") for table in staleness_tables(run)),
+        collapsed(_by_site(run), "By site"),
+        *(table for part in kinds or [run] for table in _breakdowns(part)),
         *significance.tables,
     ]
-    text = [f"{ranking}." for ranking in speedup_summaries(run)] + stale_note(run)
-    text += coordinated_omission(run.recorded.settings, injected=len(run.faults) > 0)
-    return Section(
-        "sites",
-        "Latency",
-        text + _breakdown_caveats(run),
-        tables,
-        figures,
-        notes=notes + offered_load(run) + significance.text,
-    )
+    section.notes = [
+        *NOTES,
+        *(metric.meaning for metric in SITE_METRICS.values() if metric.meaning),
+        *significance.text,
+    ]
+    return section
 
 
-def _breakdown_caveats(run: Run) -> list[str]:
-    """Return notes on where this run's breakdown is inexact, such as downtime that it counts as queueing."""
-    text = ["The latency breakdown counts downtime, retries and rerouting as queueing."] if len(run.faults) else []
-    if run.recorded.scenario.processes:
-        text.append("The network minimum and the lower bound ignore any link latency that a user process changed.")
-    if len(unknown := run.bounds.loc[run.bounds["bound_ms"].isna(), "protocol"].unique()):
-        names = joined(map(display_name, unknown))
-        text.append(f"No closed form for {names}: propagation delay above the lower bound counts as queueing.")
-    return text
+def _site_range(run: Run) -> str:
+    """Give each protocol's medians at its fastest and its slowest site."""
+    sites, city, labels = sites_of(run).dropna(subset="p50_ms"), Places(run.recorded).city, infinite_labels(run)
+    ranges = {}
+    for protocol, rows in split_by(run.in_order(sites), "protocol").items():
+        first, *others = records(rows.sort_values("p50_ms", kind="stable"))
+        ends = {latency_cell(row["p50_ms"], labels[protocol]): city(row["site"]) for row in (*others[-1:], first)}
+        places = [f"{text} in {site}" for text, site in reversed(ends.items())]
+        ranges[protocol] = " to ".join(places if len(ends) > 1 else ends)
+    return f"Median {latency_name(run).lower()} by site: {under_each(ranges)}." if ranges else ""
+
+
+def has_commits(run: Run) -> bool:
+    """Whether the operations are all writes. A read need not be committed, so it has no commit latency."""
+    return run.operation_kind == "write" or not run.recorded.workload.reads
 
 
 def breakdown_at(run: Run, name: str) -> Frame:
-    """The rows of the breakdown for "p50" or "p99" that have enough samples."""
-    rows = run.breakdown
-    return rows[(rows["percentile"] == name) & (rows["count"] >= MIN_SAMPLES.get(f"{name}_ms", 0))]
+    """The rows of the breakdown for "p50" or "p99" that have enough samples.
+
+    There are none if the membership changed, because the network minimum assumes the first members.
+    """
+    rows = run.breakdown.iloc[:0] if len(membership_changes(run)) else run.breakdown
+    rows = rows[(rows["percentile"] == name) & (rows["count"] >= MIN_SAMPLES.get(f"{name}_ms", 0))]
+    unknown = run.bounds.loc[run.bounds["bound_ms"].isna(), "protocol"] if len(rows) else []
+    is_disturbed = len(run.faults) > 0 or bool(run.recorded.scenario.processes)
+    is_mixed, remainder = rows["protocol"].isin(unknown) | is_disturbed, rows["queueing_ms"]
+    return rows.assign(queueing_ms=remainder.mask(is_mixed), unattributed_ms=remainder.where(is_mixed))
 
 
 def _breakdowns(run: Run) -> list[Table]:
     places, tables = Places(run.recorded), []
     for name in ("p50", "p99"):
-        rows = []
-        for r in records(breakdown_at(run, name)):
-            parts = [number(r[column]) for column in ("total_ms", *CAUSES)]
+        found, rows = breakdown_at(run, name), []
+        causes = {column: label for column, label in (CAUSES | UNATTRIBUTED).items() if found[column].count()}
+        for r in records(found):
+            parts = [number(r[column]) for column in ("total_ms", *causes)]
             rows.append([places.both(r["site"]), r["protocol"], *parts, f"{r['slow_share']:.2%}"])
-        columns = ["site", "protocol", name, *CAUSES.values(), "slow ops"]
+        columns = ["site", "protocol", name, *causes.values(), "slow ops"]
         caption = (
             f"Breakdown of {name} {latency_name(run).lower()}, ms. Slow ops: the share of operations on the slow path."
         )
@@ -110,54 +117,44 @@ def _breakdowns(run: Run) -> list[Table]:
 
 def _of_kind(run: Run) -> Table:
     """Tabulate the latency of the reads or the writes, by site and for all sites."""
-    found = by_site_and_protocol(run.summary.query("seed == 'ALL' and metric == 'execute'"))
+    found = by_site_and_protocol(sites_of(run))
+    found |= {("ALL", protocol): {**row} for protocol, row in indexed_rows(overall(run)).items() if row["count"] >= 0}
     places, labels = Places(run.recorded), infinite_labels(run)
     names = {"mean_ms": "mean ms", "p50_ms": "p50 ms", "p99_ms": "p99 ms", "p999_ms": "p99.9 ms"}
     rows = []
     for site, protocol in product(("ALL", *run.client_sites), run.protocols):
         if r := found.get((site, protocol)):
-            where = "All sites, unweighted" if site == "ALL" else places.both(site)
+            where = "All sites" if site == "ALL" else places.both(site)
             latencies = [percentile(r, name, labels[protocol]) for name in names]
             rows.append([where, labelled(run, protocol), number(r["count"], 0), *latencies])
     columns = ["site", "protocol", f"{run.operation_kind}s", *names.values()]
-    caption = f"{latency_name(run)} by site. Each mean is taken over operations."
-    footnote = "Blank: too few operations for that percentile." if any("" in row for row in rows) else ""
-    return Table(caption, columns, rows, texts=2, grouped=True, footnote=footnote)
+    return Table(f"{latency_name(run)} by site.", columns, rows, texts=2, grouped=True)
 
 
 def _by_site(run: Run) -> Table:
     found = by_site_and_protocol(sites_of(run))
     bounds = by_site_and_protocol(run.bounds[run.bounds["metric"] == "execute"])
     places, labels, rows = Places(run.recorded), infinite_labels(run), []
+    minima = {} if len(membership_changes(run)) else {"bound_ms": "closed form ms", "floor_ms": "lower bound ms"}
     for site, protocol in product(run.client_sites, run.protocols):
         if r := found.get((site, protocol)):
             latencies = [percentile(r, name, labels[protocol]) for name in ("mean_ms", "p50_ms", "p99_ms")]
-            least = [number(bounds[site, protocol][name]) for name in ("bound_ms", "floor_ms")]
+            least = [number(bounds[site, protocol][name]) for name in minima]
             rows.append(
                 [places.both(site), protocol, *_site_metrics(r), *latencies, *least, number(r["throughput_ops"])]
             )
-    columns = ["site", "protocol", *_headings(), "mean ms", "p50 ms", "p99 ms", "closed form ms", "lower bound ms"]
-    caption = "Execution latency by site. Each mean is taken over operations."
-    modes = {options.get("reads") for options in run.recorded.options.values()}
-    footnote = ""
-    if run.recorded.workload.reads and modes & {"local", "lease"}:
-        footnote = "The closed form and the lower bound apply to writes; local and lease reads need no quorum."
-    return Table(caption, [*columns, "ops/s"], rows, texts=2, grouped=True, footnote=footnote)
+    columns = ["site", "protocol", *_headings(), "mean ms", "p50 ms", "p99 ms", *minima.values(), "ops/s"]
+    return Table("Execution latency by site.", columns, rows, texts=2, grouped=True)
 
 
 def _all_sites(run: Run) -> Table:
-    names = {
-        "sites_mean_ms": "mean over sites ms", "p50_ms": "p50 ms", "p99_ms": "p99 ms", "p999_ms": "p99.9 ms",
-        "mean_ms": "mean ms",
-    }  # fmt: skip
+    names = {"sites_mean_ms": "mean ms", "p50_ms": "p50 ms", "p99_ms": "p99 ms", "p999_ms": "p99.9 ms"}
     labels = infinite_labels(run)
     rows = [
         [p, *_site_metrics(r), *(percentile(r, name, labels[p]) for name in names), number(r["throughput_ops"], 0)]
         for p, r in indexed_rows(overall(run)).items()
     ]
-    caption = "Execution latency of all sites. Statistics are over operations, except for the mean over sites."
-    if len(run.scorecard_samples):
-        caption += " The scorecard's percentiles can differ, because they weight each site by its configured share."
+    caption = "Execution latency of all sites, and their throughput at this load."
     return Table(caption, ["protocol", *_headings(), *names.values(), "ops/s"], rows)
 
 

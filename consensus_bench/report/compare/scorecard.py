@@ -10,6 +10,7 @@ from consensus_bench.report.common.caveats import TOO_SHORT, coordinated_omissio
 from consensus_bench.report.common.checks import alerts, safety
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.lag import falling_behind
+from consensus_bench.report.common.members import member_lines
 from consensus_bench.report.common.page import MISSING, Section, Table
 from consensus_bench.report.common.roles import leadership_lines, role_lines
 from consensus_bench.report.compare.best import SIMILAR as SIMILAR
@@ -29,8 +30,8 @@ def summary(run: Run) -> Section:
     """Build the opening section of the report."""
     figures = [
         ("latency_by_site", "Latency by site."),
-        ("load", "Latency against throughput (unbatched unless batch_size is set). Open markers: saturated."),
-        ("crash", "Throughput around a leader crash. With closed-loop clients, throughput falls as latency rises."),
+        ("latency_by_load", "Median (solid) and p99 (dashed) by load. Open markers: saturated."),
+        ("crash", "Throughput around a leader crash."),
     ]
     if len(run.faults):
         figures.insert(0, ("timeline", "Throughput over time. Shaded: injected faults."))
@@ -44,7 +45,7 @@ def brief(run: Run) -> Brief:
 
 def setup_text(run: Run) -> str:
     """State the conditions and the roles."""
-    line, roles = conditions(run.recorded), role_lines(run.recorded)
+    line, roles = conditions(run.recorded), [*member_lines(run), *role_lines(run.recorded)]
     return " ".join([f"{line}.", *roles]) if roles else line
 
 

@@ -5,28 +5,33 @@ from __future__ import annotations
 import math
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from consensus_bench.report.common.checks import verification
 from consensus_bench.report.common.faults import effects, kind_descriptions, rows_of, with_cities
-from consensus_bench.report.common.formatting import Places
+from consensus_bench.report.common.formatting import Places, under_each
 from consensus_bench.report.common.impact import DOWNTIME, crash_table
-from consensus_bench.report.common.page import Section, Table, number
+from consensus_bench.report.common.members import membership_changes
+from consensus_bench.report.common.page import Section, Table, collapsed, latency_cell, number
 from consensus_bench.report.common.settings import settings
 from consensus_bench.report.compare.capacity import RESOURCES, throughput_section
-from consensus_bench.report.compare.latency import latency_section
+from consensus_bench.report.compare.distributions import contended_median_ms, has_two_kinds_of_key
+from consensus_bench.report.compare.latency import has_commits, latency_section
 from consensus_bench.report.compare.metrics import metrics_section
+from consensus_bench.report.compare.opening import TIMELINES, first_row, opening
+from consensus_bench.report.compare.over_time import before_and_after
 from consensus_bench.report.compare.recovery import has_recoveries
-from consensus_bench.report.compare.scorecard import summary
 from consensus_bench.report.compare.significance import percentile
 from consensus_bench.report.compare.step_by_step import step_by_step
 from consensus_bench.report.compare.summary import conflict_sweeps, kinds_of, with_kind
-from consensus_bench.report.frames import indexed_rows, records
+from consensus_bench.report.frames import indexed_rows, records, split_by
 from consensus_bench.report.live import live_sections
 from consensus_bench.report.load import Run
 
-_RECOVERY: Final = (
-    "The scorecard gives the downtime of each trial's worst site. The crashed site's is from these trials. The other "
-    "two rows come from trials in which the sites send writes in an open loop and never retry, to private keys or to "
-    "one key. They cover the sites whose nearest replica survives; n/a means that a row has no site."
+_CONFLICTS: Final = (
+    "The conflict rate is the share of operations on one hot key. For the rest, each closed-loop client uses its "
+    "own key. In EPaxos a conflict may cost a second round trip (the slow path), and execution may have to wait "
+    "for dependencies."
 )
 _OWN_ORDER: Final = (
     "EPaxos' default execution order is this project's own; no published measurement validates it. The papers' order "
@@ -35,59 +40,121 @@ _OWN_ORDER: Final = (
 
 
 def sections(run: Run) -> list[Section]:
-    """Build the report of one comparison. Runs that failed a check are excluded from the results."""
-    builders = [summary]
-    if len(run.metrics):
-        builders.append(metrics_section)
-    if len(run.summary):
-        builders += [latency_section, step_by_step, throughput_section, _failover, _conflict, _resources]
-    builders += [verification, settings]
-    return live_sections(run.folder, run.recorded) + [build(run) for build in builders]
+    """Build the report of one comparison, without the sections for which it has no results.
+
+    Runs that failed a check are excluded from the results.
+    """
+    has_results = len(run.summary) > 0
+    is_shown = {
+        opening: True,
+        step_by_step: has_results,
+        metrics_section: len(run.metrics) > 0,
+        _over_time: has_results and bool(len(run.faults) or run.recorded.scenario.faults or len(run.leader_changes)),
+        latency_section: has_results,
+        _throughput: len(run.load) > 0 or len(run.capacity) > 0,
+        _failover: len(run.crash) > 0,
+        _conflict: len(run.conflict) > 0 or has_two_kinds_of_key(run),
+        _resources: has_results,
+        verification: True,
+        settings: True,
+    }
+    first, *others = (build(run) for build in is_shown if is_shown[build])
+    for section in others:
+        section.figures = [(name, caption) for name, caption in section.figures if name not in first.figure_names]
+    return [*live_sections(run.folder, run.recorded), first, *others]
 
 
-def _failover(run: Run) -> Section:
-    section = Section("failover", "Failover", [f"{line}." for line in effects(run)])
-    places, setup = Places(run.recorded), run.recorded.crash
-    if len(run.crash) and setup:
-        section.tables.append(crash_table(run.in_order(run.crash), {s: places.city(s) for s in run.client_sites}))
-        section.notes += [
-            "Longest gap: the longest time without a response at the site. Gaps of about one round trip also occur "
-            "without a fault. In a leaderless protocol, the replica at the other protocols' leader site crashes.",
-            *([_RECOVERY, DOWNTIME] if has_recoveries(run) else []),
-            f"Clients per site: {setup.clients}. They retry after {setup.client_timeout_ms:g} ms. "
-            "The command 'consensus-bench failover' runs more trials and other faults.",
-        ]
+def _over_time(run: Run) -> Section:
+    outcomes = " ".join(f"{line[0].upper()}{line[1:]}." for line in effects(run))
+    has_faults = len(run.faults) > 0 or bool(run.recorded.scenario.faults)
+    section = Section("faults", "Faults" if has_faults else "Leader changes", result=outcomes or _elections(run))
+    section.figures = [*TIMELINES.items()]
+    if len(run.operations) and len(changes := membership_changes(run)):
+        section.tables.append(before_and_after(run, changes))
+    elif len(run.operations) and len(run.faults):
+        section.tables.append(collapsed(before_and_after(run, run.faults), "Latency before and after"))
     if len(run.faults):
         columns = ["fault", "target", "from s", "to s", "runs", "runs affected"]
-        section.tables.append(Table("Injected faults.", columns, rows_of(with_cities(run.faults, places)), texts=2))
+        rows = rows_of(with_cities(run.faults, Places(run.recorded)))
+        section.tables.append(Table("", columns, rows, texts=2, collapsed="Injected faults"))
         section.notes += kind_descriptions(run.faults, run.recorded)
-    if not section.tables:
-        section.text.append("This run had no leader crash.")
+    if len(run.leader_changes):
+        city, changes = Places(run.recorded).city, records(run.in_order(run.leader_changes))
+        rows = [[each["protocol"], each["seed"], city(each["site"]), f"{each['time_s']:.3f}"] for each in changes]
+        columns = ["protocol", "seed", "new leader", "at s"]
+        section.tables.append(Table("", columns, rows, texts=3, grouped=True, collapsed="Leader changes"))
     return section
 
 
-def _conflict(run: Run) -> Section:
-    section = Section("conflict", "Conflicts")
-    if not len(run.conflict):
-        section.text.append("This run had no conflict sweep.")
-        return section
-    section.notes.append(
-        "The conflict rate is the share of operations on one hot key. For the rest, each closed-loop client uses its "
-        "own key. In EPaxos a conflict may cost a second round trip (the slow path), and execution may have to wait "
-        "for dependencies."
-    )
-    if any(options.get("execution_order") == "pairwise" for options in run.recorded.options.values()):
-        section.text.append(_OWN_ORDER)
-    section.tables += map(_conflict_table, (run, *kinds_of(run, "conflict")))
-    means = "" if run.conflict["seed"].nunique() == 1 else " Means over seeds."
+def _elections(run: Run) -> str:
+    if not len(run.leader_changes):
+        return ""
+    counts = run.leader_changes["protocol"].value_counts()
+    by_protocol = {protocol: str(counts.get(protocol, "none")) for protocol in run.protocols}
+    return f"Leader changes in all runs together: {under_each(by_protocol)}."
+
+
+def _throughput(run: Run) -> Section:
+    return replace(throughput_section(run), result=first_row(run, "throughput"))
+
+
+def _failover(run: Run) -> Section:
+    section = Section("failover", "Failover", result=first_row(run, "failover"))
     section.figures = [
-        ("conflict", f"Execution latency (solid) and commit latency (dotted).{means}"),
-        ("fast_path", "Share of commands on the fast path."),
+        ("downtime", "Writes to private keys, at the worst of the surviving sites."),
+        ("downtime_contended", "Writes to a contended key."),
+    ]
+    cities = {site: Places(run.recorded).city(site) for site in run.client_sites}
+    table = crash_table(run.in_order(run.crash), cities)
+    if has_recoveries(run):  # the gaps of these few trials would be a second downtime
+        columns, *rows = ([*row[:2], *row[3:]] for row in (table.columns, *table.rows))
+        table = Table("Mean latency before the crash and after the recovery.", columns, rows, texts=2, grouped=True)
+    section.tables.append(collapsed(table, "By site"))
+    section.notes += [
+        DOWNTIME,
+        "In a leaderless protocol, the replica at the other protocols' leader site crashes. The command "
+        "'consensus-bench failover' runs other faults.",
     ]
     return section
 
 
+def _conflict(run: Run) -> Section:
+    section = Section("conflict", "Conflicts", notes=[_CONFLICTS])
+    section.figures = [
+        ("keys", f"The two populations at {run.recorded.workload.conflict:g} % conflicts."),
+        ("conflict", "Mean latency by conflict rate."),
+        ("conflict_p99", "Tail latency by conflict rate."),
+    ]
+    if any(options.get("execution_order") == "pairwise" for options in run.recorded.options.values()):
+        section.notes.append(_OWN_ORDER)
+    if len(run.conflict):
+        section.result = _conflict_range(run)
+        section.tables += map(_conflict_table, (run, *kinds_of(run, "conflict")))
+    else:
+        section.result = _contended_medians(run)
+    return section
+
+
+def _conflict_range(run: Run) -> str:
+    """Give each protocol's mean latency at the lowest and the highest conflict rate."""
+    sweeps, ranges = split_by(conflict_sweeps(run).query("metric == 'execute'"), "protocol"), {}
+    for protocol in filter(sweeps.__contains__, run.protocols):
+        means = sweeps[protocol].groupby("conflict_percent")["mean_ms"].mean().dropna()
+        ends = map(latency_cell, (*means.head(1), *means.tail(1)))
+        ranges[protocol] = " to ".join(dict.fromkeys(ends)) or "not measured"
+    low, high = run.conflict["conflict_percent"].agg(["min", "max"])
+    span = f"from {low:g} to {high:g}" if low < high else f"at {low:g}"
+    is_weighted = "sites_mean_ms" in run.conflict and run.conflict["sites_mean_ms"].count() > 0  # not before 0.4.0
+    return f"Mean latency {'' if is_weighted else 'over operations '}{span} % conflicts: {under_each(ranges)}."
+
+
+def _contended_medians(run: Run) -> str:
+    texts = {protocol: latency_cell(contended_median_ms(run, protocol)) for protocol in run.protocols}
+    return f"Median latency on the contended key: {under_each(texts)}."
+
+
 def _conflict_table(run: Run) -> Table:
+    metrics = ("commit", "execute") if has_commits(run) else ("execute",)
     wide: dict[tuple[str, str, float], dict[str, Any]] = {}
     for r in records(conflict_sweeps(run)):
         cell = wide.setdefault((str(r["protocol"]), str(r["seed"]), float(r["conflict_percent"])), {})
@@ -98,14 +165,13 @@ def _conflict_table(run: Run) -> Table:
         fast = cell["commit"]["fast_share"]
         row = [protocol, seed] if len(seeds) > 1 else [protocol]
         row += [f"{level:g}", "" if math.isnan(fast) else f"{fast:.1%}"]
-        for metric in ("commit", "execute"):
+        for metric in metrics:
             row += [percentile(cell[metric], "mean_ms"), percentile(cell[metric], "p99_ms")]
         rows.append(row)
     columns = ["protocol", *(["seed"] if len(seeds) > 1 else []), "conflict rate %", "fast path"]
-    columns += ["commit mean ms", "commit p99 ms", "execute mean ms", "execute p99 ms"]
-    title = with_kind(run, "Latency by conflict rate")
-    caption, rows = f"{title}. Each mean is taken over operations.", _merged(rows, columns.index("conflict rate %"))
-    return Table(caption, columns, rows, grouped=True, collapsed=title if run.operation_kind else "")
+    columns += [f"{metric} {name} ms" for metric in metrics for name in ("mean", "p99")]
+    rows = _merged(rows, columns.index("conflict rate %"))
+    return Table("", columns, rows, grouped=True, collapsed=with_kind(run, "Latency by conflict rate"))
 
 
 def _merged(rows: list[list[str]], level: int) -> list[list[str]]:
@@ -132,7 +198,10 @@ def _resources(run: Run) -> Section:
         for protocol, r in indexed_rows(costs).items():
             rows.append([protocol, *(number(r[f"{name}_per_commit"], n) for name, n in digits.items())])
         columns = ["protocol", "messages sent", "bytes sent", "fsyncs", "messages in and out, busiest replica"]
-        section.tables.append(Table("Per committed command; means over seeds.", columns, rows))
+        section.tables.append(Table("Per committed command; means over seeds.", columns, rows, collapsed="Costs"))
+        busiest = costs["leader_messages_per_commit"].dropna().map("{:.1f}".format).to_dict()
+        section.result = f"Messages per command at the busiest replica: {under_each(busiest)}." if busiest else ""
+        section.figures.append(("messages", "Replication, responses and heartbeats."))
         section.notes.append(
             "Messages, bytes and fsyncs are summed over all replicas, including client responses and heartbeats."
         )
@@ -144,6 +213,5 @@ def _resources(run: Run) -> Section:
         ]
         caption, columns = "Utilization while measuring latency.", ["protocol", "replica", *RESOURCES.values()]
         section.tables.append(Table(caption, columns, rows, 2, grouped=True, collapsed="Utilization by replica"))
-    if not len(run.faults) and not len(run.crash_timeline):
-        section.figures.append(("timeline", "Throughput over time in the runs that measure latency."))
+        section.figures.append(("utilization", "CPU utilization while measuring latency."))
     return section

@@ -8,6 +8,7 @@ from typing import Any, Final
 from consensus_bench.experiments.metrics.weighted import WEIGHTED
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.formatting import display_name, percent
+from consensus_bench.report.common.members import membership_changes
 from consensus_bench.report.frames import Frame, Row, Series, records
 from consensus_bench.report.load import Run
 
@@ -69,8 +70,11 @@ def load_sweep(run: Run) -> Frame:
 
 
 def lower_bounds(run: Run) -> dict[str, float]:
-    """Return the least time in which each site can reach a quorum, in ms. Reads need not reach one."""
-    if run.operation_kind == "read" or not len(run.bounds):
+    """Return the least time in which each site can reach a quorum, in ms. Reads need not reach one.
+
+    There are none if the membership changed, because they assume the first members.
+    """
+    if run.operation_kind == "read" or not len(run.bounds) or len(membership_changes(run)):
         return {}
     return dict(run.bounds.groupby("site")["floor_ms"].min())
 

@@ -32,7 +32,7 @@ def write_report(folder: str | Path, *, await_scenes: Callable[[], object] | Non
     """
     run = load(folder)
     parts = sections(run)
-    names = [name for part in parts for name, _ in part.figures if name in FIGURES]
+    names = [name for part in parts for name in part.figure_names if name in FIGURES]
 
     def draw(stage: Path) -> dict[str, str]:
         figures = stage / "figures"
@@ -88,23 +88,10 @@ def _side_by_side(runs: list[Run], labels: list[str]) -> Section:
             if protocol in base.index and run is not runs[0]:
                 change = r["sites_mean_ms"] / base[protocol] - 1
             row = [label, labelled(run, protocol), percent(r["in_time_share"])]
-            row += [number(r[name]) for name in ("sites_mean_ms", "mean_ms", "p50_ms", "p99_ms")]
+            row += [number(r[name]) for name in ("sites_mean_ms", "p50_ms", "p99_ms")]
             rows.append([*row, number(r["throughput_ops"], 0), f"{change:+.1%}" if math.isfinite(change) else ""])
-    columns = [
-        "run",
-        "protocol",
-        "within 1 s",
-        "mean over sites ms",
-        "mean over ops ms",
-        "p50 ms",
-        "p99 ms",
-        "ops/s",
-        "change",
-    ]
-    caption = (
-        "Execution latency and achieved throughput, pooled over all seeds. "
-        f"Change: the mean over sites relative to {labels[0]}."
-    )
+    columns = ["run", "protocol", "within 1 s", "mean ms", "p50 ms", "p99 ms", "ops/s", "change"]
+    caption = f"Execution latency and achieved throughput. Change: the mean relative to {labels[0]}."
     text = [f"{label}: {first_paragraph(run)}" for run, label in zip(runs, labels, strict=True) if len(run.summary)]
     return Section("runs", "Side by side", text, [Table(caption, columns, rows, texts=2)])
 

@@ -6,21 +6,26 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+import msgspec
+
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.resolve import default_sites, topology_of
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.experiments.study.replica_counts import sites_for
+from consensus_bench.experiments.study.settings import SETTINGS
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.scenario_rows import scenario_rows, setting_text
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.study.query import cluster_of, varied_columns
+from consensus_bench.simulation.profiles import find_profile, profile_names
 from consensus_bench.topology.deployment import resolve_sites
 
 _MAX_VALUES: Final = 30
 _DEFAULTS: Final = ("topology", "leader", "profile", "jitter", "duration", "warmup")
 """The settings that a study of comparisons lists even at their defaults."""
+_NOT_LISTED: Final = ("vary", "points", "kind", "name", "version", "protocols", "seeds", "defaults", "limits")
 
 
 def configuration(manifest: AnyManifest, results: Frame) -> Table:
@@ -41,7 +46,20 @@ def configuration(manifest: AnyManifest, results: Frame) -> Table:
         *scenario_rows(fixed),
         ["version", manifest.code.version],
     ]
-    return Table("", ["setting", "value"], rows, 2, footnote="The other settings had their default values.")
+    return Table("", ["setting", "value"], rows, 2, collapsed="Settings")
+
+
+def changed_settings(manifest: Manifest, varied: Sequence[str]) -> list[str]:
+    """Word the settings that are the same in every run of a study, and differ from their defaults."""
+    kind = SETTINGS.get(manifest.scenario.kind or "", Scenario)
+    defaults = dict(scenario_rows(msgspec.to_builtins(kind())))
+    profile = manifest.settings.get("profile")
+    if isinstance(profile, Mapping) and (name := profile.get("name", defaults.get("profile"))) in profile_names():
+        stock = msgspec.to_builtins(find_profile(name)) | {"name": defaults.get("profile")}
+        defaults |= dict(scenario_rows({"profile": stock}))
+    fixed = {key: value for key, value in manifest.settings.items() if key not in (*_NOT_LISTED, *varied)}
+    rows = [(key, value) for key, value in scenario_rows(fixed) if value not in (defaults.get(key), "none")]
+    return [f"{key.removeprefix('workload.')}={value}" for key, value in rows]
 
 
 def _abridged(values: list[Any]) -> str:

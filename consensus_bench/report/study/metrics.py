@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from consensus_bench.experiments.metrics.definition import RATE
+from consensus_bench.experiments.metrics.definition import RATE, TIME
 from consensus_bench.experiments.study.store import MEASUREMENTS
 
-_DECLARED: Final = {"throughput_ops": RATE, **MEASUREMENTS.metrics}
+_DECLARED: Final = {"throughput_ops": RATE, "downtime_ms": TIME, "longest_wait_ms": TIME, **MEASUREMENTS.metrics}
 
 
 def unit_of(column: str) -> str:

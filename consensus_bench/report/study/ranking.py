@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import groupby
 from statistics import fmean, median
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from consensus_bench.experiments.metrics.intervals import interval, median_interval
-from consensus_bench.report.common.formatting import display_name, joined, plural
+from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.scenario_rows import setting_text
 
@@ -18,7 +19,7 @@ Combination: TypeAlias = tuple[Any, ...]
 _Tier: TypeAlias = tuple[str, ...]
 
 _NEGLIGIBLE: Final = 0.01
-_MAX_SENTENCES: Final = 4
+_MAX_CHANGES: Final = 2
 _MAX_ROWS: Final = 300
 TIES: Final = (
     "Protocols tie if they differ by less than 1 %, or not significantly (95 % confidence, paired by seed). With too "
@@ -127,34 +128,35 @@ class Rankings(NamedTuple):
         return [key for number, key in enumerate(self.keys) if number != self.axis]
 
     def findings(self) -> list[str]:
-        """Say who wins how often, and between which measured values the winner changes."""
-        wins: dict[_Tier, int] = {}
-        for ranking in self.at.values():
-            wins[ranking.tiers[0]] = wins.get(ranking.tiers[0], 0) + 1
-        opening, total = f"{self.best[0].upper()}{self.best[1:]}", plural(len(self.at), "combination")
+        """Say in one sentence who wins, and where that lead ends."""
+        wins = Counter(ranking.tiers[0] for ranking in self.at.values())
+        opening = f"{self.best[0].upper()}{self.best[1:]}"
         if len(wins) == 1:
-            return [f"{opening}: {winners_text(*wins)}, in {total} out of {len(self.at):,}."]
-        counts = (f"{winners_text(tier)} in {count:,}" for tier, count in sorted(wins.items(), key=lambda w: -w[1]))
-        lines = lines_along(self.at, self.axis)
-        changes: dict[str, list[Combination]] = {}
-        for fixed, line in lines.items():
-            if change := self._changes(line):
-                changes.setdefault(change, []).append(fixed)
-        sentences = [
-            f"The {change}." if len(where) == len(lines) else f"With {self._conditions(where)}, the {change}."
-            for change, where in changes.items()
-        ]
-        if len(sentences) > _MAX_SENTENCES:
-            sentences[_MAX_SENTENCES:] = ["The table has the other changes."]
-        return [f"{opening}, of {total}: {'; '.join(counts)}.", *sentences]
+            [winners] = wins
+            everywhere = "" if len(self.at) == 1 else f", in all {len(self.at):,} combinations"
+            return [f"{opening}: {winners_text(winners)}{everywhere}."]
+        lines = [*lines_along(self.at, self.axis).values()]
+        changes = {*map(self._changes, lines)}
+        if len(changes) == 1 and "" not in changes:
+            return [f"{opening}: the {changes.pop()}."]
+        counts = ", ".join(f"{winners_text(tier)} in {count:,}" for tier, count in wins.most_common())
+        return [f"{opening}: {self._end_of_lead(lines) or f'{counts} of {len(self.at):,} combinations'}."]
 
-    def _conditions(self, where: Sequence[Combination]) -> str:
-        shown, left = where[:_MAX_SENTENCES], where[_MAX_SENTENCES:]
-        more = [f"{len(left):,} more"] if left else []
-        if len(self.others) == 1:
-            return f"{self.others[0]} = {joined([*(value_words(*fixed) for fixed in shown), *more], 'or')}"
-        pairs = ((f"{key} = {value_words(v)}" for key, v in zip(self.others, each, strict=True)) for each in shown)
-        return ", or ".join([*map(joined, pairs), *more])
+    def _end_of_lead(self, lines: Sequence[Sequence[Combination]]) -> str:
+        """Describe a lead that starts every line and never returns once it ends. Otherwise return ""."""
+        leaders, x = self.at[lines[0][0]].tiers[0], self.keys[self.axis]
+        if not _is_number(lines[0][0][self.axis]):
+            return ""
+        last_values, successors = set(), Counter[_Tier]()
+        for line in lines:
+            (first, values), *later = [(tiers[0], values) for tiers, values in self._stretches(line, 1)]
+            if first != leaders or any(tier == leaders for tier, _ in later):
+                return ""
+            last_values.add(values[-1])
+            successors.update(tier for tier, _ in later[-1:])
+        low, high = map(value_words, (min(last_values), max(last_values)))
+        more = f" (or up to {high}, depending on {joined(self.others)})" if low != high else ""
+        return f"{winners_text(leaders)} up to {x} = {low}{more}, then {joined(map(winners_text, successors), 'or')}"
 
     def _stretches(self, line: Sequence[Combination], tiers: int | None) -> Iterator[tuple[Any, list[Any]]]:
         """Yield the first ``tiers`` groups of a ranking with the consecutive values at which they hold."""
@@ -166,7 +168,7 @@ class Rankings(NamedTuple):
         x, stretches = self.keys[self.axis], [(tiers[0], values) for tiers, values in self._stretches(line, 1)]
         if len(stretches) == 1:
             return ""
-        if len(stretches) > _MAX_SENTENCES + 1:
+        if len(stretches) > _MAX_CHANGES + 1:
             return f"winner changes {len(stretches) - 1:,} times along {x}"
         if not _is_number(stretches[0][1][0]):
             return "winner is " + "; ".join(f"{winners_text(tier)} at {x} = {_span(xs)}" for tier, xs in stretches)

@@ -2,33 +2,35 @@
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Iterator
+import math
+import shlex
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-import msgspec
-
-from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.experiments.study.grid import has_local_reads
-from consensus_bench.experiments.study.store import unfinished_runs
+from consensus_bench.experiments.study.store import RESULTS, unfinished_runs
+from consensus_bench.report.common.brief import Brief, print_brief
 from consensus_bench.report.common.caveats import (
     TOO_SHORT,
     coordinated_omission,
 )
-from consensus_bench.report.common.formatting import display_name, percent, plural
-from consensus_bench.report.common.page import MISSING, Section, Table, number, print_lines, print_section
+from consensus_bench.report.common.formatting import display_name, joined, percent, plural
+from consensus_bench.report.common.page import MISSING, Section, Table, collapsed, number, print_lines, print_table
 from consensus_bench.report.common.roles import role_lines
 from consensus_bench.report.common.settings import preamble
 from consensus_bench.report.common.style import drawing, save
 from consensus_bench.report.common.write import write_run_report
+from consensus_bench.report.compare.rows import downtime_cell
 from consensus_bench.report.study.charts import MAX_CHARTS, charted, charts_of
-from consensus_bench.report.study.configuration import configuration
-from consensus_bench.report.study.query import mean_latencies
+from consensus_bench.report.study.configuration import changed_settings, configuration
+from consensus_bench.report.study.metrics import unit_of
 from consensus_bench.report.study.ranking import (
     TIES,
     conditions,
+    lines_along,
     value_words,
 )
 from consensus_bench.report.study.values import AVAILABILITY, Measure, StudyValues
@@ -41,12 +43,14 @@ if TYPE_CHECKING:
 MAX_HEADLINE: Final = 12
 """The maximum number of rows in the summary table. A row is one combination of the varied settings."""
 MAX_PRINTED: Final = 24
-"""The maximum number of rows printed to the terminal."""
+"""The maximum number of violations and inconclusive checks that a report lists."""
 MAX_ROWS: Final = 1000
 """The maximum number of rows in any other table. A larger study has tables only for its first metric."""
 _SEEDS_FOR_MEDIANS: Final = 6
 """The smallest sample whose median has a confidence interval."""
+_SEEDS_FOR_MEANS: Final = 3
 _MAX_TABLES: Final = 5
+_MAX_SETTINGS: Final = 8
 _SECTION_KEYS: Final = {
     "Latency": "latency",
     "Throughput": "throughput",
@@ -55,6 +59,23 @@ _SECTION_KEYS: Final = {
 }
 _ALL_VALUES: Final = "combinations.csv"
 """The file with every metric of a study that has more than ``MAX_ROWS`` combinations."""
+
+
+_T = TypeVar("_T")
+
+
+def _evenly(items: Sequence[_T], most: int) -> list[_T]:
+    """Choose at most ``most`` evenly spaced items: the first and the last among them, or else the middle one."""
+    if most == 1:
+        return [items[len(items) // 2]]
+    return [items[number] for number in sorted({n * (len(items) - 1) // (most - 1) for n in range(most)})]
+
+
+def _with_unit(measure: Measure, value: float) -> str:
+    if measure.column in ("downtime_ms", "longest_wait_ms", "unavailable_ms"):
+        return downtime_cell(value)
+    unit = unit_of(measure.column)
+    return number(value, measure.digits) + ("/s" if unit == "ops/s" else f" {unit}".rstrip())
 
 
 class StudyReport(StudyValues):
@@ -84,44 +105,41 @@ class StudyReport(StudyValues):
             tables.append(Table(caption + part, columns, rows, texts=len(self.keys)))
         return tables
 
-    def _cells(self, measure: Measure) -> tuple[str, dict[Any, str]]:
+    def _cells(self, measure: Measure, with_unit: bool = False) -> tuple[str, dict[Any, str]]:
         if measure.column == "bottleneck":
             runs = self.by_run(measure).groupby([*self.keys, "protocol"], sort=False)
             return measure.title, runs.agg(lambda texts: ", ".join(texts.dropna().unique())).to_dict()
         centre, short = self.centre(measure), self.too_short(measure)
-        cells = {}
+        cells, infinite = {}, "does not recover" if self.kind == "failover" else "unbounded"
         for key, value in self.by_combination(measure).items():
             if measure is AVAILABILITY:
                 cells[key] = percent(value)
+            elif with_unit and math.isfinite(value):
+                cells[key] = _with_unit(measure, value)
             else:
-                cells[key] = number(value, measure.digits, TOO_SHORT if key in short else "unbounded")
+                cells[key] = number(value, measure.digits, TOO_SHORT if key in short else infinite)
         for key in self.lower_bounds(measure) & cells.keys():
             cells[key] = f"≥ {cells[key]}"
         return f"{measure.title}, {centre} over seeds", cells
 
     def answer(self) -> list[str]:
-        """Return a paragraph for each ranked metric. Without a rival, it gives the range of the values."""
-        paragraphs = []
-        for measure, found in self.rankings.items():
-            if not found.at:
-                paragraphs.append(self._range(measure))
-                continue
-            sentences = found.findings()
-            if left := len(self.runs[measure]) - len(found.at):
-                sentences.append(f"Not ranked (no rival, or runs too short): {plural(left, 'combination')}.")
-            paragraphs.append(" ".join(sentences))
-        if any(found.at for found in self.rankings.values()):
-            seeds, needed = self.results["seed"].nunique(), _SEEDS_FOR_MEDIANS if self.outages else 2
-            if seeds < needed:
-                paragraphs.append(f"With {plural(seeds, 'seed')}, a lead may be noise; use --runs {needed} or more.")
-        return paragraphs
+        """Return a sentence for each ranked metric. Without a rival, it gives the range of the values."""
+        return [
+            sentence
+            for measure, found in self.rankings.items()
+            for sentence in (found.findings() if found.at else [self._range(measure)])
+        ]
 
     def _range(self, measure: Measure) -> str:
-        _, cells = self._cells(measure)
-        values = self.by_combination(measure)
-        extremes: dict[Any, None] = dict.fromkeys((values.idxmin(), values.idxmax()))
+        _, cells = self._cells(measure, with_unit=True)
+        values = self.by_combination(measure).dropna()
+        finite, infinite = values[values < math.inf], values[values == math.inf]
+        extremes: dict[Any, None] = dict.fromkeys((finite.idxmin(), finite.idxmax()) if len(finite) else ())
         ends = [f"{cells[key]} ({display_name(key[-1])}{conditions(self.keys, key[:-1])})" for key in extremes]
-        return f"{measure.title}: {' to '.join(ends)}."
+        parts = [" to ".join(ends)] if ends else []
+        for text, count in Counter(cells[key] for key in infinite.index).items():
+            parts.append(f"{text} in {count:,} of {plural(len(values), 'case')}")
+        return f"{measure.name}: {'; '.join(parts)}."
 
     def charts(self) -> Iterator[tuple[Figure, str]]:
         """Yield the figures and captions of the first two metrics, one for each combination of the other settings."""
@@ -134,9 +152,7 @@ class StudyReport(StudyValues):
         for index, found in enumerate(self.rankings.values(), 1):
             if found.at and (figure := winner_map(found, self.protocols)):
                 has_maps = True
-                caption = (
-                    f"The protocol with the {found.best}. A number is the gap to the next, in % of the larger value."
-                )
+                caption = f"The protocol with the {found.best}, and its lead as a share of the larger value."
                 yield "answer", f"winner-{index}", figure, caption
         for measure in self.rankings:
             leads = not has_maps and charted(self, measure)[1] <= MAX_CHARTS
@@ -144,17 +160,45 @@ class StudyReport(StudyValues):
                 count += 1
                 yield "answer" if leads else _SECTION_KEYS[measure.section], f"study-{count}", figure, caption
 
+    def brief(self, max_rows: int = MAX_HEADLINE) -> Brief:
+        """Build the short answer: the table of the first metric, the rankings and the result of the safety checks."""
+        table = self._short_table(self.measures[0], max_rows) if self.measures else Table("", [], [])
+        conclusions = self.answer() if self.recorded.violations else [*self.answer(), self._verdict()]
+        return Brief(" ".join([self._setup(), *self.cluster_notes()]), table, conclusions, self._warnings())
+
     def summary_section(self, max_rows: int = MAX_HEADLINE) -> Section:
-        """Build the summary: the table of the first metric, the answer, and the result of the safety checks."""
-        text = [self._verdict(), *self.answer()] if self.recorded.violations else [*self.answer(), self._verdict()]
-        text += self.cluster_notes()
+        """Return ``brief`` as a section."""
+        return self.brief(max_rows).section()
+
+    def _short_table(self, measure: Measure, max_rows: int) -> Table:
+        """Tabulate all combinations or, if there are too many, evenly spaced ones along the main setting."""
+        (_, cells), found = self._cells(measure, with_unit=True), self.rankings.get(measure)
+        points = shown = list(dict.fromkeys(key[:-1] for key in cells))
+        caption = f"{measure.name}:"
+        if len(points) > max_rows:
+            lines = [*lines_along(points, found.axis if found else 0).values()]
+            lines = _evenly(lines, max(1, max_rows // max(map(len, lines))))
+            shown = [point for line in lines for point in _evenly(line, max_rows)]
+            caption = f"{measure.name}, at {len(shown)} of {len(points):,} combinations (--details has all):"
+        rows, best = [], set()
+        for row, point in enumerate(shown):
+            rows.append([*map(value_words, point), *(cells.get((*point, name)) or MISSING for name in self.protocols)])
+            if found and point in found.at and len(winners := found.at[point].tiers[0]) == 1:
+                best.add((row, len(point) + self.protocols.index(winners[0]), 0))
+        columns = [*self.keys, *map(display_name, self.protocols)]
+        return Table(caption, columns, rows, texts=len(self.keys), best=frozenset(best))
+
+    def _setup(self) -> str:
+        seeds, changed = self.results["seed"].nunique(), changed_settings(self.recorded, self.keys)
+        if len(changed) > _MAX_SETTINGS:
+            changed[_MAX_SETTINGS:] = [f"{len(changed) - _MAX_SETTINGS} more in scenario.toml"]
+        return f"{'; '.join([f'Study of {joined(self.keys or [self.kind])}', plural(seeds, 'seed'), *changed])}."
+
+    def _warnings(self) -> list[str]:
+        warnings = [self._verdict()] if self.recorded.violations else []
         if missing := unfinished_runs(self.folder):
-            text.append(f"Incomplete: {missing:,} of {self.recorded.planned_runs:,} runs are missing.")
-        if self.kind == "study":
-            text += coordinated_omission(self.recorded.settings)
-            if self.recorded.shares is None:
-                text.append("This study varies the client sites' weights, so means weigh all sites equally.")
-        return Section("answer", "Scorecard", text, headline=[self.table(each, max_rows) for each in self.measures[:1]])
+            warnings.append(f"Incomplete: {missing:,} of {self.recorded.planned_runs:,} runs are missing.")
+        return warnings + (coordinated_omission(self.recorded.settings) if self.kind == "study" else [])
 
     def cluster_notes(self) -> list[str]:
         """State the replica roles, and whether reads may be stale."""
@@ -181,14 +225,14 @@ class StudyReport(StudyValues):
             part = parts.setdefault(measure.section, Section(_SECTION_KEYS[measure.section], measure.section))
             if not self.is_large or measure is self.measures[0]:
                 for table in self._tables(measure, MAX_ROWS, _MAX_TABLES):
-                    label = table.caption if self.is_large else measure.title
-                    collapsed = label if part.tables or len(table.rows) > MAX_PRINTED else ""
-                    part.tables.append(msgspec.structs.replace(table, collapsed=collapsed))
+                    part.tables.append(collapsed(table, table.caption if self.is_large else measure.title))
+            if not part.result and measure.column in self.results and self.by_combination(measure).count():
+                part.result = self._range(measure)
             if measure in self.rankings:
                 drawn, lines = charted(self, measure)
                 if len(drawn) < lines:
                     count = f"{len(drawn)} of {lines:,}"
-                    part.text.append(f"{measure.title}: {count} charts are shown; 'plot' draws any other.")
+                    part.notes.append(f"{measure.title}: {count} charts are shown; 'plot' draws any other.")
         if self.is_large:
             parts[self.measures[0].section].text.append(f"{_ALL_VALUES} has every metric at every combination.")
         manifest = self.recorded
@@ -199,7 +243,7 @@ class StudyReport(StudyValues):
         return [
             self._opening(),
             *(part for part in parts.values() if part.tables or part.text),
-            Section("checks", "Verification", [self._verdict(), *[*failed, *manifest.undecided][:MAX_PRINTED]]),
+            Section("checks", "Verification", [*failed, *manifest.undecided][:MAX_PRINTED], result=self._verdict()),
             Section(
                 "settings", "Configuration", preamble(manifest), [configuration(manifest, self.results)],
                 notes=["By default, EPaxos is EPaxos* (OPODIS 2025), with the deviations listed in docs/epaxos.md."],
@@ -208,15 +252,15 @@ class StudyReport(StudyValues):
 
     def _opening(self) -> Section:
         """Build the report's first section: the answer and the rankings."""
-        tables: list[Table] = []
-        for found in self.rankings.values():
-            if not found.at:
-                continue
-            table = found.table()
-            is_open = not tables and len(table.rows) <= MAX_HEADLINE
-            tables.append(table if is_open else msgspec.structs.replace(table, collapsed=f"Ranking by {found.best}"))
-        title = "Ranking" if tables else "Summary"
-        return Section("answer", title, self.summary_section().text, tables, notes=[TIES] if tables else [])
+        section, ranked = self.brief().opening(), [found for found in self.rankings.values() if found.at]
+        section.title = "Ranking" if ranked else "Summary"
+        section.tables = [collapsed(found.table(), f"Ranking by {found.best}") for found in ranked]
+        section.notes = [TIES] if ranked else []
+        if self.kind == "study" and "sites_p99_ms" not in self.results:
+            section.notes.append("This folder is from an earlier release, so its percentiles weigh operations equally.")
+        if self.kind == "study" and self.recorded.shares is None:
+            section.notes.append("This study varies the client sites' weights, so means weigh all sites equally.")
+        return section
 
 
 def write_study_report(folder: Path) -> Path:
@@ -237,28 +281,23 @@ def write_study_report(folder: Path) -> Path:
     return write_run_report(study, f"Study: {', '.join(study.keys)}", parts, draw)
 
 
-def print_study(folder: Path, console: Console) -> None:
-    """Print the headline metric and, for a throughput study, the bottlenecks."""
-    study = StudyReport(folder)
-    section = study.summary_section(MAX_PRINTED)
-    section.tables = [study.table(each, MAX_PRINTED) for each in study.measures if each.column == "bottleneck"]
-    print_section(section, console)
-
-
 def print_results(folder: Path, console: Console) -> None:
-    """Print the mean latencies of a study of comparisons, with any loss of availability, or else ``print_study``."""
-    means = mean_latencies(folder)
-    if means is None:
-        print_study(folder, console)
-        return
-    by_kind = {f"mean {kind} latency, ms": mean_latencies(folder, kind) for kind in OPERATION_KINDS}
-    for title, table in {"mean latency, ms": means, **by_kind}.items():
-        if table is not None:
-            console.out(title, table.head(MAX_PRINTED).to_string(index=False, na_rep="-"), sep="\n", highlight=False)
-            if len(table) > MAX_PRINTED:
-                print_lines([f"and {len(table) - MAX_PRINTED} more"], console)
+    """Print the short answer."""
+    print_brief(StudyReport(folder).brief(), console)
+
+
+def print_study(folder: Path, console: Console) -> None:
+    """Print every metric at every combination, and how to read the results in Python."""
     study = StudyReport(folder)
-    if notes := study.cluster_notes():
-        print_lines(notes, console)
-    for line in coordinated_omission(study.recorded.settings):
-        print(line, file=sys.stderr)
+    for measure in study.measures:
+        print_table(study.table(measure), console)
+    print_lines([f'pandas.read_parquet("{folder / RESULTS}") has every run.'], console)
+
+
+def next_command(folder: Path) -> str:
+    """Suggest more seeds if there are too few to tell a lead from noise, and otherwise a figure."""
+    study = StudyReport(folder)
+    needed = _SEEDS_FOR_MEDIANS if study.outages else _SEEDS_FOR_MEANS
+    if study.results["seed"].nunique() < needed or not study.rankings or not study.keys:
+        return shlex.join(["study", str(folder / "scenario.toml"), "--runs", str(needed)])
+    return shlex.join(["plot", str(folder), "--x", study.keys[next(iter(study.rankings.values())).axis]])

@@ -43,6 +43,11 @@ class Measure(NamedTuple):
     metric: str = "execute"
     best: str = ""
 
+    @property
+    def name(self) -> str:
+        """The title without the unit."""
+        return self.title.removesuffix(f" ({unit_of(self.column)})")
+
 
 def _measure(
     section: str, name: str, column: str, digits: int = 1, sites: str = "ALL", metric: str = "execute", best: str = ""
@@ -57,7 +62,7 @@ AVAILABILITY: Final = _measure(
 )
 MEASURES: Final = {
     "study": (
-        _measure("Latency", "Mean latency over sites", "mean_ms", sites="mean", best="lowest mean latency"),
+        _measure("Latency", "Mean latency", "mean_ms", sites="mean", best="lowest mean latency"),
         _measure("Latency", "Execution latency, p99", "p99_ms", best="lowest p99 latency"),
         _measure("Latency", "Execution latency, p50", "p50_ms"),
         _measure("Latency", "Commit latency, p50", "p50_ms", metric="commit"),
@@ -96,6 +101,12 @@ MEASURES: Final = {
 }
 """The metrics for each kind of study. The first is the headline, and the first two are ranked and plotted.
 ``AVAILABILITY`` is inserted before them if any result is below ``FULL_AVAILABILITY``."""
+_DOWNTIMES: Final = (
+    _measure("Failover", "Downtime at the worst-hit site", "downtime_ms", 0, "max", best="shortest downtime"),
+    _measure("Failover", "Longest wait of an operation", "longest_wait_ms", 0, best="lowest worst-case latency"),
+    _measure("Failover", "Leader changes", "leader_changes"),
+)
+"""These replace the two downtimes of a failover study, unless it is from an earlier release."""
 _BY_KIND: Final = tuple(
     _measure("Latency", f"{kind.capitalize()} latency, {name}", f"{kind}_{name}_ms")
     for kind in OPERATION_KINDS
@@ -117,10 +128,14 @@ class StudyValues(Folder):
         self.protocols: list[str] = list(rows["protocol"].unique())
         self.outages = has_outage(rows)
         self.measures = list(MEASURES[self.kind]) if len(rows) else []
+        if self.measures and self.kind == "failover" and "downtime_ms" in rows and rows["downtime_ms"].count():
+            self.measures[:2] = _DOWNTIMES
         if _any_positive(rows, "staleness_count"):
             self.measures.insert(2, _STALENESS)
         if all(_any_positive(rows, f"{kind}_count") for kind in OPERATION_KINDS):
             self.measures[2:2] = _BY_KIND
+        if _any_positive(rows, "read_count"):  # a read need not be committed
+            self.measures = [each for each in self.measures if each.metric != "commit"]
         if "in_time_share" in rows and (rows["in_time_share"] < FULL_AVAILABILITY).any():
             self.measures.insert(0, AVAILABILITY)
 
@@ -136,8 +151,14 @@ class StudyValues(Folder):
             return mean_by_share(rows, measure.column, rows["site"].map(self.recorded.shares or {}).fillna(1), by)
         if measure.sites == "max":
             rows = rows[rows["given_up"] == 0]  # clients that crashed with their site have no downtime
-        groups = rows.groupby(by, sort=False)[measure.column]
+        groups = rows.groupby(by, sort=False)[self._weighted(measure.column)]
         return groups.max() if measure.sites == "max" else groups.first()
+
+    def _weighted(self, column: str) -> str:
+        """Return the column in which the sites count by their shares, if the study has it and does not vary them."""
+        weighted = f"sites_{column}"
+        is_stored = weighted in self.results and self.results[weighted].count() > 0
+        return weighted if is_stored and self.recorded.shares is not None else column
 
     def centre(self, measure: Measure) -> str:
         """Return how the seeds are combined."""

@@ -97,8 +97,10 @@ def _colour(tier: Sequence[str], looks: Looks, protocols: int) -> tuple[float, f
 def _label_cells(axes: Any, cells: Sequence[tuple[int, int, Ranking]], image: Any) -> None:
     """Write each winner's lead, and separate the cells."""
     for x, y, ranking in cells:
-        text = f"{100 * ranking.lead:.0f}" if len(ranking.tiers) > 1 else "tie"
-        axes.text(x, y, text, ha="center", va="center", size=8, color="white" if image[y, x].mean() < 0.5 else "black")
+        text = f"{ranking.lead:.0%}" if len(ranking.tiers) > 1 else "tie"
+        axes.text(
+            x, y, text, ha="center", va="center", size=7.5, color="white" if image[y, x].mean() < 0.5 else "black"
+        )
     rows, columns, _ = image.shape
     for number in range(1, rows):
         axes.axhline(number - 0.5, color="white", lw=1.5)

@@ -81,4 +81,4 @@ def test_the_maximum_throughput_is_that_of_the_quorum(tmp_path: Path, far_ms: in
     rows = read_csv(out / "throughput.csv")
     assert [float(row["max_throughput_ops"]) for row in rows] == pytest.approx([535] * 3, rel=0.07)
     assert {(row["bottleneck"], row["all_up_to_date"]) for row in rows} == {("TCP window at A", str(int(far_ms == 20)))}
-    assert ("Far behind" in terminal) == (far_ms == 300)
+    assert ("Far falls behind" in terminal) == (far_ms == 300)

@@ -31,7 +31,7 @@ def test_faults_are_drawn_and_listed_with_their_run_counts(tmp_path: Path) -> No
     (folder / "faults.csv").write_text(ROWS)
     run = load(folder)
     assert occurrences(run.faults)[["kind", "runs"]].to_numpy().tolist() == [["crash", 3], ["corrupt-record", 1]]
-    section = next(s for s in sections(run) if s.key == "failover")
+    section = next(s for s in sections(run) if s.key == "faults")
     assert section.tables[-1].rows == [
         ["crash", "us-east-1", "3.000", "5.000", "3", ""],
         ["corrupt-record", "eu-west-1", "7.000", "7.000", "1", ""],
@@ -118,7 +118,7 @@ def test_fault_descriptions_come_from_the_manifest(tmp_path: Path) -> None:
 def test_a_run_without_faults_has_one_panel_and_no_table(tmp_path: Path) -> None:
     run = load(run_folder.write(tmp_path / "run"))
     assert len(timeline(run).axes) == 1
-    assert next(s for s in sections(run) if s.key == "failover").tables == []
+    assert "faults" not in [section.key for section in sections(run)]
 
 
 @pytest.mark.parametrize(

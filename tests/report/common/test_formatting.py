@@ -12,7 +12,7 @@ from rich.console import Console
 
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.formatting import filled
-from consensus_bench.report.common.page import Section, Table, section_html
+from consensus_bench.report.common.page import Section, section_html
 from consensus_bench.report.compare.terminal import print_summary
 
 
@@ -47,8 +47,3 @@ def test_terminal_output_does_not_wrap_at_hyphens(tmp_path: Path) -> None:
 def test_a_page_keeps_flags_on_one_line_and_escapes_the_text_around_them() -> None:
     page = section_html(Section("key", "Title", ["<u> (--client-timeout) a--b"]), {})
     assert '<p>&lt;u&gt; (<span class="s">--client-timeout</span>) a--b</p>' in page
-
-
-@pytest.mark.parametrize(("footnote", "end"), [("~ marks it", "tie; ~ marks it"), ("It is so.", "tie. It is so.")])
-def test_a_footnote_follows_the_legend_as_a_clause_or_a_sentence(footnote: str, end: str) -> None:
-    assert Table("", [], [], footnote=footnote, best=frozenset([(0, 0, 0)])).marked_footnote.endswith(end)

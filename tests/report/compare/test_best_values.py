@@ -68,4 +68,3 @@ def test_every_output_sets_the_best_value_in_bold() -> None:
         print_table(table, Console(file=(out := StringIO()), color_system=color_system))
         row = next(line for line in out.getvalue().splitlines() if line.startswith("row"))
         assert re.findall("\x1b\\[1m(.*?)\x1b", row) == bold
-        assert ("bold" in out.getvalue()) == bool(bold)

@@ -129,7 +129,6 @@ def test_a_local_read_spends_no_time_on_the_network(folder: Path) -> None:
     assert (reads.loc["local", "network_ms"] == 0).all()
     assert reads.loc["local", "queueing_ms"].tolist() == pytest.approx(reads.loc["local", "total_ms"].tolist())
     assert min(reads.loc["epaxos", "network_ms"].min(), writes["network_ms"].min()) > 10
-    assert any("lower bound apply to writes" in table.footnote for table in latency_section(run).tables)
 
 
 def test_the_breakdown_says_which_sites_it_omits(folder: Path) -> None:
@@ -139,8 +138,8 @@ def test_the_breakdown_says_which_sites_it_omits(folder: Path) -> None:
     assert [text.xy for text in axes.texts if "too few" in text.get_text()] == [(0, 1)]
 
 
-def test_the_latency_table_says_when_the_scorecard_weights_sites(folder: Path) -> None:
+def test_the_latency_tables_have_the_scorecards_weighting(folder: Path) -> None:
     run = load(folder)
-    assert "weight" in latency_section(run).tables[0].caption
-    run.scorecard_samples = run.scorecard_samples[:0]
-    assert "weight" not in latency_section(run).tables[0].caption
+    writes = next(table for table in latency_section(run).tables if table.collapsed == "Writes")
+    shown = [row[writes.columns.index("p50 ms")] for row in writes.rows if row[0] == "All sites"]
+    assert shown == [*map(milliseconds, run.by_protocol(run.scorecard)["write_execute_p50_ms"])]

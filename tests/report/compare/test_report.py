@@ -44,12 +44,11 @@ def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def test_section_order(written: Path) -> None:
-    titles = re.findall("<h2>(.*)</h2>", (written / "report.html").read_text())
+    titles = re.findall("<h2>([^<]*)</h2>", (written / "report.html").read_text())
     assert titles == [
-        "Latency",
         "Step by step",
+        "Latency",
         "Throughput",
-        "Failover",
         "Conflicts",
         "Resource use",
         "Verification",
@@ -68,13 +67,6 @@ def test_the_report_matches_the_summary(written: Path) -> None:
     expected = s.loc["raft"].drop("ALL")["mean_ms"].mean()
     assert overall(run).loc["raft", "sites_mean_ms"] == pytest.approx(expected)
     assert f"| Raft | 100% | 120 | {expected:.1f} |" in markdown
-
-
-def test_captions_state_how_means_are_weighted(written: Path) -> None:
-    for section in sections(load(written)):
-        for table in section.tables:
-            if any("mean" in column for column in table.columns):
-                assert re.search(r"over (sites|operations|that site's operations|seeds)", table.caption), table.caption
 
 
 def test_the_html_is_self_contained(written: Path) -> None:
@@ -108,10 +100,10 @@ def test_missing_sweeps_have_no_tables_or_figures(tmp_path: Path, monkeypatch: p
         (folder / name).write_text(header + "\n")
     write_report(folder)
     by_key = {section.key: section for section in sections(load(folder))}
-    for section in (by_key["load"], by_key["conflict"], differences(load(folder))):
-        assert (section.tables, len(section.text)) == ([], 1)
+    assert not {"load", "failover", "conflict"} & by_key.keys()
+    assert differences(load(folder)).tables == []
     assert (folder / "figures" / "distribution.png").exists()
-    assert not (folder / "figures" / "load.png").exists()
+    assert not (folder / "figures" / "latency_by_load.png").exists()
 
 
 @pytest.mark.slow
@@ -163,7 +155,7 @@ def test_a_run_without_results_still_has_a_report(tmp_path: Path) -> None:
 def test_tail_percentiles_are_blank_with_too_few_samples(written: Path) -> None:
     run = load(written)
     run.summary["count"] = 999
-    all_table, site_table, *_ = sections(run)[1].tables
+    all_table, site_table, *_ = sections(run)[2].tables
     assert all(row[site_table.columns.index("p99 ms")] == "" for row in site_table.rows)
     assert all(row[all_table.columns.index("p99.9 ms")] == "" for row in all_table.rows)
 
@@ -242,7 +234,7 @@ def test_a_missing_or_invalid_manifest_is_rejected(tmp_path: Path, content: str 
 
 def summary_text(folder: Path) -> str:
     section = sections(load(folder))[0]
-    return " ".join([*section.warnings, *section.text])
+    return " ".join([*section.warnings, section.result, *section.text])
 
 
 @pytest.mark.slow
@@ -255,11 +247,12 @@ def test_a_mean_over_sites_needs_every_site(tmp_path: Path) -> None:
     run = load(folder)
     assert pd.isna(overall(run).loc["raft", "sites_mean_ms"])
     assert overall(run).loc["epaxos", "sites_mean_ms"] > 0
-    text = summary_text(folder)
-    assert re.findall(r"(\w+) \d+ ms", text) == ["EPaxos"]
+    table = sections(run)[0].cards[0].table
+    [(number, (_, raft, epaxos))] = ((i, row) for i, row in enumerate(table.rows) if row[0].endswith("mean"))
+    assert (raft, epaxos[-2:]) == ("n/a", "ms") and number not in {row for row, _, _ in table.best}
     assert "nan" not in write_report(folder).read_text(encoding="utf-8")
     out = StringIO()
-    print_summary(folder, Console(file=out, width=120))
+    print_details(folder, Console(file=out, width=120))
     assert re.search(r"eu-west-1 Raft +no \D*\n", out.getvalue())
     target = tmp_path / "both"
     write_comparison([folder, run_folder.write(tmp_path / "other")], target)
@@ -279,7 +272,6 @@ def test_sweeps_with_several_seeds_keep_them_apart(tmp_path: Path, monkeypatch: 
         (table,) = by_key[key].tables
         assert len(table.rows) == rows
         assert {row[table.columns.index("seed")] for row in table.rows} == {"1", "2"}
-    assert "Means over seeds" in by_key["conflict"].figures[0][1]
     write_report(folder)
 
 

@@ -4,14 +4,17 @@ import json
 import math
 import re
 from html import unescape
+from io import StringIO
 from itertools import product
 from pathlib import Path
 
+import msgspec
 import pandas as pd
 import pytest
 import run_folder
 from click.testing import CliRunner
 from matplotlib.colors import to_hex
+from rich.console import Console
 from text_checks import numbers
 
 import consensus_bench
@@ -19,10 +22,11 @@ from consensus_bench.cli.report import command
 from consensus_bench.contract import ConfigError
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.study.charts import charted
-from consensus_bench.report.study.configuration import configuration
+from consensus_bench.report.study.configuration import changed_settings, configuration
 from consensus_bench.report.study.ranking import rank
-from consensus_bench.report.study.sections import StudyReport, write_study_report
+from consensus_bench.report.study.sections import StudyReport, print_results, write_study_report
 from consensus_bench.report.study.winner_map import winner_map
+from consensus_bench.simulation.profiles import find_profile
 
 
 def study(folder: Path, kind: str, columns: str, rows: list[tuple[object, ...]], **more: object) -> StudyReport:
@@ -41,19 +45,19 @@ def test_throughput_by_two_keys(tmp_path: Path) -> None:
         for seed in (0, 1)
     ]
     found = study(tmp_path, "throughput", "n size protocol seed max_throughput_ops bottleneck cpu_us_per_op", rows)
-    expected = [["3", "16", "≥ 2,985"], ["3", "800", "2,201"], ["9", "16", "985"], ["9", "800", "201"]]
+    expected = [["3", "16", "≥ 2,985/s"], ["3", "800", "2,201/s"], ["9", "16", "985/s"], ["9", "800", "201/s"]]
     assert found.summary_section().headline[0].rows == expected
     figure, caption = next(found.charts())
     assert figure.axes[0].lines[0].get_xydata().tolist() == [[3, 2985], [9, 985]]
     assert "size = 16" in caption
-    assert CliRunner().invoke(command, [str(tmp_path)], catch_exceptions=False).output.count("CPU at <a>") == 3
+    assert CliRunner().invoke(command, [str(tmp_path), "--details"]).output.count("CPU at <a>") == 3
     assert (tmp_path / "report.html").read_text("utf-8").count("CPU at &lt;a&gt;") == 3
 
 
 def test_latency_is_weighted_by_the_sites_shares(tmp_path: Path) -> None:
     rows = [(5, "raft", 1, site, "execute", ms) for site, ms in (("a", 100.0), ("b", 200.0), ("ALL", 110.0))]
     found = study(tmp_path, "study", "x protocol seed site metric mean_ms", rows, shares={"a": 3, "b": 1})
-    assert found.summary_section().headline[0].rows == [["5", "125.0"]]
+    assert found.summary_section().headline[0].rows == [["5", "125.0 ms"]]
 
 
 def test_downtime_is_the_median_at_the_worst_site(tmp_path: Path) -> None:
@@ -64,6 +68,46 @@ def test_downtime_is_the_median_at_the_worst_site(tmp_path: Path) -> None:
     ]
     found = study(tmp_path, "failover", "x protocol seed site unavailable_ms failed given_up", rows)
     assert [found.table(measure).rows for measure in found.measures[:2]] == [[["5", "600"]], [["5", "200"]]]
+
+
+def test_a_lost_majority_is_not_a_number_of_seconds(tmp_path: Path) -> None:
+    rows = [
+        (n, "raft", 1, site, 6500.0, math.inf if n == 3 else ms, ms, 0, 1, 3 * (n == 3), 0)
+        for n in (3, 5)
+        for site, ms in (("a", 3100.0), ("b", 1800.0), ("ALL", 1500.0))
+    ]
+    columns = "unavailable_ms downtime_ms longest_wait_ms detect_ms leader_changes failed given_up"
+    brief = study(tmp_path, "failover", f"replicas protocol seed site {columns}", rows).brief()
+    assert brief.table.rows == [["3", "does not recover"], ["5", "3.1 s"]]
+    assert numbers(brief.conclusions[0]) == [3.1, 5, 1, 2]
+
+
+def test_percentiles_are_weighted_by_site_and_reads_are_not_commits(tmp_path: Path) -> None:
+    rows = [(5, "raft", 1, site, "execute", 1.0, 190.0, 204.0, 9) for site in ("a", "ALL")]
+    found = study(tmp_path, "study", "x protocol seed site metric mean_ms p99_ms sites_p99_ms read_count", rows)
+    assert found.table(found.measures[1]).rows == [["5", "204.0"]]
+    assert {measure.metric for measure in found.measures} == {"execute"}
+
+
+def test_the_setup_names_only_the_settings_that_differ_from_their_defaults(tmp_path: Path) -> None:
+    profile = msgspec.to_builtins(find_profile("m5-large")) | {"fsync_ms": 15.0}
+    scenario = {"profile": profile, "route": "nearest", "workload": {"size": 4096}, "options": {"*": {"thrifty": True}}}
+    found = study(tmp_path, "study", "x protocol seed site metric mean_ms", [], scenario=scenario)
+    assert changed_settings(found.recorded, ["x"]) == ["profile.fsync_ms=15", "size=4096", "thrifty=true"]
+
+
+def test_the_terminal_output_of_any_grid_fits_one_screen(tmp_path: Path) -> None:
+    found = latencies(tmp_path, product(range(5), range(0, 100, 2)), lambda x, y: 60 + x + y)
+    print_results(tmp_path, Console(file=(out := StringIO()), width=80))
+    lines = out.getvalue().splitlines()
+    assert len(lines) <= 22 and max(map(len, lines)) <= 80
+    rows = found.brief().table.rows
+    assert (len(rows), rows[0], rows[-1][:2]) == (12, ["2", "0", "100.0 ms", "62.0 ms"], ["2", "98"])
+
+
+def test_a_change_that_every_line_shares_is_given_with_its_bracket(tmp_path: Path) -> None:
+    found = latencies(tmp_path, product((1, 2), (0, 10, 20, 40)), lambda _x, y: 60 + 3.7 * y)
+    assert numbers(found.answer()[0]) == [0, 20, 10]
 
 
 def latencies(folder: Path, points, latency_ms, seeds: int = 5, keys: str = "x y") -> StudyReport:
@@ -86,8 +130,7 @@ def test_the_report_opens_with_the_measured_values_between_which_the_winner_chan
         ["1", "0", "EPaxos < Raft"], ["1", "10", "Raft ≈ EPaxos"], ["1", "20 to 40", "Raft < EPaxos"],
         ["2", "0 to 10", "EPaxos < Raft"], ["2", "20 to 40", "Raft < EPaxos"], ["3", "0 to 40", "EPaxos < Raft"],
     ]  # fmt: skip
-    _, with_tie, without = first.text[0].split(". ")
-    assert (numbers(with_tie), numbers(without)) == ([1, 0, 20, 10], [2, 10, 20])
+    assert numbers(first.result) == [0, 40], "the least and the greatest value at which EPaxos still leads"
     image = winner_map(found.rankings[found.measures[0]], found.protocols).axes[0].images[0].get_array()
     raft, epaxos = (Looks(found.protocols).colour(name).lower() for name in found.protocols)
     assert [[to_hex(cell) for cell in row] for row in image.data] == [
@@ -172,10 +215,10 @@ def test_the_report_of_a_throughput_search(tmp_path: Path) -> None:
     )
     section = consensus_bench.load(tmp_path).summary_section()
     assert [row[1:] for row in section.headline[0].rows] == [
-        ["10,000", "20,000"], ["CPU at a", "network at b"], ["200.0", "120.0"], ["100.0", "25.0"], ["8", "n/a"],
-        ["passed", "passed"],
+        ["10,000/s", "20,000/s"], ["100 µs", "25 µs"], ["200 µs", "120 µs"],
     ]  # fmt: skip
-    assert "2.0×" in section.text[0] and "4.0×" in section.text[1], "the winner's CPU is half idle"
+    assert numbers(section.text[0]) == [2.0]
+    assert "CPU at a under Raft; network at b under EPaxos" in section.text[1]
     assert CliRunner().invoke(command, [str(tmp_path)], catch_exceptions=False).exit_code == 0
     assert (tmp_path / "report.html").read_text("utf-8").count("<svg") == 3
 
@@ -186,7 +229,7 @@ def test_markup_in_a_setting_stays_text_in_the_answer_the_map_and_the_hover_valu
     latencies(tmp_path, product(values, (0, 40)), lambda x, y: 60 + 3 * y * (x == values[0]))
     page = write_study_report(tmp_path).read_text(encoding="utf-8")
     assert "<u>" not in page and "<img>" not in page and page.count("</script>") == 1
-    assert values[0] in unescape(re.search(r"<p>(.*?)</p>", page)[1])
+    assert values[0] in unescape(re.search(r"<tbody>(.*?)</tbody>", page, re.DOTALL)[1])
     plots = json.loads(unescape(re.search(r'<metadata class="values">(.*?)</metadata>', page)[1]))["plots"]
     assert any("<u>'&amp;" in point[2] for series in plots[0]["series"] for point in series["points"])
 

@@ -1,0 +1,81 @@
+"""The first screen of a comparison's report: the conclusions, and a card for each topic of the scorecard."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from consensus_bench.report.common.checks import tally
+from consensus_bench.report.common.formatting import display_name, under_each
+from consensus_bench.report.common.page import MISSING, Card, Section, Table
+from consensus_bench.report.compare.figures import FIGURES
+from consensus_bench.report.compare.rows import ScoreRow, score_rows
+from consensus_bench.report.compare.scorecard import brief
+from consensus_bench.report.load import Run
+
+LOAD_CAPTION: Final = "Median (solid) and p99 (dashed). Open: saturated."
+_MAX_COLUMNS: Final = 3
+"""A card with more protocols than this has a row for each."""
+
+
+class _Topic(NamedTuple):
+    """A card, which links to ``section``."""
+
+    title: str
+    section: str
+    figure: str
+    caption: str
+
+
+TIMELINES: Final = {
+    "timeline": "Throughput over time. Faults are shaded.",
+    "latency_timeline": "Latency over time. Red: a fault. Triangle: a new leader.",
+}
+"""The captions of the figures over time."""
+
+
+def _topics(run: Run) -> dict[str, _Topic]:
+    """In an open loop, throughput only follows the arrivals, so latency shows what happened."""
+    timeline = "latency_timeline" if run.recorded.workload.rate or run.replayed else "timeline"
+    return {
+        "availability": _Topic("Availability", "faults", timeline, TIMELINES[timeline]),
+        "latency": _Topic("Latency", "sites", "latency_by_site", "Latency at each client site."),
+        "throughput": _Topic("Throughput", "load", "latency_by_load", LOAD_CAPTION),
+        "failover": _Topic("Failover", "failover", "crash", "Throughput of all sites around a leader crash."),
+    }
+
+
+def opening(run: Run) -> Section:
+    """Build the first section. A topic that the run did not measure has no card."""
+    section, rows, topics = brief(run).opening(), score_rows(run), _topics(run)
+    section.setup.append(f"Safety: {tally(run)}.")
+    for name, topic in topics.items():
+        if own := [row for row in rows if row.topic == name]:
+            figure = topic.figure if FIGURES[topic.figure][1](run) else ""
+            table = card_table(run.protocols, own)
+            section.cards.append(Card(topic.title, table, figure, topic.caption, topic.section))
+    if not section.result:  # there is no rival
+        section.result = " ".join(filter(None, (first_row(run, name) for name in topics)))
+    return section
+
+
+def card_table(protocols: Sequence[str], rows: Sequence[ScoreRow]) -> Table:
+    """Tabulate ``rows`` for a card, with a column per protocol unless there are too many."""
+    table = row_table(protocols, rows)
+    if len(protocols) <= _MAX_COLUMNS:
+        return table
+    columns, *lines = ([cell.strip() for cell in line] for line in zip(table.columns, *table.rows, strict=True))
+    return Table("", columns, lines, best=frozenset((column - 1, row + 1, 0) for row, column, _ in table.best))
+
+
+def row_table(protocols: Sequence[str], rows: Sequence[ScoreRow]) -> Table:
+    """Tabulate ``rows`` with a column per protocol."""
+    cells = [[row.label, *(row.cells[protocol] or MISSING for protocol in protocols)] for row in rows]
+    best = frozenset((number, 1 + protocols.index(row.best), 0) for number, row in enumerate(rows) if row.best)
+    return Table("", ["", *map(display_name, protocols)], cells, best=best)
+
+
+def first_row(run: Run, topic: str) -> str:
+    """Word the first row of the scorecard on ``topic``, or return "" if it has none."""
+    row = next((row for row in score_rows(run) if row.topic == topic), None)
+    return f"{row.label.replace(':', ',')}: {under_each(row.cells)}." if row else ""

@@ -1,0 +1,88 @@
+"""Latency over time, for a run in which something happened: a fault, a membership change or an election."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Final
+
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
+from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.faults import FAULT, shade
+from consensus_bench.report.common.formatting import Places, display_name
+from consensus_bench.report.common.page import Table, latency_cell
+from consensus_bench.report.common.style import BOUND, legend_above
+from consensus_bench.report.frames import Frame, split_by
+from consensus_bench.report.load import Run
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+_BINS: Final = 50
+_MAX_LEGEND: Final = 10
+_LOG_SCALE_RATIO: Final = 10
+"""The scale is logarithmic if the highest latency is this many times the median."""
+
+
+def _latencies(run: Run) -> Frame:
+    """Return the completed operations with their latency ``ms``."""
+    rows = run.operations[run.operations["answered_ns"].notna()]
+    return rows.assign(ms=(rows["answered_ns"] - rows["due_ns"]).astype("float64") / NS_PER_MS)
+
+
+def latency_timeline(run: Run) -> Figure:
+    """Draw each site's mean latency by the time of arrival, with a panel per protocol."""
+    import matplotlib.pyplot as plt
+
+    duration_s, count = run.recorded.scenario.duration, len(run.protocols)
+    rows, step_s = _latencies(run), duration_s / _BINS
+    rows = rows.assign(time_s=(rows["due_ns"] / NS_PER_S // step_s + 0.5) * step_s)
+    size = (plt.rcParams["figure.figsize"][0], max(3.2, 0.8 + 1.2 * count))
+    figure, grid = plt.subplots(count, figsize=size, layout="constrained", sharex=True, sharey=True, squeeze=False)
+    looks, city = Looks(run.client_sites), Places(run.recorded).city
+    for protocol, axes in zip(run.protocols, grid.flat, strict=True):
+        by_site = split_by(rows[rows["protocol"] == protocol], "site")
+        for site in filter(by_site.__contains__, run.client_sites):
+            means = by_site[site].groupby("time_s")["ms"].mean()
+            axes.plot(means.index, means, color=looks.colour(site), lw=1.3, label=city(site))
+        if len(run.faults):
+            faults = run.faults[run.faults["protocol"] == protocol]
+            shade(axes, faults)
+            for start_ms in faults["start_ms"].unique()[:_BINS]:
+                axes.axvline(start_ms / 1000, color=FAULT, lw=0.6)
+        if len(run.leader_changes):
+            times_s = run.leader_changes.loc[run.leader_changes["protocol"] == protocol, "time_s"]
+            top = {"transform": axes.get_xaxis_transform(), "clip_on": False, "label": "_guide"}
+            axes.plot(times_s, [1] * len(times_s), ls="", marker="v", ms=5, color=BOUND, **top)
+        axes.set_title(display_name(protocol), loc="left", fontsize="medium")
+        axes.set_ylabel("mean latency, ms" if count == 1 else "mean, ms")
+    if rows["ms"].max() > _LOG_SCALE_RATIO * rows["ms"].median() > 0:
+        axes.set_yscale("log")
+        axes.minorticks_off()
+        axes.yaxis.set_major_formatter("{x:,g}")
+    else:
+        axes.set_ylim(bottom=0)
+    axes.set(xlim=(0, duration_s), xlabel="time, s")
+    if len(run.client_sites) <= _MAX_LEGEND:
+        legend_above(figure)
+    return figure
+
+
+def before_and_after(run: Run, faults: Frame) -> Table:
+    """Tabulate each site's mean latency before the first of ``faults`` in its run, and after the last has ended."""
+    spans = faults.groupby(["protocol", "seed"]).agg(start_ms=("start_ms", "min"), end_ms=("end_ms", "max"))
+    measured = _latencies(run).query("measured").astype({"protocol": str, "seed": str, "site": str})
+    measured = measured.join(spans, on=["protocol", "seed"], how="inner")
+    parts = (
+        measured[measured["answered_ns"] < measured["start_ms"] * NS_PER_MS],
+        measured[measured["due_ns"] > measured["end_ms"] * NS_PER_MS],
+    )
+    means, city, rows = (
+        [part.groupby(["protocol", "site"])["ms"].mean() for part in parts],
+        Places(run.recorded).city,
+        [],
+    )
+    for protocol in filter({*faults["protocol"]}.__contains__, run.protocols):
+        for site in run.client_sites:
+            values = (each.get((protocol, site), math.nan) for each in means)
+            rows.append([protocol, city(site), *map(latency_cell, values)])
+    return Table("Mean latency by site.", ["protocol", "site", "before", "after"], rows, texts=2, grouped=True)

@@ -1,0 +1,112 @@
+"""A comparison's page: its cards, its distributions, and what it shows after a membership change."""
+
+from __future__ import annotations
+
+import math
+
+import matplotlib.pyplot as plt
+import pandas as pd
+import pytest
+import run_folder
+
+import consensus_bench
+from consensus_bench.report.common.members import member_lines
+from consensus_bench.report.common.roles import role_lines
+from consensus_bench.report.compare.distributions import contended_median_ms
+from consensus_bench.report.compare.figures import FIGURES, panel
+from consensus_bench.report.compare.latency import breakdown_at
+from consensus_bench.report.compare.opening import opening
+from consensus_bench.report.compare.scorecard import scorecard
+from consensus_bench.report.compare.sections import sections
+from consensus_bench.report.compare.summary import lower_bounds
+from consensus_bench.report.load import load
+
+
+def lines_of(run, name, number=0):
+    figure = panel(run, name)
+    plt.close(figure)
+    return {line.get_label(): line.get_xydata() for line in figure.axes[number].lines}
+
+
+def test_the_cards_have_the_rows_of_the_scorecard(tmp_path):
+    run = load(run_folder.write(tmp_path))
+    cards = opening(run).cards
+    assert [(card.key, card.figure) for card in cards] == [("sites", "latency_by_site"), ("load", "latency_by_load")]
+    rows = [row for card in cards for row in card.table.rows]
+    assert rows == scorecard(run).rows[: len(rows)]
+
+
+def test_a_card_of_many_protocols_has_a_row_for_each(tmp_path):
+    run = load(run_folder.write(tmp_path, protocols=("a", "b", "c", "d")))
+    table = opening(run).cards[0].table
+    assert [row[:2] for row in table.rows] == [[*pair] for pair in zip("abcd", scorecard(run).rows[0][1:], strict=True)]
+    assert {row for row, _, _ in table.best} == {0}
+
+
+def test_each_section_opens_with_a_result_and_hides_its_tables(tmp_path):
+    parts = [part for part in sections(load(run_folder.write(tmp_path))) if part.key not in ("why", "settings")]
+    assert all(part.result for part in parts)
+    assert all(table.collapsed and not table.footnote for part in parts for table in part.tables)
+
+
+def test_distributions_weigh_sites_equally_and_separate_the_contended_key(tmp_path):
+    table = pd.read_parquet(run_folder.write(tmp_path) / "operations.parquet")
+    is_far, is_hot = table["site"].eq("eu-west-1"), table["sequence"] % 30 == 0
+    table = table.assign(
+        key=(~is_hot).astype(int), answered_ns=table["due_ns"] + (10 + 20 * is_far + 70 * is_hot) * 10**6
+    )
+    table[~is_far | (table["sequence"] % 10 == 0)].to_parquet(tmp_path / "operations.parquet")
+    run = load(tmp_path)
+    assert lines_of(run, "keys", 0)["Raft"].tolist() == [[10, 0.5], [30, 1]]
+    assert lines_of(run, "keys", 1)["Raft"].tolist() == [[80, 0.5], [100, 1]]
+    assert contended_median_ms(run, "raft") == 80
+
+
+def test_trials_that_never_recover_keep_the_downtime_curve_below_one(tmp_path):
+    samples = {"protocol": "raft", "seed": range(4), "metric": "failover_other_sites_ms"}
+    pd.DataFrame(samples | {"value": [3000, math.inf, 1000, 2000]}).to_csv(
+        run_folder.write(tmp_path) / "scorecard_samples.csv", index=False
+    )
+    curve = lines_of(load(tmp_path), "downtime")["Raft"].tolist()
+    assert (curve[:-1], curve[-1][1]) == ([[0, 0], [1, 0.25], [2, 0.5], [3, 0.75]], 0.75)
+
+
+def test_the_load_chart_has_the_tail(tmp_path):
+    lines = lines_of(load(run_folder.write(tmp_path, protocols=("raft",))), "latency_by_load")
+    assert (lines["Raft"][0].tolist(), lines["_: p99"][0].tolist()) == ([1000, 80], [1000, 150])
+
+
+def test_an_unknown_propagation_delay_is_not_called_queueing(tmp_path):
+    bounds = pd.read_csv(run_folder.write(tmp_path) / "bounds.csv")
+    bounds.assign(bound_ms=bounds["bound_ms"].where(bounds["protocol"] == "raft")).to_csv(
+        tmp_path / "bounds.csv", index=False
+    )
+    rows = breakdown_at(load(tmp_path), "p50").groupby("protocol")
+    assert rows["queueing_ms"].count().to_dict() == {"raft": 2, "epaxos": 0}
+    assert rows["unattributed_ms"].min()["epaxos"] == pytest.approx(20, abs=2)
+
+
+def test_a_change_that_had_no_effect_keeps_the_members(tmp_path):
+    fault = {"kind": "change-members", "target": "us-east-1", "start_ms": 2000, "end_ms": 2000, "outcome": "no effect"}
+    pd.DataFrame(
+        [{"protocol": "raft", "seed": 1, **fault, "fault": "change-members:leader@2,members=eu-west-1"}]
+    ).to_csv(run_folder.write(tmp_path) / "faults.csv", index=False)
+    assert (member_lines(load(tmp_path)), lower_bounds(load(tmp_path))) == ([], run_folder.FLOOR_MS)
+
+
+@pytest.mark.slow
+def test_the_page_follows_a_membership_change(tmp_path):
+    consensus_bench.compare(
+        protocols=["raft"], sites="Ohio,Virginia,Montreal,Frankfurt,Paris,London", client_sites="Ohio,Frankfurt",
+        options=["first_members=3"], faults=["change-members:leader@2,members=Frankfurt+Paris+London"], leader="Ohio",
+        rate=40, duration=4, runs=1, no_sweeps=True, jobs=1, out=tmp_path,
+    )  # fmt: skip
+    run = load(tmp_path)
+    [members] = member_lines(run)
+    assert members.endswith("Ohio, Northern Virginia and Montreal, then Frankfurt, Paris and London.")
+    assert members in " ".join(opening(run).setup)
+    assert (role_lines(run.recorded), lower_bounds(run), FIGURES["breakdown"][1](run)) == ([], {}, False)
+    [faults] = (part for part in sections(run) if part.key == "faults")
+    ms = {site: [float(cell.split()[0]) for cell in cells] for _, site, *cells in faults.tables[0].rows}
+    assert ms["Ohio"][0] < 30 < 80 < ms["Ohio"][1] and ms["Frankfurt"][1] < 40 < 100 < ms["Frankfurt"][0]
+    assert lines_of(run, "latency_timeline")["Frankfurt"][-1][1] == pytest.approx(ms["Frankfurt"][1], rel=0.2)
