@@ -97,9 +97,12 @@ def _print_summary(result: SoakResult, as_json: bool, quiet: bool) -> None:
 
 def _print_failures(result: SoakResult) -> None:
     """Print the first failure of each property, and every minimized failure."""
+    from consensus_bench.checking.soak.failures import how_to_repeat
+
     first = {failure.property: failure for failure in reversed(result.failures)}
     for failure in result.failures:
-        line = f"violated: {failure.property}: seed {failure.seed}: {failure.detail}; {failure.how_to_repeat()}"
+        repeat = how_to_repeat(failure.replay, failure.reproducible)
+        line = f"violated: {failure.property}: seed {failure.seed}: {failure.detail}; {repeat}"
         if failure.file:
             print_error(f"{line}; {failure.describe_file()}: {result.folder / failure.file}")
         elif first[failure.property] is failure:

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 from click.testing import CliRunner
 
+import consensus_bench
 from consensus_bench.checking.soak import slow_seeds
 from consensus_bench.checking.soak.campaign import Soak, run_soak
 from consensus_bench.checking.soak.run import run_scenario
@@ -100,5 +101,5 @@ def test_a_failure_that_does_not_repeat_is_not_called_reproducible(edited, tmp_p
     result = CliRunner().invoke(group, [*arguments, "--out", str(tmp_path / "out"), "--json"])
     [failure] = json.loads(result.stdout)["violations"]
     assert (result.exit_code, failure["reproducible"], "file" in failure) == (1, False, False)
-    assert "to reproduce" not in result.stderr
+    assert "to reproduce" not in result.stderr + consensus_bench.load(tmp_path / "out")._repr_html_()
     assert "Reproduce with" not in (tmp_path / "out" / "summary.md").read_text()

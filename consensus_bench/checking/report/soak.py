@@ -14,6 +14,7 @@ from consensus_bench.checking.harness.formatting import show_detail
 from consensus_bench.checking.harness.trace import read_trace
 from consensus_bench.checking.report.spacetime import write_space_time
 from consensus_bench.checking.soak.campaign import summary_sentence
+from consensus_bench.checking.soak.failures import how_to_repeat
 from consensus_bench.checking.soak.run import Recording, record
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import writing
@@ -50,7 +51,8 @@ class Soak(Folder):
     def summary_section(self) -> Section:
         """Return the summary, and each violation with the command that reproduces it."""
         violated = [
-            f"{each.property}: {show_detail(each.detail)}; to reproduce: {each.replay}{_view_hint(each.file)}"
+            f"{each.property}: {show_detail(each.detail)}; {how_to_repeat(each.replay, each.reproducible)}"
+            f"{_view_hint(each.file)}"
             for each in self.recorded.violations
         ]
         return Section(

@@ -51,17 +51,18 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
     taken: int = 0
     reproducible: bool = True
 
-    def how_to_repeat(self) -> str:
-        """Return the command that runs the seed again, after what to expect of it."""
-        if self.reproducible:
-            return f"to reproduce: {self.replay}"
-        return f"not reproducible, because the protocol is not deterministic; to try again: {self.replay}"
-
     def describe_file(self) -> str:
         """Describe how much of the run the file contains."""
         if not self.schedule:
             return f"minimized to {self.faults} of {self.drawn} faults"
         return f"minimized to {self.steps} of {self.taken} steps" if self.steps else "transcript"
+
+
+def how_to_repeat(command: str, reproducible: bool) -> str:
+    """Return the ``command`` that runs a failed seed again, after what to expect of it."""
+    if reproducible:
+        return f"to reproduce: {command}"
+    return f"not reproducible, because the protocol is not deterministic; to try again: {command}"
 
 
 def describe(

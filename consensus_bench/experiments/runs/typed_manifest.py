@@ -157,6 +157,7 @@ class _Violation(msgspec.Struct, frozen=True):
     replay: str = ""
     file: str | None = None
     """The failure that a soak saved."""
+    reproducible: bool = True
 
 
 class _HostLoad(msgspec.Struct, frozen=True):
