@@ -43,6 +43,10 @@ _SLOW_LINKS_NS: Final = ns(4200)
 """How long slow links must last. Jitter keeps a delay for about a second, whatever the timeouts are."""
 _MAX_DOUBLINGS: Final = 3
 """A health check that finds no better peer, for example while a replica is down, doubles its interval this often."""
+_CPU_REPORT_ROUNDS: Final = 90
+"""A saturated proposer compares the CPUs again after the time of this many rounds."""
+_BACKLOG_ROUNDS: Final = 18
+"""The same, if its requests wait for longer than an election timeout."""
 _USUAL_WRITES: Final = 4
 """The writes that a round trip can wait for: at either end, the one in progress and the next."""
 _CANDIDATES: Final = 2
@@ -64,8 +68,8 @@ class Health(State):
     """A replica's part in health checks, and the verdicts of its own."""
 
     __slots__ = (
-        "beats", "better", "cluster", "comparable", "fruitless", "judged", "last_late", "late", "me", "message_gap_ns",
-        "peer_receive_ns", "received", "round_beats", "round_ns", "round_trips",
+        "beats", "better", "cluster", "comparable", "fruitless", "ignored", "judged", "last_late", "late", "me",
+        "message_gap_ns", "peer_receive_ns", "received", "round_beats", "round_ns", "round_trips",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("cluster", "me", "round_beats")
 
@@ -75,6 +79,8 @@ class Health(State):
         self.round_beats = max(1, timeout_beats // _ROUNDS_PER_TIMEOUT)
         """The heartbeats between two rounds."""
         self.round_trips = RoundTrips(me, cluster, self.round_beats * heartbeat_ns)
+        self.ignored = 0
+        """Bit mask of the replicas that a peer need not reach to be comparable, because they take no part."""
         self.late = 0
         """Bit mask of the replicas at which work has been late since the last round."""
         self.last_late = 0
@@ -89,7 +95,7 @@ class Health(State):
         """The mean time between received messages in the round before."""
         self.peer_receive_ns = 0
         """The lowest CPU time per message in the latest round with a report. Saturation alone needs no further round
-        once this shows that no peer is clearly faster."""
+        while this shows that no peer is clearly faster."""
         self.judged = 0
         """Bit mask of the peers whose report has been judged in this round. Delayed reports can arrive together."""
         self.better: dict[int, int] = {}
@@ -106,7 +112,7 @@ class Health(State):
     def needs_round(self, ctx: Context, load: Load) -> bool:
         """Count a heartbeat, and return whether this replica's own health check is due for a round."""
         self.beats += 1
-        if load.waiting_ns > _NOISE_NS and _is_slower_cpu(load.receive_ns, self.peer_receive_ns):
+        if load.waiting_ns > _NOISE_NS and self._may_have_slower_cpu(load):
             self.late |= 1 << self.me
         if not self.may_begin_round():
             return False
@@ -114,11 +120,25 @@ class Health(State):
             for replica, expected_ns in enumerate(self.round_trips.expected_ns):
                 if expected_ns + self.round_trips.at_least_ns(ctx, replica) > self.allowed_ns(expected_ns):
                     self.late |= 1 << replica
+        self.late &= ~self.ignored
         if self.better or self.late != self.last_late:
             self.fruitless = 0
         self.last_late = self.late
         interval = self.round_beats << min(self.fruitless // ROUNDS, _MAX_DOUBLINGS)
         return bool(self.late or self.better) and self.beats >= interval
+
+    def _may_have_slower_cpu(self, load: Load) -> bool:
+        return _is_slower_cpu(load.receive_ns, self.peer_receive_ns) or self._doubts_cpu_reports(load)
+
+    def _doubts_cpu_reports(self, load: Load) -> bool:
+        """Return whether a saturated proposer should ask all peers for their CPU time: some may not have been asked,
+        and others may have become faster."""
+        rounds = _BACKLOG_ROUNDS if self._exceeds_timeout(load.waiting_ns) else _CPU_REPORT_ROUNDS
+        is_outdated = load.waiting_ns > _NOISE_NS and self.beats >= rounds * self.round_beats
+        return is_outdated or self._exceeds_timeout(load.queued_ns[self.me])
+
+    def _exceeds_timeout(self, time_ns: int) -> bool:
+        return time_ns > _ROUNDS_PER_TIMEOUT * self.round_trips.patience_ns
 
     def may_begin_round(self) -> bool:
         """Return whether the last round is over."""
@@ -154,7 +174,7 @@ class Health(State):
             noise_ns = _noise_ns(expected_round_trip_ns(self.cluster, peer, replica))
             if has_slower_cpu or excess_ns > 2 * other.excess_ns[replica] + noise_ns:
                 slower |= 1 << replica
-        return slower & ~(1 << self.me)
+        return slower & ~(1 << self.me | self.ignored)
 
     def gains(self, ctx: Context, load: Load, peer: int, report: Report, quorum_ns: int) -> int:
         """Return the bit mask of the replicas that would do clearly better if ``peer`` proposed instead of this one.
@@ -167,10 +187,18 @@ class Health(State):
         expected_ns = self.round_trips.expected_ns
         gains = 0
         for replica, excess_ns in enumerate(report.excess_ns):
-            margin_ns = 2 * _noise_ns(expected_ns[replica]) + expected_ns[peer]
+            margin_ns = 2 * _noise_ns(expected_ns[replica]) + self._detour_ns(ctx, load, peer, replica)
             if self.round_trips.at_least_ns(ctx, replica) + cpu_ns > 2 * max(excess_ns, quorum_ns) + margin_ns:
                 gains |= 1 << replica
         return gains & ~(1 << self.me)
+
+    def _detour_ns(self, ctx: Context, load: Load, peer: int, replica: int) -> int:
+        """Return the time that a gain of ``replica`` must pay for: the way of this site's requests to ``peer``."""
+        return self.round_trips.expected_ns[peer]
+
+    def _is_comparable(self, slower: int) -> bool:
+        """Return whether a peer is comparable if it is clearly slower for the replicas in the bit mask ``slower``."""
+        return not slower
 
     def judge(self, ctx: Context, load: Load, peer: int, report: Report, is_gain: bool) -> None:
         """Count this round's verdict on ``peer``. ``is_gain`` says whether its ``gains`` would justify giving way."""
@@ -179,17 +207,20 @@ class Health(State):
         if not self.judged or report.receive_ns < self.peer_receive_ns:
             self.peer_receive_ns = report.receive_ns
         self.judged |= 1 << peer
-        is_comparable = not self.slower_for(peer, report, self.report(ctx, load))
+        is_comparable = self._is_comparable(self.slower_for(peer, report, self.report(ctx, load)))
         _count(self.comparable, peer, is_comparable)
         _count(self.better, peer, is_comparable and is_gain)
 
     def rounds_to_give_way(self, ctx: Context, load: Load) -> int:
         """Return the consecutive rounds in which a peer must be better. Unless this replica's own disk or CPU is slow,
         its links are the cause, and their delays often pass by themselves."""
-        has_slow_disk = self.round_trips.at_least_ns(ctx, self.me) > self.allowed_ns(0)
-        if has_slow_disk or _is_slower_cpu(load.receive_ns, self.peer_receive_ns):
+        if self._has_slow_machine(ctx, load):
             return ROUNDS
         return max(2 * ROUNDS, _SLOW_LINKS_NS // self.round_trips.patience_ns)
+
+    def _has_slow_machine(self, ctx: Context, load: Load) -> bool:
+        has_slow_disk = self.round_trips.at_least_ns(ctx, self.me) > self.allowed_ns(0)
+        return has_slow_disk or _is_slower_cpu(load.receive_ns, self.peer_receive_ns)
 
     def forget_except(self, peers: Sequence[int]) -> None:
         """Drop the verdicts on all replicas but ``peers``."""
@@ -200,7 +231,7 @@ class Health(State):
 class LeaderHealth(Health):
     """The health rule of Raft and Multi-Paxos."""
 
-    __slots__ = ("checked", "end", "has_slower_cpu", "idle_beats", "is_measured", "rounds", "samples")
+    __slots__ = ("checked", "end", "faster_cpus", "idle_beats", "is_measured", "rounds", "samples")
 
     def __init__(self, me: int, cluster: Cluster, timeout_beats: int, heartbeat_ns: int) -> None:
         super().__init__(me, cluster, timeout_beats, heartbeat_ns)
@@ -212,8 +243,8 @@ class LeaderHealth(Health):
         """The last log position sent, and the heartbeats since it changed or an idle leader last probed."""
         self.rounds = 0
         """The rounds of the health check in progress."""
-        self.has_slower_cpu = False
-        """Whether the latest report of this health check came from a clearly faster CPU."""
+        self.faster_cpus = 0
+        """Bit mask of the peers whose latest report in this health check shows a clearly faster CPU."""
         self.samples: dict[int, tuple[int, int]] = {}
         """For each replica that is behind: a log position that it has yet to acknowledge, and a time by which the
         position had been sent."""
@@ -221,7 +252,7 @@ class LeaderHealth(Health):
     def begin(self, ctx: Context) -> None:
         """Start afresh after an election."""
         self.is_measured = ctx.load() is not None
-        self.checked, self.samples, self.has_slower_cpu = [], {}, False
+        self.checked, self.samples, self.faster_cpus = [], {}, 0
         self.late = self.last_late = 0
         self.forget_except(())
 
@@ -258,14 +289,16 @@ class LeaderHealth(Health):
             return
         is_needed = self.needs_round(ctx, load) and bool(successors)
         if not (self.last_late or self.better):
-            self.rounds, self.has_slower_cpu = 0, False
+            self.rounds = self.faster_cpus = 0
         if not (is_needed or (preferred and self.may_begin_round())):
             if not preferred:
                 self.comparable.clear()
             return
         peers = list(preferred)
         if is_needed:
-            peers += [peer for peer in self._candidates(successors) if peer not in peers]
+            asks_all = self.faster_cpus or self._doubts_cpu_reports(load)
+            candidates = successors if asks_all else self._candidates(successors)
+            peers += [peer for peer in candidates if peer not in peers]
         self.checked = peers
         self.forget_except(peers)
         ctx.broadcast_unsynced(peers, Measure())
@@ -295,24 +328,35 @@ class LeaderHealth(Health):
         load = ctx.load()
         if load is None or source not in self.checked:
             return False
-        self.has_slower_cpu = _is_slower_cpu(load.receive_ns, report.receive_ns)
-        gains = self.gains(ctx, load, source, report, quorum_ns)
+        self.faster_cpus &= ~(1 << source)
+        if _is_slower_cpu(load.receive_ns, report.receive_ns):
+            self.faster_cpus |= 1 << source
+        gains = self.gains(ctx, load, source, report, quorum_ns) & ~self.ignored
         if gains == 1 << source and self._is_slower_for_me(ctx, source, report):
             gains = 0  # only the link between the two is slow, so the peer would give way in turn
         self.judge(ctx, load, source, report, bool(gains & serving))
         has_rival = any(peer in self.better for peer in self.checked[: self.checked.index(source)])
         return self.better.get(source, 0) >= self.rounds_to_give_way(ctx, load) + (ROUNDS if has_rival else 0)
 
+    def _detour_ns(self, ctx: Context, load: Load, peer: int, replica: int) -> int:
+        """A slow disk or CPU delays every site, so each need only gain more than its own way gets longer."""
+        expected_ns = self.round_trips.expected_ns
+        if not self._has_slow_machine(ctx, load):
+            return expected_ns[peer]
+        return max(0, expected_round_trip_ns(self.cluster, peer, replica) - expected_ns[replica])
+
     def _is_slower_for_me(self, ctx: Context, peer: int, report: Report) -> bool:
         """Return whether this replica's own site would do clearly worse if ``peer`` led."""
         noise_ns = _noise_ns(self.round_trips.expected_ns[peer])
         return report.excess_ns[self.me] > 2 * self.round_trips.at_most_ns(ctx, self.me) + noise_ns
 
-    def is_overwhelmed(self, ctx: Context) -> bool:
-        """Return whether a clearly slower CPU has queued an election timeout of work. The leader must then resign at
-        once, because further rounds would wait in that queue, and so would the resignation after them."""
-        load = ctx.load() if self.has_slower_cpu else None
-        return load is not None and load.queued_ns[self.me] > _ROUNDS_PER_TIMEOUT * self.round_trips.patience_ns
+    def urgent_successors(self, ctx: Context) -> list[int]:
+        """Return the peers with a clearly faster CPU, if this one has queued an election timeout of work. The leader
+        must then give way at once, because further rounds would wait in that queue, and so would its resignation."""
+        load = ctx.load() if self.faster_cpus else None
+        if load is None or not self._exceeds_timeout(load.queued_ns[self.me]):
+            return []
+        return [peer for peer in self.checked if self.faster_cpus >> peer & 1]
 
     def approves(self, preferred: int) -> bool:
         """Return whether the replica ``preferred`` has shown that it would lead about as well as this one."""

@@ -2,6 +2,7 @@
 
 Conflicting commands wait for a slow replica's instances, at every site. A replica therefore *stands aside* if a peer is
 clearly faster for at least two replicas. One is not enough, because either end of a single bad link could be at fault.
+For the same reason the peer may be slower for one replica, and for those that stand aside themselves.
 
 A replica that stands aside still votes and executes. It passes its clients' requests to the nearest better peer, starts
 no recovery, and tells its peers to treat it as crashed (isolation.py), so that they recover its instances and choose
@@ -66,7 +67,8 @@ class Delegation(Health):
         if load is None:
             return
         self._time_request(epaxos, ctx, load)
-        self.late |= (epaxos.suspected | self.laggards) & ~epaxos.isolation.peers
+        self.ignored = epaxos.isolation.peers
+        self.late |= epaxos.suspected | self.laggards
         stands_aside = epaxos.isolation.stands_aside
         is_needed = self.needs_round(ctx, load) or (stands_aside and self.may_begin_round())
         if not (is_needed or (self.is_asked and self.may_begin_round())):
@@ -101,6 +103,9 @@ class Delegation(Health):
         if epaxos.isolation.stands_aside:
             affected |= self._not_comparable(ctx, load, report, quorum_ns)
         self.judge(ctx, load, source, report, affected.bit_count() >= _AFFECTED)
+
+    def _is_comparable(self, slower: int) -> bool:
+        return slower.bit_count() < _AFFECTED
 
     def _not_comparable(self, ctx: Context, load: Load, report: Report, quorum_ns: int) -> int:
         """Return the bit mask of the replicas for which this one is clearly slower than the sender of ``report``."""

@@ -197,8 +197,9 @@ class Transfer(Leadership):
         self.heartbeats_as_leader += 1
         self.tick()
         ctx.send(paxos.me, Durable(paxos.promised, paxos.slot_out))
-        if paxos.health.is_overwhelmed(ctx) and gives_way(paxos.options):
-            self.resign(paxos, ctx)
+        successor = self.best_transferee(paxos.health.urgent_successors(ctx))
+        if successor is not None and gives_way(paxos.options):
+            self._step_down(paxos, ctx, successor)
         elif not paxos.options.periodic_quorum_check:
             self.require_quorum(paxos, ctx, self.election_timeout_heartbeats)
 

@@ -148,8 +148,10 @@ class Transfer(Leadership):
         does so."""
         self.tick()
         ctx.send(raft.me, Durable(raft.current_term, raft.commit_index))
-        if raft.health.is_overwhelmed(ctx) and gives_way(raft.options):
-            self.resign(raft, ctx)
+        faster = [server for server in raft.health.urgent_successors(ctx) if raft.membership.will_be_member(server)]
+        successor = self.best_transferee(faster, raft.match_index) if faster else None
+        if successor is not None and gives_way(raft.options):
+            self._step_down(raft, ctx, successor)
         elif not raft.options.periodic_quorum_check:
             self.require_quorum(raft, ctx, self.quorum_heartbeats(raft))
 
@@ -204,6 +206,7 @@ class Transfer(Leadership):
         """Time the replication of entries, and check possible successors if it is late. Called at each heartbeat."""
         if raft.roles.is_witness:
             return
+        raft.health.ignored = mask_of([server for server in raft.roles.voters if not raft.membership.includes(server)])
         successors: list[int] = []
         if gives_way(raft.options):
             successors = [server for server in raft.roles.successors if raft.membership.will_be_member(server)]

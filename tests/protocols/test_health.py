@@ -112,6 +112,43 @@ def test_a_leader_resigns_before_its_cpu_queue_holds_back_the_resignation(protoc
 
 
 @pytest.mark.parametrize("protocol", LEADER_BASED)
+def test_a_faster_cpu_is_found_although_the_nearest_successors_are_slow_too(protocol):
+    run = Run(protocol, f"slow-cpu:{A},{B},{D}@1,factor=1,delay=20 ms", sites=FIVE, rate=10, duration=15)
+    assert run.leaders in ([A, C], [A, E])
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+@pytest.mark.parametrize(
+    "load",
+    [{"rate": 100, "duration": 14}, pytest.param({"clients": 10, "duration": 36}, marks=slow)],
+    ids=["growing queue", "steady queue"],
+)
+def test_a_saturated_leader_notices_that_its_peers_have_become_faster(protocol, load):
+    faults = f"slow-cpu:{A}@1,factor=1,delay=5 ms", f"slow-cpu:{B},{C}@1+4,factor=1,delay=5 ms"
+    assert Run(protocol, *faults, **load).leaders == [A, B]
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+def test_a_slow_disk_need_not_outweigh_the_distance_to_a_site_that_would_lead(protocol):
+    sites = ("sa-east-1", "af-south-1", "ap-east-2")
+    run = Run(protocol, f"slow-fsync:{sites[0]}@1,factor=1,delay=300 ms", sites=sites, leader=sites[0], rate=10)
+    assert len(run.leaders) == 2
+
+
+@pytest.mark.parametrize(
+    ("faults", "leaders"),
+    [
+        ([f"partition:{A}|{D}@3"], [A]),
+        ([f"partition:{B},{C}|{D}@3", f"slow-fsync:{A}@3,factor=1,delay=200 ms"], [A, B]),
+    ],
+    ids=["deposes no leader", "vetoes no successor"],
+)
+def test_a_removed_raft_server_does_not_count(faults, leaders):
+    shrink = f"change-members:leader@1,members={A}+{B}+{C}"
+    assert Run("raft", shrink, *faults, sites=FIVE, client_sites=list(THREE), duration=12, rate=10).leaders == leaders
+
+
+@pytest.mark.parametrize("protocol", LEADER_BASED)
 def test_the_only_fast_disk_is_the_better_leader_although_its_quorum_is_slow(protocol):
     fault = f"slow-fsync:{A},{B}@1,factor=1,delay=300 ms"
     moved, stayed = Run(protocol, fault, duration=10), Run(protocol, fault, options={"transfer_on_step_down": False})
@@ -275,6 +312,14 @@ def test_an_epaxos_replica_leaves_a_delegate_that_stands_aside_too():
     run = Run("epaxos", *faults, sites=FIVE, duration=12, rate=10, client_timeout=3000)
     assert run.aside == [A, D]
     assert run.worst_ms(*FIVE, since=9) < 450
+
+
+@pytest.mark.parametrize("cut_at", [1, 6])
+def test_a_slow_epaxos_replica_stands_aside_although_only_it_reaches_another_bad_one(cut_at):
+    faults = f"slow-fsync:{A}@1,factor=1,delay=800 ms", f"partition:{B}>{C},{D},{E}@{cut_at}"
+    run = Run("epaxos", *faults, sites=FIVE, duration=14, rate=10, client_sites=[A, C, D, E], client_timeout=3000)
+    assert A in run.aside
+    assert run.worst_ms(A, C, D, E, since=11.5) < 450
 
 
 def test_an_epaxos_replica_proposes_again_after_the_fault():
