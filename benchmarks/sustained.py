@@ -59,8 +59,10 @@ def main() -> int:
     """Run the checks, and return 1 if one fails."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("folder", nargs="?", type=Path, default=RESULTS / "reference")
-    folder = parser.parse_args().folder
-    setup, searches = prepare(load_scenario(folder / "scenario.toml")), load(folder).capacity.query("batch_size > 1")
+    parser.add_argument("--variants", nargs="+", default=["batched", "forwarded", "tuned"])
+    given = parser.parse_args()
+    setup, searches = prepare(load_scenario(given.folder / "scenario.toml")), load(given.folder).capacity
+    searches = searches[searches["variant"].isin(given.variants)]
     rows, failures = [], 0
     # Without a leader, the routes are the same, and so are the estimates.
     for search in records(searches.drop_duplicates(["protocol", "max_throughput_ops"])):

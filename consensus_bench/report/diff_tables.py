@@ -133,9 +133,12 @@ def _scorecard(run: Run) -> Iterator[Series]:
         kind, plain = split_kind(name)
         metric, _, percentile = plain.partition("_")
         yield by_seed(pooled[pooled["metric"] == metric], prefixed(kind, percentile), name)
-    if len(run.capacity):
-        for variant, rows in run.capacity.query("variant != 'forwarded'").groupby("variant", sort=False):
-            yield by_seed(rows, "max_throughput_ops", MAXIMA[variant == "batched"])
+    searches = run.capacity.reindex(columns=["protocol", "seed", "variant", "as_configured", "max_throughput_ops"])
+    selected = {name: searches["variant"] == each for name, each in zip(MAXIMA, ("unbatched", "batched"), strict=True)}
+    if "max_throughput_best_ops" in run.scorecard and run.scorecard["max_throughput_best_ops"].notna().any():
+        selected["max_throughput_configured_ops"] = searches["as_configured"] == 1
+        selected["max_throughput_best_ops"] = searches["variant"].notna()
+    yield from (by_seed(searches[rows], "max_throughput_ops", name) for name, rows in selected.items() if rows.any())
     if len(run.crash):
         yield by_seed(run.crash.query("site == 'ALL'"), "downtime_ms", "failover_ms")
         yield by_seed(run.crash.query("site != 'ALL'"), "downtime_ms", "failover_worst_site_ms")

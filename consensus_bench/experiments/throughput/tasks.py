@@ -223,8 +223,15 @@ def scorecard_searches(setup: Setup) -> list[Search]:
                 window = entry.options.get("window", max(BATCHED_WINDOW, given.option("window", 0)))
                 batched = _variant(given, "batched", batch_size=BATCH_SIZE, window=window)
                 own = [given, *(each for search in batched for each in _by_route(search))]
-            searches += own
+            searches += [*own, *(each for search in own for each in _with_thrifty(search))]
     return searches
+
+
+def _with_thrifty(search: Search) -> list[Search]:
+    """Return the counterpart of ``search`` with thrifty quorums, if it has one that differs."""
+    if search.setup.scenario.method == 1 or search.variant == "batched" or search.option("thrifty", False):
+        return []
+    return _variant(search, "thrifty" if search.variant == "unbatched" else "tuned", thrifty=True)
 
 
 def _by_route(batched: Search) -> list[Search]:

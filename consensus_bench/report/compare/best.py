@@ -19,7 +19,7 @@ from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.load import Run
 
 SIMILAR: Final = 0.1
-"""Throughput estimates within this relative difference count as a tie."""
+"""Throughput estimates, and latencies from one seed, within this relative difference count as a tie."""
 
 
 def lowest(values: Series, tolerance: float = 0.0, resolution: float = 0.0) -> str | None:
@@ -69,9 +69,11 @@ def latency_leaders(run: Run) -> list[str]:
 
 
 def _is_faster(by_seed: Frame, protocol: str, other: str) -> bool:
-    """Whether the difference is significant. With one seed, it counts as such."""
+    """Whether the difference is significant. With one seed, it must exceed ``SIMILAR`` instead."""
     pairs = by_seed.reindex(columns=[protocol, other]).replace(math.inf, math.nan).dropna()
-    return len(pairs) < 2 or difference(pairs[other].tolist(), pairs[protocol].tolist()).low > 0
+    if len(pairs) < 2:
+        return bool((pairs[other] > (1 + SIMILAR) * pairs[protocol]).all())
+    return difference(pairs[other].tolist(), pairs[protocol].tolist()).low > 0
 
 
 def _by_seed(run: Run, metric: str, name: str) -> Frame:

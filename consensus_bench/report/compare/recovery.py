@@ -67,12 +67,12 @@ def first_to_recover(run: Run, column: str) -> list[str]:
     medians, times = run.by_protocol(run.scorecard)[column].dropna(), _trials(run, column)
     if len(medians) < 2 or math.isinf(medians.min()):
         return []
-    first = medians.idxmin()
+    first = str(medians.idxmin())
     tied = [
         str(name)
         for name, ms in medians.items()
         if ms - medians[first] < _RESOLUTION_MS
-        or (ms < math.inf and _overlap(times[name].dropna(), times[first].dropna()))
+        or (ms < math.inf and _overlap(times[str(name)].dropna(), times[first].dropna()))
     ]
     return tied if len(tied) < len(medians) else []
 

@@ -97,7 +97,7 @@ def test_diff_finds_lost_throughput(compared: Path, tmp_path: Path, factor: floa
     table.loc[table["variant"] == "batched", "max_throughput_ops"] *= factor
     table.to_csv(after / "capacity.csv", index=False)
     found, _ = changes(compared, after)
-    pooled = {FAILOVER_TAIL, "leader_changes", "max_throughput_configured_ops", "max_throughput_best_ops"}  # not one value per seed
+    pooled = {FAILOVER_TAIL, "leader_changes"}  # not one value per seed
     assert {change.measure for change in found} >= set(OF_SCORECARD) - {*variants(SCORECARD_LATENCIES), *pooled}
     assert {c.measure for c in found if c.is_worse(0.01)} == ({"max_throughput_batched_ops"} if worse else set())
 
@@ -109,6 +109,8 @@ def test_the_users_batch_size_applies_to_the_batched_row_and_the_sweep() -> None
         ("unbatched", 1, "nearest", False),
         ("batched", 7, "leader", False),
         ("forwarded", 7, "nearest", True),
+        ("thrifty", 1, "nearest", False),
+        ("tuned", 7, "nearest", False),
     ]
     assert [each.variant for each in scorecard_searches(setup) if each.as_configured] == ["forwarded"]
 
