@@ -15,6 +15,7 @@ from consensus_bench.report.common.brief import Brief, print_brief
 from consensus_bench.report.common.caveats import NOT_SATURATED
 from consensus_bench.report.common.checks import alerts, tally, verification
 from consensus_bench.report.common.formatting import Places, display_name, under_each
+from consensus_bench.report.common.groups import machine_tables
 from consensus_bench.report.common.lag import falling_behind
 from consensus_bench.report.common.page import (
     MISSING,
@@ -210,11 +211,16 @@ def _probes(run: Throughput) -> list[Table]:
     return [Table(caption, columns, rows, grouped=True, collapsed="Runs of the search")]
 
 
+def _machines(run: Throughput) -> list[Table]:
+    return machine_tables(run.recorded, run.lag, "Each machine at the highest sustained load.")
+
+
 def write_throughput_report(folder: Path) -> Path:
     """Write ``report.html``, ``report.md`` and ``figures/``, and return the HTML's path."""
     run = Throughput(folder)
     opening = _opening(run)
     opening.tables = [*(collapsed(table, "Latency by offered load") for table in _load_tables(run)), *_probes(run)]
+    opening.tables += _machines(run)
     opening.notes = [OPEN_LOOP, ESTIMATED]
     parts = [opening, verification(run), settings(run)]
     names = [name for part in parts for name in part.figure_names]
@@ -229,7 +235,7 @@ def print_throughput(folder: Path, console: Console) -> None:
 def print_details(folder: Path, console: Console) -> None:
     """Print the latency at each offered load, and the runs of the search."""
     run = Throughput(folder)
-    for table in (*_load_tables(run), *_probes(run)):
+    for table in (*_load_tables(run), *_probes(run), *_machines(run)):
         print_table(table, console)
 
 

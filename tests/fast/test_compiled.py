@@ -40,7 +40,8 @@ digest = sha256()
 open_loop = {"workload": Workload(rate=100.0, conflict=20.0, reads=0.3)}
 process = {"processes": (sys.argv[1],)}
 nemesis = {"nemesis": Nemesis(start="0 s", gap="100 ms", duration=("50 ms", "500 ms"), swarm=False)}
-for protocol in ("multi-paxos", "raft", "raft-etcd", "epaxos", "docs/examples/fixed_primary.py:FixedPrimary"):
+built_in = ("multi-paxos", "raft", "raft-etcd", "epaxos", "raft+groups")
+for protocol in (*built_in, "docs/examples/fixed_primary.py:FixedPrimary"):
     shipped = [{"faults": faults}, process, process | open_loop, nemesis, nemesis | open_loop]
     shipped.append({"faults": faults, "options": {"reads": "local"}})
     for changes in {}, *([{"faults": faults[1:]}] if "." in protocol else shipped):

@@ -55,8 +55,9 @@ MAX_AFTER_S: Final = 120.0
 BIN_S: Final = 0.25
 RECOVERIES: Final = ("failover_other_sites_ms", "failover_crashed_site_ms", "failover_contended_ms")
 _OTHER_SITES, _CRASHED_SITE, _CONTENDED = RECOVERIES
-LONGEST_WAIT: Final = "failover_longest_wait_ms"
+WAITS: Final = ("failover_longest_wait_ms", "failover_contended_wait_ms")
 """If a protocol has several groups, which hide an outage from gaps, all are compared by the longest wait instead."""
+_WAIT_OF: Final = dict(zip((_OTHER_SITES, _CONTENDED), WAITS, strict=True))
 _SHORT_TIMEOUT_MS: Final = 500.0
 _PROBE_RATE: Final = 10.0
 """Writes per second and site in a probe trial."""
@@ -202,7 +203,7 @@ class _Observed(NamedTuple):
 def recoveries(
     setup: Setup, runs: Sequence[Run], results: Mapping[str, Result], parts: Checkpoints[Result]
 ) -> Iterator[tuple[str, int, str, float]]:
-    """Yield the protocol, seed, name (in ``RECOVERIES``, or ``LONGEST_WAIT``) and value of each finished trial.
+    """Yield the protocol, seed, name (in ``RECOVERIES`` or ``WAITS``) and value of each finished trial.
 
     The value is infinite if the sites do not recover.
     """
@@ -219,12 +220,11 @@ def recoveries(
             worst = _worst_site(run, result.numbers, parts.table(run.key), nearest)
         if worst is None:
             continue
-        if compares_waits and name == _OTHER_SITES:
-            yield run.protocol, run.seed, LONGEST_WAIT, worst.wait_ms
-        if not has_several_groups(run.settings):
-            yield run.protocol, run.seed, name, worst.downtime_ms
-            if name == _OTHER_SITES and run.protocol not in contended:
-                yield run.protocol, run.seed, _CONTENDED, worst.downtime_ms
+        for each in (name, _CONTENDED) if name == _OTHER_SITES and run.protocol not in contended else (name,):
+            if not has_several_groups(run.settings):
+                yield run.protocol, run.seed, each, worst.downtime_ms
+            if compares_waits and each in _WAIT_OF:
+                yield run.protocol, run.seed, _WAIT_OF[each], worst.wait_ms
 
 
 def _name(run: Run) -> str:

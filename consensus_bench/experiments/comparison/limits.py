@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.comparison.leader_crash import LONGEST_WAIT, RECOVERIES
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.failover import tables as failover
@@ -26,7 +26,7 @@ SCORECARD_LATENCIES: Final = ("commit_p50_ms", "commit_p99_ms", "execute_p50_ms"
 MAXIMA: Final = ("max_throughput_ops", "max_throughput_batched_ops")
 _BY_OPTIONS: Final = ("max_throughput_configured_ops", "max_throughput_best_ops")
 FAILOVER_TAIL: Final = "failover_other_sites_p95_ms"
-DOWNTIMES: Final = ("failover_ms", "failover_worst_site_ms", *RECOVERIES, FAILOVER_TAIL, LONGEST_WAIT)
+DOWNTIMES: Final = ("failover_ms", "failover_worst_site_ms", *RECOVERIES, FAILOVER_TAIL, *WAITS)
 
 
 def _pooled_rows(folder: Path) -> list[dict[str, str]]:

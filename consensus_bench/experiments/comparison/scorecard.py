@@ -7,7 +7,7 @@ from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from consensus_bench.experiments.comparison.leader_crash import LONGEST_WAIT, RECOVERIES, recoveries
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS, recoveries
 from consensus_bench.experiments.comparison.limits import FAILOVER_TAIL, SCORECARD_LATENCIES
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run, two_digits
@@ -42,7 +42,7 @@ SCORECARD: Final = (
     "max_throughput_batched_ops", "bottleneck", "failover_ms", "failover_worst_site_ms", "bottleneck_batched",
     "worst_site", "batch_size", "cpu_us_per_op", "flip_factor", "safety", *RECOVERIES, *variants(SCORECARD_LATENCIES),
     "max_throughput_configured_ops", "max_throughput_best_ops", "best_variant", FAILOVER_TAIL, "leader_changes",
-    *(f"{keys}_{name}" for keys in _POPULATIONS for name in ("count", "p50_ms", "p90_ms", "p99_ms")), LONGEST_WAIT,
+    *(f"{keys}_{name}" for keys in _POPULATIONS for name in ("count", "p50_ms", "p90_ms", "p99_ms")), *WAITS,
 )  # fmt: skip
 SAMPLES_FILE: Final = "scorecard_samples.csv"
 SAMPLES: Final = ("protocol", "seed", "metric", "value")
@@ -74,7 +74,7 @@ def write_scorecard(
             }
     samples: dict[tuple[str, str], list[float]] = {}
     for line in read_csv(folder / SAMPLES_FILE):
-        if line["seed"] == ALL or line["metric"] in (*RECOVERIES, LONGEST_WAIT):
+        if line["seed"] == ALL or line["metric"] in (*RECOVERIES, *WAITS):
             samples.setdefault((line["protocol"], line["metric"]), []).append(float(line["value"]))
     for (label, name), values in samples.items():
         rows[label][name] = quantile(sorted(values), 0.5)

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import Places, display_name, joined
+from consensus_bench.report.common.groups import has_several_groups, tolerance_lines
 from consensus_bench.report.common.impact import after_fault
 from consensus_bench.report.common.members import CHANGE_MEMBERS
 from consensus_bench.report.common.page import MISSING, Table
@@ -48,9 +49,12 @@ _MIN_SHARE: Final = 0.005
 
 
 def role_lines(manifest: AnyManifest) -> list[str]:
-    """Return a paragraph per role: its sites, and why it is n/a for some protocols and what they ran instead."""
+    """Return a paragraph per role: its sites, and why it is n/a for some protocols and what they ran instead.
+
+    A further one says if groups of different sizes tolerate different failures.
+    """
     manifest = Manifest.of(manifest)
-    lines, places = [], Places(manifest)
+    lines, places = tolerance_lines(manifest), Places(manifest)
     for role, found in manifest.roles.items():
         if role == "learners" and not found.missing and _only_wait_to_join(manifest):
             continue
@@ -90,8 +94,14 @@ def leadership_lines(manifest: AnyManifest) -> list[str]:
 
 def leader_notes(manifest: AnyManifest) -> list[str]:
     """Say how the initial leader was chosen."""
-    choice = Manifest.of(manifest).leader_choice
-    return [f"Leader: {Places(manifest).with_cities(choice, capitalize=False)}"] if choice else []
+    manifest = Manifest.of(manifest)
+    choice = manifest.leader_choice
+    subject = (
+        "Leader of a single group, and the machine that a fault of the leader hits"
+        if has_several_groups(manifest)
+        else "Leader"
+    )
+    return [f"{subject}: {Places(manifest).with_cities(choice, capitalize=False)}"] if choice else []
 
 
 def new_leader_tables(manifest: AnyManifest, trials: Frame) -> list[Table]:

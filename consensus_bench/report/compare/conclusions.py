@@ -6,8 +6,9 @@ import math
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
-from consensus_bench.report.common.formatting import display_name, joined
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
+from consensus_bench.report.common.formatting import display_name, joined, under_each
+from consensus_bench.report.common.groups import has_several_groups
 from consensus_bench.report.compare.best import latency_leaders, throughput_leaders
 from consensus_bench.report.compare.lead_limits import LeadLimits, lead_limits
 from consensus_bench.report.compare.recovery import first_to_recover, has_recoveries, longer_tails
@@ -102,7 +103,18 @@ def _throughput(run: Run) -> Iterator[Conclusion]:
     yield Conclusion("throughput", text, tuple(leaders))
 
 
+def _waits(run: Run) -> Iterator[Conclusion]:
+    """Compare the longest waits, which is how an outage of some groups shows."""
+    if len(run.scorecard) and (medians := run.by_protocol(run.scorecard)[WAITS[0]].dropna()).size > 1:
+        times = under_each({str(name): downtime_cell(ms) for name, ms in medians.items()})
+        text = f"After a leader crash, the longest wait at the other sites is {times}."
+        yield Conclusion("failover", text, tuple(first_to_recover(run, WAITS[0])))
+
+
 def _failover(run: Run) -> Iterator[Conclusion]:
+    if has_several_groups(run.recorded):
+        yield from _waits(run)
+        return
     if not has_recoveries(run):
         return
     other_sites, _, contended = RECOVERIES

@@ -6,6 +6,7 @@ import math
 from copy import copy
 from typing import Any, Final
 
+from consensus_bench.experiments.comparison.leader_crash import WAITS
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.formatting import display_name
@@ -120,5 +121,5 @@ def downtime(axes: Any, run: Run, metric: str) -> None:
         shares = [number / len(rows) for number in range(len(times) + 1)]
         style = looks.line(protocol) | {"clip_on": False}
         axes.step([0, *times, end_s], [*shares, shares[-1]], where="post", label=display_name(protocol), **style)
-    axes.set(xlim=(-0.03 * end_s, end_s), xlabel="downtime, s")
+    axes.set(xlim=(-0.03 * end_s, end_s), xlabel="longest wait, s" if metric in WAITS else "downtime, s")
     _share_axis(axes, "trials recovered")

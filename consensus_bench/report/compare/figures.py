@@ -87,6 +87,7 @@ CHARTS: Final = {
     "latency_by_load": Chart(charts.load_with_tail, _has("load"), table="load"),
     "downtime": _downtime("failover_other_sites_ms"),
     "downtime_contended": _downtime("failover_contended_ms"),
+    "longest_wait": _downtime("failover_longest_wait_ms"),
     "conflict_p99": Chart(partial(charts.conflict, name="p99"), _has_tail_by_conflict, table="conflict"),
     "throughput": Chart(charts.maximum, _has("throughput")),
     "load": Chart(partial(charts.load, name="p50"), _has("load"), "load_p99", table="load"),

@@ -6,11 +6,12 @@ import math
 from collections.abc import Callable, Iterator
 from typing import Final, Literal, NamedTuple, TypeAlias
 
-from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.comparison.limits import FAILOVER_TAIL
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, rounded
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY, NOT_SATURATED, OUTAGE_MS, infinite_labels, peak
 from consensus_bench.report.common.formatting import percent
+from consensus_bench.report.common.groups import has_several_groups, longest_waits_ms
 from consensus_bench.report.common.impact import downtime
 from consensus_bench.report.common.page import MISSING, number
 from consensus_bench.report.compare.best import SIMILAR, fastest, highest, lowest, throughput_leaders
@@ -103,17 +104,27 @@ def _availability(run: Run) -> Iterator[ScoreRow]:
     shares = table["in_time_share"]
     best = lowest(-shares, resolution=MAX_AVAILABILITY_GAP) if comparable else None
     yield _row("in_time_share", "availability", "Responses within 1 s", "", shares, percent, best)
-    worst = sites_of(run).groupby("protocol")["silence_ms"].max().reindex(run.protocols)
-    for key, label, gaps, by in (
-        ("silence_ms", "Longest gap in responses", table["silence_ms"], ["seed"]),
-        ("site_silence_ms", "  at any one client site", worst, ["seed", "site"]),
-    ):
-        ms = gaps.mask(gaps.index.isin(_never_recovering(run, by)), math.inf)
+    for key, label, ms in _outages(run):
         best = lowest(ms, SIMILAR, _GAP_RESOLUTION_MS) if comparable else None
         yield _row(key, "availability", label, "ms", ms, downtime_cell, best)
     for key, label in (("unanswered", "Operations without a response"), ("given_up", "Abandoned operations")):
         if table[key].any():
             yield _row(key, "availability", label, "", table[key], lambda count: number(count, 0))
+
+
+def _outages(run: Run) -> Iterator[tuple[str, str, Series]]:
+    """Yield the key, label and times of each row. Gaps would not show an outage of some groups."""
+    if has_several_groups(run.recorded):
+        if len(run.operations):
+            waits_ms = longest_waits_ms(run.operations).reindex(run.protocols)
+            yield "longest_wait_ms", "Longest wait of an operation", waits_ms
+        return
+    worst = sites_of(run).groupby("protocol")["silence_ms"].max().reindex(run.protocols)
+    for key, label, gaps, by in (
+        ("silence_ms", "Longest gap in responses", overall(run)["silence_ms"], ["seed"]),
+        ("site_silence_ms", "  at any one client site", worst, ["seed", "site"]),
+    ):
+        yield key, label, gaps.mask(gaps.index.isin(_never_recovering(run, by)), math.inf)
 
 
 def _never_recovering(run: Run, by: list[str]) -> list[str]:
@@ -236,7 +247,9 @@ def _failover(run: Run) -> Iterator[ScoreRow]:
     if not len(run.scorecard) or not (run.recorded.crash or has_estimates(run)):
         return
     other_sites, crashed_site, contended = RECOVERIES
-    if not has_recoveries(run):
+    if has_several_groups(run.recorded):
+        labels = dict(zip(WAITS, ("Leader crash: longest wait at other sites", "  on a contended key"), strict=True))
+    elif not has_recoveries(run):
         labels = {"failover_ms": "Leader crash: median downtime", "failover_worst_site_ms": "  at the worst-hit site"}
     elif _scorecard_column(run, other_sites).isna().all():
         labels = {crashed_site: "Leader crash: median downtime"}
@@ -249,5 +262,5 @@ def _failover(run: Run) -> Iterator[ScoreRow]:
     for key, label in labels.items():
         ms = _scorecard_column(run, key)
         if key != FAILOVER_TAIL or ms.notna().any():
-            first = first_to_recover(run, key) if key in (other_sites, contended) else []
+            first = first_to_recover(run, key) if key in (other_sites, contended, *WAITS) else []
             yield _row(key, "failover", label, "ms", ms, downtime_cell, first[0] if len(first) == 1 else None)

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from consensus_bench.report.common.checks import verification
 from consensus_bench.report.common.faults import effects, kind_descriptions, rows_of, with_cities
 from consensus_bench.report.common.formatting import Places, under_each
+from consensus_bench.report.common.groups import LONGEST_WAIT, has_several_groups, machine_tables
 from consensus_bench.report.common.impact import DOWNTIME, crash_table
 from consensus_bench.report.common.members import membership_changes
 from consensus_bench.report.common.page import Section, Table, collapsed, latency_cell, number
@@ -104,14 +105,18 @@ def _failover(run: Run) -> Section:
         ("downtime", "Writes to private keys, at the worst of the surviving sites."),
         ("downtime_contended", "Writes to a contended key."),
     ]
+    if has_several_groups(run.recorded):
+        section.figures = [("longest_wait", "The longest wait of a write to a private key, at the surviving sites.")]
     cities = {site: Places(run.recorded).city(site) for site in run.client_sites}
     table = crash_table(run.in_order(run.crash), cities)
-    if has_recoveries(run):  # the gaps of these few trials would be a second downtime
+    if has_recoveries(run) or has_several_groups(
+        run.recorded
+    ):  # the gaps of these few trials would be a second downtime
         columns, *rows = ([*row[:2], *row[3:]] for row in (table.columns, *table.rows))
         table = Table("Mean latency before the crash and after the recovery.", columns, rows, texts=2, grouped=True)
     section.tables.append(collapsed(table, "By site"))
     section.notes += [
-        DOWNTIME,
+        LONGEST_WAIT if has_several_groups(run.recorded) else DOWNTIME,
         "In a leaderless protocol, the replica at the other protocols' leader site crashes. The command "
         "'consensus-bench failover' runs other faults.",
     ]
@@ -213,5 +218,6 @@ def _resources(run: Run) -> Section:
         ]
         caption, columns = "Utilization while measuring latency.", ["protocol", "replica", *RESOURCES.values()]
         section.tables.append(Table(caption, columns, rows, 2, grouped=True, collapsed="Utilization by replica"))
+        section.tables += machine_tables(run.recorded, run.resources, "Groups led at the end of a latency run.")
         section.figures.append(("utilization", "CPU utilization while measuring latency."))
     return section

@@ -107,6 +107,12 @@ _DOWNTIMES: Final = (
     _measure("Failover", "Leader changes", "leader_changes"),
 )
 """These replace the two downtimes of a failover study, unless it is from an earlier release."""
+_OF_GROUPS: Final = (
+    _measure("Failover", "Longest wait of an operation", "longest_wait_ms", 0, "max", best="shortest longest wait"),
+    _measure("Failover", "Time until the last group has a leader", "last_leader_ms", 0),
+    _measure("Failover", "Share of operations delayed", "delayed_share", 2),
+)
+"""These replace them if a protocol has several groups, and therefore no downtime."""
 _BY_KIND: Final = tuple(
     _measure("Latency", f"{kind.capitalize()} latency, {name}", f"{kind}_{name}_ms")
     for kind in OPERATION_KINDS
@@ -130,6 +136,8 @@ class StudyValues(Folder):
         self.measures = list(MEASURES[self.kind]) if len(rows) else []
         if self.measures and self.kind == "failover" and "downtime_ms" in rows and rows["downtime_ms"].count():
             self.measures[:2] = _DOWNTIMES
+        if self.measures and self.kind == "failover" and rows["unavailable_ms"].isna().any():
+            self.measures = [*_OF_GROUPS, *MEASURES["failover"][2:]]
         if _any_positive(rows, "staleness_count"):
             self.measures.insert(2, _STALENESS)
         if all(_any_positive(rows, f"{kind}_count") for kind in OPERATION_KINDS):

@@ -1,0 +1,78 @@
+"""Reports on protocols with several groups, and the commands that refuse them."""
+
+from __future__ import annotations
+
+import pytest
+from click.testing import CliRunner
+
+import consensus_bench
+from consensus_bench.cli import group
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.groups import machine_tables, tolerance_lines
+from consensus_bench.report.compare.rows import score_rows
+
+QUICK = {"runs": 1, "duration": 2.5, "clients": 2, "jobs": 1}
+
+
+@pytest.mark.slow
+def test_a_comparison_has_groups_led_per_machine_and_no_single_leader(tmp_path):
+    result = consensus_bench.compare(
+        protocols=["raft", "raft+groups"], groups=7, leader="us-east-1", no_sweeps=True, out=tmp_path, **QUICK
+    )
+    run = result.run
+    assert run.recorded.leaders == {"raft": "us-east-1", "raft+groups": None}
+    [table] = machine_tables(run.recorded, run.resources, "")
+    assert [row[2] for row in table.rows] == ["2", "2", "1", "1", "1"]
+    assert run.resources.query("protocol == 'raft'")["groups_led"].isna().all()
+    with pytest.raises(ConfigError, match="groups"):
+        consensus_bench.view(tmp_path, protocols=["raft+groups"])
+
+
+@pytest.mark.slow
+def test_the_scorecard_shows_the_outage_of_some_groups(tmp_path):
+    """The profile has no costs, which leaves out the throughput searches."""
+    keys = {**QUICK, "duration": 6, "fault": ["crash:leader@2"], "client_timeout": 600, "conflict_levels": "off"}
+    run = consensus_bench.compare(
+        protocols=["epaxos", "raft+groups"], groups=5, profile="zero", out=tmp_path, **keys
+    ).run
+    rows = {row.key: row.values for row in score_rows(run)}
+    assert not {"silence_ms", "failover_other_sites_ms"} & rows.keys()
+    assert rows["longest_wait_ms"]["raft+groups"] > 1000
+    assert rows["failover_longest_wait_ms"]["epaxos"] < 400 < 1000 < rows["failover_longest_wait_ms"]["raft+groups"]
+    assert min(rows["failover_contended_wait_ms"].values()) > 1000
+    gaps = run.by_protocol(run.scorecard).loc["raft+groups", ["failover_ms", "failover_other_sites_ms"]]
+    assert gaps.isna().all()
+
+
+@pytest.mark.slow
+def test_a_failover_study_ranks_by_the_longest_wait(tmp_path):
+    keys = {"kind": "failover", "protocols": ["raft+groups"], "runs": 1, "at": 1.5, "duration": 6, "clients": 1}
+    result = consensus_bench.study({"groups": [1, 5]}, jobs=1, out=tmp_path, **keys)
+    assert result.run.measures[0].column == "longest_wait_ms"
+    assert result.results["longest_wait_ms"].min() > 1000
+
+
+@pytest.mark.parametrize(("size", "differs"), [(0, False), (9, False), (3, True)])
+def test_different_fault_tolerance_is_stated(size, differs):
+    manifest = Manifest.of(
+        {
+            "protocols": ["raft", "small"],
+            "sites": [f"site {number}" for number in range(9)],
+            "scenario": {"protocols": ["raft", "small=raft+groups"]},
+            "options": {"raft": {}, "small": {"groups": 25, "group_size": size}},
+        }
+    )
+    lines = tolerance_lines(manifest)
+    assert len(lines) == differs
+    assert all("4 failures" in line and "1 failure " in line for line in lines)
+
+
+@pytest.mark.parametrize(
+    "command",
+    ["explore", "liveness", "soak", "elections --protocol", "live --protocols", "plan --users Ohio --protocols"],
+)
+def test_other_commands_refuse_groups(command, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(ConfigError, match=r"raft\+groups"):
+        CliRunner().invoke(group, [*command.split(), "raft+groups"], catch_exceptions=False, standalone_mode=False)
