@@ -11,6 +11,7 @@ import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import has_groups
+from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.config.flag_values import check_choice
 from consensus_bench.experiments.config.run_list import expected_operations
 from consensus_bench.experiments.failover.scenario import KIND as FAILOVER
@@ -27,7 +28,10 @@ from consensus_bench.reruns.windows import Window, chrome_trace, window_scene
 _PERCENTILES: Final = {"median": 50.0, "tail": 99.0}
 _SOURCES: Final = "view needs a trace file, a scenario that soak saved, or the folder of compare or failover"
 MAX_REPORT_OPERATIONS: Final = 10_000
-"""A report omits a scene if one of its reruns would simulate more operations than this."""
+"""A report reruns at most this many operations per protocol for its operations' scenes, and again for the crash."""
+_USUAL_REPLICAS: Final = 5
+"""An operation's cost grows with the cluster, so in one larger than this it counts as several."""
+_TOO_LONG: Final = "needs a long rerun; 'consensus-bench view' shows it."
 
 
 class Selection(msgspec.Struct, frozen=True):
@@ -160,13 +164,18 @@ def store_report_scenes(folder: Path) -> None:
     try:
         selected = _Selected(StoredComparison(folder, is_own=True), Selection())
         setup = selected.stored.setup
+        affordable = left = MAX_REPORT_OPERATIONS / max(1, len(setup.sites) / _USUAL_REPLICAS)
         for key, percentile, chosen in selected.operations():
-            seconds = max(each.answered_ns for each in chosen) / 1e9
-            if expected_operations(setup, setup.workload, seconds) <= MAX_REPORT_OPERATIONS:
+            operations = expected_operations(setup, setup.workload, max(each.answered_ns for each in chosen) / 1e9)
+            if operations <= left:
+                left -= operations
                 found.scenes.append(selected.operation_scene(key, percentile, chosen))
             else:
-                found.notes.append(f"The {key} operation needs a long rerun; 'consensus-bench view' shows it.")
-        found.scenes.extend(selected.fault_scenes())
+                found.notes.append(f"The {key} operation {_TOO_LONG}")
+        if all(run.weight <= affordable for run in crash_runs(setup)):
+            found.scenes.extend(selected.fault_scenes())
+        else:
+            found.notes.append(f"The leader crash {_TOO_LONG}")
     except ConfigError as error:
         found.notes.append(f"Not shown: {str(error).removeprefix(f'{folder}: ')}.")
     save_scenes(folder, found)

@@ -174,6 +174,13 @@ def test_a_live_run_is_not_rerun(copy):
     assert "live run" in step_by_step(load(copy)).text[0]
 
 
+def test_the_scenes_of_a_report_share_a_budget_that_shrinks_with_the_cluster(copy, monkeypatch):
+    monkeypatch.setattr(selection, "expected_operations", lambda *_: 0.3 * selection.MAX_REPORT_OPERATIONS)
+    monkeypatch.setattr(selection, "_USUAL_REPLICAS", 2.5)
+    selection.store_report_scenes(copy)
+    assert ([scene.key for scene in read_scenes(copy).scenes], len(read_scenes(copy).notes)) == (["median"], 1)
+
+
 def test_a_report_skips_long_reruns_and_ignores_the_scenes_of_other_results(copy, monkeypatch):
     monkeypatch.setattr(selection, "MAX_REPORT_OPERATIONS", 1)
     selection.store_report_scenes(copy)
