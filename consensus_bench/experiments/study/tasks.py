@@ -136,8 +136,9 @@ class Simulation(msgspec.Struct, frozen=True):
         return _hash(*self.hashed())
 
     def hashed(self) -> tuple[str, Any]:
-        settings = _portable(self.run.settings, self.protocol)
-        return self.run.settings.protocol, settings
+        settings, shares = _portable(self.run.settings, self.protocol), self.run.shares
+        is_weighted = len(set(shares)) > 1  # the rows of all sites depend on the shares
+        return self.run.settings.protocol, (settings, shares) if is_weighted else settings
 
     def do(self, stop: Callable[[], bool]) -> tuple[Rows, Sequence[Check]]:
         result, table = measure(self.run, stop)
