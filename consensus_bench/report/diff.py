@@ -12,10 +12,10 @@ import msgspec
 
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.comparison.limits import DOWNTIMES, MAXIMA, OF_THROUGHPUT
+from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, DOWNTIMES, OF_THROUGHPUT
 from consensus_bench.experiments.elections.tables import TIMES, summary
 from consensus_bench.experiments.metrics.by_kind import split_kind
-from consensus_bench.experiments.metrics.definition import samples_needed
+from consensus_bench.experiments.metrics.definition import RATE, samples_needed
 from consensus_bench.experiments.metrics.intervals import CONFIDENCE, Interval, ratio
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.report.diff_tables import METRICS, OF_KIND, Compared, read_compared
@@ -134,7 +134,8 @@ def _means(
         factor = ratio(new, old)
         if is_skewed:
             factor = Interval(factor.mean, 0.0, math.inf)
-        is_noise = column in (*MAXIMA, *OF_THROUGHPUT) and len(old) == 1 and abs(factor.mean - 1) < SEARCH_ERROR
+        is_searched = column in OF_THROUGHPUT or BY_PROTOCOL.metrics.get(column) == RATE
+        is_noise = is_searched and len(old) == 1 and abs(factor.mean - 1) < SEARCH_ERROR
         yield Change(where, measure, fmean(old), fmean(new), factor), 1.0 if is_noise else _p_value(old, new)
 
 

@@ -94,12 +94,13 @@ def test_limits_on_the_scorecard(compared: Path, limit: str, count: int) -> None
 def test_diff_finds_lost_throughput(compared: Path, tmp_path: Path, factor: float, worse: bool) -> None:
     after = shutil.copytree(compared, tmp_path / "after")
     table = pd.read_csv(after / "capacity.csv")
-    table.loc[table["variant"] == "batched", "max_throughput_ops"] *= factor
+    table.loc[table["batch_size"] > 1, "max_throughput_ops"] *= factor
     table.to_csv(after / "capacity.csv", index=False)
     found, _ = changes(compared, after)
     pooled = {FAILOVER_TAIL, "leader_changes"}  # not one value per seed
     assert {change.measure for change in found} >= set(OF_SCORECARD) - {*variants(SCORECARD_LATENCIES), *pooled}
-    assert {c.measure for c in found if c.is_worse(0.01)} == ({"max_throughput_batched_ops"} if worse else set())
+    batched = {"max_throughput_batched_ops", "max_throughput_best_ops"}
+    assert {c.measure for c in found if c.is_worse(0.01)} == (batched if worse else set())
 
 
 def test_the_users_batch_size_applies_to_the_batched_row_and_the_sweep() -> None:
