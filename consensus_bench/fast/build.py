@@ -28,9 +28,10 @@ MODULES: Final = tuple(
         "protocols.multi_paxos": "core elections epochs leases multi_paxos read_index thrifty transfer",
         "protocols.raft": "core elections inflights log membership raft reads snapshots thrifty transfer",
         "simulation": (
-            "arrivals clients clock contents disk events fault_free_world hardware hot_path machine network operations"
-            " read_results routes send_queues workload world_state"
+            "arrivals clients clock contents disk durable_verifier events fault_free_world hardware hot_path machine"
+            " network operations read_results routes send_queues workload world_state"
         ),
+        "simulation.faults": "connection disk faulty_link machine",
         "simulation.groups": "envelopes layout member multiplexer",
         "verification": "graph_order log_order online order single_order",
     }.items()

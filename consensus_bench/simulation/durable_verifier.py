@@ -26,7 +26,7 @@ class DurableVerifier(Verifier):
         self.disks: dict[int, Disk] = {}
         self._clock = clock
         self._crashes = crashes
-        self._deferred: list[deque[tuple[float, Effect]]] = [deque() for _ in range(replicas)]
+        self._deferred: list[deque[tuple[int, Effect]]] = [deque() for _ in range(replicas)]
         self._checking = [False] * replicas
         self._immediate_checks = (self.committed, self.decided, self.executed)
         if crashes:
@@ -83,7 +83,7 @@ class DurableVerifier(Verifier):
         self._check_deferred(replica, self._clock.now)
         self._deferred[replica].clear()
 
-    def _check_deferred(self, replica: int, now: float | None) -> None:
+    def _check_deferred(self, replica: int, now: int | None) -> None:
         """Check the deferred effects of ``replica`` that are durable at ``now``, or all of them if it is None."""
         if self._checking[replica]:  # checking an installed snapshot calls this method recursively
             return

@@ -24,9 +24,9 @@ def end_after_recovery(world: World, settle_s: float | None) -> None:
     """Make a fresh ``world`` stop its clients once it has run undisturbed for ``settle_s`` after the recovery.
 
     ``world.settings.duration_s`` then becomes that time. Nothing changes if ``settle_s`` is None, or if the run can be
-    disturbed again after a recovery.
+    disturbed again after a recovery. Nor does it with several groups, since a response says nothing about the others.
     """
-    if settle_s is not None and _has_one_outage(world.settings):
+    if settle_s is not None and world.groups is None and _has_one_outage(world.settings):
         world.env.spawn(_watch(world, round(settle_s * SECOND_NS)))
 
 

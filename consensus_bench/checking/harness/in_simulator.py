@@ -117,7 +117,7 @@ class ScriptedVerifier(DurableVerifier):
         except PropertyViolated as violated:
             self._found(violated.name, violated.detail)
 
-    def _check_deferred(self, replica: int, now: float | None) -> None:
+    def _check_deferred(self, replica: int, now: int | None) -> None:
         try:
             super()._check_deferred(replica, now)
         except PropertyViolated as violated:

@@ -134,7 +134,10 @@ class FaultyLink:
             if late_ns or self._pause_queue.waiting:
                 self.leave_late(event, late_ns)
                 return
-        self._cross(event)
+        if self.impairments or self._connection is not None or self._transit_queue.waiting:
+            self._cross(event)
+        else:  # most links are healthy most of the time
+            self.enter(event)
 
     def leave_late(self, event: Any, late_ns: int) -> None:
         """Delay a message, and those behind it, because its sender was paused for ``late_ns``."""
