@@ -18,7 +18,7 @@ from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario, merged
 from consensus_bench.experiments.config.shared_settings import FAILOVER_TIMEOUT_MS
 from consensus_bench.experiments.failover.downtime import Recovery, downtime_of, recovery
-from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.failover.scenario import SETTLE_S, prepare_failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, do_trial, trials
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.experiments.placement.results import TOLERATED_RATE, TRIALS, Elections, Validation
@@ -30,7 +30,7 @@ from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import majority
 from consensus_bench.topology.placement import Demand, Deployment, region_of
 
-FAULT_AT_S: Final = 4.0
+FAULT_AT_S: Final = 2.0
 _MIN_AFTER_S: Final = 3.0
 ELECTIONS: Final = 3
 """After the fault, a trial continues for this many election timeouts, plus one client timeout for each replica that
@@ -216,6 +216,7 @@ def _trials(
     changes = {
         "seeds": TRIALS,
         "at": FAULT_AT_S,
+        "settle": SETTLE_S,
         "duration": FAULT_AT_S + max(_MIN_AFTER_S, (shortest_ms + retries_ms + ELECTIONS * longest_ms) / 1000),
         "client_timeout_ms": client_timeout_ms,
         "workload": {"clients": CLIENTS},
