@@ -101,6 +101,8 @@ def _failover() -> Experiment:
         read=FailoverRun,
         write_report=sections.write_failover_report,
         print_summary=sections.print_failover,
+        print_details=sections.print_failover_details,
+        next_command=sections.next_command,
     )
 
 

@@ -194,6 +194,11 @@ class FailoverResult(BenchmarkResult, FailoverTables, frozen=True):
         return self.run.figure(name, fault)
 
     def write_report(self) -> Path:
+        if not self.run.recorded.live and self.run.faults and read_scenes(self.folder) is None:
+            from consensus_bench.reruns.crashes import store_trial_scenes
+
+            with phase("rerunning trials for the player"):
+                call_uncompiled(partial(store_trial_scenes, self.folder))
         return write_failover_report(self.folder)
 
 

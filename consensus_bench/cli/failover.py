@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from consensus_bench.cli.options import SWEEPS, Command, flags_of, given, terminal_options
+from consensus_bench.cli.options import SWEEPS, Command, details_option, flags_of, given, terminal_options
 from consensus_bench.cli.running import run_command
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.failover.scenario import Failover
@@ -15,7 +15,7 @@ from consensus_bench.experiments.failover.scenario import Failover
 _HELP = {
     "faults": "Inject this fault (repeatable). Each fault is measured in separate trials.",
     "limits": "Exit with status 1 if any site exceeds this limit in any trial (repeatable). For example, "
-    "unavailable_ms=5000 is a maximum downtime.",
+    "downtime_ms=5000 is a maximum downtime.",
 }
 
 
@@ -23,6 +23,7 @@ _HELP = {
 @click.argument("scenario", required=False, type=click.Path(path_type=Path))
 @flags_of(Failover)
 @terminal_options
+@details_option
 @click.pass_context
 def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: bool, **flags: Any) -> None:
     """Inject a fault repeatedly under load, and measure each protocol's downtime.

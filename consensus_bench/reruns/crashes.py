@@ -5,17 +5,22 @@ from __future__ import annotations
 import math
 from bisect import insort_left
 from collections.abc import Iterable
+from pathlib import Path as FilePath
 from typing import NamedTuple
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, crash_runs
+from consensus_bench.experiments.config.run_list import expected_operations
 from consensus_bench.experiments.metrics.availability import response_gaps
 from consensus_bench.experiments.metrics.latency import Window, column
 from consensus_bench.experiments.runs.measure import window_of
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.impact import site_groups, worst_per_trial
 from consensus_bench.report.failover.fault_names import describe_fault
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.player.scene import Panel, Scene, Step
+from consensus_bench.report.player.stored import StoredScenes, save_scenes
 from consensus_bench.reruns.critical_path import Part, Path, ancestors, descendants, flight, parts_to, path_of
 from consensus_bench.reruns.panels import PanelBuilder
 from consensus_bench.reruns.stored_run import StoredComparison, StoredTrials, Subject
@@ -23,6 +28,7 @@ from consensus_bench.simulation.calls import CLIENT, Call, RecordedWorld, Sent
 
 _FOOTNOTE = "Most client traffic is not drawn. 6:12 is request 12 of client 6."
 _OTHER_SITES, _, _CONTENDED = RECOVERIES
+_MAX_REPORT_OPERATIONS = 10_000
 _MARGIN_NS = 2_000_000_000
 """A site's gap begins with its next request, which comes within this time of the crash."""
 
@@ -99,27 +105,45 @@ def failover_scene(stored: StoredTrials, protocol: str, seed: int | None) -> Sce
     """Show the trial with ``seed``, or else the one with the median downtime. Returns None if no outage ended."""
     results, fault = stored.results, stored.fault
     rows = results.trials_of(fault)
-    rows = rows[(rows["protocol"] == protocol) & (rows["site"] == ALL) & ~rows["ongoing"].eq(True)]
-    rows = rows if seed is None else rows[rows["seed"] == str(seed)]
-    if not len(rows):
+    rows = rows[(rows["protocol"] == protocol) & (seed is None or rows["seed"] == str(seed))]
+    main_group = next(iter(site_groups(rows, results.surviving_sites(fault)).values()), None)
+    if main_group is None or not len(worst := worst_per_trial(main_group, "downtime_ms")):
         return None
-    row = _median_row(rows, "unavailable_ms")
+    if math.isinf((row := _median_row(worst, "downtime_ms"))["downtime_ms"]):
+        return None
     subject = stored.latency_run(protocol, int(row["seed"]))
     window, fault_ns = (
         window_of(subject.run.settings),
         round(1e6 * results.fault_starts_ms(fault)[protocol, row["seed"]]),
     )
     world = stored.record(subject, window.start_ns, window.end_ns)
-    trial = _trial(subject, world, window, fault_ns, row["unavailable_ms"], [None])
+    trial = _trial(subject, world, window, fault_ns, row["unavailable_ms"], [results.sites.index(row["site"])])
     title = stored.places.with_cities(describe_fault(fault, stored.setup.sites))
     panel = _panel(trial)
-    if not any(step.mark == "crash" and step.t == 0 for step in panel.steps):
+    if not row["downtime_ms"]:
+        panel.result = f"An ordinary gap of {row['unavailable_ms']:,.0f} ms"
+    if not any(step.mark in ("crash", "partition") and step.t == 0 for step in panel.steps):
         targets = [entry.target for entry in trial.world.fault_log if entry.start_ns == fault_ns]
         lanes = (lane for target in targets for lane, site in enumerate(stored.setup.sites) if site in target)
         insort_left(panel.steps, Step(0, next(lanes, 0), f"{title}.", tag="fault"), key=lambda step: step.t)
     which = "The trial" if seed is not None else "A trial of median downtime,"
     subtitle = f"{which} with seed {row['seed']}. Times count from the fault at {fault_ns / 1e9:.3f} s."
     return Scene(title, "ms", [panel], subtitle, f"fault-{protocol}", display_name(protocol), footnote=_FOOTNOTE)
+
+
+def store_trial_scenes(folder: FilePath) -> None:
+    """Save the median trials of the first fault for the report. One that is costly or cannot be made gets a note."""
+    found = StoredScenes()
+    try:
+        stored = StoredTrials(folder, None, is_own=True)
+        setup, seconds = stored.setup, stored.results.durations_s(stored.fault).median()
+        if expected_operations(setup, setup.workload, seconds) > _MAX_REPORT_OPERATIONS:
+            found.notes.append("A trial needs a long rerun; 'consensus-bench view' shows it.")
+        else:
+            found.scenes.extend(filter(None, (failover_scene(stored, name, None) for name in stored.protocols)))
+    except ConfigError as error:
+        found.notes.append(f"Not shown: {str(error).removeprefix(f'{folder}: ')}.")
+    save_scenes(folder, found)
 
 
 def _trial(

@@ -33,12 +33,12 @@ def invoke(*args: str) -> tuple[int, str]:
 def test_the_report_can_be_regenerated(tmp_path: Path) -> None:
     status, output = invoke("failover", *QUICK, "--out", str(tmp_path / "run"))
     assert status == 0
-    assert "crash-leader" in output and re.search(r"retried: \d", output)
+    assert len(output.splitlines()) <= 24 and "retried" not in output
     checks = json.loads((tmp_path / "run" / "checks.json").read_bytes())
     assert {check["verdict"] for check in checks if check["property"] == "exactly once"} == {"holds"}
-    assert output.endswith(f"{tmp_path / 'run' / 'report.html'}\n")
+    assert output.splitlines()[-2] == f"Report: {tmp_path / 'run' / 'report.html'}"
     (tmp_path / "run" / "report.html").unlink()
-    assert "crash-leader" in invoke("report", str(tmp_path / "run"))[1]
+    assert re.search(r"retried: \d", invoke("report", str(tmp_path / "run"), "--details")[1])
     assert (tmp_path / "run" / "report.html").is_file()
 
 
@@ -80,7 +80,7 @@ def test_a_site_crash_stops_all_its_replicas(tmp_path: Path) -> None:
     where = ("--sites", "Virginia:2,eu-west-1:2,us-west-2", "--leader", "Oregon", "--fault", "crash-site:Ashburn")
     assert invoke("failover", *QUICK, *where, "--out", str(tmp_path / "run"))[0] == 0
     assert '"us-east-1a,us-east-1b"' in (tmp_path / "run" / "faults.csv").read_text()
-    section = (tmp_path / "run" / "report.md").read_text().split("## Failover")[1].partition("| protocol | detect |")[0]
+    section = (tmp_path / "run" / "report.md").read_text().split("## Downtime")[1].partition("| protocol | detect |")[0]
     assert re.search(r"\bfails\b.* clients: Raft", section)
     assert "| Northern Virginia" not in section and "| Dublin a" in section, "a failed site has no downtime row"
     command = json.loads((tmp_path / "run" / "manifest.json").read_bytes())["command"]

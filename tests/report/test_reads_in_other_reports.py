@@ -25,10 +25,10 @@ def test_failover_separates_reads_from_writes(tmp_path):
     consensus_bench.failover(**SMALL, **load, faults=["crash:Tokyo"], at=2, duration=6, out=tmp_path)
     run = FailoverReport(tmp_path)
     section = run.summary_section()
-    rows = {name.strip(): value for name, value in section.headline[0].rows}
-    assert float(rows["reads before"]) == 0 < float(rows["reads after"]) < float(rows["writes after"])
-    assert float(rows["Mean latency before the fault (ms)"]) < float(rows["writes before"])
-    assert any("stale" in line for line in section.text)
+    latencies = [float(cell.removesuffix(" ms")) for _, cell in section.headline[0].rows if cell.endswith(" ms")]
+    reads_before, reads_after, writes_before, writes_after = latencies
+    assert reads_before == 0 < reads_after < writes_before < writes_after
+    assert "reads=local" in section.headline[0].caption
     assert impact_tables(run, run.faults[0])[0].columns[-2:] == ["reads ms", "writes ms"]
     assert sites_table(run, run.faults[0]).caption.startswith("Reads and writes together")
     _, reads, writes, _ = draw_timeline(run, run.faults[0]).axes
@@ -42,8 +42,9 @@ def test_local_reads_do_not_hide_the_downtime_of_writes(tmp_path):
         **SMALL | load, faults=["crash:leader"], at=2, duration=7, limits=limits, out=tmp_path
     )
     assert [each.verdict for each in result.limits] == ["passed", "exceeded"]
-    rows = {name.strip(): value for name, value in FailoverReport(tmp_path).summary_section().headline[0].rows}
-    assert float(rows["all sites at once"]) == 0 < 0.9 < float(rows["writes of all sites"])
+    run = FailoverReport(tmp_path)
+    assert run.failover.query("site == 'ALL'")["downtime_ms"].max() == 0
+    assert float(run.summary_section().headline[0].rows[0][1].removesuffix(" s")) > 0.9
 
 
 def test_the_downtime_of_writes_cannot_be_limited_without_writes(tmp_path):

@@ -35,7 +35,9 @@ def folder(tmp_path_factory) -> Path:
 
 @pytest.mark.parametrize(("fault", "tag"), [("crash-leader", "crash"), ("pause-leader", "fault")])
 def test_the_trial_with_the_median_downtime_leads_from_the_fault_through_the_election(folder, fault, tag) -> None:
-    gaps = pd.read_csv(folder / "failover.csv").query("site == 'ALL' and fault == @fault")["unavailable_ms"]
+    rows = pd.read_csv(folder / "failover.csv").query("fault == @fault")
+    leader = pd.read_csv(folder / "faults.csv")["target"][0]
+    gaps = rows[~rows["site"].isin(["ALL", leader])].groupby("seed")["downtime_ms"].max()
     [panel] = view(folder, fault=fault).scenes[0].panels
     assert panel.result == f"Downtime {gaps.median():,.0f} ms"
     assert [step.tag for step in panel.steps if step.t == 0] == [tag]

@@ -11,7 +11,7 @@ import msgspec
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS, downtime_of
+from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS, crashed_sites, downtime_of, recovery
 from consensus_bench.experiments.failover.scenario import KIND, Failover, resolve_failover
 from consensus_bench.experiments.failover.tables import measured_trials, write_failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, do_trial, trials
@@ -25,6 +25,7 @@ from consensus_bench.experiments.runs.manifest import (
     Violation,
     manifest_settings,
 )
+from consensus_bench.experiments.runs.measure import ANSWERED
 from consensus_bench.experiments.runs.parquet import TrialsFile
 from consensus_bench.experiments.runs.run_folder import FAILOVER_FILES, Done
 from consensus_bench.experiments.runs.runner import Progress, Work, load_results, silent
@@ -78,12 +79,23 @@ def _next_count(trials_run: int) -> int:
 
 
 def _imprecise(planned: list[Trial], parts: Checkpoints[TrialResult], percent: float) -> set[tuple[str, str]]:
-    """Return each protocol and fault for which some site's median downtime is not known within ``percent``."""
-    samples: dict[tuple[str, str, str], list[float]] = {}
-    for trial, cost in measured_trials(planned, load_results(planned, parts)):
-        for site in trial.sites:
-            samples.setdefault((trial.protocol, trial.fault, site), []).append(downtime_of(cost.outages[site]))
+    """Return each protocol and fault for which a median downtime of the scorecard is not known within ``percent``."""
+    samples: dict[tuple[str, str, int], list[float]] = {}
+    results = load_results(planned, parts)
+    for trial, cost in measured_trials(planned, results):
+        downtimes = {site: downtime_of(cost.outages[site]) for site in trial.sites}
+        for group, ms in enumerate(recovery(downtimes, _targeted_sites(trial, results[trial.key]))):
+            if ms is not None:
+                samples.setdefault((trial.protocol, trial.fault, group), []).append(ms)
     return {(protocol, fault) for (protocol, fault, _), times in samples.items() if not _is_precise(times, percent)}
+
+
+def _targeted_sites(trial: Trial, result: TrialResult) -> list[str]:
+    """Return the client sites whose nearest replica had the trial's fault."""
+    settings, numbers = trial.settings, result.verdict.numbers
+    nearest = {site: trial.replicas[settings.geography.contacts(number)[0]] for number, site in enumerate(trial.sites)}
+    targets = [entry.target for entry in numbers.faults if entry.kind == settings.faults[0].kind] if numbers else []
+    return crashed_sites(nearest, ",".join(targets))
 
 
 def _is_precise(downtimes_ms: list[float], percent: float) -> bool:
@@ -103,6 +115,7 @@ def _write(setup: Setup, scenario: Failover, planned: list[Trial], parts: Checkp
         "command": command_line(scenario, "failover", Failover()),
         "violations": _violations(scenario, planned, results),
         "undecided": _undecided(planned, results),
+        "leaders": _initial_leaders(setup),
         "leaderless": _leaderless(planned, results),
         "struck_nobody": _without_effect(planned, results),  # the manifest's key for faults that had no effect
         **manifest_settings(setup),
@@ -126,12 +139,14 @@ def trial_command(scenario: Scenario, trial: Trial) -> str:
 
 
 def _undecided(planned: list[Trial], results: dict[str, TrialResult]) -> list[str]:
+    """List the inconclusive checks. Missing responses at a site that does not recover are a result, not one of them."""
+    down = {t.key for t, cost in measured_trials(planned, results) if any(o.ongoing for o in cost.outages.values())}
     return [
         f"{trial.protocol}, seed {trial.seed}, {trial.fault}: {check.property}: {check.detail}"
         for trial in planned
         if trial.key in results
         for check in results[trial.key].verdict.checks
-        if check.verdict == "not decided"
+        if check.verdict == "not decided" and not (check.property == ANSWERED and trial.key in down)
     ]
 
 
@@ -144,6 +159,12 @@ def _write_operations(
         for trial in planned:
             if trial.key in results and not results[trial.key].verdict.violated:
                 file.add(trial, parts.table(trial.key))
+
+
+def _initial_leaders(setup: Setup) -> dict[str, str | None]:
+    """Return the site of each protocol's leader before the fault, or None if it has no single, known one."""
+    site = None if setup.settled_leader is None else setup.sites[setup.settled_leader]
+    return {e.label: site if e.protocol.decides == "log" and setup.layout(e) is None else None for e in setup.entries}
 
 
 def _leaderless(planned: list[Trial], results: dict[str, TrialResult]) -> list[str]:

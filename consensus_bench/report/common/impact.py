@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping, Sequence
-from typing import Final
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Final, TypeAlias
 
 from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS as MIN_EXTRA_GAP_MS
 from consensus_bench.experiments.failover.downtime import downtime_ms
-from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
+from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed
+from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.caveats import TOO_SHORT
 from consensus_bench.report.common.formatting import display_name
@@ -22,6 +23,11 @@ DOWNTIME: Final = (
 OTHER_SITES: Final = "  clients at the other sites"
 CRASHED_SITE: Final = "  clients at the crashed site"
 COLUMNS: Final = ("site", "downtime s", "latency before ms", "latency after ms")
+_TRIALS_FOR_P95: Final = 60
+"""With fewer trials, less than three lie above the 95th percentile."""
+_WAIT: Final = "longest_wait_ms"
+_Row: TypeAlias = tuple[str, dict[str, str]]
+"""A label, and the cells by protocol."""
 
 
 def impact_table(caption: str, trials: Frame, sites: Mapping[str, str]) -> Table:
@@ -42,46 +48,120 @@ def mixed_kinds(trials: Frame) -> tuple[str, ...]:
     return OPERATION_KINDS if trials.reindex(columns=columns).notna().any().all() else ()
 
 
-def overview(caption: str, trials: Frame, sites: Sequence[str], footnote: str = "") -> Table:
+def overview(
+    caption: str, trials: Frame, sites: Sequence[str], footnote: str = "", shares: Mapping[str, float] | None = None
+) -> Table:
     """Summarize one fault's ``trials`` with a column per protocol. ``sites`` are those whose clients survive.
 
-    For a crash, the column ``crashed`` marks the sites that lost their nearest replica.
+    Latencies weight the sites by ``shares``.
     """
-    kinds = mixed_kinds(trials)
-    columns = {protocol: _overview_cells(rows, sites, kinds) for protocol, rows in split_by(trials, "protocol").items()}
-    table = [[name, *(cells[name] for cells in columns.values())] for name in next(iter(columns.values()), ())]
-    return Table(caption, ["", *map(display_name, columns)], table, footnote=footnote)
+    rows = [*_downtime_rows(trials, sites), *_other_rows(trials, {site: (shares or {}).get(site, 1) for site in sites})]
+    protocols = [*dict.fromkeys(trials["protocol"])]
+    cells = [[label, *(by_protocol.get(name, MISSING) for name in protocols)] for label, by_protocol in rows]
+    return Table(caption, ["", *map(display_name, protocols)], cells, footnote=footnote)
 
 
-def _overview_cells(trials: Frame, sites: Sequence[str], kinds: Sequence[str]) -> dict[str, str]:
-    """Return one protocol's cells by the name of their row."""
-    all_sites, by_site = trials[trials["site"] == "ALL"], trials[trials["site"].isin(sites)]
-    clients = {"  clients at the worst-hit site": by_site}
-    if "crashed" in trials:
-        clients = {OTHER_SITES: by_site[~by_site["crashed"]], CRASHED_SITE: by_site[by_site["crashed"]]}
-    cells = {"Downtime, median / worst trial (s)": ""}
-    for name, rows in clients.items():
-        cells[name] = _downtime(_worst_per_trial(rows)) if len(rows) else MISSING
-    cells["  all sites at once"] = _downtime(all_sites)
-    if kinds:
-        cells["  writes of all sites"] = _downtime(_of_writes(all_sites))
-    cells["Mean latency before the fault (ms)"] = _mean(all_sites["before_ms"])
-    for kind in kinds:
-        cells[f"  {kind}s before"] = _mean(all_sites[f"{kind}_before_ms"])
-    cells["Mean latency after recovery (ms)"] = after_fault(all_sites, "after_ms")
-    for kind in kinds:
-        cells[f"  {kind}s after"] = after_fault(all_sites, f"{kind}_after_ms")
-    return cells
+def _downtime_rows(trials: Frame, sites: Sequence[str]) -> Iterator[_Row]:
+    groups = [*site_groups(trials, sites).items()]
+    if not groups:
+        return
+    (where, first), *others = groups
+    measure, name = outage_measure(trials)
+    worst = worst_per_trial(first, measure)
+    yield f"{name} at {where}, median", quantile_cells(worst, measure, 0.5)
+    if worst.groupby("protocol").size().min() >= _TRIALS_FOR_P95:
+        yield "  p95", quantile_cells(worst, measure, 0.95)
+    yield "  worst trial", quantile_cells(worst, measure, 1.0)
+    for where, rows in others:
+        yield f"  at {where}, median", quantile_cells(worst_per_trial(rows, measure), measure, 0.5)
+    if measure != _WAIT and _WAIT in first and first[_WAIT].notna().any():
+        yield "Longest wait of an operation, median", quantile_cells(worst_per_trial(first, _WAIT), _WAIT, 0.5)
+    if "delayed_share" in first and first["delayed_share"].notna().any():
+        shares = first.groupby("protocol")["delayed_share"].mean().dropna()
+        yield "Operations delayed by over 1 s", {str(name): f"{100 * share:.0f} %" for name, share in shares.items()}
 
 
-def _of_writes(trials: Frame) -> Frame:
+def _other_rows(trials: Frame, shares: Mapping[str, float]) -> Iterator[_Row]:
+    by_protocol = split_by(trials, "protocol")
+    for kind in (mixed_kinds(trials) or ("",)) if shares else ():
+        name = f"Mean {kind} latency".replace("  ", " ")
+        for label, when in ((f"{name} before", "before_ms"), ("  after recovery", "after_ms")):
+            yield label, {p: _latency_cell(rows, prefixed(kind, when), shares) for p, rows in by_protocol.items()}
+    whole = trials[trials["site"] == "ALL"]
+    if "leader_changes" in whole and whole["leader_changes"].notna().any():
+        changes = whole.groupby("protocol")["leader_changes"].mean()
+        yield "Leader changes per trial", {str(name): f"{round(mean, 2):g}" for name, mean in changes.items()}
+    if outage_measure(trials)[0] == _WAIT and len(led := whole.dropna(subset="last_leader_ms")):
+        yield "Last group has a leader, median", quantile_cells(led, "last_leader_ms", 0.5)
+    yield "Trials", {name: f"{rows['seed'].nunique():,}" for name, rows in by_protocol.items()}
+
+
+def _latency_cell(trials: Frame, column: str, shares: Mapping[str, float]) -> str:
+    ms = mean_over_sites(trials, column, shares)
+    return MISSING if math.isnan(ms) else f"{rounded(ms)} ms"
+
+
+def mean_over_sites(trials: Frame, column: str, shares: Mapping[str, float]) -> float:
+    """Weight each site's mean over ``trials`` by its share. NaN if a site has no value in most trials."""
+    by_site = trials[trials["site"].isin(shares)].groupby("site")[column]
+    means = by_site.mean().where(2 * by_site.count() >= by_site.size())
+    return float(sum(shares[str(site)] * ms for site, ms in means.items()) / sum(shares.values()))
+
+
+def site_groups(trials: Frame, sites: Sequence[str]) -> dict[str, Frame]:
+    """Split the rows of ``sites`` into the groups that have a downtime, by their name. The first is the main one.
+
+    The column ``crashed``, if there is one, marks the sites whose nearest replica had the fault.
+    """
+    rows = trials[trials["site"].isin(sites)]
+    groups = {"the worst-hit site": rows}
+    if "crashed" in rows:
+        groups = {"other sites": rows[~rows["crashed"]], "the fault's site": rows[rows["crashed"]]}
+    return {name: group for name, group in groups.items() if len(group)}
+
+
+def outage_measure(trials: Frame) -> tuple[str, str]:
+    """Return the column by which ``trials`` are compared, and its name.
+
+    A protocol with several groups has no downtime, because its other groups keep responding.
+    """
+    return (_WAIT, "Longest wait") if trials["unavailable_ms"].isna().any() else ("downtime_ms", "Downtime")
+
+
+def worst_per_trial(rows: Frame, column: str) -> Frame:
+    """Return the row of each trial's worst site."""
+    ordered = _with_downtime(rows).dropna(subset=column).sort_values([column, "unavailable_ms"], kind="stable")
+    return ordered.drop_duplicates(["protocol", "seed"], keep="last")
+
+
+def quantile_cells(rows: Frame, column: str, share: float) -> dict[str, str]:
+    """Format a nearest-rank quantile of a time for each protocol."""
+    times = {name: quantile(sorted(own[column]), share) for name, own in split_by(rows, "protocol").items()}
+    return {name: outage_text(ms) for name, ms in times.items()}
+
+
+def outage_text(ms: float) -> str:
+    """Format a downtime with its unit, as in "1.9 s", "none" or "does not recover"."""
+    if not ms:
+        return "none"
+    return f"{downtime(ms)} s" if math.isfinite(ms) else downtime(ms)
+
+
+def of_writes(trials: Frame) -> Frame:
+    """Replace the gaps between all responses by those between the responses to writes."""
     return trials.assign(
         **{name: trials[f"write_{name}"] for name in ("unavailable_ms", "usual_ms", "after_ms", "ongoing")}
     )
 
 
-def _worst_per_trial(trials: Frame) -> Frame:
-    return trials.loc[_down_ms(trials).groupby(trials["seed"]).idxmax()]
+def _with_downtime(trials: Frame) -> Frame:
+    """Derive ``downtime_ms`` from the gaps, which the folders of all releases have."""
+    gaps = trials["unavailable_ms"]
+    times = trials.assign(downtime_ms=[*map(downtime_ms, gaps, trials["usual_ms"], trials["after_ms"])])["downtime_ms"]
+    never_responded = trials["ongoing"].isna() & trials["after_ops"].eq(0) & (times > 0)
+    return trials.assign(
+        downtime_ms=times.mask(trials["ongoing"].eq(True) | never_responded, math.inf).mask(gaps.isna())
+    )
 
 
 def downtime(ms: float) -> str:
@@ -126,19 +206,7 @@ def _mean(values: Series) -> str:
     return rounded(values.mean()) if values.notna().any() else "no response"
 
 
-def _down_ms(trials: Frame) -> Series:
-    import pandas as pd
-
-    times = map(downtime_ms, trials["unavailable_ms"], trials["usual_ms"], trials["after_ms"])
-    return pd.Series(list(times), index=trials.index, dtype=float)
-
-
 def _downtime(trials: Frame) -> str:
-    """Format the median (nearest rank) and maximum downtime. "≥" marks a lower bound: an outage outlasted its run."""
-    down_ms = _down_ms(trials)
-    ongoing = (trials["ongoing"].eq(True) | trials["after_ops"].eq(0)) & (down_ms > 0)
-    cells = [
-        ("≥ " if ongoing[down_ms <= ms].any() else "") + rounded(ms / 1000)
-        for ms in (median_trial(down_ms), down_ms.max())
-    ]
-    return " / ".join(dict.fromkeys(cells))
+    """Format the median (nearest rank) and maximum downtime."""
+    times = sorted(_with_downtime(trials)["downtime_ms"])
+    return " / ".join(dict.fromkeys(downtime(quantile(times, share)) for share in (0.5, 1.0)))

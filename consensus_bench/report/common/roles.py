@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import math
 from typing import Final, NamedTuple
 
+from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.common.groups import has_several_groups, tolerance_lines
-from consensus_bench.report.common.impact import after_fault
+from consensus_bench.report.common.impact import after_fault, mean_over_sites
 from consensus_bench.report.common.members import CHANGE_MEMBERS
 from consensus_bench.report.common.page import MISSING, Table
 from consensus_bench.report.frames import Frame, split_by
@@ -104,10 +106,17 @@ def leader_notes(manifest: AnyManifest) -> list[str]:
     return [f"{subject}: {Places(manifest).with_cities(choice, capitalize=False)}"] if choice else []
 
 
+def _latency_after(whole: Frame, by_site: Frame, shares: dict[str, float]) -> str:
+    ms = mean_over_sites(by_site, "after_ms", shares) if shares else math.nan
+    return after_fault(whole, "after_ms", lambda _: MISSING if math.isnan(ms) else rounded(ms))
+
+
 def new_leader_tables(manifest: AnyManifest, trials: Frame) -> list[Table]:
     """Tabulate who led at the end of one fault's ``trials``, and the latency then. Empty if no leader was elected."""
     manifest = Manifest.of(manifest)
     city = Places(manifest).city
+    by_site = trials[(trials["site"] != ALL) & (trials["given_up"] == 0)]  # without the sites whose clients crashed
+    shares = {site: (manifest.shares or {}).get(site, 1) for site in by_site["site"].unique()}
     trials = trials[(trials["site"] == ALL) & ~trials["protocol"].isin(manifest.leaderless)]
     if trials["new_leader"].isna().all():
         return []
@@ -116,6 +125,8 @@ def new_leader_tables(manifest: AnyManifest, trials: Frame) -> list[Table]:
         for leader, count in own["new_leader"].fillna("").value_counts().items():
             led = own[own["new_leader"].fillna("") == leader]
             name = city(str(leader)) if leader else "no election"
-            rows.append([protocol, name, f"{count:,} of {len(own):,}", after_fault(led, "after_ms")])
+            sites = by_site[(by_site["protocol"] == protocol) & by_site["seed"].isin(led["seed"])]
+            latency = _latency_after(led, sites, shares)
+            rows.append([protocol, name, f"{count:,} of {len(own):,}", latency])
     columns = ["protocol", "leader at the end", "trials", "latency after ms"]
-    return [Table("The last leader of each trial, and the mean latency of all clients.", columns, rows, texts=2)]
+    return [Table("The last leader of each trial, and the mean latency over sites.", columns, rows, texts=2)]

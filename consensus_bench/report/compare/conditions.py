@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedWorkload
 from consensus_bench.report.common.formatting import Places, joined, plural
 from consensus_bench.simulation.profiles import find_profile, profile_names
@@ -17,14 +18,19 @@ _OTHER_SETTINGS: Final = ("jitter", "client_timeout_ms", "local_rtt_ms", "zone_r
 
 
 def conditions(manifest: Manifest) -> str:
-    """Return the setup of a comparison or a throughput search, as one line."""
+    """Return the setup of a comparison, a throughput search or failover trials, as one line."""
     parts = [*_sites(manifest), *_workload(manifest)]
-    if kinds := dict.fromkeys(fault["kind"] for fault in manifest.scenario.faults):
-        parts.append(f"faults: {', '.join(kinds)}")
+    is_failover = manifest.kind == Failover.command  # the results name its own faults
+    faults = manifest.settings.get("background", ()) if is_failover else manifest.scenario.faults
+    if kinds := dict.fromkeys(fault["kind"] for fault in faults):
+        parts.append(f"{'background ' * is_failover}faults: {', '.join(kinds)}")
     if manifest.scenario.route:
         parts.append(f"route {manifest.scenario.route}")
     parts.append(f"hardware {_hardware(manifest)}")
-    if overridden := [*_options(manifest), *_other_settings(manifest.settings)]:
+    if overridden := [
+        *_options(manifest),
+        *_other_settings(manifest.settings, Failover() if is_failover else Scenario()),
+    ]:
         parts.append(_first_few(overridden))
     return "; ".join(parts)
 
@@ -44,7 +50,7 @@ def _sites(manifest: Manifest) -> Iterator[str]:
 
 def _workload(manifest: Manifest) -> Iterator[str]:
     workload = manifest.workload
-    if manifest.kind == "compare":
+    if manifest.kind != "throughput":
         yield "a replayed trace" if workload.keys == "trace" else _load(workload)
     yield f"{workload.conflict:g} % conflicts" if workload.keys == "conflict" else f"workload {workload.name}"
     if workload.reads:
@@ -86,8 +92,7 @@ def _options(manifest: Manifest) -> list[str]:
     return list(dict.fromkeys(found))
 
 
-def _other_settings(settings: Mapping[str, Any]) -> list[str]:
-    default = Scenario()
+def _other_settings(settings: Mapping[str, Any], default: Scenario) -> list[str]:
     changed = (key for key in _OTHER_SETTINGS if key in settings and settings[key] != getattr(default, key))
     return [_assignment(key, settings[key]) for key in changed]
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import TYPE_CHECKING, Any
 
 from consensus_bench.experiments.metrics.by_kind import prefixed
@@ -9,8 +10,9 @@ from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.faults import FAULT, lanes, with_cities
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.impact import mixed_kinds
+from consensus_bench.report.common.impact import mixed_kinds, outage_measure, site_groups, worst_per_trial
 from consensus_bench.report.common.style import legend_above
+from consensus_bench.report.failover.conclusions import compared_trials
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.timeline import timeline_of
 from consensus_bench.report.frames import Frame, Series, records
@@ -19,33 +21,28 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 
-def _downtimes(run: FailoverResults, fault: str) -> tuple[Frame, Series]:
-    """Return the all-sites rows and each trial's downtime at its worst-hit site, both indexed by protocol."""
-    trials = run.failover[run.failover["fault"] == fault]
-    sites = trials[trials["site"].isin(run.surviving_sites(fault))]
-    worst = sites.groupby(["protocol", "seed"])["unavailable_ms"].max().droplevel(1)
-    return trials[trials["site"] == ALL].set_index("protocol"), worst
-
-
 def draw_outage(run: FailoverResults, fault: str) -> Figure:
-    """Draw the distribution of downtime over the trials."""
-    all_sites, worst = _downtimes(run, fault)
-    return _cdfs(run, {"longest gap, all sites at once": all_sites["unavailable_ms"], "at the worst-hit site": worst})
+    """Draw the distribution of downtime over the trials, for each group of sites."""
+    trials = compared_trials(run, fault)
+    (measure, name), groups = outage_measure(trials), site_groups(trials, run.surviving_sites(fault))
+    worst = {where: worst_per_trial(rows, measure).set_index("protocol")[measure] for where, rows in groups.items()}
+    shown = {f"{name.lower()} at {where}": times.replace(math.inf, math.nan) for where, times in worst.items()}
+    return _cdfs(run, shown or {name.lower(): trials[measure][:0]}, "does not recover")
 
 
 def draw_phases(run: FailoverResults, fault: str) -> Figure:
     """Draw the distributions of detection and election time."""
-    all_sites, _ = _downtimes(run, fault)
-    return _cdfs(run, {"time to detect": all_sites["detect_ms"], "time to elect": all_sites["elect_ms"]})
+    whole = run.failover[(run.failover["fault"] == fault) & (run.failover["site"] == ALL)].set_index("protocol")
+    return _cdfs(run, {"time to detect": whole["detect_ms"], "time to elect": whole["elect_ms"]}, "never occurred")
 
 
-def _cdfs(run: FailoverResults, shown: dict[str, Series]) -> Figure:
+def _cdfs(run: FailoverResults, shown: dict[str, Series], if_empty: str) -> Figure:
     """Draw a CDF per entry of ``shown``. A curve stays below 1 if the event did not occur in every trial."""
     import matplotlib.pyplot as plt
 
     looks = Looks(run.protocols)
-    figure, panels = plt.subplots(len(shown), layout="constrained")
-    for axes, (title, times) in zip(panels, shown.items(), strict=True):
+    figure, panels = plt.subplots(len(shown), layout="constrained", squeeze=False)
+    for axes, (title, times) in zip(panels.flat, shown.items(), strict=True):
         for protocol in run.protocols:
             rows = times[times.index == protocol]
             if rows.notna().any():
@@ -53,8 +50,8 @@ def _cdfs(run: FailoverResults, shown: dict[str, Series]) -> Figure:
                 shares = [i / len(rows) for i in range(len(values))]
                 axes.step(values, shares, where="post", label=display_name(protocol), **looks.line(protocol))
         if not axes.lines:
-            axes.text(0.5, 0.5, "never occurred", ha="center", transform=axes.transAxes)
-        axes.set_xlim(left=0)
+            axes.text(0.5, 0.5, if_empty, ha="center", transform=axes.transAxes)
+        axes.set_xlim(left=-0.02 * axes.get_xlim()[1])  # so that the axis does not hide a curve at 0
         axes.set(xlabel=f"{title}, s", ylabel="share of trials", ylim=(0, 1.02))
     legend_above(figure)
     return figure

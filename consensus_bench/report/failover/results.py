@@ -140,8 +140,7 @@ class FailoverResults:
 
     def voters_left(self, fault: str) -> tuple[int, int]:
         """Return the fewest voters that were still running at the end of a trial of ``fault``, and their number."""
-        learners = self.recorded.roles["learners"].sites if "learners" in self.recorded.roles else []
-        voters = {site: site for site in self.recorded.sites if site not in learners}
+        voters = {site: site for site in self.recorded.sites if site not in self.recorded.sites_with("learners")}
         rows = self.injected[self.injected["fault"] == fault].join(self.durations_s(fault), on=["protocol", "seed"])
         stops = rows["kind"].isin([name for name, kind in KINDS.items() if kind.stops])
         lasting = rows[stops & (rows["end_ms"] >= 1000 * rows["duration_s"])].dropna(subset="target")

@@ -6,10 +6,11 @@ import math
 from collections.abc import Sequence
 from typing import Final
 
+from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.caveats import TOO_SHORT
-from consensus_bench.report.common.formatting import display_name, plural
-from consensus_bench.report.common.impact import after_fault, impact_table, median_trial, mixed_kinds
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.impact import after_fault, downtime, impact_table, median_trial, mixed_kinds
 from consensus_bench.report.common.page import Table, number
 from consensus_bench.report.failover.fault_names import describe_fault
 from consensus_bench.report.failover.results import FailoverResults
@@ -24,6 +25,7 @@ METRICS: Final = {
 AFTER: Final = "after"
 """The heading for median throughput after recovery, as a share of throughput before the fault."""
 COLUMNS: Final = ("median_ms", "p99_ms", "worst_ms")
+_SHARES: Final = dict(zip(COLUMNS, (0.5, 0.99, 1.0), strict=True))
 MIN_TRIALS_FOR_P99: Final = 100
 """With fewer trials the 99th percentile is the maximum."""
 
@@ -57,29 +59,30 @@ def _phase_cell(
     """Format the quantiles ``columns`` of one metric. ``summary`` has the rows of this fault and protocol."""
     if metric == "elect" and protocol in run.recorded.leaderless:
         return "no leader"
-    gaps = summary[(summary["metric"] == "unavailable") & summary["site"].isin(run.surviving_sites(fault))]
-    is_worst_site = metric == "longest gap" and len(gaps) > 0
-    if is_worst_site:
-        found = records(gaps.loc[[gaps["median_ms"].fillna(math.inf).idxmax()]])
+    if metric == "longest gap":
+        gaps_ms = _worst_gaps_ms(run, fault, protocol)
+        values = [_gap(quantile(gaps_ms, _SHARES[name])) for name in columns] if gaps_ms else []
     else:
-        found = records(summary[(summary["site"] == ALL) & (summary["metric"] == metric)])
-    if not (found and found[0]["trials"] > 0):
-        return ""
-    never = "none" if metric in ("detect", "elect") else "never"
-    values = [shown(found[0][name], never) for name in columns]
-    text = " / ".join(values) if len(set(values)) > 1 else values[0]
-    if is_worst_site and math.isfinite(found[0][columns[0]]) and _is_cut_off(run, fault, protocol):
-        return f"≥ {text}"
-    return text
+        found = summary[(summary["site"] == ALL) & (summary["metric"] == metric) & (summary["trials"] > 0)]
+        never = "none" if metric in ("detect", "elect") else "never"
+        values = [shown(row[name], never) for row in records(found) for name in columns]
+    return " / ".join(values if len(set(values)) > 1 else values[:1])
 
 
-def _is_cut_off(run: FailoverResults, fault: str, protocol: str) -> bool:
-    """Whether a trial ended during an outage, so that the downtime is a lower bound."""
-    trials = run.trials
-    selected = (
-        (trials["fault"] == fault) & (trials["protocol"] == protocol) & trials["site"].isin(run.surviving_sites(fault))
-    )
-    return bool(trials.loc[selected, "ongoing"].eq(True).any())
+def _worst_gaps_ms(run: FailoverResults, fault: str, protocol: str) -> list[float]:
+    """Return the sorted gaps of the site with the longest median gap."""
+    trials = run.trials[(run.trials["fault"] == fault) & (run.trials["protocol"] == protocol)]
+    by_site = (_gaps_ms(trials[trials["site"] == site]) for site in run.surviving_sites(fault))
+    return max(filter(None, by_site), key=lambda gaps_ms: quantile(gaps_ms, 0.5), default=[])
+
+
+def _gaps_ms(trials: Frame) -> list[float]:
+    """Return the longest gaps after the fault, sorted. One that outlasted its trial is infinite."""
+    return sorted(trials["unavailable_ms"].mask(trials["ongoing"].eq(True), math.inf).dropna())
+
+
+def _gap(ms: float) -> str:
+    return number(ms, 0, infinite=downtime(math.inf))
 
 
 def _relative_throughput(active: Frame) -> str:
@@ -106,19 +109,16 @@ def phases_table(run: FailoverResults, fault: str) -> Table:
     columns = [name for name in COLUMNS if name != "p99_ms" or trials >= MIN_TRIALS_FOR_P99]
     quantiles = " / ".join(name.removesuffix("_ms") for name in columns)
     caption = (
-        f"{fault}: ms, {quantiles} of {plural(trials, 'trial')}. Time from the fault to its detection, to the first "
+        f"{fault}: ms, {quantiles} trial. Time from the fault to its detection, to the first "
         "commit under a new leader and to the recovery of total throughput. The gap between responses is that of the "
         f"worst-hit site. '{AFTER}' is throughput after recovery, relative to before the fault."
     )
-    rows = rows_of(run, fault, columns)
-    has_never = any("never" in cell for row in rows for cell in row[1:])
-    footnote = "never: not before the trial ended" if has_never else ""
-    return Table(caption, ["protocol", *METRICS, AFTER], rows, footnote=footnote)
+    return Table(caption, ["protocol", *METRICS, AFTER], rows_of(run, fault, columns))
 
 
 def sites_table(run: FailoverResults, fault: str) -> Table:
     """Tabulate response gaps, operation counts, throughput and latency by site."""
-    outages, trials = run.outages[run.outages["fault"] == fault], run.failover[run.failover["fault"] == fault]
+    outages, trials = run.outages[run.outages["fault"] == fault], run.trials[run.trials["fault"] == fault]
     per_site = []
     given_up = bool(trials["given_up"].sum())
     for site in (*run.sites, ALL):
@@ -127,8 +127,8 @@ def sites_table(run: FailoverResults, fault: str) -> Table:
             t = trials[(trials["protocol"] == protocol) & (trials["site"] == site)]
             if not len(o):
                 continue
-            gaps = t["unavailable_ms"].sort_values()
-            row = [number(median_trial(o["usual_ms"]), 0), number(median_trial(gaps), 0), number(gaps.iloc[-1], 0)]
+            gaps = _gaps_ms(t) or [math.nan]
+            row = [number(median_trial(o["usual_ms"]), 0), _gap(quantile(gaps, 0.5)), _gap(gaps[-1])]
             row += [f"{o['waited'].sum() / max(1, o['concerned'].sum()):.1%}"]
             row += [f"{t[name].sum():.0f}" for name in (["given_up"] if given_up else []) + ["failed", "retried"]]
             for unit in ("ops", "ms"):

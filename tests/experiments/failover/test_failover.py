@@ -18,7 +18,12 @@ from consensus_bench.experiments.failover.scenario import make_failover, prepare
 from consensus_bench.experiments.failover.trial import fault_name, fault_names, trials
 from consensus_bench.experiments.runs.run_folder import Interrupted
 from consensus_bench.report.failover.charts import draw_timeline, typical
-from consensus_bench.report.failover.sections import FailoverReport, print_failover, summary_text, write_failover_report
+from consensus_bench.report.failover.sections import (
+    FailoverReport,
+    print_failover,
+    print_failover_details,
+    write_failover_report,
+)
 from consensus_bench.report.failover.tables import delayed_table, impact_tables, phases_table, rows_of, sites_table
 
 SITES = ["us-east-1", "us-west-2", "eu-west-1"]
@@ -154,14 +159,14 @@ def test_operations_of_a_failed_site_count_as_abandoned(tmp_path: Path) -> None:
     markdown = write_failover_report(folder).with_suffix(".md").read_text(encoding="utf-8")
     console = Console(record=True, width=100)
     print_failover(folder, console)
+    print_failover_details(folder, console)
     terminal = " ".join(console.export_text().split())
     for text in (markdown, terminal):
         assert "Dublin (eu-west-1)" in text and "abandoned: 4;" in text
     (table,) = impact_tables(FailoverReport(folder), "crash-site:eu-west-1")
     assert {row[0]: row[1][:2] for row in table.rows} == {"Northern Virginia": "0", "Oregon": "0", "Mumbai": "2."}
     (card,) = FailoverReport(folder).summary_section().headline
-    assert [row[1][:2] for row in card.rows[1:4]] == ["0", "2.", "0"]
-    assert "coordinated omission" in markdown and "coordinated omission" in terminal
+    assert [row[1][:2] for row in card.rows[:3]] == ["no", "no", "2."]
     assert all(row["failed"] == "0" for row in rows(folder, "failover.csv"))
     checks = json.loads((folder / "checks.json").read_bytes())
     assert {check["verdict"] for check in checks} == {"holds"}
@@ -339,13 +344,13 @@ def test_the_99th_percentile_needs_a_hundred_trials(folder: Path) -> None:
     assert phases_table(found, "crash-leader").rows[0][1].count("/") == 2
 
 
-def test_a_run_that_ends_during_the_outage_has_a_lower_bound_and_no_latency(tmp_path: Path) -> None:
+def test_a_run_that_ends_during_the_outage_has_no_downtime_and_no_latency(tmp_path: Path) -> None:
     data = settings(out=str(tmp_path / "run"), seeds=1, duration=6.0, protocols=["raft"])
     found = FailoverReport(run_failover(prepare_failover(data)).folder)
     _, downtime, _, after = impact_tables(found, "crash-leader")[0].rows[0]
-    assert float(downtime.removeprefix("≥")) == pytest.approx(2, abs=0.2) and downtime.startswith("≥")
+    assert downtime == "does not recover"
     assert after == rows_of(found, "crash-leader")[0][-1] == "run too short"
-    assert "--duration" in summary_text(found)[1]
+    assert found.summary_section().text[0].endswith("before the trial ends at 6 s.")
 
 
 def test_faults_on_one_site_have_separate_trials() -> None:

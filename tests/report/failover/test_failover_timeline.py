@@ -12,7 +12,6 @@ from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.report.failover import timeline
 from consensus_bench.report.failover.charts import draw_timeline
 from consensus_bench.report.failover.sections import FailoverReport
-from consensus_bench.report.failover.tables import phases_table
 from consensus_bench.report.failover.timeline import timeline_of
 
 OLDER = Path(__file__).parents[1] / "older" / "failover"
@@ -79,15 +78,9 @@ def test_a_folder_without_operations_has_the_throughput_of_each_second(tmp_path,
     assert len(draw_timeline(run, "crash-leader").axes) == 2
 
 
-def test_the_footnote_names_the_client_timeout_only_if_clients_wait_for_it(paused, tmp_path) -> None:
-    closed = failover(tmp_path, "crash:leader,connections=close", seeds=1)
-    assert "--client-timeout" not in closed.summary_section().headline[0].footnote
-    assert "3 s" in paused.summary_section().headline[0].footnote
-
-
-def test_never_is_explained_as_the_end_of_the_trial(paused) -> None:
-    run = FailoverReport(paused.folder)
-    [fault] = run.faults
-    assert not phases_table(run, fault).footnote
-    run.summary.loc[run.summary["metric"] == "recovered", "worst_ms"] = np.nan
-    assert phases_table(run, fault).footnote.startswith("never:")
+def test_trials_that_end_at_different_times_show_no_dip_and_no_end_of_a_lasting_fault(tmp_path) -> None:
+    run = failover(tmp_path, "crash-leader", duration=20.0, settle=1.0, client_timeout_ms=500)
+    found, durations_s = timeline_of(run, "crash-leader"), run.durations_s("crash-leader")
+    assert durations_s.nunique() > 1 and found.edges[-1] < durations_s.max() < 10
+    assert found.by_trial("raft", "ops").median().iloc[-3:].min() > 0
+    assert found.faults["end_ms"].min() > 1000 * found.edges[-1]

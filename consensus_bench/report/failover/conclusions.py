@@ -1,0 +1,189 @@
+"""The short answer of a failover experiment: its setup, one table and the conclusions."""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS
+from consensus_bench.experiments.metrics.intervals import median_interval, quantile
+from consensus_bench.experiments.runs.tables import ALL
+from consensus_bench.report.common.brief import Brief
+from consensus_bench.report.common.caveats import with_local_reads
+from consensus_bench.report.common.faults import outcomes
+from consensus_bench.report.common.formatting import display_name, joined, plural
+from consensus_bench.report.common.impact import (
+    downtime,
+    mixed_kinds,
+    of_writes,
+    outage_measure,
+    outage_text,
+    overview,
+    quantile_cells,
+    site_groups,
+    worst_per_trial,
+)
+from consensus_bench.report.common.page import Table
+from consensus_bench.report.compare.conditions import conditions
+from consensus_bench.report.failover.fault_names import describe_fault
+from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.frames import Frame, split_by
+from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
+
+_MOST_ROWS: Final = 10
+"""A table of several faults has a single row for each if it would be longer."""
+
+
+def brief_of(run: FailoverResults) -> Brief:
+    """Return what the terminal shows by default."""
+    setup = f"{conditions(run.recorded)}."
+    if len(run.faults) == 1:
+        [fault] = run.faults
+        setup, table = f"{fault_title(run, fault)}. {setup}", fault_table(run, fault)
+        conclusions = [fault_conclusion(run, fault), _client_timeout(run, fault)]
+    else:
+        table = _table_of_faults(run)
+        worst = sorted(run.faults, key=lambda fault: -max(_medians(run, fault).values(), default=0))
+        conclusions = [fault_conclusion(run, fault, f"With {fault}, ") for fault in worst[:2]]
+    if not run.recorded.violations:
+        conclusions.append(safety_verdict(run))
+    violated = [safety_verdict(run)] if run.recorded.violations else []
+    return Brief(setup, table, [*filter(None, conclusions)], [*violated, *warnings_of(run)])
+
+
+def fault_title(run: FailoverResults, fault: str) -> str:
+    """Describe ``fault`` in words."""
+    return run.places.with_cities(describe_fault(fault, run.recorded.sites))
+
+
+def compared_trials(run: FailoverResults, fault: str) -> Frame:
+    """Return the trials of ``fault``. Local reads need no quorum, so with them only writes end an outage."""
+    return of_writes(run.trials_of(fault)) if _has_local_reads(run) else run.trials_of(fault)
+
+
+def _has_local_reads(run: FailoverResults) -> bool:
+    return bool(with_local_reads(run.recorded, run.protocols) and mixed_kinds(run.trials))
+
+
+def fault_table(run: FailoverResults, fault: str) -> Table:
+    """Tabulate the downtime and the latency around one fault."""
+    table = overview("", compared_trials(run, fault), run.surviving_sites(fault), shares=run.recorded.shares)
+    return Table("", ["Downtime of writes" * _has_local_reads(run), *table.columns[1:]], table.rows)
+
+
+def _table_of_faults(run: FailoverResults) -> Table:
+    (measure, name), rows = outage_measure(run.trials), []
+    for fault in run.faults:
+        groups = [*site_groups(compared_trials(run, fault), run.surviving_sites(fault)).items()]
+        for number, (where, trials) in enumerate(groups if 2 * len(run.faults) <= _MOST_ROWS else groups[:1]):
+            cells = quantile_cells(worst_per_trial(trials, measure), measure, 0.5)
+            label = f"  at {where}" if number else f"{fault}, at {where}"
+            rows.append([label, *(cells.get(protocol, NO_EFFECT) for protocol in run.protocols)])
+    heading = f"Median {name.lower()}" + " of writes" * _has_local_reads(run)
+    return Table("", [heading, *map(display_name, run.protocols)], rows)
+
+
+def _times(run: FailoverResults, fault: str, group: int = 0) -> dict[str, list[float]]:
+    """Return each protocol's sorted downtimes in the main group of sites or, with -1, in the last one."""
+    trials = compared_trials(run, fault)
+    groups, (measure, _) = [*site_groups(trials, run.surviving_sites(fault)).values()], outage_measure(trials)
+    by_protocol = split_by(worst_per_trial(groups[group], measure), "protocol") if groups else {}
+    return {name: sorted(by_protocol[name][measure]) for name in run.protocols if name in by_protocol}
+
+
+def _medians(run: FailoverResults, fault: str, group: int = 0) -> dict[str, float]:
+    return {name: quantile(times, 0.5) for name, times in _times(run, fault, group).items()}
+
+
+def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str:
+    """Say in one sentence how long each protocol is down, the shortest first. Protocols that tie share a clause."""
+    trials, medians = compared_trials(run, fault), _medians(run, fault)
+    if not medians:
+        return f"{opening}{'no' if opening else 'No'} client survives."
+    where, *_ = site_groups(trials, run.surviving_sites(fault))
+    is_wait = outage_measure(trials)[0] != "downtime_ms"
+    clauses = []
+    for tied in _ties(_times(run, fault)):
+        own = [medians[name] for name in tied]
+        names, low, high = joined(map(display_name, tied)), min(own), max(own)
+        is_one = len(tied) == 1
+        span = outage_text(high) if downtime(low) == downtime(high) else f"{downtime(low)} to {outage_text(high)}"
+        if math.isinf(high):
+            clauses.append(f"{names} {'does' if is_one else 'do'} not recover{_cause(run, fault)}")
+        elif not high:
+            clauses.append(f"{names} {'has' if is_one else 'have'} no downtime")
+        elif is_one:
+            clauses.append(f"{names} {'makes operations wait' if is_wait else 'is down'} for {span}")
+        else:
+            clauses.append(f"{names} tie at {span}")
+    sentence = "; ".join(clauses)
+    if all(map(math.isinf, medians.values())):
+        return f"{opening}{sentence}."
+    return f"{opening}{'at' if opening else 'At'} {where}, {sentence}."
+
+
+def _ties(times: dict[str, list[float]]) -> list[list[str]]:
+    """Group the protocols whose median does not differ significantly from that of their group's fastest."""
+    groups: list[list[str]] = []
+    for name in sorted(times, key=lambda name: quantile(times[name], 0.5)):
+        if groups and _is_tie(times[groups[-1][0]], times[name]):
+            groups[-1].append(name)
+        else:
+            groups.append([name])
+    return [[name for name in times if name in group] for group in groups]
+
+
+def _is_tie(faster: list[float], slower: list[float]) -> bool:
+    """Whether the intervals of the medians overlap or, with few trials, the ranges. Single trials always tie."""
+    low, high = quantile(faster, 0.5), quantile(slower, 0.5)
+    if not low or math.isinf(high):
+        return low == high
+    overlap = max(median_interval(slower).low, slower[0]) <= min(median_interval(faster).high, faster[-1])
+    return overlap or min(len(faster), len(slower)) == 1 or high - low < MIN_EXTRA_GAP_MS
+
+
+def _cause(run: FailoverResults, fault: str) -> str:
+    left, voters = run.voters_left(fault)
+    if 2 * left > voters:
+        return f" before the trial ends at {run.recorded.scenario.duration:g} s"
+    return f": {left} of {voters} voters {'is' if left == 1 else 'are'} left"
+
+
+def _client_timeout(run: FailoverResults, fault: str) -> str:
+    """Say which downtimes include the client timeout, if the clients of the faulty replica have to wait for it."""
+    timeout_ms = run.recorded.scenario.client_timeout_ms
+    groups = site_groups(compared_trials(run, fault), run.surviving_sites(fault))
+    own, main = _medians(run, fault, -1), _medians(run, fault)
+    is_silent = run.definition(fault).stops and getattr(run.definition(fault), "connections", "") != "close"
+    if not (is_silent and len(groups) > 1 and all(timeout_ms <= ms < math.inf for ms in own.values())):
+        return ""
+    retried = next(iter(groups.values())).groupby("protocol")["retried"].min()
+    everywhere = [display_name(name) for name, ms in main.items() if ms >= timeout_ms and retried[name]]
+    also = f", and under {joined(everywhere)} so do all others" if everywhere else ""
+    return f"Clients of the faulty replica wait for their timeout of {timeout_ms / 1000:g} s{also}."
+
+
+def safety_verdict(run: FailoverResults) -> str:
+    """Say whether any check failed."""
+    if violated := len(run.recorded.violations):
+        return f"VIOLATED: {plural(violated, 'check')} failed; the affected trials are excluded."
+    return f"No safety violation found in {plural(run.recorded.runs, 'trial')}."
+
+
+def warnings_of(run: FailoverResults) -> list[str]:
+    """Say what went wrong in the experiment."""
+    whole = run.trials[run.trials["site"] == ALL]
+    recovered = whole[~whole["ongoing"].eq(True)]
+    text = []
+    if short := int(recovered["after_ops"].isna().sum()):
+        text.append(f"{short} of {len(whole)} trials ended too soon to measure latency afterwards; raise --duration.")
+    if (failed := recovered.groupby("protocol", sort=False)["failed"].sum()).any():
+        counted = (f"{display_name(str(name))} {count:,}" for name, count in failed.items() if count)
+        text.append(f"Operations without a response: {', '.join(counted)}.")
+    if "outcome" in run.injected:
+        refused = run.injected[~run.injected["outcome"].isin([TOOK_EFFECT, NO_EFFECT])]
+        text += [f"{run.places.with_cities(line, capitalize=False)}." for line in outcomes(refused)]
+    text += [f"{line}." for line in run.no_effect_messages]
+    if run.recorded.runs < run.recorded.planned_runs:
+        text.append(f"Interrupted: the results cover {run.recorded.runs} of {run.recorded.planned_runs} trials.")
+    return text

@@ -1,0 +1,76 @@
+"""The default output of ``failover`` is short, and its numbers are those of the trials."""
+
+from __future__ import annotations
+
+from io import StringIO
+from pathlib import Path
+
+import pandas as pd
+import pytest
+from blank_figures import skip_rendering
+from rich.console import Console
+
+import consensus_bench
+from consensus_bench.report.failover.conclusions import _ties, brief_of
+from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.failover.sections import print_failover
+from consensus_bench.report.player.stored import read_scenes
+
+SITES = ["us-east-1", "us-east-2", "us-west-2"]
+SMALL = {"sites": SITES, "leader": SITES[0], "clients": 1, "runs": 3, "client_timeout": 2500, "jobs": 1}
+
+
+@pytest.fixture(scope="module")
+def crashed(tmp_path_factory) -> Path:
+    clients = [SITES[0], SITES[1], f"{SITES[2]}=8"]
+    given = SMALL | {"protocols": ["raft"], "client_sites": clients}
+    return consensus_bench.failover(**given, out=tmp_path_factory.mktemp("run")).folder
+
+
+def cells(folder: Path) -> dict[str, str]:
+    return {label.strip(): cell for label, cell in brief_of(FailoverResults(folder)).table.rows}
+
+
+def test_the_downtime_is_the_median_of_the_worst_other_site(crashed: Path) -> None:
+    rows = pd.read_csv(crashed / "failover.csv")
+    worst_ms = rows[rows["site"].isin(SITES[1:])].groupby("seed")["downtime_ms"].max()
+    shown = cells(crashed)
+    assert shown["Downtime at other sites, median"] == f"{worst_ms.median() / 1000:.1f} s"
+    assert shown["worst trial"] == f"{worst_ms.max() / 1000:.1f} s"
+    assert (shown["Leader changes per trial"], shown["Trials"]) == ("1", "3")
+
+
+def test_latency_weights_the_sites_by_their_shares(crashed: Path) -> None:
+    by_site = pd.read_csv(crashed / "outages.csv").groupby("site")["before_ms"].mean()[SITES]
+    assert cells(crashed)["Mean latency before"] == f"{by_site @ [0.1, 0.1, 0.8]:.0f} ms"
+
+
+def test_the_output_fits_a_terminal_with_its_closing_lines(crashed: Path) -> None:
+    out = StringIO()
+    print_failover(crashed, Console(file=out, width=80, force_terminal=True, color_system=None))
+    lines = out.getvalue().splitlines()
+    assert len(lines) <= 22 and max(map(len, lines)) <= 80
+
+
+@pytest.mark.slow
+def test_the_report_plays_the_trial_of_the_shown_downtime(crashed: Path, monkeypatch) -> None:
+    skip_rendering(monkeypatch)
+    result = consensus_bench.failover(crashed / "scenario.toml", out=crashed)
+    assert 'id="why"' in result.write_report().read_text(encoding="utf-8")
+    [scene] = read_scenes(crashed).scenes
+    ms = float(scene.panels[0].result.split()[1].replace(",", ""))
+    assert f"{ms / 1000:.1f} s" == cells(crashed)["Downtime at other sites, median"]
+
+
+def test_a_lost_majority_is_no_number_of_seconds(tmp_path: Path) -> None:
+    given = SMALL | {"protocols": ["raft"], "faults": [f"crash:{SITES[0]},{SITES[1]}"], "runs": 1}
+    result = consensus_bench.failover(**given, out=tmp_path)
+    brief = brief_of(FailoverResults(tmp_path))
+    assert {cell for _, cell in brief.table.rows[:3]} == {"does not recover"}
+    assert brief.conclusions[0] == "Raft does not recover: 1 of 3 voters is left."
+    assert not (brief.warnings or result.undecided)
+
+
+def test_only_medians_that_differ_beyond_the_noise_are_ranked() -> None:
+    times = {"a": [1500, 1700, 1900], "b": [1600, 1850, 2000], "c": [0, 0, 900], "d": [2500, 2600, 2700]}
+    assert _ties(times | {"e": [float("inf")] * 3}) == [["c"], ["a", "b"], ["d"], ["e"]]
