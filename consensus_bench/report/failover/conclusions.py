@@ -36,9 +36,10 @@ _MOST_ROWS: Final = 10
 
 def brief_of(run: FailoverResults) -> Brief:
     """Return what the terminal shows by default."""
+    faults = run.faults  # first, so that a folder without tables is reported as such
     setup = f"{conditions(run.recorded)}."
-    if len(run.faults) == 1:
-        [fault] = run.faults
+    if len(faults) == 1:
+        [fault] = faults
         setup, table = f"{fault_title(run, fault)}. {setup}", fault_table(run, fault)
         conclusions = [fault_conclusion(run, fault), _client_timeout(run, fault)]
     else:
