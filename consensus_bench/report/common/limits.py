@@ -28,10 +28,19 @@ def _row(limit: LimitVerdict, cities: Mapping[str, str]) -> list[str]:
     verdict = "EXCEEDED" if limit.verdict == "exceeded" else limit.verdict
     relation = "≤" if limit.bound == "maximum" else "≥"
     if isinstance(limit.value, float):
-        value = f"{limit.value:,.6g} {limit.unit}".strip()
+        value = f"{_rounded(limit.value, limit.limit):,.9g} {limit.unit}".strip()
     else:
         value = limit.value or MISSING
     where = ", ".join(filter(None, (display_name(limit.protocol), cities.get(limit.where, limit.where))))
     if limit.reason:
         where += f" ({limit.reason})"
     return [verdict, f"{limit.measure} {relation} {limit.limit:,.6g}", value, where]
+
+
+def _rounded(value: float, limit: float) -> float:
+    """Round to three digits, or to as many more as keep the value on its side of the limit."""
+    for digits in range(3, 9):
+        shown = float(f"{value:.{digits}g}")
+        if (shown < limit, shown > limit) == (value < limit, value > limit):
+            return shown
+    return value

@@ -10,6 +10,7 @@ import pytest
 import run_folder
 
 import consensus_bench
+from consensus_bench.report.common.limits import limit_sections
 from consensus_bench.report.common.members import member_lines
 from consensus_bench.report.common.roles import role_lines
 from consensus_bench.report.compare.distributions import contended_median_ms
@@ -110,3 +111,11 @@ def test_the_page_follows_a_membership_change(tmp_path):
     ms = {site: [float(cell.split()[0]) for cell in cells] for _, site, *cells in faults.tables[0].rows}
     assert ms["Ohio"][0] < 30 < 80 < ms["Ohio"][1] and ms["Frankfurt"][1] < 40 < 100 < ms["Frankfurt"][0]
     assert lines_of(run, "latency_timeline")["Frankfurt"][-1][1] == pytest.approx(ms["Frankfurt"][1], rel=0.2)
+
+
+@pytest.mark.parametrize(("value", "shown"), [(79.4726, "79.5 ms"), (40.0012, "40.001 ms"), (40.0, "40 ms")])
+def test_the_value_of_a_limit_is_rounded_without_hiding_its_verdict(value, shown):
+    verdict = {"protocol": "raft", "measure": "p99_ms", "limit": 40.0, "bound": "maximum", "unit": "ms"}
+    limits = [verdict | {"value": value, "verdict": "exceeded", "where": ""}]
+    [section] = limit_sections(run_folder.manifest(("raft",), 1) | {"limits": limits})
+    assert section.headline[0].rows[0][2] == shown
