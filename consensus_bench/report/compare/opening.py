@@ -15,7 +15,7 @@ from consensus_bench.report.load import Run
 
 LOAD_CAPTION: Final = "Median (solid) and p99 (dashed). Open: saturated."
 _MAX_COLUMNS: Final = 3
-"""A card with more protocols than this has a row for each."""
+"""A card with more protocols than this has a row for each, unless that would make it wider."""
 
 
 class _Topic(NamedTuple):
@@ -62,7 +62,7 @@ def opening(run: Run) -> Section:
 def card_table(protocols: Sequence[str], rows: Sequence[ScoreRow]) -> Table:
     """Tabulate ``rows`` for a card, with a column per protocol unless there are too many."""
     table = row_table(protocols, rows)
-    if len(protocols) <= _MAX_COLUMNS:
+    if len(protocols) <= _MAX_COLUMNS or len(rows) > len(protocols):
         return table
     columns, *lines = ([cell.strip() for cell in line] for line in zip(table.columns, *table.rows, strict=True))
     return Table("", columns, lines, best=frozenset((column - 1, row + 1, 0) for row, column, _ in table.best))

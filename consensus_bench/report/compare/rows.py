@@ -8,12 +8,12 @@ from typing import Final, Literal, NamedTuple, TypeAlias
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.comparison.limits import FAILOVER_TAIL
-from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, rounded
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY, NOT_SATURATED, OUTAGE_MS, infinite_labels, peak
 from consensus_bench.report.common.formatting import percent
 from consensus_bench.report.common.groups import has_several_groups, longest_waits_ms
 from consensus_bench.report.common.impact import downtime
-from consensus_bench.report.common.page import MISSING, number
+from consensus_bench.report.common.page import MISSING, latency_cell, number
 from consensus_bench.report.compare.best import SIMILAR, fastest, highest, lowest, throughput_leaders
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.recovery import first_to_recover, has_recoveries
@@ -48,13 +48,6 @@ def score_rows(run: Run) -> list[ScoreRow]:
     """Return the rows of everything that the run measured. The first row of a topic is its headline."""
     rows = [*_availability(run), *_leader_changes(run), *_latency(run)] if len(run.summary) else []
     return [*rows, *_throughput(run), *_failover(run)]
-
-
-def _latency_cell(ms: float, infinite: str = "unbounded") -> str:
-    """Format a latency, as in "141 ms"."""
-    if not math.isfinite(ms):
-        return MISSING if math.isnan(ms) else infinite
-    return f"{rounded(ms)} ms"
 
 
 def throughput_cell(ops: float, *, at_least: bool = False) -> str:
@@ -186,14 +179,14 @@ def _latency_row(run: Run, metric: str, name: str, label: str) -> ScoreRow:
 
 
 def _with_latencies(run: Run, key: str, label: str, values: Series, best: str | None) -> ScoreRow:
-    row, infinite = _row(key, "latency", label, "ms", values, _latency_cell, best), infinite_labels(run)
-    return row._replace(cells={name: _latency_cell(ms, infinite[name]) for name, ms in row.values.items()})
+    row, infinite = _row(key, "latency", label, "ms", values, latency_cell, best), infinite_labels(run)
+    return row._replace(cells={name: latency_cell(ms, infinite[name]) for name, ms in row.values.items()})
 
 
 def _staleness(run: Run) -> Iterator[ScoreRow]:
     if stale := stale_protocols(run):
         key = "staleness_p99_ms"
-        row = _row(key, "latency", "  staleness, p99", "ms", overall(run)[key], _latency_cell)
+        row = _row(key, "latency", "  staleness, p99", "ms", overall(run)[key], latency_cell)
         yield row._replace(cells={name: cell if name in stale else "none" for name, cell in row.cells.items()})
 
 
