@@ -138,8 +138,8 @@ def _grouped_bars(axes: Any, run: Run, groups: Mapping[str, Series], text: Calla
     """Draw a group of labelled bars for each series in ``groups``, which is indexed by protocol."""
     looks, height = Looks(run.protocols), 0.8 / len(run.protocols)
     for number, protocol in enumerate(run.protocols):
-        values = {row: each.get(protocol, math.nan) for row, each in enumerate(groups.values())}
-        values = {row - 0.4 + (number + 0.5) * height: value for row, value in values.items() if math.isfinite(value)}
+        own, offset = [each.get(protocol, math.nan) for each in groups.values()], (number + 0.5) * height - 0.4
+        values = {row + offset: value for row, value in enumerate(own) if math.isfinite(value)}
         if values:
             style = {"color": looks.colour(protocol), "label": labelled(run, protocol)}
             bars = axes.barh([*values], [*values.values()], 0.9 * height, **style)

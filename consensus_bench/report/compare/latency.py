@@ -91,7 +91,7 @@ def breakdown_at(run: Run, name: str) -> Frame:
     """
     rows = run.breakdown.iloc[:0] if len(membership_changes(run)) else run.breakdown
     rows = rows[(rows["percentile"] == name) & (rows["count"] >= MIN_SAMPLES.get(f"{name}_ms", 0))]
-    unknown = run.bounds.loc[run.bounds["bound_ms"].isna(), "protocol"] if len(rows) else []
+    unknown: list[str] = [*run.bounds.loc[run.bounds["bound_ms"].isna(), "protocol"]] if len(rows) else []
     is_disturbed = len(run.faults) > 0 or bool(run.recorded.scenario.processes)
     is_mixed, remainder = rows["protocol"].isin(unknown) | is_disturbed, rows["queueing_ms"]
     return rows.assign(queueing_ms=remainder.mask(is_mixed), unattributed_ms=remainder.where(is_mixed))

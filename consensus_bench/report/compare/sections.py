@@ -80,8 +80,8 @@ def _over_time(run: Run) -> Section:
         section.tables.append(Table("", columns, rows, texts=2, collapsed="Injected faults"))
         section.notes += kind_descriptions(run.faults, run.recorded)
     if len(run.leader_changes):
-        city, changes = Places(run.recorded).city, records(run.in_order(run.leader_changes))
-        rows = [[each["protocol"], each["seed"], city(each["site"]), f"{each['time_s']:.3f}"] for each in changes]
+        city, elections = Places(run.recorded).city, records(run.in_order(run.leader_changes))
+        rows = [[each["protocol"], each["seed"], city(each["site"]), f"{each['time_s']:.3f}"] for each in elections]
         columns = ["protocol", "seed", "new leader", "at s"]
         section.tables.append(Table("", columns, rows, texts=3, grouped=True, collapsed="Leader changes"))
     return section
@@ -204,7 +204,7 @@ def _resources(run: Run) -> Section:
             rows.append([protocol, *(number(r[f"{name}_per_commit"], n) for name, n in digits.items())])
         columns = ["protocol", "messages sent", "bytes sent", "fsyncs", "messages in and out, busiest replica"]
         section.tables.append(Table("Per committed command; means over seeds.", columns, rows, collapsed="Costs"))
-        busiest = costs["leader_messages_per_commit"].dropna().map("{:.1f}".format).to_dict()
+        busiest = {str(name): f"{count:.1f}" for name, count in costs["leader_messages_per_commit"].dropna().items()}
         section.result = f"Messages per command at the busiest replica: {under_each(busiest)}." if busiest else ""
         section.figures.append(("messages", "Replication, responses and heartbeats."))
         section.notes.append(
