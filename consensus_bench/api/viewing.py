@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal
 import msgspec
 
 from consensus_bench.api.uncompiled import call_uncompiled
+from consensus_bench.checking.harness.trace import Trace
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.output import check_output, writing
 from consensus_bench.contract.registry import is_hosted, protocol_names
@@ -32,7 +33,6 @@ if TYPE_CHECKING:
 
     from consensus_bench.checking.attacks.attack import AttackResult
     from consensus_bench.checking.harness.manual import ManualNetwork
-    from consensus_bench.checking.harness.trace import Trace
 
 
 class ViewResult(msgspec.Struct, frozen=True):
@@ -123,7 +123,6 @@ def view(
 
 def _trace_of(source: object) -> Trace | None:
     from consensus_bench.checking.harness.manual import ManualNetwork
-    from consensus_bench.checking.harness.trace import Trace
 
     if isinstance(source, ManualNetwork):
         return source.trace()
@@ -157,7 +156,6 @@ def _single_scene(
     from consensus_bench.checking.attacks.attack import AttackResult
     from consensus_bench.checking.attacks.registry import ATTACKS
     from consensus_bench.checking.harness.manual import ManualNetwork
-    from consensus_bench.checking.harness.trace import Trace
     from consensus_bench.checking.report.trace_scene import trace_scene
     from consensus_bench.checking.report.trace_views import lesson_scene, network_scene
 
