@@ -27,8 +27,7 @@ def command(out: Path | None, optimize: int, jobs: int | None, remove: bool) -> 
 
     This needs a C compiler and the 'fast' extra. Benchmarks then use the build unless CONSENSUS_BENCH_PURE=1 is set.
     """
-    from loky import cpu_count
-
+    from consensus_bench.experiments.runs.cpu_limit import usable_cores
     from consensus_bench.fast import install
 
     if not remove:
@@ -36,7 +35,7 @@ def command(out: Path | None, optimize: int, jobs: int | None, remove: bool) -> 
     folder = install.destination(out)
     if not remove:
         click.echo("compiling; this takes a few minutes", err=True)
-        install.install(folder, optimize, jobs or cpu_count())
+        install.install(folder, optimize, jobs or usable_cores())
         click.echo(f"installed the compiled engine in {folder}")
     elif folder.exists():
         shutil.rmtree(folder)

@@ -12,6 +12,7 @@ from typing import Any, Final, Protocol, TypeAlias, TypeVar
 import msgspec
 
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
+from consensus_bench.experiments.runs.cpu_limit import usable_cores
 from consensus_bench.experiments.runs.pool import WorkerDied as WorkerDied
 from consensus_bench.experiments.runs.pool import cancelled, submitted
 
@@ -60,9 +61,7 @@ def silent(_finished: int, _planned: int, _share: float) -> None:
 
 def cores() -> int:
     """Processor cores this process may use, within its CPU affinity and its cgroup's quota."""
-    from loky import cpu_count
-
-    return int(cpu_count())
+    return usable_cores()
 
 
 def pool_size(jobs: int, tasks: int) -> int:

@@ -6,6 +6,7 @@ import asyncio
 from base64 import b64decode
 from typing import Any, Final
 
+import httptools
 import msgspec
 
 from consensus_bench.contract import Command
@@ -14,6 +15,7 @@ from consensus_bench.simulation.operations import NEVER
 
 MAX_CONNECTIONS: Final = 1024
 _VALUE_BYTES: Final = 8
+_READ_BYTES: Final = 1 << 16
 _MAX_TRANSACTION_OPS, _MAX_TRANSACTION_BYTES = 128, 1 << 20
 # gRPC status codes; api/v3rpc/rpctypes/error.go assigns them to etcd's errors.
 _INVALID_ARGUMENT, _PERMISSION_DENIED, _RESOURCE_EXHAUSTED, _UNAVAILABLE, _DATA_LOSS = 3, 7, 8, 14, 15
@@ -81,7 +83,7 @@ class Gateway:
         try:
             async with self._slots:
                 status, response = await self._exchange(head.encode() + body)
-        except (ConnectionError, EOFError) as error:
+        except (ConnectionError, EOFError, httptools.HttpParserError) as error:
             raise RequestFailed("the connection failed") from error
         if status != 200:
             raise _failure(status, response)
@@ -112,15 +114,26 @@ def _failure(status: int, body: bytes) -> RequestFailed:
     return RequestFailed(" ".join(error.message.split())[:200], error.code)
 
 
+class _Body:
+    """Collects what the HTTP parser reads of one response."""
+
+    def __init__(self) -> None:
+        self.chunks: list[bytes] = []
+        self.is_complete = False
+
+    def on_body(self, body: bytes) -> None:
+        self.chunks.append(body)
+
+    def on_message_complete(self) -> None:
+        self.is_complete = True
+
+
 async def _read_response(reader: asyncio.StreamReader) -> tuple[int, bytes]:
-    first, *headers = (await reader.readuntil(b"\r\n\r\n")).lower().splitlines()
-    status = int(first.split()[1])
-    for header in headers:
-        if header.startswith(b"content-length:"):
-            return status, await reader.readexactly(int(header.partition(b":")[2]))
-    chunks = []
-    while size := int(await reader.readuntil(b"\r\n"), 16):
-        chunks.append((await reader.readexactly(size + 2))[:-2])
-    while await reader.readuntil(b"\r\n") != b"\r\n":  # trailers
-        pass
-    return status, b"".join(chunks)
+    body = _Body()
+    parser = httptools.HttpResponseParser(body)
+    while not body.is_complete:
+        data = await reader.read(_READ_BYTES)
+        if not data:
+            raise EOFError
+        parser.feed_data(data)
+    return parser.get_status_code(), b"".join(body.chunks)
