@@ -5,7 +5,7 @@ The cost of ``view()`` grows with the log, so a second rerun reads it only at th
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final
 
 from consensus_bench.contract import Command, Entry, View
@@ -32,7 +32,7 @@ def _view(world: RecordedWorld, me: int) -> View | None:
 def _overwritten(before: View, after: View) -> int:
     """Count the uncommitted entries of a log that are replaced or cut off."""
     count = 0
-    log: dict[Any, Entry] = after.entries
+    log: Mapping[Any, Entry] = after.entries
     for at, entry in before.entries.items():
         if entry.status == "accepted" and at in log:
             count += log[at].command != entry.command

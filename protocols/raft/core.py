@@ -577,7 +577,8 @@ class RaftCore(Replica):
 
     def _last_sendable(self, match: int, next_index: int) -> int:
         """Return the last index that flow control allows for a follower that has acknowledged ``match``."""
-        return match + self.options.window
+        window: int = self.options.window
+        return match + window
 
     def _chunk_bytes(self, ctx: Context) -> int:
         """Return the catch-up chunk size. It is larger if commits are blocked until a lagging follower catches up."""
