@@ -21,6 +21,8 @@ PAGES = [
     *(ROOT / "topologies").glob("*.md"),
     *(path for path in (ROOT / "results").rglob("*.md") if "runs" not in path.parts),
 ]
+STUBS = [page for page in sorted(ROOT.glob("docs/*.md")) if len(page.read_text(encoding="utf-8").splitlines()) <= 3]
+"""Pages that were merged into others. They remain because the reports and messages of earlier releases name them."""
 LINK = re.compile(r"\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)")
 COMMAND = re.compile(
     r"^ {4}(?:uvx --from \S+ )?consensus-bench ((?:[^\n\\]|\\\n)+?)(?: {2,}#.*)?$|"  # a line, perhaps with a comment
@@ -75,7 +77,13 @@ def test_source_paths_exist(page: Path) -> None:
 def test_the_index_lists_every_page() -> None:
     start = ROOT / "docs" / "README.md"
     linked = {target for target, _ in LINK.findall(start.read_text(encoding="utf-8"))}
-    assert {page.name for page in start.parent.glob("*.md")} - {start.name} <= linked
+    assert {page.name for page in start.parent.glob("*.md") if page not in (start, *STUBS)} <= linked
+
+
+def test_a_stub_links_to_a_full_page() -> None:
+    for stub in STUBS:
+        targets = {stub.parent / target for target, _ in LINK.findall(stub.read_text(encoding="utf-8"))}
+        assert targets and targets <= set(PAGES) - set(STUBS), stub.name
 
 
 @pytest.mark.parametrize("page", PAGES, ids=relative_path)
