@@ -1,4 +1,4 @@
-"""Raft without its election restriction, as an exercise for the model checker (docs/attacks.md)."""
+"""Raft without its election restriction, as an exercise for the model checker (docs/exploring.md#attacks)."""
 
 from __future__ import annotations
 

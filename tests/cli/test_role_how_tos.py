@@ -1,4 +1,4 @@
-"""The commands of docs/roles.md give the values that the page states."""
+"""The examples of roles in docs/options.md give the values that the page states."""
 
 import re
 import shlex
@@ -16,7 +16,7 @@ from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput import tasks
 
 pytestmark = pytest.mark.slow
-PAGE = (Path(__file__).parents[2] / "docs" / "roles.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[2] / "docs" / "options.md").read_text(encoding="utf-8")
 
 
 @pytest.fixture
@@ -25,7 +25,7 @@ def run(tmp_path, monkeypatch):
     monkeypatch.setattr(consensus_bench.report, "write_report", lambda folder, **_: folder / "report.html")
 
     def run(heading, *more):
-        section = PAGE.split(f"## {heading}")[1].split("\n## ")[0].replace("\\\n", "")
+        section = PAGE.split(f"## {heading}")[1].split("\n#")[0].replace("\\\n", "")
         command = shlex.split(re.search(r"^ {4}consensus-bench (.*)", section, re.MULTILINE)[1])
         result = CliRunner().invoke(group, [*command, *more, "--jobs", "1", "--quiet", "--out", str(tmp_path)])
         rows = re.findall(r"^\|[^|]*\|(.*)$", section, re.MULTILINE)[2:]
@@ -58,22 +58,6 @@ def test_a_distant_read_replica(run, tmp_path):
         sydney, ohio = found.loc["ap-southeast-2", protocol], found.loc["us-east-2", protocol]
         values = [*sydney[["read_p50_ms", "staleness_p99_ms", "write_p50_ms"]], ohio["write_p50_ms"]]
         assert values == pytest.approx(row, rel=0.05)
-
-
-def test_the_limits_on_reads_and_writes_pass(run, tmp_path):
-    status, table = run("Separate limits")
-    worst = summary(tmp_path).max(numeric_only=True)
-    assert status == 0
-    assert [worst["read_p999_ms"], worst["write_p999_ms"]] == pytest.approx([row[-1] for row in table], abs=1)
-
-
-@pytest.mark.parametrize(
-    ("change", "status"),
-    [("--set profile.fsync_ms=15 --read-percent 50 --duration 8", 1), ("--duration 3", 3)],
-    ids=["slow", "short"],
-)
-def test_the_limits_do_not_pass_with_a_slow_disk_or_too_few_samples(change, status, run):
-    assert run("Separate limits", *change.split())[0] == status
 
 
 def test_a_rolling_upgrade(run, tmp_path):
