@@ -88,7 +88,7 @@ state-counts: $(STAMP) ## State counts of the correct protocols
 libraries: $(STAMP) ## The libraries' scorecard and soaks (needs Go and Rust)
 	$(GENERATE).libraries $(ARGS)
 
-hashicorp: $(STAMP) ## raft-hashicorp against hashicorp/raft, and the tables of docs/hashicorp.md (needs Go)
+hashicorp: $(STAMP) ## raft-hashicorp against hashicorp/raft (needs Go)
 	$(GENERATE).hashicorp $(ARGS)
 
 sensitivity: $(STAMP) ## The scorecard under other client settings, in docs/measures.md

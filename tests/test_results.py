@@ -23,6 +23,7 @@ from benchmarks.reports import (
     speed,
     state_counts,
     track_record,
+    validation,
 )
 from benchmarks.reports.compress import compress
 from benchmarks.reports.pages import RESULTS, ROOT, replace_block
@@ -108,8 +109,20 @@ def test_every_mutant_is_scored(module, path):
 
 
 @pytest.mark.parametrize("name", live.RUNS)
-def test_validation_page_matches_the_live_results(name: str) -> None:
+def test_the_live_page_matches_its_csv_files(name: str) -> None:
     assert live.table_of(RESULTS / f"live/{name}.csv") in live.PAGE.read_text(encoding="utf-8")
+
+
+def test_the_validation_page_matches_the_results(tmp_path: Path) -> None:
+    page = shutil.copyfile(live.MANUAL, tmp_path / "validation.md")
+    replace_block(page, "live", live.summary_of(RESULTS / "live"))
+    validation.render(page)
+    assert page.read_text(encoding="utf-8") == live.MANUAL.read_text(encoding="utf-8")
+
+
+def test_the_live_summary_counts_misses(tmp_path: Path) -> None:
+    (tmp_path / "latency-aws.csv").write_text("fault,deviation,deviation_ms\n,0.1,2\n,-0.02,-5\n,0.04,8\n,,\n")
+    assert live.summary_of(tmp_path).endswith("| -2.0 to +10.0 % | 2 of 4 |")
 
 
 def test_mutation_scores_are_counted_from_the_csv_files(tmp_path: Path) -> None:

@@ -38,7 +38,12 @@ def _hashicorp() -> list[str]:
     latency = [case for case in cases if not (case.fault or case.clients)]
     groups = latency, [case for case in cases if case.fault], [case for case in cases if case.clients]
     cells = [_cell(hashicorp.errors(group)) for group in groups]
-    return ["[hashicorp/raft](docs/hashicorp.md) (Consul, Vault, Nomad)", "In virtual time", "Yes", *cells]
+    return [
+        "[hashicorp/raft](docs/validation.md#hashicorpraft) (Consul, Vault, Nomad)",
+        "In virtual time",
+        "Yes",
+        *cells,
+    ]
 
 
 def _live(kind: str, rows: str) -> pd.Series[float]:
@@ -49,7 +54,7 @@ def _live(kind: str, rows: str) -> pd.Series[float]:
 def _etcd() -> list[str]:
     latency = _cell(_live("latency", "protocol == 'etcd'"))
     downtime = _cell(_live("downtime", "site == 'ALL' and metric == 'unavailable'"))
-    return ["[etcd](docs/etcd.md)", "Live, emulated WAN", "Half of the failovers", latency, downtime, ""]
+    return ["[etcd](docs/validation.md#etcd)", "Live, emulated WAN", "Half of the failovers", latency, downtime, ""]
 
 
 def _published() -> Iterator[Sequence[str]]:

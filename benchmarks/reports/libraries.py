@@ -1,4 +1,4 @@
-"""Benchmark and soak the production libraries. Writes results/libraries and the tables in docs/libraries.md.
+"""Benchmark and soak the production libraries. Writes results/libraries.
 
 Interrupted runs resume from results/runs/. The exit status is 1 if the current release of etcd's library fails a seed,
 or if no seed finds the stale read of release 3.6.0.
@@ -14,7 +14,7 @@ from collections import defaultdict
 from pathlib import Path
 from typing import Final
 
-from benchmarks.reports.pages import RESULTS, ROOT, replace_block, run_parts, table
+from benchmarks.reports.pages import RESULTS, replace_block, run_parts, table
 from benchmarks.reports.runs import checked
 from consensus_bench import IS_COMPILED
 from consensus_bench.checking.soak.campaign import Soak, run_soak
@@ -29,7 +29,7 @@ from consensus_bench.report.compare.scorecard import scorecard
 from consensus_bench.report.load import load
 from consensus_bench.simulation.world import World
 
-PAGE: Final = ROOT / "docs" / "libraries.md"
+PAGE: Final = RESULTS / "libraries/libraries.md"
 WORK: Final = RESULTS / "runs" / "libraries"
 PROTOCOLS: Final = ("raft", "lib-etcd-raft", "lib-raft-rs", "lib-omnipaxos")
 FIXED: Final = "lib-etcd-raft"

@@ -20,7 +20,8 @@ from consensus_bench.experiments.runs.tables import ALL, read_csv
 from consensus_bench.report.common.page import MISSING
 from consensus_bench.report.live import DEVIATION_FILE, median_text
 
-PAGE: Final = ROOT / "docs/validation.md"
+PAGE: Final = RESULTS / "live/live.md"
+MANUAL: Final = ROOT / "docs/validation.md"
 PROFILE: Final = "profile.toml"
 _GCP: Final = "--topology gcp-2019 --sites us-central1,us-east4,us-west1,europe-west1,asia-northeast1"
 _LATENCY: Final = "--protocols multi-paxos,raft,epaxos,etcd --duration 12"
@@ -35,7 +36,17 @@ RUNS: Final = {
     "downtime-aws": (*_FAILOVER, "--runs 30 --jobs 4 --sites Virginia,Oregon,Dublin"),
     "downtime-gcp": (*_FAILOVER, _GCP, "--runs 12 --jobs 3"),
 }
-"""The flags of each ``consensus-bench live`` run. Each string is one line of the command in docs/validation.md."""
+"""The flags of each ``consensus-bench live`` run. Each string is one line of the command in results/live/live.md."""
+_LATENCY_TOLERANCE: Final = (0.03, 3.0)
+_DOWNTIME_TOLERANCE: Final = (0.15, 0.0)
+"""A deviation is tolerated up to this share or up to this many milliseconds."""
+_TITLES: Final = {
+    "latency-aws": "Latency, five AWS regions, one client per site",
+    "latency-gcp": "Latency, five Google Cloud regions, one client per site",
+    "latency-loaded": "Latency, three AWS regions, ten clients per site",
+    "downtime-aws": "etcd's downtime, three AWS regions",
+    "downtime-gcp": "etcd's downtime, five Google Cloud regions",
+}
 
 
 def _live(flags: str, directory: Path | str, *more: str) -> None:
@@ -59,7 +70,7 @@ def measure(name: str, folder: Path) -> None:
 
 
 def publish(name: str, run: Path, folder: Path) -> None:
-    """Copy a run's deviations to NAME.csv, and write its command, table and host load into docs/validation.md."""
+    """Copy a run's deviations to NAME.csv, and write its command, table and host load, and the manual's summary."""
     path = shutil.copyfile(run / DEVIATION_FILE, folder / f"{name}.csv")
     loads = json.loads((run / "manifest.json").read_text(encoding="utf-8"))["live"]["load"].values()
     lag, cpu = (max(load[key] for load in loads) for key in ("timer_lag_ms", "cpu_share"))
@@ -68,34 +79,57 @@ def publish(name: str, run: Path, folder: Path) -> None:
         f"    consensus-bench live {flags} --profile {PROFILE}\n\n{table_of(path)}\n\n"
         f"Host load: CPU up to {100 * cpu:.0f} %, p90 timer lag up to {lag:.1f} ms; "
         f"{sum(load['busy'] for load in loads)} of {len(loads)} runs flagged as busy. "
-        f"[Data](../results/live/{name}.csv)."
+        f"[Data]({name}.csv)."
     )
     replace_block(PAGE, name, text)
+    replace_block(MANUAL, "live", summary_of(folder))
+
+
+def summary_of(folder: Path) -> str:
+    """Return a table with the range of each run's deviations, and how many are within the tolerance."""
+    cells = []
+    for name in RUNS:
+        path = folder / f"{name}.csv"
+        if not path.exists():
+            continue
+        rows = _compared(path)
+        shares = [100 * float(row["deviation"]) for row in rows if row["deviation"]]
+        errors = f"{min(shares):+.1f} to {max(shares):+.1f} %" if shares else MISSING
+        cells.append([_TITLES[name], errors, f"{sum(map(_is_tolerated, rows))} of {len(rows)}"])
+    return table(["Measurement", "Errors", "Within tolerance"], cells)
 
 
 def table_of(path: Path) -> str:
     """Return the downtime or latency table of a deviation file. Deviations beyond the tolerance are bold."""
-    rows = read_csv(path)
+    rows = _compared(path)
     if rows[0]["fault"]:
         cells = [
-            [f"`{row['fault']}`", median_text(row, "simulated"), median_text(row, "measured"), _deviation(row, 0.15)]
+            [f"`{row['fault']}`", median_text(row, "simulated"), median_text(row, "measured"), _deviation(row)]
             for row in rows
-            if (row["site"], row["metric"]) == (ALL, "unavailable")
         ]
         return table(["Fault", "Simulated, ms", "Measured, ms", "Deviation"], cells)
     by_site: dict[str, list[str]] = {}
     for row in rows:
-        cell = f"{median_text(row, 'simulated')} / {median_text(row, 'measured')} ({_deviation(row, 0.03, 3)})"
+        cell = f"{median_text(row, 'simulated')} / {median_text(row, 'measured')} ({_deviation(row)})"
         by_site.setdefault(row["site"], [row["site"]]).append(cell)
     return table(["Site", *dict.fromkeys(row["protocol"] for row in rows)], by_site.values())
 
 
-def _deviation(row: dict[str, str], max_share: float, max_ms: float = 0) -> str:
+def _compared(path: Path) -> list[dict[str, str]]:
+    """Return each site's latency, or the whole cluster's downtime under each fault."""
+    return [row for row in read_csv(path) if not row["fault"] or (row["site"], row["metric"]) == (ALL, "unavailable")]
+
+
+def _is_tolerated(row: dict[str, str]) -> bool:
     if not row["deviation"]:
-        return f"**{MISSING}**"
-    share = float(row["deviation"])
-    text = f"{100 * share:+.1f} %"
-    return text if abs(share) <= max_share or abs(float(row["deviation_ms"])) <= max_ms else f"**{text}**"
+        return False
+    max_share, max_ms = _DOWNTIME_TOLERANCE if row["fault"] else _LATENCY_TOLERANCE
+    return abs(float(row["deviation"])) <= max_share or abs(float(row["deviation_ms"])) <= max_ms
+
+
+def _deviation(row: dict[str, str]) -> str:
+    text = f"{100 * float(row['deviation']):+.1f} %" if row["deviation"] else MISSING
+    return text if _is_tolerated(row) else f"**{text}**"
 
 
 if __name__ == "__main__":

@@ -12,8 +12,7 @@ from consensus_bench.reproduce.report import Reproduction
 def render(page: Path) -> None:
     """Replace the tables in ``page`` that say how many values are within tolerance, and why the others are not."""
     run = Reproduction(RESULTS / "reproduce")
-    tables = [*run.category_tables(), run.experiment_table()]
-    for block, each in zip(("published", "other-references", "experiments"), tables, strict=True):
+    for block, each in zip(("published", "other-references"), run.category_tables(), strict=True):
         replace_block(page, block, table(each.columns, each.rows, each.texts))
     misses = Counter((value.experiment, value.cause) for value in run.compared if not (value.within or value.fitted))
     replace_block(page, "misses", table(["Experiment", "Cause", "Values"], ((*k, n) for k, n in misses.items()), 2))

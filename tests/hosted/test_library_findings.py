@@ -1,4 +1,4 @@
-"""Written schedules for the shipped hosts, and the findings of docs/libraries.md."""
+"""Written schedules for the shipped hosts, and the findings of docs/validation.md."""
 
 from __future__ import annotations
 

@@ -3,7 +3,7 @@
 import pytest
 
 from benchmarks.reports.hashicorp import CASES, errors, read, simulated, tables
-from benchmarks.reports.pages import ROOT
+from benchmarks.reports.pages import RESULTS
 
 BY_NAME = {case.name: case for case in CASES}
 
@@ -17,8 +17,8 @@ def test_the_committed_simulation_is_within_the_targets(case):
     assert max(map(abs, errors([case]))) <= tolerance(case)
 
 
-def test_the_manual_shows_the_committed_results():
-    page = (ROOT / "docs" / "hashicorp.md").read_text(encoding="utf-8")
+def test_the_page_shows_the_committed_results():
+    page = (RESULTS / "hashicorp/hashicorp.md").read_text(encoding="utf-8")
     assert [name for name, text in tables().items() if text not in page] == []
 
 
