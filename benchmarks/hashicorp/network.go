@@ -1,6 +1,6 @@
 // Package reference measures the unmodified hashicorp/raft, with its own NetworkTransport, on an emulated network.
 //
-// It runs in virtual time (testing/synctest), so it is built as a test binary. docs/hashicorp.md describes its use.
+// It runs in virtual time (testing/synctest), so it is built as a test binary. docs/validation.md describes it.
 package reference
 
 import (

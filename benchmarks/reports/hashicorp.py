@@ -1,4 +1,4 @@
-"""Generate results/hashicorp and the tables of docs/hashicorp.md: ``raft-hashicorp`` against hashicorp/raft.
+"""Generate results/hashicorp: ``raft-hashicorp`` against hashicorp/raft.
 
 The library runs in the Go program in benchmarks/hashicorp. Only ``measure`` needs Go.
 """
@@ -208,7 +208,7 @@ def _matrix_cells(matrix: str) -> list[str]:
 
 
 def tables() -> Mapping[str, str]:
-    """Return the tables of docs/hashicorp.md, by the name of their block."""
+    """Return the tables of results/hashicorp/hashicorp.md, by the name of their block."""
     real, downtime, load = read("library"), [], []
     for case in (case for case in CASES if case.fault):
         pairs = zip(real[case.name].values(), errors([case]), strict=True)
@@ -243,7 +243,7 @@ def main() -> None:
             _save("simulated", case, simulated(case))
     if given.part in (None, "render"):
         for name, text in tables().items():
-            replace_block(ROOT / "docs" / "hashicorp.md", name, text)
+            replace_block(RESULTS / "hashicorp/hashicorp.md", name, text)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Raft with its options set to behave as etcd does. docs/etcd.md gives the source of each value."""
+"""Raft with its options set to behave as etcd does. docs/options.md gives the source of each value."""
 
 from __future__ import annotations
 
