@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from itertools import product
+from random import Random
 from typing import Any
 
 import multi_paxos_mutants
@@ -206,6 +207,46 @@ def test_a_compacted_record_is_restored_from_a_snapshot(protocol: type[Replica])
     last = max(key for key in network.world.servers[1].disk if isinstance(key, int))
     power_failure(network, {0: (last,), 2: (1,)})
     assert recovers(network)
+
+
+def uneven_logs(protocol: type[Replica], random: Random) -> Network:
+    """Up to three leaders each reach fewer and fewer followers."""
+    size, options = random.choice((3, 3, 5)), {"snapshot_every": random.choice((0, 0, 2))}
+    if protocol is MultiPaxos:
+        options["max_behind"] = random.choice((0, 1, 256))
+    elif random.random() < 0.5:
+        options |= dict.fromkeys(("pre_vote", "sticky_leader", "dial_peers", "noop_first", "write_before_send"), True)
+        options |= {"max_inflight": 2, "max_append_entries": 1}
+    network = Network(protocol, size, **options)
+    for term in range(random.randint(1, 3)):
+        leader, among = random.randrange(size), set(range(size))
+        power_failure(network, {})
+        network.fire(leader, "election")
+        network.exchange(keep=AppendEntries if protocol is Raft else Accept)
+        for sequence in range(1, random.randint(2, 4)):
+            among -= set(random.sample(range(size), random.randint(0, 2))) - {leader}
+            network.submit(leader, put(sequence, client=term))
+            network.exchange(among)
+    return network
+
+
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_each_replica_loses_another_record_of_an_uneven_log(protocol: type[Replica]) -> None:
+    """Each lost record is intact at a majority, or was never stored by one."""
+    for seed in range(50):
+        random = Random(seed)
+        network = uneven_logs(protocol, random)
+        disks = [server.disk for server in network.world.servers]
+        owners: dict[int, int] = {}
+        for me, own in enumerate(disks):
+            copies = {key: sum(other.get(key) == own[key] for other in disks) for key in own if isinstance(key, int)}
+            keys = sorted(key for key in copies.keys() - owners if copies[key] != len(disks) // 2 + 1)
+            if keys:
+                owners[random.choice(keys[-3:])] = me
+        power_failure(network, {me: (key,) for key, me in owners.items()})
+        run_timers(network, rounds=random.randint(0, 1))
+        power_failure(network, {})
+        assert recovers(network) and not corrupt_keys(network), seed
 
 
 def corrupt_keys(network: Network) -> list[Any]:
