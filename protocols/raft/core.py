@@ -560,7 +560,7 @@ class RaftCore(Replica):
         """
         progress, match, last = self.progress[follower], self.match_index[follower], self.log.last_index
         next_index = max(progress.next_index, match + 1)
-        end = self._last_sendable(match, next_index)
+        end = self._last_sendable(follower, next_index)
         chunk_end = progress.chunk_end if match < progress.chunk_end else 0
         credit = progress.credit if chunk_end else self._chunk_bytes(ctx)
         while next_index <= min(last, end) and credit > 0:
@@ -575,10 +575,10 @@ class RaftCore(Replica):
         if chunk_end or credit <= 0:
             progress.chunk_end, progress.credit = chunk_end or next_index - 1, min(credit, 0)
 
-    def _last_sendable(self, match: int, next_index: int) -> int:
-        """Return the last index that flow control allows for a follower that has acknowledged ``match``."""
+    def _last_sendable(self, follower: int, next_index: int) -> int:
+        """Return the last index that flow control allows for a follower that was sent all before ``next_index``."""
         window: int = self.options.window
-        return match + window
+        return self.match_index[follower] + window
 
     def _chunk_bytes(self, ctx: Context) -> int:
         """Return the catch-up chunk size. It is larger if commits are blocked until a lagging follower catches up."""

@@ -14,6 +14,7 @@ class _HashicorpOptions(RaftOptions, frozen=True, kw_only=True, forbid_unknown_f
     sticky_leader: bool = True
     dial_peers: bool = True
     quorum_timeout_share: float = 0.5
+    heartbeats_skip_disk: bool = True
     transfer_on_step_down: bool = False
     resubmit_requests: bool = False
     noop_first: bool = True

@@ -15,6 +15,7 @@ from bisect import bisect_right
 from typing import TYPE_CHECKING, ClassVar
 
 from consensus_bench.contract import Context, Message, State
+from consensus_bench.protocols.leadership import NEVER
 from consensus_bench.protocols.raft.core import PAUSED, REPLICATE, AppendEntries
 
 if TYPE_CHECKING:
@@ -51,16 +52,23 @@ class Inflights(State):
         """For each follower, the number of the last notice that is acknowledged or considered lost."""
         self.notices_at_retry = [0] * size
 
-    def is_full(self, raft: Raft, follower: int) -> bool:
-        """Drop the acknowledged messages, and return whether the remaining ones reach the limit."""
+    def room(self, raft: Raft, follower: int) -> int:
+        """Drop the acknowledged messages, and return how many more the limit allows."""
         indexes = self.last_indexes[follower]
         del indexes[: bisect_right(indexes, raft.match_index[follower])]
-        return len(indexes) + self.notices[follower] - self.noticed[follower] >= self.limit
+        return self.limit - len(indexes) - (self.notices[follower] - self.noticed[follower])
 
-    def record(self, raft: Raft, follower: int) -> None:
-        """Record the entries just sent to ``follower``, if any, and pause replication at the limit."""
+    def is_full(self, raft: Raft, follower: int) -> bool:
+        """Return whether the unacknowledged messages reach the limit."""
+        return self.room(raft, follower) <= 0
+
+    def record(self, raft: Raft, follower: int, first: int = NEVER) -> None:
+        """Record the entries just sent to ``follower``, if any, and pause replication at the limit. With
+        ``max_append_entries``, those from index ``first`` on may have taken several messages."""
         progress, indexes = raft.progress[follower], self.last_indexes[follower]
         last = raft.log.last_index if progress.state == REPLICATE else progress.next_index - 1
+        if raft.options.max_append_entries:
+            indexes.extend(range(first + raft.max_entries - 1, last, raft.max_entries))
         if not indexes or last > indexes[-1]:
             indexes.append(last)
         if self.is_full(raft, follower) and progress.state == REPLICATE:

@@ -99,6 +99,9 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     """Run the quorum check once per minimum election timeout, as etcd does, instead of at every heartbeat."""
     quorum_timeout_share: float = 1.0
     """The share of the minimum election timeout after which the quorum check fails; 0.5 in hashicorp/raft."""
+    heartbeats_skip_disk: bool = False
+    """The quorum check ignores disks, as in hashicorp/raft: a follower also answers each heartbeat at once, and a
+    leader whose own disk has stalled stays."""
     transfer_on_step_down: bool = True
     """A leader that fails the quorum check asks a follower to campaign at once, and so does one that is clearly slower
     than a follower would be. Otherwise the followers wait for their election timeouts and a slow leader stays, as in
@@ -598,22 +601,19 @@ class Raft(RaftCore):
         else:
             ctx.send_unsynced(to, message)
 
-    def _last_sendable(self, match: int, next_index: int) -> int:
-        """With ``max_append_entries``, each message counts toward ``max_inflight``, so they are sent one by one."""
-        last = super()._last_sendable(match, next_index)
+    def _last_sendable(self, follower: int, next_index: int) -> int:
+        """With ``max_append_entries``, each message counts toward ``max_inflight``."""
+        last = super()._last_sendable(follower, next_index)
         if self.inflights is not None and self.options.max_append_entries:
-            return min(last, next_index + self.max_entries - 1)
+            return min(last, next_index + self.inflights.room(self, follower) * self.max_entries - 1)
         return last
 
     def _fill_pipeline(self, ctx: Context, follower: int, inflights: Inflights) -> None:
         """Send unsent entries until none is left or a limit is reached."""
-        progress = self.progress[follower]
-        while not inflights.is_full(self, follower):
-            before = progress.next_index
+        if not inflights.is_full(self, follower):
+            first = max(self.progress[follower].next_index, self.match_index[follower] + 1)
             super()._send_missing(ctx, follower)
-            inflights.record(self, follower)
-            if not self.options.max_append_entries or progress.state != PAUSED or progress.next_index == before:
-                break
+            inflights.record(self, follower, first)
         inflights.restart_idle_timer(self, ctx, follower)
 
     def _send_missing(self, ctx: Context, follower: int) -> None:
@@ -688,11 +688,18 @@ class Raft(RaftCore):
         """
         learners = tuple([server for server in self.options.learners if server in self.replicating])
         if learners:
-            ctx.broadcast_unsynced(learners, self._commit_notice(self.log.last_index))
+            self._send_after_entries(ctx, learners, self._commit_notice(self.log.last_index))
         for learner in self.options.learners:
             progress = self.progress[learner]
             if progress.state == PAUSED and progress.next_index - 1 > before:
-                ctx.send_unsynced(learner, self._commit_notice(progress.next_index - 1))
+                self._send_after_entries(ctx, (learner,), self._commit_notice(progress.next_index - 1))
+
+    def _send_after_entries(self, ctx: Context, followers: tuple[int, ...], message: Message) -> None:
+        """Send a message that must not overtake the entries sent so far, which may be waiting for the disk."""
+        if self.writes_first:
+            ctx.broadcast(followers, message)
+        else:
+            ctx.broadcast_unsynced(followers, message)
 
     def _commit_notice(self, last_sent: int) -> AppendNoAck:
         """Return a heartbeat that needs no reply, for a follower that was sent the log up to ``last_sent``."""
@@ -771,6 +778,8 @@ class Raft(RaftCore):
             self.repair.finish_if_matched(self, ctx, match_index)
         if not self.omits_ack:
             ctx.send(leader, Appended(self.current_term, match_index))
+            if not message.entries and self.options.heartbeats_skip_disk:
+                ctx.send_unsynced(leader, Appended(self.current_term, 0))  # vouches for no entry, so it need not wait
 
     def _report_conflict(self, ctx: Context, leader: int, message: AppendEntries) -> None:
         """Record contact with the leader, even though its AppendEntries is rejected."""

@@ -147,6 +147,8 @@ class Transfer(Leadership):
         """Record that a heartbeat interval has passed, probe the disk, and check the quorum unless a separate timer
         does so."""
         self.tick()
+        if raft.options.heartbeats_skip_disk:
+            self.heartbeats_since_response[raft.me] = 0
         ctx.send(raft.me, Durable(raft.current_term, raft.commit_index))
         faster = [server for server in raft.health.urgent_successors(ctx) if raft.membership.will_be_member(server)]
         successor = self.best_transferee(faster, raft.match_index) if faster else None

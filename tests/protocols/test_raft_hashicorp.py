@@ -6,15 +6,16 @@ from paxos_network import put
 from raft_network import MS, RaftNetwork
 
 from consensus_bench.checking.random_runs import run_seeds
-from consensus_bench.contract import ConfigError
+from consensus_bench.contract import Command, ConfigError
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.protocols.flow_control import CHUNK_BYTES
 from consensus_bench.protocols.peers import Probe
 from consensus_bench.protocols.raft import Raft
-from consensus_bench.protocols.raft.core import Appended, AppendEntries
+from consensus_bench.protocols.raft.core import Appended, AppendEntries, Conflict
 from consensus_bench.protocols.raft.elections import PreVote
 from consensus_bench.protocols.raft.hashicorp import RaftHashicorp
 from consensus_bench.protocols.raft.inflights import CommitNotice, Noticed
@@ -116,6 +117,52 @@ def test_each_acknowledgement_releases_one_limited_message():
     assert network.responses == [(0, put(sequence)) for sequence in range(1, 11)]
 
 
+@pytest.mark.parametrize("limit", [{"max_inflight": 512}, {"commit_notice_ms": 50}], ids=str)
+def test_limited_messages_share_one_chunk_of_catch_up(limit):
+    network = elected(Raft, max_append_entries=2, **limit)
+    network.submit(0, *[Command(0, sequence, "put", "x", sequence, size=CHUNK_BYTES // 5) for sequence in range(1, 21)])
+    network.exchange(among=(0, 2))
+    for _ in range(2):
+        network.fire(0, "retry")
+    network.deliver(0, 1, AppendEntries)
+    network.deliver(1, 0, Appended)
+    assert sizes(network) == [2, 2, 1]
+    network.exchange()
+    assert network.terms(1) == network.terms(0)
+
+
+def test_a_backlog_fills_exactly_the_free_messages():
+    network = elected(max_append_entries=2, max_inflight=3)
+    network.submit(0, *map(put, range(1, 21)))
+    network.exchange(among=(0, 2))
+    for _ in range(2):
+        network.fire(0, "retry")
+    for _ in range(3):
+        network.deliver(0, 1, AppendEntries)
+        network.deliver(1, 0, Appended)
+        assert sizes(network) == [2, 2, 2]
+
+
+@pytest.mark.parametrize("max_inflight", [0, 2])
+def test_a_learner_is_not_told_of_entries_that_wait_for_the_disk(max_inflight):
+    network = elected(learners=(2,), reads="local", max_inflight=max_inflight)
+    network.submit(0, put(1))
+    network.stalled_disks.add(0)
+    network.submit(0, put(2))
+    network.exchange(keep=Conflict)
+    assert (network.replica(0).commit_index, network.in_flight(Conflict)) == (2, [])
+
+
+@pytest.mark.parametrize("stalled", [{0}, {1, 2}], ids=["leader", "followers"])
+@pytest.mark.parametrize(("skips_disk", "leaders"), [(True, [0]), (False, [])])
+def test_stalled_disks_commit_nothing_and_need_not_depose_the_leader(stalled, skips_disk, leaders):
+    network = elected(heartbeats_skip_disk=skips_disk)
+    network.stalled_disks |= stalled
+    network.submit(0, put(1))
+    network.run_heartbeats(0)
+    assert (network.leaders(), network.replica(0).commit_index) == (leaders, 1)
+
+
 def test_a_batch_is_split_at_the_limit_on_entries():
     network = elected(max_append_entries=3, batch_size=5)
     network.submit(0, *map(put, range(1, 6)))
@@ -159,6 +206,8 @@ FAULTS = {
     "mute leader": [f"partition:{A}>{B},{C},{D}@1+3"],
     "clock steps": [f"clock-skew:{B},{C}@0.9+3,offset=-60 s", f"clock-skew:{D}@1+3,offset=60 s", f"crash:{A}@1+3"],
     "membership": [f"change-members:leader@1,members={B}+{C}+{D}", f"crash:{B}@2+2"],
+    "corrupt records": [f"corrupt-record:{A},{B}@0.99,records=3,which=newest", f"crash:{A},{B},{C}@1+0.5"],
+    "stalled disks": [f"stalling-disk:{A}@1+1", f"stalling-disk:{B},{C},{D}@2.5+1.5", f"crash:{A},{B}@3.5+0.5"],
     "loss": ["dropping-link:all@1+3,rate=0.2", f"pause:{A}@2+2"],
 }
 FEATURES = {

@@ -17,6 +17,7 @@ _OPTION_NEEDS: Final[Mapping[str, tuple[str, tuple[object, ...]]]] = {
     "commit_notice_ms": ("thrifty", (False,)),
     "dial_peers": ("pre_vote", (True,)),
     "follower_reads": ("reads", ("index", "lease")),
+    "heartbeats_skip_disk": ("check_quorum", (True,)),
     "one_read_batch": ("reads", ("index", "lease")),
     "quorum_timeout_share": ("check_quorum", (True,)),
     "unsafe_any_quorum": ("rules", ("sosp13",)),
