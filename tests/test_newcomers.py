@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import importlib.util
 import json
 import re
@@ -32,8 +31,8 @@ from consensus_bench.simulation.faults.replicas import REPLICA_FAULTS, ReplicaFa
 
 ROOT = Path(__file__).parents[1]
 GUIDE = (ROOT / "docs/adding-a-protocol.md").read_text(encoding="utf-8")
-*STEPS, SCRIPT = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
-PROTOCOL = "\n".join(STEPS)
+*EXCERPTS, SCRIPT = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
+PROTOCOL = (ROOT / "docs/examples/mini_raft.py").read_text(encoding="utf-8")
 COMMANDS = re.findall(r"^    consensus-bench (.+)", GUIDE, re.MULTILINE)
 
 
@@ -45,9 +44,7 @@ def _folder_with_the_guides_protocol(tmp_path, monkeypatch):
 
 
 def test_the_guide_matches_the_example_file():
-    example = ast.parse((ROOT / "docs/examples/mini_raft.py").read_bytes())
-    del example.body[0]  # the docstring
-    assert ast.unparse(ast.parse(PROTOCOL)) == ast.unparse(example)
+    assert EXCERPTS and [excerpt for excerpt in EXCERPTS if excerpt not in PROTOCOL] == []
     assert {line.split()[0] for line in COMMANDS} >= {"compare", "soak", "explore"}
 
 

@@ -1,4 +1,4 @@
-"""The examples of roles in docs/options.md give the values that the page states."""
+"""The examples of roles in docs/options.md have the results that the page describes."""
 
 import re
 import shlex
@@ -21,15 +21,14 @@ PAGE = (Path(__file__).parents[2] / "docs" / "options.md").read_text(encoding="u
 
 @pytest.fixture
 def run(tmp_path, monkeypatch):
-    """Run the command under a heading, and return its exit status and the numbers of each row of the table below it."""
+    """Run the command under a heading, and return its exit status."""
     monkeypatch.setattr(consensus_bench.report, "write_report", lambda folder, **_: folder / "report.html")
 
     def run(heading, *more):
         section = PAGE.split(f"## {heading}")[1].split("\n#")[0].replace("\\\n", "")
         command = shlex.split(re.search(r"^ {4}consensus-bench (.*)", section, re.MULTILINE)[1])
         result = CliRunner().invoke(group, [*command, *more, "--jobs", "1", "--quiet", "--out", str(tmp_path)])
-        rows = re.findall(r"^\|[^|]*\|(.*)$", section, re.MULTILINE)[2:]
-        return result.exit_code, [[float(number) for number in re.findall(r"[\d.]+", row)] for row in rows]
+        return result.exit_code
 
     return run
 
@@ -40,31 +39,33 @@ def summary(folder):
 
 
 def test_either_data_centre_may_be_lost(run, tmp_path):
-    status, table = run("Two data centres")
+    status = run("Witnesses")
     trials = pd.read_csv(tmp_path / "failover.csv").merge(pd.read_csv(tmp_path / "outages.csv"))
     trials = trials[trials["site"] == "ALL"].groupby(["fault", "protocol"], sort=False)
     assert status == 0
     assert set(trials.obj["new_leader"].dropna()) == {"us-east-2a", "us-east-2b"}
+    table = [(1.7, 22, 53), (1.6, 22, 53), (0, 22, 66), (0, 22, 66)]  # Virginia, then Ohio; Raft, then Multi-Paxos
     for (_, rows), (downtime_s, before_ms, after_ms) in zip(trials, table, strict=True):
         assert rows["unavailable_ms"].median() / 1000 == pytest.approx(downtime_s, abs=0.1)
         assert [rows["before_ms"].mean(), rows["after_ms"].mean()] == pytest.approx([before_ms, after_ms], abs=1)
 
 
 def test_a_distant_read_replica(run, tmp_path):
-    status, table = run("A read replica")
+    status = run("Learners")
     found = summary(tmp_path)
     assert status == 0
-    for protocol, row in zip(("multi-paxos", "raft", "epaxos"), table, strict=True):
+    table = {"multi-paxos": [0.014, 95, 204, 17], "raft": [0.014, 94, 204, 17], "epaxos": [0.014, 99, 200, 30]}
+    for protocol, row in table.items():
         sydney, ohio = found.loc["ap-southeast-2", protocol], found.loc["us-east-2", protocol]
         values = [*sydney[["read_p50_ms", "staleness_p99_ms", "write_p50_ms"]], ohio["write_p50_ms"]]
         assert values == pytest.approx(row, rel=0.05)
 
 
 def test_a_rolling_upgrade(run, tmp_path):
-    status, table = run("A rolling upgrade")
+    status = run("A rolling upgrade")
     longest = summary(tmp_path)["max_ms"]["ALL"]
     assert status == 0
-    assert [longest["raft"], longest["multi-paxos"]] == pytest.approx([row[-1] for row in table], rel=0.05)
+    assert [longest["raft"], longest["multi-paxos"]] == pytest.approx([133, 131], rel=0.05)
 
 
 def test_the_load_sweep_is_long_enough_for_the_writes_of_a_distant_learner(monkeypatch):

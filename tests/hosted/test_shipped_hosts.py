@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import re
+from pathlib import Path
+
 import pytest
+from released import invoke
 from test_hosted_runs import SMALL, simulate
 from test_library_findings import ALL, WRITES, cluster
 
@@ -94,3 +98,14 @@ def test_files_do_not_depend_on_the_number_of_jobs(library, tmp_path):
         assert consensus_bench.compare(**settings | {"jobs": jobs}, out=tmp_path / str(jobs)).ok
     for name in ("summary.csv", "costs.csv", "operations.parquet"):
         assert (tmp_path / "1" / name).read_bytes() == (tmp_path / "2" / name).read_bytes()
+
+
+@pytest.mark.slow
+def test_the_guide_compares_two_releases_of_a_library(library, tmp_path):
+    library("lib-etcd-raft@3.6.0")
+    library("lib-etcd-raft")
+    guide = (Path(__file__).parents[2] / "docs" / "hosts.md").read_text(encoding="utf-8")
+    [command] = re.findall(r"^ {4}consensus-bench (.*@.*)", guide, re.MULTILINE)
+    light = ("--runs", 1, "--clients", 1, "--duration", 2, "--jobs", 1, "--out", tmp_path)
+    assert invoke(*command.split(), *light).exit_code == 0
+    assert set(consensus_bench.load(tmp_path).summary["protocol"]) == {"old", "new"}

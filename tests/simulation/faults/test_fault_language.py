@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pickle
 import re
+import tomllib
 from pathlib import Path
 from typing import Any
 
@@ -171,7 +172,7 @@ DOCUMENT = (Path(__file__).parents[3] / "docs" / "faults.md").read_text(encoding
 
 
 def test_the_documentation_has_every_kind_with_its_keys_and_defaults() -> None:
-    table = DOCUMENT.split("## Kinds")[1].split("## Shorthands")[0]
+    table = DOCUMENT.split("## Kinds")[1].split("| Shorthand |")[0]
     rows = dict(re.findall(r"^\| `([a-z-]+)` \|.*\|([^|]*)\|$", table, re.MULTILINE))
     assert list(rows) == list(KINDS)
     common = {field.name for field in msgspec.structs.fields(Fault)}
@@ -197,6 +198,8 @@ def test_documented_examples_are_valid() -> None:
         check_faults([parse_fault(quoted or bare)], SITES, SITES, 20.0)
     for target in re.findall(r"^\| `([^`]*[|>*][^`]*)`", DOCUMENT, re.MULTILINE):
         parse_links(target.replace("\\|", "|"))
+    [table] = re.findall(r"`(\{ kind = .*?\})`", DOCUMENT)
+    assert parse_faults(tomllib.loads(f"faults = [{table}]")["faults"]) == parse_faults(["crash:leader@10+5"])
 
 
 # The nemesis.
