@@ -12,7 +12,7 @@ import msgspec
 from consensus_bench.contract import ns
 from consensus_bench.simulation.clients import Client
 from consensus_bench.simulation.clock import ProcessGenerator
-from consensus_bench.simulation.world import SECOND_NS, Settings, World
+from consensus_bench.simulation.world import SECOND_NS, World
 
 _POLL_NS: Final = SECOND_NS // 20
 _DELAYED_NS: Final = SECOND_NS
@@ -24,17 +24,20 @@ def end_after_recovery(world: World, settle_s: float | None) -> None:
     """Make a fresh ``world`` stop its clients once it has run undisturbed for ``settle_s`` after the recovery.
 
     ``world.settings.duration_s`` then becomes that time. Nothing changes if ``settle_s`` is None, or if the run can be
-    disturbed again after a recovery. Nor does it with several groups, since a response says nothing about the others.
+    disturbed again after a recovery. With several groups, the run needs the writes of groups/fault_writes.py.
     """
-    if settle_s is not None and world.groups is None and _has_one_outage(world.settings):
+    if settle_s is not None and _has_one_outage(world):
         world.env.spawn(_watch(world, round(settle_s * SECOND_NS)))
 
 
-def _has_one_outage(settings: Settings) -> bool:
+def _has_one_outage(world: World) -> bool:
     """Whether there is one fault, which begins once and never ends, and the next leader has no reason to resign."""
+    settings = world.settings
     if len(settings.faults) != 1 or settings.nemesis or settings.processes:
         return False
     fault = settings.faults[0]
+    if world.groups is not None and world.groups.layout.returns_home and not fault.stops:
+        return False
     is_steered = settings.options.get("witnesses") or settings.options.get("preferred_leaders")
     return not (is_steered or fault.when or fault.every or fault.duration or fault.kind in ("flapping", "swizzle"))
 
@@ -53,6 +56,8 @@ def _watch(world: World, settle_ns: int) -> ProcessGenerator:
             break
         yield env.at(_next_poll_ns(env.now))
     while not all(_is_served(client, issued[client.number]) for client in _watched(world)):
+        yield env.at(_next_poll_ns(env.now))
+    while _awaits_fault_writes(world):
         yield env.at(_next_poll_ns(env.now))
     calm_since_ns = env.now
     while env.now < calm_since_ns + settle_ns:
@@ -85,15 +90,20 @@ def _watched(world: World) -> list[Client]:
     return [
         client
         for client in world.population.clients
-        if client.site.alive and (retries or world.machines[client.contacts[0]].alive)
+        if client.enabled and client.site.alive and (retries or world.machines[client.contacts[0]].alive)
     ]
+
+
+def _awaits_fault_writes(world: World) -> bool:
+    """Whether some group has yet to serve its writes at the fault. Only their clients are disabled."""
+    return any(client.requests() for client in world.population.clients if not client.enabled)
 
 
 def _is_served(client: Client, issued: int) -> bool:
     """Whether ``client`` has a response to an operation that came after its first ``issued`` ones."""
-    return client.sequence - issued > sum(sequence > issued for sequence in client.pending)
+    return client.sequence - issued > sum(request.number > issued for request in client.requests())
 
 
 def _is_delayed(client: Client) -> bool:
-    oldest = next(iter(client.pending.values()), None)
+    oldest = min(client.requests(), key=lambda request: request.number, default=None)
     return oldest is not None and (oldest.attempts > 1 or client.site.world.env.now - oldest.due_ns > _DELAYED_NS)

@@ -22,7 +22,7 @@ def rows_of(protocol="raft+groups", **keys):
     [trial] = trials(prepare_failover(make_data(data)))
     result, _ = run_trial(trial, lambda: False)
     rows = [dict(zip(FAILOVER, row, strict=True)) for row in rows_of_trial(trial, result.cost)]
-    return {row["site"]: row for row in rows}
+    return {row["site"]: row | {"duration_s": result.cost.duration_s} for row in rows}
 
 
 def make_data(data):
@@ -52,8 +52,27 @@ def test_groups_without_a_majority_never_recover():
     assert row["last_leader_ms"] in (None, math.inf)
 
 
-def test_one_group_has_the_downtime_of_the_plain_protocol():
-    keys = {"workload": {"rate": 30}}
+def test_a_group_that_keeps_its_leader_but_loses_its_majority_never_recovers():
+    options = {"raft+groups": {"groups": 3, "group_size": 3, "leaders": "one-site"}}
+    fault = {"kind": "crash", "target": "us-west-2,eu-west-1"}
+    row = rows_of(options=options, faults=[fault], workload={"rate": 0.01}, duration=4)["us-east-1"]
+    assert row["longest_wait_ms"] == math.inf
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_a_trial_ends_early_only_when_every_group_has_recovered(seed):
+    keys = {"groups": 15, "workload": {"rate": 20}, "duration": 9, "seeds": [seed], "client_timeout_ms": 800}
+    early, full = rows_of(settle=0.1, **keys), rows_of(**keys)
+    assert early["ALL"]["duration_s"] < 8
+    for site in OTHER_SITES:
+        for column in ("longest_wait_ms", "last_leader_ms"):
+            assert early[site][column] == full[site][column]
+
+
+@pytest.mark.parametrize("settle", [0, 1.5])
+def test_one_group_has_the_downtime_of_the_plain_protocol(settle):
+    keys = {"workload": {"rate": 30}, "settle": settle}
     plain, grouped = rows_of("raft", **keys), rows_of(groups=1, **keys)
     assert [row | {"protocol": ""} for row in grouped.values()] == [row | {"protocol": ""} for row in plain.values()]
     assert plain["eu-west-1"]["downtime_ms"] > 900

@@ -45,9 +45,15 @@ def _write(world: World, groups: Groups) -> ProcessGenerator:
 
 
 def _affected(world: World, groups: Groups) -> Iterable[int]:
-    """Return the groups that a stopped machine leads. If no machine has stopped, the fault may affect any group."""
+    """Return the groups that have lost their leader or their majority. Any other kind of fault may affect all."""
     stopped = {machine.me for machine in world.machines if not machine.alive or machine.is_paused()}
-    return [group for group, leader in enumerate(groups.current_leaders()) if leader in stopped or not stopped]
+    if not (stopped and world.settings.faults[0].stops):
+        return range(groups.layout.count)
+    return [
+        group
+        for group, (leader, members) in enumerate(zip(groups.current_leaders(), groups.layout.members, strict=True))
+        if leader in stopped or 2 * len(stopped.intersection(members)) >= len(members)
+    ]
 
 
 def _keys_in(layout: Layout, groups: Iterable[int]) -> list[int]:

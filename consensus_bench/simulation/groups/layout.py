@@ -36,6 +36,8 @@ class Layout:
 
     def __init__(self, geography: Geography, options: Any, first_leader: int | None) -> None:
         self.count: int = options.groups
+        self.returns_home: bool = options.groups > 1 or options.leaders != "spread"
+        """Whether each home is its group's preferred leader. One "spread" group is the plain protocol."""
         self._geography = geography
         self._sites = len(geography.clients)
         self._by_home: bool = options.leaders == "home"
