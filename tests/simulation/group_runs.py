@@ -6,7 +6,6 @@ from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
 
-from consensus_bench.contract import CORRUPT, LOST
 from consensus_bench.experiments.config.resolve import Setup, prepare
 from consensus_bench.experiments.config.run_list import plan_run
 from consensus_bench.experiments.config.scenario import make_scenario
@@ -15,6 +14,7 @@ from consensus_bench.simulation.faults.nemesis import KINDS, SAFE
 from consensus_bench.simulation.world import SECOND_NS, World
 
 MINI_RAFT = f"{Path(__file__).parents[2] / 'docs/examples/mini_raft.py'}:MiniRaft"
+_PROTOCOLS = ["raft", "raft", "raft-etcd", "raft-hashicorp", "multi-paxos", "multi-paxos", "multi-paxos", MINI_RAFT]
 NINE = ["us-east-1:3", "us-west-2:3", "eu-west-1:3"]
 
 
@@ -49,7 +49,7 @@ def run(protocol: str, options: dict[str, Any] | None = None, seed: int = 1, **k
 def random_run(seed: int, protocol: str = "") -> Outcome:
     """Cross groups with random faults, snapshots, read modes, routes, slow links and damaged disks."""
     draw = Random(seed)
-    protocol = protocol or draw.choice(["raft", "raft", "raft-etcd", "multi-paxos", "multi-paxos", MINI_RAFT])
+    protocol = protocol or draw.choice(_PROTOCOLS)
     in_subsets = draw.random() < 0.4
     options = {
         "groups": 9 if in_subsets else 5,
@@ -72,13 +72,18 @@ def random_run(seed: int, protocol: str = "") -> Outcome:
     if protocol != MINI_RAFT:
         options["snapshot_every"] = draw.choice([0, 3, 3])
         options["batch_size"] = draw.choice([1, 10])
-        options["reads"] = draw.choice(["log", "index", "local"])
+        options["reads"] = draw.choice(["log", "index", "lease", "local", *["quorum"] * (protocol == "multi-paxos")])
+        options["follower_reads"] = draw.random() < 0.5
+        options["thrifty"] = draw.random() < 0.25
+        # A lease assumes that no clock steps.
+        kinds = [kind for kind in SAFE if options["reads"] != "lease" or not kind.startswith("clock")]
         if draw.random() < 0.6:  # a damaged disk, and a second crash during its repair
             site = "us-west-2a" if in_subsets else "us-west-2"
             lose = [f"crash:{site}@3+0.5,disk=lose"]
             corrupt = [f"corrupt-record:{site}@2.9,records=20", f"crash:{site}@3+0.5"]
             keys["faults"] = [*draw.choice([lose, corrupt]), f"crash:{site}@{3.6 + 1.5 * draw.random():.3f}+0.3"]
-            keys["nemesis"]["kinds"] = [kind for kind in SAFE if not KINDS[kind].stops]
+            kinds = [kind for kind in kinds if not KINDS[kind].stops]
+        keys["nemesis"]["kinds"] = kinds
     return run(f"{protocol}+groups", options, seed, **keys)
 
 
@@ -94,10 +99,5 @@ def unsettled(world: Any, seconds: int = 60) -> str:
 
 
 def _unrepaired(world: Any) -> list[tuple[int, int]]:
-    """The damaged (machine, group) pairs. A member may crash between rewriting its records and reporting that."""
-    found = []
-    for machine, groups in world.groups.damaged.items():
-        disk = world.machines[machine].disk.contents()
-        corrupt = {key[0] for key, value in disk.items() if value is CORRUPT and key != LOST}
-        found += [(machine, group) for group in groups if LOST in disk or group in corrupt]
-    return found
+    """The damaged (machine, group) pairs."""
+    return [(machine, group) for machine, groups in world.groups.damaged.items() for group in groups]

@@ -156,6 +156,21 @@ def test_only_the_crashed_machines_groups_elect_and_their_leaders_return(protoco
     assert [groups.leaders[group] for group in range(5)] == groups.layout.homes
 
 
+@pytest.mark.parametrize("protocol", ["raft", pytest.param("multi-paxos", marks=slow)])
+def test_a_hand_over_ends_when_the_machine_leads_no_group(protocol):
+    outcome = run(f"{protocol}+groups", {"groups": 10}, duration=3, rate=10, faults=["hand-over:eu-west-1@1.5"])
+    [entry], groups = outcome.world.fault_log, outcome.world.groups
+    assert 2 not in groups.current_leaders()
+    assert (entry.outcome, entry.end_ns) == ("took effect", groups.elections[-1][0])
+
+
+@slow
+def test_no_group_returns_to_a_drained_machine():
+    faults = ["crash:eu-west-1@1+3", "hand-over:eu-west-1@5"]
+    outcome = run("raft+groups", {"groups": 10}, duration=10, rate=10, faults=faults)
+    assert 2 not in outcome.world.groups.current_leaders()
+
+
 @slow
 def test_a_client_times_out_once_for_a_crashed_machine():
     keys = {"duration": 12, "clients": 1, "faults": ["crash:eu-west-1@2"], "client_timeout_ms": 4000}
@@ -190,6 +205,49 @@ def test_a_lost_disk_is_repaired_by_each_group_across_a_second_crash(protocol):
     outcome = run(f"{protocol}+groups", options, duration=8, rate=40, faults=faults, client_timeout_ms=800)
     assert (outcome.problems, unsettled(outcome.world)) == ([], "")
     assert outcome.world.facts["repaired"] == 5
+
+
+READS = {"preset": "uniform", "records": 3, "reads": 0.6, "locality": 40, "think_ms": 20}
+CROSSED = [
+    "clock-drift:us-east-1@1+8,ppm=-400",
+    "partition:us-east-1>replicas@1.5+2.5",
+    "crash:eu-west-1@2+0.5,disk=lose",
+    "crash:eu-west-1@2.9+0.3,connections=close",
+    "partition:replicas>us-west-2@4.5+2.5",
+    "pause:ap-southeast-1@7+2",
+]
+
+
+@slow
+@pytest.mark.parametrize(
+    ("protocol", "options"),
+    [
+        ("raft", {"reads": "lease", "coalesce": True}),
+        ("raft", {"reads": "index", "follower_reads": True, "group_size": 3}),
+        ("multi-paxos", {"reads": "lease", "follower_reads": True, "group_size": 3}),
+        ("multi-paxos", {"reads": "quorum", "coalesce": True}),
+    ],
+)
+def test_reads_across_one_way_partitions_disk_loss_and_snapshots(protocol, options):
+    options = {"groups": 5, "leaders": "home", "snapshot_every": 5, **options}
+    keys = {"duration": 10, "clients": 2, "workload": READS, "faults": CROSSED, "client_timeout_ms": 800}
+    outcome = run(f"{protocol}+groups", options, **keys)
+    groups = outcome.world.groups
+    assert (outcome.problems, unsettled(outcome.world)) == ([], "")
+    outcome.world.env.run(until=outcome.world.env.now + 10 * 10**9)
+    assert groups.current_leaders() == groups.layout.homes
+
+
+@slow
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+def test_a_lease_follows_its_machines_clock(protocol):
+    """A paused leader whose clock has stepped back believes in its lease after the other machines have moved on."""
+    faults = ["clock-skew:us-west-2@2.1+9,offset=-6s", "partition:us-west-2|replicas@2+7", "pause:us-west-2@2+5"]
+    options = {"groups": 5, "leaders": "home", "reads": "lease"}
+    keys = {"duration": 8, "rate": 100, "workload": READS | {"think_ms": 0}, "client_timeout_ms": 800}
+    [problem] = run(f"{protocol}+groups", options, faults=faults, **keys).problems
+    assert problem.startswith("linearizability: group 1: ")
+    assert not run(f"{protocol}+groups", options, faults=faults[1:], **keys).problems
 
 
 def test_coalescing_sends_fewer_messages():

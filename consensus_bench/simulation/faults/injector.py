@@ -208,7 +208,8 @@ class Injector:
 
     def _elected(self, replica: int) -> None:
         """Complete the pending leadership transfers away from other replicas, and announce that ``replica`` leads."""
-        for entry in self._pending_commands(contract.HandOver):
+        groups = self._world.groups
+        for entry in self._pending_commands(contract.HandOver) if groups is None or groups.layout.count == 1 else ():
             if all(machine.me != replica for machine in entry.affected):
                 self._complete_command(entry, TOOK_EFFECT)
         self.trigger(ELECTED)
@@ -221,6 +222,10 @@ class Injector:
         """
         if fact == "elected":
             self._elected(replica)
+        elif fact == "drained":  # the last of its several groups has another leader
+            for entry in self._pending_commands(contract.HandOver):
+                if any(machine.me == replica for machine in entry.affected):
+                    self._complete_command(entry, TOOK_EFFECT)
         elif fact == "repaired":
             self._repaired(replica)
         elif fact == "members_changed":

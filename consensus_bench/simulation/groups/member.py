@@ -94,9 +94,10 @@ class Member(Context):
         process.proposers.setdefault(self.machines, self)
 
     def _new_replica(self, protocol: Any, cluster: Cluster, options: Any) -> Replica:
-        """Create the replica. Its home leads first, and is the preferred leader unless one group is "spread"."""
-        home = self.number_of[self._process.groups.layout.homes[self.group]]
-        if getattr(options, "preferred_leaders", None) == () and (options.groups > 1 or options.leaders != "spread"):
+        """Create the replica. Its home leads first."""
+        layout = self._process.groups.layout
+        home = self.number_of[layout.homes[self.group]]
+        if getattr(options, "preferred_leaders", None) == () and layout.returns_home:
             options = msgspec.structs.replace(options, preferred_leaders=(home,))
         delay_ns = cluster.delay_ns
         if not self._is_everywhere:
@@ -118,8 +119,11 @@ class Member(Context):
         self._is_lost = is_lost
         if disk.pop(_REPAIRED, None) is None and is_lost:
             disk[LOST] = True
+        damaged = self._process.groups.damaged.setdefault(self._me, set())
         if LOST in disk or any(value is CORRUPT for value in disk.values()):
-            self._process.groups.damaged.setdefault(self._me, set()).add(self.group)
+            damaged.add(self.group)
+        else:  # it may have crashed between repairing its records and reporting that
+            damaged.discard(self.group)
         self.handlers = self.replica.handlers
         self.enter().recover(self, disk)
 
@@ -246,9 +250,9 @@ class Member(Context):
         world, groups = self._ctx.machine.world, self._process.groups
         concerns_machine = fact != "elected" or self.group == groups.layout.reference
         if fact == "elected":
-            groups.elections.append((world.env.now, self.group, self._me))
-            groups.leaders[self.group] = self._me
-            self._process.proposers[self.machines] = self
+            self._record_election()
+        elif fact.startswith("refused"):  # a follower's refusal to transfer matters only if the machine leads nothing
+            concerns_machine = groups.leaders.get(self.group) == self._me or self._me not in groups.leaders.values()
         elif fact == "repaired":  # another disk may be damaged only when every group here is intact
             damaged = groups.damaged.setdefault(self._me, set())
             damaged.discard(self.group)
@@ -257,3 +261,12 @@ class Member(Context):
             self._ctx.note(fact, about)
         else:
             world.facts[fact] += 1
+
+    def _record_election(self) -> None:
+        world, groups = self._ctx.machine.world, self._process.groups
+        former = groups.leaders.get(self.group, self._me)
+        groups.elections.append((world.env.now, self.group, self._me))
+        groups.leaders[self.group] = self._me
+        self._process.proposers[self.machines] = self
+        if former != self._me and groups.layout.count > 1 and former not in groups.leaders.values():
+            world.note(former, world.env.now, "drained", None)

@@ -84,10 +84,13 @@ class Grouped(Replica):
             self.on_in_group(ctx, source, envelope)
 
     def on_hand_over(self, ctx: Context, source: int, order: HandOver) -> None:
-        """Drain this machine: transfer every group that it leads. If it leads none, one member rejects the order."""
-        members, leaders = list(self._members.values()), self._process.groups.leaders
-        leading = [member for member in members if leaders.get(member.group) == self.me]
-        for member in leading or members[:1]:
+        """Drain this machine: transfer the groups that it leads, and keep those whose home it is from returning.
+
+        If there are none, one member rejects the order.
+        """
+        members, groups = list(self._members.values()), self._process.groups
+        own = [m for m in members if self.me in (groups.leaders.get(m.group), groups.layout.homes[m.group])]
+        for member in own or members[:1]:
             self._deliver(member, source, HandOver(None if order.to is None else member.number_of.get(order.to)))
 
     def _deliver(self, member: Member, source: int, message: Any) -> None:
