@@ -1,4 +1,4 @@
-"""Example processes (docs/processes.md). Run one with ``--process consensus_bench.examples:NAME``."""
+"""Example processes (docs/workloads.md). Run one with ``--process consensus_bench.examples:NAME``."""
 
 from __future__ import annotations
 

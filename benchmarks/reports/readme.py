@@ -1,4 +1,4 @@
-"""Update the figures in README.md from results/."""
+"""Update the figures in README.md and the tutorial from results/."""
 
 from __future__ import annotations
 
@@ -26,3 +26,4 @@ def render(page: Path) -> None:
 
 if __name__ == "__main__":
     render(ROOT / "README.md")
+    replace_block(ROOT / "docs/tutorial.md", "scorecard", _scorecard())

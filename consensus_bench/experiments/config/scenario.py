@@ -192,7 +192,7 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "them with --set nemesis.KEY=VALUE.", "safe|KIND,...", "Faults",
         accepts="str | Sequence[str] | Nemesis | Mapping[str, Any]", parse=_parse_kinds)] = None
     processes: Annotated[tuple[str, ...], Setting(
-        "Add your own SimPy process (repeatable; see docs/processes.md). Sweeps run without it.", "FILE.py:FUNCTION",
+        "Add your own SimPy process (repeatable; see docs/workloads.md). Sweeps run without it.", "FILE.py:FUNCTION",
         "Faults", repeated="process", accepts="Sequence[str | Process]")] = ()
     jobs: Annotated[int, shared.JOBS] = 0
     out: Annotated[str, shared.OUT] = ""

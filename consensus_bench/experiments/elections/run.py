@@ -1,4 +1,4 @@
-"""Runs leader election trials in parallel and writes their run folder (docs/elections.md)."""
+"""Runs leader election trials in parallel and writes their run folder (docs/failover.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Simulates one leader election with the real protocol classes (docs/elections.md)."""
+"""Simulates one leader election with the real protocol classes (docs/failover.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Checks a finished run against ``--limit`` thresholds, for use in CI (docs/measures.md)."""
+"""Checks a finished run against ``--limit`` thresholds, for use in CI (docs/ci.md)."""
 
 from __future__ import annotations
 

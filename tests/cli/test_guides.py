@@ -1,0 +1,145 @@
+"""The examples of the guides work. A long one stops at its first simulation, when all its input has been checked."""
+
+import re
+import shlex
+import shutil
+import tomllib
+from pathlib import Path
+
+import click
+import pandas as pd
+import pytest
+from released import invoke
+
+import consensus_bench.report
+from consensus_bench.cli import group
+from consensus_bench.experiments.runs import runner
+from consensus_bench.experiments.upgrades.scenarios import VERSION
+from consensus_bench.report import load
+
+ROOT = Path(__file__).parents[2]
+GUIDES = ("tutorial", "ci", "planning", "failover", "throughput", "studies", "workloads", "live", "player")
+FILES = {
+    "pings.csv": ("tutorial", "csv"),
+    "prices.csv": ("planning", "csv"),
+    "STUDY.toml": ("studies", "toml"),
+    "trace.csv": ("workloads", "csv"),
+    "chaos.py": ("workloads", "python"),
+}
+"""The page and the language of each file that the guides show."""
+SHORT = ("--runs", "1", "--duration", "3", "--no-sweeps")
+
+
+class Started(BaseException):
+    """A command has reached its first simulation."""
+
+
+def page(name):
+    return (ROOT / "docs" / f"{name}.md").read_text(encoding="utf-8")
+
+
+def commands(name):
+    lines = re.findall(r"^ {4}consensus-bench (.*)", page(name).replace("\\\n", ""), re.MULTILINE)
+    return [shlex.split(line, comments=True) for line in lines]
+
+
+def status(*command):
+    return invoke(*command).exit_code
+
+
+@pytest.fixture(autouse=True)
+def _readers_folder(tmp_path, monkeypatch):
+    """Work in a folder with the files that the guides show or name, in one process and without HTML reports."""
+    for file, (name, language) in FILES.items():
+        (tmp_path / file).write_text(page(name).split(f"```{language}\n")[1].partition("```")[0], encoding="utf-8")
+    (tmp_path / "docs").symlink_to(ROOT / "docs")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(runner, "cores", lambda: 1)
+    monkeypatch.setattr(consensus_bench.report, "write_report", lambda folder, **_: folder / "report.html")
+
+
+@pytest.mark.slow
+def test_the_tutorial():
+    first, regions, load_of_mine, repeated, own_table = commands("tutorial")
+    for name, command in {"first": first, "regions": regions, "own": own_table}.items():
+        assert status(*command, *SHORT, "--clients", "1", "--out", name) == 0
+    assert status(*load_of_mine, *SHORT) == status(*repeated, "--out", "repeated") == 0
+    assert "Dublin (leader)" in invoke("report", "regions").output
+    assert list(load(Path("own")).recorded.sites) == ["elm", "fir", "oak"]
+    assert "Mumbai (leader)" in invoke("report", "repeated").output
+
+
+def test_the_tutorial_shows_the_scorecard_of_the_readme():
+    block = re.compile(r"<!-- begin scorecard -->.*<!-- end scorecard -->", re.DOTALL)
+    readme = (ROOT / "README.md").read_text(encoding="utf-8")
+    assert block.search(page("tutorial"))[0] == block.search(readme)[0], "run `make docs`"
+
+
+@pytest.mark.slow
+def test_the_limits_pass_with_enough_writes():
+    assert status(*commands("ci")[0], "--out", "run") == 0
+    sites = pd.read_csv("run/summary.csv").query("site != 'ALL' and metric == 'execute'")
+    assert sites["write_count"].mean() == pytest.approx(1300, rel=0.05)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("change", "expected"), [("--set profile.fsync_ms=15", 1), ("", 3)], ids=["slow", "short"])
+def test_the_limits_do_not_pass_with_a_slow_disk_or_too_few_samples(change, expected):
+    assert status(*commands("ci")[0], *change.split(), "--duration", "3") == expected
+
+
+@pytest.mark.slow
+def test_diff_finds_the_slower_disk():
+    assert [status(*command) for command in commands("ci")[1:]] == [0, 0, 1]
+
+
+def examples(*names):
+    found = [command for guide in GUIDES[2:] for command in commands(guide) if command[0] in names]
+    return pytest.mark.parametrize("command", found, ids=" ".join)
+
+
+@pytest.mark.slow
+@examples("compare", "failover", "throughput", "study", "elections")
+def test_a_long_example_starts(command, monkeypatch):
+    def stop(*_):
+        raise Started
+
+    monkeypatch.setattr(runner, "_serially", stop)
+    if "--dask" in command:  # the example's scheduler does not exist
+        command = command[: command.index("--dask")]
+    with pytest.raises(Started):
+        invoke(*command, "--out", "run")
+
+
+@pytest.mark.slow
+@examples("plan")
+def test_a_plan_finds_a_deployment(command):
+    few = [] if "--replicas" in command else ["--replicas", "3"]
+    assert status(*command, *few, "--no-proof", "--prices", "prices.csv") == 0
+
+
+@examples("live", "reproduce")
+def test_the_flags_of_a_real_system_are_valid(command):
+    """tests/live and tests/reproduce run these commands."""
+    name, *arguments = command
+    assert group.get_command(click.Context(group), name).make_context(name, arguments).args == []
+
+
+@pytest.mark.slow
+def test_the_process_crashes_a_leader():
+    [command] = [each for each in commands("workloads") if "--process" in each]
+    assert status(*command, "--protocols", "raft", "--runs", "1", "--duration", "6", "--out", "run") == 0
+    first, second, *_ = pd.read_csv("run/metrics.csv").itertuples()
+    assert second.value != first.value and second.time_s > first.time_s + 2
+
+
+@pytest.mark.slow
+def test_the_pages_and_the_figure_are_written():
+    shutil.copytree(ROOT / "results/break-even", "results/break-even")
+    assert status("compare", *SHORT, "--clients", "1", "--out", "results/reference") == 0
+    for command in (*commands("player"), *(each for each in commands("studies") if each[0] == "plot")):
+        assert status(*command) == 0, command
+
+
+def test_the_study_file_has_the_current_version():
+    assert tomllib.loads(Path("STUDY.toml").read_text(encoding="utf-8"))["version"] == VERSION
