@@ -143,7 +143,7 @@ ATTACKS: Final = (
         level=Level(
             number=5, title="New leader",
             goal="Make two replicas commit different values in one slot.",
-            situation="In this Multi-Paxos, a new leader ignores the values that the promises report. R0 leads now.",
+            situation="In this Multi-Paxos, a new leader ignores the values that the promises report. R0 leads first.",
             lesson="A new leader cannot tell whether a reported value is chosen, so it must propose the value again.",
             setup="timeout 0 election; settle",
             solution="request 0 x=1; deliver 0 2 Accept; deliver 2 0 Accepted; timeout 1 election; "

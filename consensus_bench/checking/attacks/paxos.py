@@ -58,8 +58,8 @@ ATTACKS: Final = (
             number=1, title="Duel",
             goal="Keep R0 and R1 proposing forever, with no value chosen.",
             situation="This Paxos is intact, and R2 is down. Every message must arrive in the end, but you choose "
-            "when, and when a proposer times out. You win when a position recurs with higher ballots, after about "
-            "five rejected proposals.",
+            "when, and when a proposer times out. You win when the same state returns with higher ballots, after "
+            "about five rejected proposals.",
             lesson="One uninterrupted ballot chooses a value. A leader or a randomized backoff makes that likely.",
             solution="request 0 x=1; inbox 1; request 1 x=2; inbox 0"
             + "; timeout 0 retry; inbox 1; timeout 1 retry; inbox 0" * 2 + "; timeout 0 retry; inbox 1",

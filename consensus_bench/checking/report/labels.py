@@ -134,6 +134,13 @@ def _clipped(label: str, width: int = MAX_LABEL) -> str:
 
 
 def _fields_label(record: Record) -> str:
+    match record:
+        case Record(
+            kind="Promise",
+            shipped=True,
+            fields={"ballot": ballot, "accepted": CommandValue(command), "accepted_ballot": at},
+        ):
+            return f"{value_label(ballot)} reports {command_label(command)} at {value_label(at)}"
     shown = []
     for name, value in record.fields.items():
         if not (record.shipped and _is_omitted(record, name, value)):

@@ -46,9 +46,9 @@ def event_notes(trace: Trace, step: TraceStep) -> list[Line]:
     for commit in step.committed:
         value = command_label(commit.command)
         if conflicts(trace, step, commit):
-            lines += lines_of([f"{value} also chosen"], LOST)
+            lines += lines_of([f"{value} also committed"], LOST)
         else:
-            lines += lines_of([f"{value} chosen"], CHOSEN)
+            lines += lines_of([f"{value} committed"], CHOSEN)
     return lines
 
 

@@ -200,18 +200,18 @@ class _Narrator:
         return f"{phrase} ({', '.join(damage)})" if damage else phrase
 
     def _commits(self, step: Step, group: list[TraceStep]) -> list[str]:
-        """Name the commits of ``step``, and mark it if it is the first to choose a value or contradicts that one."""
+        """Name the commits of ``step``, and mark it if it is the first to commit a value or contradicts that one."""
         names = []
         for commit in chain.from_iterable(each.committed for each in group):
             at, text = position_label(commit.position), command_label(commit.command)
             names.append(f"{text} at {at}" if self._has_leaders or self._has_instances else text)
             winner, since = self._chosen.setdefault(at, (commit.command, int(step.t)))
             if winner != commit.command:
-                step.mark, step.tag, self._panel.disputed = "conflict", f"{text} also chosen", at
+                step.mark, step.tag, self._panel.disputed = "conflict", f"{text} also committed", at
                 if since < step.t:
                     self._panel.steps[since - 1].mark = "conflict"
             elif since == step.t and step.mark != "conflict":
-                step.mark, step.tag = "commit", f"{text} chosen"
+                step.mark, step.tag = "commit", f"{text} committed"
         return names
 
     def _add_arrows(self, in_flight: Collection[int]) -> None:

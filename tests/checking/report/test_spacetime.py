@@ -90,7 +90,8 @@ def test_every_event_is_labeled() -> None:
     figure = space_time(trace())
     assert set(labels(figure)) >= {
         "Prepare 1.1", "Promise 1.1", "Promise (duplicate)", "round = 1", "promised = 1.1", "(not synced)", "crash",
-        "lost: promised = 1.1", "restart", "disk: empty", "retry timeout", "x=5 chosen", "x=7 also chosen", "x=5",
+        "lost: promised = 1.1", "restart", "disk: empty", "retry timeout", "x=5 committed", "x=7 also committed",
+        "x=5",
         "Violation of agreement: replica 1 commits 5, replica 2 commits 7", "replica 2", "clients",
     }  # fmt: skip
     assert "Accept 1.1 x=5" not in labels(figure), "an undelivered message has no label"
@@ -172,6 +173,11 @@ def test_sentinels_are_replaced_by_their_meaning(text: str, expected: str) -> No
 )  # fmt: skip
 def test_message_labels(fields: dict[str, Any], label: str) -> None:
     assert label_of(envelope(1, 1, 0, 1, "M", **fields)) == label
+
+
+def test_a_promise_names_the_reported_value_before_its_ballot() -> None:
+    fields = {"ballot": [2, 1], "accepted_ballot": [1, 0], "accepted": {"kind": "put", "key": "x", "value": 2}}
+    assert label_of(envelope(1, 1, 0, 1, "Promise", **fields)) == "Promise 2.1 reports x=2 at 1.0"
 
 
 @pytest.mark.parametrize(

@@ -144,7 +144,7 @@ def test_a_correct_run_has_an_election_and_a_commit(protocol, elections):
     result = consensus_bench.view(protocol)
     [panel] = result.scenes[0].panels
     tags = [step.tag for step in panel.steps]
-    assert (tags.count("elected"), tags.count("x=1 chosen"), panel.violation) == (elections, 1, "")
+    assert (tags.count("elected"), tags.count("x=1 committed"), panel.violation) == (elections, 1, "")
     assert "<trace-player" in result._repr_html_()
 
 
