@@ -53,7 +53,7 @@ def _play(file: Path, name: str | None) -> MovesResult:
     game, parts = play_file(file, None if name is None else stage_of(name)), []
     if not game.is_won:
         hint = find_hint(game)
-        parts.append(f"{hint.text} Next: {hint.moves[0]}" if hint.moves else hint.text)
+        parts.append(f"{hint.text} Next: {hint.moves[0]}" if hint.moves else f"{hint.text} {hint.scope}")
     elif contrast := contrast_of(game):
         parts.append(f"{contrast.text} {game.stage.level.lesson}")
         for title, side in zip(("Without the rule", "With the rule"), contrast.sides, strict=False):

@@ -11,6 +11,7 @@ from consensus_bench.checking.game.comparison import Side, contrast_of
 from consensus_bench.checking.game.game import Game, named_stage, play_script
 from consensus_bench.checking.game.hints import find_hint
 from consensus_bench.checking.game.moves import LineError, Move, Script, parse_script
+from consensus_bench.checking.game.primers import PRIMERS, Primer
 from consensus_bench.checking.game.stages import FIRST_STAGE, OWN_STAGE, Stage
 from consensus_bench.checking.game.tallies import Tally, tallies_of
 from consensus_bench.report.common.formatting import plural
@@ -27,6 +28,8 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class _Button(msgspec.Struct):
+    """A button without a ``move`` is disabled."""
+
     label: str
     move: str
     verb: str
@@ -67,6 +70,7 @@ class _Position(msgspec.Struct, kw_only=True):
     goal: str
     situation: str
     lesson: str
+    primer: Primer | None
     is_duel: bool
     header: list[str]
     moves: list[str]
@@ -84,7 +88,7 @@ def answer(stages: Mapping[str, Stage], question: Question) -> bytes:
     game, script, error = _played(stages, question.text)
     if question.hint and not game.is_won:
         hint = find_hint(game)
-        return msgspec.json.encode({"outcome": hint.outcome, "text": hint.text, "moves": [*map(str, hint.moves)]})
+        return msgspec.json.encode({"text": hint.text, "scope": hint.scope, "moves": [*map(str, hint.moves)]})
     stage, board = game.stage, _board(game)
     contrast = contrast_of(game) if game.is_won else None
     shown = [each for each in stages.values() if each.name in (*_IN_MENU, stage.name) or not each.is_free]
@@ -94,6 +98,7 @@ def answer(stages: Mapping[str, Stage], question: Question) -> bytes:
         goal=stage.level.goal,
         situation=stage.level.situation,
         lesson=stage.level.lesson,
+        primer=PRIMERS.get(stage.family),
         is_duel=stage.is_duel,
         header=[f"level {stage.name}", *([f"replicas {stage.replicas}"] if script.replicas else [])],
         moves=[str(move) for _, move in script.moves],
@@ -123,7 +128,7 @@ def _news(game: Game, script: Script, scene: Scene) -> str:
     """Say what the last move did."""
     steps, played = scene.panels[0].steps, game.last_played
     if not script.moves and steps:
-        return "The diagram shows how this position came about. It is your move."
+        return "The diagram shows what has happened so far. It is your move."
     if not script.moves:
         return "You are the network: nothing happens until you click. Send a request or fire a timeout, then deliver."
     if not played:
@@ -148,18 +153,18 @@ def _board(game: Game) -> _Board:
 
 
 def _buttons(game: Game, me: int) -> list[_Button]:
-    buttons = []
-    if value := _next_request(game, me):
-        tone = tone_of([*game.commands].index(value))
-        buttons.append(_Button(f"request {value}", str(Move("request", (me,), value)), "request", tone))
+    buttons = _request_buttons(game, me)
     buttons += [_Button(f"{name} timeout", str(Move("timeout", (me,), name)), "timeout") for name in game.timers(me)]
     if not game.stage.is_duel:
         buttons.append(_Button("crash", str(Move("crash", (me,))), "crash"))
     return buttons
 
 
-def _next_request(game: Game, me: int) -> str | None:
-    """Offer replica i the value i + 1 and, where a log has room for more, further values that no other is offered."""
+def _request_buttons(game: Game, me: int) -> list[_Button]:
+    """Offer replica i the value i + 1 and, where a log has room for more, further values that no other is offered.
+
+    When none is left, the button names the last one, so that the card shows what the replica's client wants.
+    """
     execution, values = game.network.execution, [*game.commands][me :: game.stage.replicas]
     received: set[object] = set()
     for step in execution.steps:
@@ -169,4 +174,10 @@ def _next_request(game: Game, me: int) -> str | None:
             received.add(step.command)
     if execution.protocol.decides == "single":
         values = values[:1]
-    return next((value for value in values if game.commands[value] not in received), None)
+    if not values:
+        return []
+    value = next((value for value in values if game.commands[value] not in received), values[-1])
+    tone = tone_of([*game.commands].index(value))
+    if game.commands[value] in received:
+        return [_Button(f"requested {value}", "", "request", tone)]
+    return [_Button(f"request {value}", str(Move("request", (me,), value)), "request", tone)]

@@ -9,9 +9,11 @@ from contextlib import suppress
 import msgspec
 
 from consensus_bench.checking.attacks.duel import PROPOSERS
+from consensus_bench.checking.attacks.paxos import PAXOS
 from consensus_bench.checking.attacks.scheduled import swap
 from consensus_bench.checking.game.livelock import Referee
 from consensus_bench.checking.game.moves import DROP_ALL, MAX_MOVES, MESSAGE_VERBS, LineError, Move, Script, moves_in
+from consensus_bench.checking.game.progress import chosen_values, progress_text
 from consensus_bench.checking.game.stages import OWN_STAGE, Stage
 from consensus_bench.checking.harness.manual import ManualNetwork, ViolationFound
 from consensus_bench.checking.harness.trace import Envelope, Trace, as_data
@@ -66,16 +68,19 @@ class Game:
         return scene
 
     def verdict(self) -> str:
-        """Say in a sentence how the game stands."""
+        """Say how the game stands."""
         if self.is_won:
             [panel] = self.scene().panels
             return panel.cycle.text if panel.cycle else panel.violation
+        execution = self.network.execution
+        if self.stage.family != PAXOS:
+            return f"No check has failed. {progress_text(execution, chosen=[])}"
         if self.referee is None:
-            return "All checks hold."
+            return progress_text(execution, chosen_values(execution))
         if value := self.referee.chosen():
-            return f"{command_label(value)} is chosen, because R0 and R1 have both accepted it."
+            return f"{command_label(value)} is chosen, because R0 and R1 have both accepted it. Try Undo."
         if proposals := self.referee.proposals().total():
-            return f"Nothing is chosen after {plural(proposals, 'proposal')}, and no position has recurred yet."
+            return f"Nothing is chosen after {plural(proposals, 'proposal')}, and no state has returned yet."
         return "Nothing is chosen yet."
 
     def timers(self, replica: int) -> dict[str, Hashable]:

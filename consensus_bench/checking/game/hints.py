@@ -30,11 +30,12 @@ _DUEL_MOVES: Final = 80
 
 
 class _Hint(msgspec.Struct, frozen=True):
-    """``moves`` lead to a win, if one was found. The outcome "none" holds only within the bounds in ``text``."""
+    """``moves`` lead to a win, if one was found. The outcome "none" holds only within the bounds in ``scope``."""
 
     outcome: Literal["win", "none", "unfinished"]
     text: str
     moves: list[Move] = []
+    scope: str = ""
 
 
 class _SearchWithoutStalls(Search):
@@ -58,7 +59,7 @@ def find_hint(game: Game, seconds: float = _HINT_SECONDS) -> _Hint:
 
 def _searched(game: Game, deadline: float) -> _Hint:
     """Widen the bounds step by step."""
-    prefix, covered = _position(game), ""
+    prefix, scope = _position(game), ""
     for bounds in game.stage.level.hint_bounds:
         search = _search(game, prefix, bounds)
         search.deadline = deadline
@@ -70,11 +71,11 @@ def _searched(game: Game, deadline: float) -> _Hint:
             return _Hint("unfinished", "The search found a violation that these moves cannot reproduce: use explore.")
         if not result.closed:
             reason = "ran out of time" if result.interrupted else "reached its size limit"
-            checked = f" It had checked {covered}." if covered else ""
-            return _Hint("unfinished", f"The search {reason}, so it cannot tell whether you can win.{checked}")
-        covered = f"all {plural(result.states, 'state')} within {_limits(bounds)}"
+            return _Hint("unfinished", f"The search {reason}, so it cannot tell whether you can win.", scope=scope)
+        states = plural(result.states, "state")
+        scope = f"It tried everything within {_limits(bounds)} ({states}), leaving out {_left_out(game)}."
     advice = "" if game.stage.is_free else " Try Undo."
-    return _Hint("none", f"No win: the model checker tried {covered}.{advice} It left out {_left_out(game)}.")
+    return _Hint("none", f"The model checker finds no win from here, within its bounds.{advice}", scope=scope)
 
 
 def _position(game: Game) -> Prefix:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Hashable
-from typing import Any
 
 from consensus_bench.checking.attacks.duel import PROPOSERS, abstract_state
+from consensus_bench.checking.game.progress import chosen_values
 from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.contract import Command
 
@@ -35,17 +35,8 @@ class Referee:
             self.cycle = (before + 1, now)
 
     def chosen(self) -> Command | None:
-        """Return the value that a majority has accepted at one ballot, even if no replica knows that yet."""
-        execution = self._network.execution
-        voters: dict[Any, set[int]] = defaultdict(set)
-        for envelope, message in zip(execution.envelopes, execution.messages, strict=True):
-            if envelope.kind == "Accepted":
-                vote: Any = message
-                voters[vote.ballot].add(envelope.source)
-                if 2 * len(voters[vote.ballot]) > len(execution.servers):
-                    command: Command = vote.command
-                    return command
-        return None
+        """Return the chosen value, which ends the duel."""
+        return next(iter(chosen_values(self._network.execution)), None)
 
     def proposals(self, after: int = 0) -> Counter[int]:
         """Count each proposer's ballots that reached phase 2 after the trace step ``after``."""

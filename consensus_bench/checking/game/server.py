@@ -5,7 +5,7 @@ from __future__ import annotations
 import multiprocessing
 import signal
 import threading
-from html import escape
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from importlib.resources import files
 from multiprocessing.pool import Pool
@@ -13,7 +13,6 @@ from typing import Any, Final
 
 import msgspec
 
-from consensus_bench.checking.attacks.paxos import PAXOS_IN_SHORT
 from consensus_bench.checking.game.answers import Question, answer
 from consensus_bench.checking.game.stages import Stage, shipped_stages
 from consensus_bench.report.player.page import drawing_files
@@ -63,9 +62,8 @@ def page_files(worker: str = "") -> dict[str, tuple[str, str]]:
     own = {
         name: (folder / name).read_text(encoding="utf-8") for name in ("index.html", "game.css", "board.js", "game.js")
     }
-    page = own["index.html"].replace("PAXOS_IN_SHORT", escape(PAXOS_IN_SHORT)).replace("WORKER", worker)
     return {
-        "/": ("text/html", page),
+        "/": ("text/html", own["index.html"].replace("WORKER", worker)),
         "/game.js": ("text/javascript", script + own["board.js"] + own["game.js"]),
         "/game.css": ("text/css", style.replace(":host", ":root") + own["game.css"]),
     }
@@ -74,6 +72,10 @@ def page_files(worker: str = "") -> dict[str, tuple[str, str]]:
 class _Handler(BaseHTTPRequestHandler):
     server: GameServer
     timeout = 10
+
+    def handle(self) -> None:
+        with suppress(ConnectionError):  # the page was closed or reloaded while it waited
+            super().handle()
 
     def do_GET(self) -> None:
         if self._is_foreign():

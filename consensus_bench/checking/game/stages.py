@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import cache
+from functools import cache, partial
 from importlib.metadata import entry_points
 from typing import Any, Final
 
@@ -34,6 +34,8 @@ class Stage(msgspec.Struct, frozen=True, kw_only=True):
     level: Level
     spec: str
     settings: dict[str, Any]
+    family: str
+    """The shipped protocol that this is, or breaks. It is "yours" for a protocol from the command line."""
     replicas: int = 3
     is_duel: bool = False
 
@@ -74,11 +76,11 @@ def stage_of(name: str) -> Stage:
 
 
 def _level(attack: Attack, level: Level) -> Stage:
-    runner = attack.runner
+    runner, stage = attack.runner, partial(Stage, name=attack.name, level=level, family=attack.protocol)
     if isinstance(runner, Duel):
-        return Stage(name=attack.name, level=level, spec=runner.spec, settings=SETTINGS, is_duel=True)
+        return stage(spec=runner.spec, settings=SETTINGS, is_duel=True)
     assert isinstance(runner, Explored | Scheduled), f"{attack.name} cannot be played"
-    return Stage(name=attack.name, level=level, spec=runner.unsafe, settings=runner.settings | runner.unsafe_settings)
+    return stage(spec=runner.unsafe, settings=runner.settings | runner.unsafe_settings)
 
 
 def _intact_paxos() -> Stage:
@@ -87,10 +89,10 @@ def _intact_paxos() -> Stage:
         goal="Try to make two replicas commit different values.",
         situation="This Paxos has all its rules, so you cannot succeed. Try, and then go on to level 1.",
         commands=_FREE_COMMANDS,
-        hint_bounds=(HintBounds(crashes=1, rounds=1),),
+        hint_bounds=(HintBounds(rounds=1), HintBounds(crashes=1, rounds=1)),
         lost=paxos.UNHELPFUL,
     )
-    return Stage(name=FIRST_STAGE, level=level, spec=FIRST_STAGE, settings={})
+    return Stage(name=FIRST_STAGE, level=level, spec=FIRST_STAGE, settings={}, family=FIRST_STAGE)
 
 
 def _free_play(name: str, spec: str) -> Stage:
@@ -101,4 +103,4 @@ def _free_play(name: str, spec: str) -> Stage:
         commands=_FREE_COMMANDS,
         hint_bounds=_FREE_BOUNDS,
     )
-    return Stage(name=name, level=level, spec=spec, settings=supported_settings(spec, NO_PRE_VOTE))
+    return Stage(name=name, level=level, spec=spec, settings=supported_settings(spec, NO_PRE_VOTE), family=name)

@@ -7,8 +7,8 @@ from typing import Final
 import msgspec
 
 from consensus_bench.checking.harness.trace import Envelope, Trace
-from consensus_bench.checking.harness.trace_state import CommandValue, Value
-from consensus_bench.checking.report.labels import message_of, value_label
+from consensus_bench.checking.harness.trace_state import Value
+from consensus_bench.checking.report.labels import command_label, commands_in, message_of, value_label
 
 _REPLIES: Final = {
     "Promise": "promises",
@@ -28,7 +28,7 @@ class Tally(msgspec.Struct):
     kind: str
     subject: str
     voters: dict[int, str] = {}
-    """For each voter, the value that it reports, or ""."""
+    """For each voter, the values that it reports, or ""."""
 
 
 def tallies_of(trace: Trace, replica: int) -> list[Tally]:
@@ -62,5 +62,6 @@ def _subject(fields: dict[str, Value]) -> str:
 
 
 def _reported(fields: dict[str, Value]) -> str:
-    accepted = fields.get("accepted")
-    return value_label(accepted) if isinstance(accepted, CommandValue) else ""
+    """Name the values in a Promise. That of Multi-Paxos has one for each slot."""
+    labels = [command_label(command) for command in commands_in(fields.get("accepted"))]
+    return ", ".join(labels if len(labels) <= _MAX_SHOWN else ["...", *labels[-_MAX_SHOWN:]])

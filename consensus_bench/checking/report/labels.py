@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from consensus_bench.checking.harness.declarations import typed, typed_position
@@ -117,6 +117,18 @@ def step_text(step: TraceStep, envelopes: Sequence[Envelope], duplicate: bool) -
 def message_of(envelope: Envelope) -> Record:
     """Return the typed message, also of an envelope that does not come from an upgraded trace."""
     return envelope.typed or older_message(envelope, shipped=True)
+
+
+def commands_in(value: Value) -> Iterator[Command]:
+    """Yield the commands in a message."""
+    if isinstance(value, CommandValue):
+        yield value.command
+    elif isinstance(value, Items):
+        for item in value.items:
+            yield from commands_in(item)
+    elif isinstance(value, Record):
+        for field in value.fields.values():
+            yield from commands_in(field)
 
 
 def label_of(envelope: Envelope) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import textwrap
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 from itertools import chain
 from typing import Final
@@ -13,10 +13,11 @@ from typing import Final
 from consensus_bench.checking.harness.formatting import show_detail
 from consensus_bench.checking.harness.older_traces import upgraded
 from consensus_bench.checking.harness.trace import Trace, TraceStep, Violation
-from consensus_bench.checking.harness.trace_state import CommandValue, Items, LogPosition, Record, ReplicaState, Value
+from consensus_bench.checking.harness.trace_state import LogPosition, ReplicaState
 from consensus_bench.checking.report.labels import (
     ballot_label,
     command_label,
+    commands_in,
     full_text,
     has_terms,
     message_of,
@@ -50,18 +51,6 @@ def trace_scene(
     passages = filter(None, map(_PASSAGE.fullmatch, story))
     panel.story = [Passage(int(found[1]), int(found[2] or found[1]), found[3]) for found in passages]
     return Scene(title or display_name(trace.protocol.rpartition(":")[2]), "step", [panel], subtitle)
-
-
-def _commands(value: Value) -> Iterator[Command]:
-    """Yield the commands in a message."""
-    if isinstance(value, CommandValue):
-        yield value.command
-    elif isinstance(value, Items):
-        for item in value.items:
-            yield from _commands(item)
-    elif isinstance(value, Record):
-        for field in value.fields.values():
-            yield from _commands(field)
 
 
 def _sentence(violation: Violation) -> str:
@@ -218,7 +207,7 @@ class _Narrator:
         for envelope in self._trace.messages:
             if envelope.source == envelope.to or envelope.step not in self._number:
                 continue
-            tones = [self._tones.get(command_label(command), 0) for command in _commands(message_of(envelope))]
+            tones = [self._tones.get(command_label(command), 0) for command in commands_in(message_of(envelope))]
             tone, payload = max(tones, default=0), payload_label(envelope)
             t0 = self._number[envelope.step]
             ends: list[int | None] = [self._number[number] for number in self._arrivals[envelope.number]]

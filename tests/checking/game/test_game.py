@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import re
 from pathlib import Path
 from random import Random
 
@@ -9,11 +11,14 @@ import pytest
 from released import invoke
 
 import consensus_bench
+from consensus_bench.checking.game.answers import Question, answer
 from consensus_bench.checking.game.comparison import contrast_of
 from consensus_bench.checking.game.files import play_file
 from consensus_bench.checking.game.game import Game
 from consensus_bench.checking.game.hints import find_hint
 from consensus_bench.checking.game.moves import Move, moves_in
+from consensus_bench.checking.game.primers import PRIMERS
+from consensus_bench.checking.game.progress import chosen_values
 from consensus_bench.checking.game.stages import shipped_stages, stage_of
 from consensus_bench.checking.harness.events import event_of
 from consensus_bench.checking.harness.shrinking import run_possible
@@ -27,6 +32,10 @@ AMPLE = 600
 
 def solved(name: str) -> Game:
     return Game(STAGES[name], moves_in(STAGES[name].level.solution))
+
+
+def position(text: str) -> dict:
+    return json.loads(answer(STAGES, Question(text)))
 
 
 @pytest.mark.parametrize("name", LEVELS)
@@ -56,6 +65,36 @@ def test_following_the_hints_wins(name, seconds):
 def test_only_a_finished_search_denies_a_win():
     game = Game(STAGES["basic-paxos"])
     assert [find_hint(game, seconds).outcome for seconds in (0, AMPLE)] == ["unfinished", "none"]
+
+
+def test_a_value_is_chosen_one_step_before_it_is_committed():
+    game, seen = Game(STAGES["own-value"], moves_in("request 0 x=1; deliver 0 2 Prepare")), []
+    for move in moves_in("deliver 2 0 Promise; deliver 0 2 Accept; deliver 2 0 Accepted; deliver 0 2 Decided"):
+        game.play(move)
+        named = re.findall(r"R\d|x=\d", game.verdict())
+        seen.append(([command.value for command in chosen_values(game.network.execution)], named))
+    assert seen == [([], []), ([1], ["x=1"]), ([1], ["R0", "x=1"]), ([1], ["R0", "R2", "x=1"])]
+
+
+@pytest.mark.parametrize("name", ["own-value", "new-leader-own-value"])
+def test_a_card_shows_the_request_and_the_values_that_promises_report(name):
+    moves = STAGES[name].level.solution.partition("; deliver 1 2 Accept")[0]
+    card = position(f"level {name}; {moves}")["board"]["replicas"][1]
+    assert card["tallies"][0]["voters"] == {"1": "", "2": "x=1"}
+    assert (card["buttons"][0]["label"], card["buttons"][0]["move"]) == ("requested x=2", "")
+
+
+@pytest.mark.parametrize("name", [*LEVELS, *PRIMERS])
+def test_the_primer_explains_the_messages_and_timers_of_its_own_protocol(name):
+    primer = position(f"level {name}")["primer"]
+    explained = " ".join([primer["text"], *primer["terms"]])
+    game = solved(name)
+    if name in PRIMERS:
+        game.play(Move("timeout", (0,), next(iter(game.timers(0)))))
+        for move in moves_in("settle; request 1 x=2; request 2 x=3; settle"):
+            game.play(move)
+    words = {envelope.kind for envelope in game.network.execution.envelopes} | {*game.timers(0), *game.timers(1)}
+    assert [word for word in words if word.lower() not in explained.lower()] == []
 
 
 def test_withholding_replies_does_not_win_the_duel():

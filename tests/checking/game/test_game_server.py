@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -55,6 +56,15 @@ def test_each_refusal():
         assert [status(address, body=b"", **{"Content-Length": size}) for size in ("32001", "-1")] == [413, 413]
         assert [status(address, "/other"), status(address, **{"Content-Type": "text/plain"})] == [400, 400]
         assert [status(address, body=body) for body in (b"{", b'{"text": "", "spec": "a.py:A"}')] == [400, 400]
+
+
+def test_a_page_that_closes_while_it_waits_is_no_error(capsys):
+    with serving.GameServer(STAGES["basic-paxos"]) as server:
+        ours, theirs = socket.socketpair()
+        with theirs:
+            theirs.sendall(b"GET / HTTP/1.0\r\n\r\n")
+        server.process_request_thread(ours, ("127.0.0.1", 0))
+    assert capsys.readouterr().err == ""
 
 
 @pytest.mark.slow
@@ -150,6 +160,31 @@ def test_the_hint_button_leads_to_a_win(tab, page):
     tab.open(f"{page}#one-vote", 390)
     follow_hints(tab)
     assert len(moves(tab)) == 6
+    assert tab.value("[...document.querySelectorAll('nav a')].filter((a) => a.text.includes('✓')).length") == 1
+
+
+@pytest.mark.slow
+@needs_browser
+def test_hints_still_lead_to_the_win_when_later_searches_run_out_of_time(tab, page):
+    tab.open(f"{page}#one-vote")
+    tab.click("[data-do=hint]")
+    tab.value("""{
+      const real = fetch, unfinished = JSON.stringify({ text: "out of time", moves: [] });
+      fetch = async (url, request) => JSON.parse(request.body).hint ? new Response(unfinished) : real(url, request);
+    }""")
+    follow_hints(tab)
+    tab.click("[data-do=undo]")
+    tab.click("[data-do=hint]")
+    assert (len(moves(tab)), tab.has("[data-do=reveal]")) == (5, False)
+
+
+@pytest.mark.slow
+@needs_browser
+def test_messages_are_duplicated_and_dropped_by_clicking(tab, page):
+    tab.open(f"{page}#basic-paxos/request+0+x=1", 390)
+    for line, in_flight in (("duplicate 0 1 Prepare", 3), ("drop 0 2 Prepare", 2), ("settle 0 1", 2), ("drop all", 0)):
+        tab.click(f'[data-move="{line}"]')
+        assert tab.value("document.querySelectorAll('.chip').length") == in_flight
 
 
 @pytest.mark.slow

@@ -1,15 +1,15 @@
 // Draws a position of the game (see answers.py) as markup. It shares a scope with the player's drawing scripts.
 /* global drawCard, html */
-/* exported drawLevels, drawNews, drawReplica, drawRule, drawTools */
+/* exported drawLevels, drawNews, drawPrimer, drawReplica, drawRule, drawTools */
 
 const button = (label, action, isEnabled = true, style = "") =>
   html`<button class="${style}" data-do="${action}" ${!isEnabled && "disabled"}>${label}</button>`;
 const move = (label, line, style = "", title = line) =>
-  html`<button data-move="${line}" title="${title}" class="${style}">${label}</button>`;
+  html`<button data-move="${line}" title="${title}" class="${style}" ${!line && "disabled"}>${label}</button>`;
 
-function drawLevels({ menu, name }) {
+function drawLevels({ position: { menu, name }, beaten }) {
   const tab = (each) => html`<a href="#${each.name}" aria-current="${String(each.name === name)}">
-    ${each.number > 0 && each.number} ${each.title}</a>`;
+    ${each.number > 0 && each.number} ${each.title}${beaten.has(each.name) && " ✓"}</a>`;
   const [first, ...rest] = menu;
   return html`<span>${[first, ...rest.filter((each) => each.number)].map(tab)}</span>
     <span><small>Free play</small>${rest.filter((each) => !each.number).map(tab)}</span>`;
@@ -20,7 +20,7 @@ function drawTools({ position, undone }, flying) {
   const pair = (link) => move(`R${link.replace(" ", "↔R")}`, `settle ${link}`, "", "Run until quiet between these two");
   const shortcuts = links.length > 0 && !position.is_won && !position.is_duel && html`<span>
     ${move("Run until quiet", "settle", "", "Deliver everything in order, replies included")}
-    ${links.slice(0, 3).map(pair)}${move("Drop all", "drop all")}</span>`;
+    <small>or only</small>${links.slice(0, 3).map(pair)}${move("Drop all", "drop all")}</span>`;
   return html`<span>${button("Undo", "undo", position.moves.length)}${button("Redo", "redo", undone.length)}
     ${button("Restart", "restart", position.moves.length)}${button("Hint", "hint", !position.is_won)}</span>${shortcuts}`;
 }
@@ -41,7 +41,8 @@ function drawNews({ position, hint, showsIntact }) {
   const [line] = hint?.moves ?? [];
   const reveal = line && (hint.isShown ? move(`Next: ${line}`, line, "link") : button("Show the next move", "reveal", true, "link"));
   const style = error ? "violation" : hint ? "hint" : position.is_lost ? "violation" : "story";
-  return html`<p class="caption">${position.news}</p><p class="${style}">${error || hint?.text || position.verdict} ${reveal}</p>`;
+  return html`<p class="caption">${position.news}</p><p class="${style}">${error || hint?.text || position.verdict} ${reveal}</p>
+    ${hint?.scope && html`<p class="scope">${hint.scope}</p>`}`;
 }
 
 function drawInbox(board, flying, lane) {
@@ -71,6 +72,9 @@ function drawReplica(board, scene, lane, isOver) {
       <div class="actions">${!isOver && buttons.map(action)}</div></div>
     ${is_up && !isOver && drawInbox(board, panel.flying, lane)}</div>`;
 }
+
+const drawPrimer = ({ title, text, terms }) => html`<summary>${title}</summary>
+  <div><p>${text}</p><dl>${Object.entries(terms).map(([term, meaning]) => html`<dt>${term}</dt><dd>${meaning}</dd>`)}</dl></div>`;
 
 const drawRule = ({ sides }) => sides.map(({ text, code }, i) =>
   html`<section><h3>${i ? "With the rule" : "Without the rule"}</h3><p>${text}</p>${code && html`<pre>${code}</pre>`}</section>`);

@@ -1,8 +1,15 @@
 // Runs the game's page. Its whole state is the address, #LEVEL/move,move,... Python plays the moves.
-/* global Diagram, TOP, drawLegend, drawLevels, drawNews, drawReplica, drawRule, drawTools, fill, html, readScene, stepAxis */
+/* global Diagram, TOP, drawLegend, drawLevels, drawNews, drawPrimer, drawReplica, drawRule, drawTools, fill, html, readScene, stepAxis */
 
 const $ = (selector) => document.querySelector(selector);
-const game = { position: null, undone: [], hint: null, showsIntact: false };
+const NOTES = [
+  "A replica's messages to itself arrive at once, so one reply makes a majority of three.",
+  "×2 delivers a message and keeps a copy.",
+  "R0↔R1 delivers all between these two, replies included.",
+  "Keys: ← undo, → redo.",
+];
+// `plan` is the rest of the last hint's way to win, for as long as the player follows it.
+const game = { position: null, undone: [], hint: null, plan: [], showsIntact: false, beaten: new Set() };
 let queue = Promise.resolve();
 let worker = null;
 
@@ -37,9 +44,10 @@ function enqueue(task) {
 
 const textOf = (moves) => [...game.position.header, ...moves, ""].join("\n");
 
-async function show(text) {
+async function show(text, plan = []) {
   const position = await ask({ text });
-  Object.assign(game, { position, hint: null, showsIntact: false });
+  Object.assign(game, { position, plan, hint: null, showsIntact: false });
+  if (position.is_won) game.beaten.add(position.name);
   const lines = [...position.header.slice(1), ...position.moves];
   history.replaceState(null, "", `#${position.name}/${lines.join(",").replaceAll(" ", "+")}`);
   draw();
@@ -58,21 +66,23 @@ function draw() {
   const focused = document.activeElement;
   const lane = [...$(".replicas").children].indexOf(focused.closest(".replica"));
   document.body.className = `player ${narrow ? "narrow" : ""} ${position.is_won ? "over" : ""}`;
-  fill($("nav"), drawLevels(position));
+  fill($("nav"), drawLevels(game));
   fill($("h1"), position.goal);
   fill($(".flaw"), position.situation);
   fill($(".tools"), drawTools(game, scene.panels[0].flying));
   fill($(".news"), drawNews(game));
   fill($(".rule"), showsIntact && drawRule(position.intact));
   fill($(".replicas"), board.replicas.map((_, each) => drawReplica(board, scene, each, position.is_won)));
-  fill($(".legend"), [drawLegend(scene).slice(0, -1), html`<span>A replica's messages to itself arrive at once. Keys: ← undo, → redo.</span>`]);
+  fill($(".legend"), [drawLegend(scene).slice(0, -1), NOTES.map((note) => html`<span>${note}</span>`)]);
+  fill($(".primer"), position.primer && drawPrimer(position.primer));
+  $(".primer").hidden = !position.primer;
   const text = textOf(position.moves);
   if (!position.error || !$(".record").open) $("textarea").value = text; // keep a mistyped line for correction
   Object.assign($(".record a"), { href: `data:text/plain,${encodeURIComponent(text)}`, download: `${position.name}.txt` });
   $("nav").scrollLeft = $("nav [aria-current=true]").offsetLeft - 140;
   if (hint?.isShown) $(`.replicas [data-move="${CSS.escape(hint.moves[0])}"]`)?.classList.add("hinted");
   if (!focused.isConnected) {
-    const heir = $(`[data-do="${focused.dataset.do}"]:enabled`) ?? $(".replicas").children[lane]?.querySelector("button");
+    const heir = $(`[data-do="${focused.dataset.do}"]:enabled`) ?? $(".replicas").children[lane]?.querySelector("button:enabled");
     ($(".hinted") ?? heir ?? $(".news button"))?.focus({ preventScroll: !hint?.isShown });
   }
   drawDiagram(scene, narrow);
@@ -105,7 +115,10 @@ const ACTIONS = {
   async hint() {
     game.hint = { text: "Searching …" };
     draw();
-    game.hint = await ask({ text: textOf(game.position.moves), hint: true });
+    const [found, { plan }] = [await ask({ text: textOf(game.position.moves), hint: true }), game];
+    const isWorse = plan.length > 0 && (found.moves.length === 0 || found.moves.length > plan.length); // on a busy machine
+    game.hint = isWorse ? { text: `A win is at most ${plan.length} move${plan.length > 1 ? "s" : ""} away.`, moves: plan } : found;
+    game.plan = game.hint.moves;
     draw();
   },
   reveal() {
@@ -125,7 +138,7 @@ const ACTIONS = {
 
 function play(line) {
   game.undone = [];
-  return show(textOf([...game.position.moves, line]));
+  return show(textOf([...game.position.moves, line]), game.plan[0] === line ? game.plan.slice(1) : []);
 }
 
 document.addEventListener("click", ({ target }) => {
@@ -142,4 +155,5 @@ document.addEventListener("pointerover", ({ target }) => {
 });
 window.addEventListener("hashchange", () => enqueue(followAddress));
 window.addEventListener("resize", () => game.position && draw());
+fill($(".news"), "Loading …");
 enqueue(followAddress);
