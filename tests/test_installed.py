@@ -47,9 +47,22 @@ def _wheel(target: Path) -> None:
     pages = {page for text in texts for page in re.findall(r"(?<![\w/])docs/[\w/-]+\.\w+", text)}
     assert "docs/faults.md" in pages
     assert [page for page in pages if not (package / "_manual" / page).is_file()] == []
+    _check_links(package)
     command = [sys.executable, "-c", "from consensus_bench.cli import main; main()"]
     shown = subprocess.run(command, cwd=target, check=True, capture_output=True, text=True).stdout
     assert Path(shown.split()[-1]) == package / "_manual/docs/README.md"
+
+
+def _check_links(package: Path) -> None:
+    links = {
+        (page.parent / target).resolve()
+        for page in package.rglob("*.md")
+        for target in re.findall(r'(?:\]\(|src="|srcset=")(?!https?:)([^)#"\s]+)', page.read_text(encoding="utf-8"))
+    }
+    assert [link for link in links if not link.exists()] == []
+    for path in ("protocols/raft/core.py", "_topologies/README.md", "_manual/README.md", "_manual/docs/cli.md"):
+        assert (package / path).resolve() in links
+    assert "`results/README.md`" in (package / "_manual/docs/README.md").read_text(encoding="utf-8")
 
 
 def _clone_without_links(target: Path) -> None:
