@@ -13,7 +13,7 @@ from functools import cached_property
 from pathlib import Path
 from pkgutil import resolve_name
 from textwrap import fill, indent
-from typing import Any
+from typing import Any, ForwardRef
 
 os.environ["CONSENSUS_BENCH_PURE"] = "1"  # compiled classes have no docstrings
 
@@ -32,6 +32,8 @@ from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.placement.settings import Planning
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.throughput.settings import Throughput
+from consensus_bench.experiments.upgrades.scenarios import VERSION
+from consensus_bench.simulation.profiles import Profile, find_profile, profile_names
 from consensus_bench.simulation.workload import Workload
 
 DOCS = Path(__file__).parent
@@ -45,7 +47,7 @@ def prose(text: str) -> str:
     parts = " ".join(text.replace("``", "`").split()).split("`")
     for number in range(0, len(parts), 2):  # the parts outside code spans
         escaped = re.sub(r"([*<])", r"\\\1", parts[number])
-        parts[number] = re.sub(r"docs/([\w-]+\.md)", r"[\1](\1)", escaped)
+        parts[number] = re.sub(r"docs/([\w-]+\.md)(#[\w-]+)?", r"[\1](\1\2)", escaped)
     return "`".join(parts)
 
 
@@ -141,7 +143,8 @@ def class_section(path: str, *bases: str) -> str:
             if name in documented:
                 rows[name] = (f"`{name}: {hint}`", documented[name].doc)
             elif not path.startswith("api") and not name.startswith("_"):
-                fields.append(f"`{name}: {hint}`")
+                source = hint.__forward_arg__ if isinstance(hint, ForwardRef) else hint  # as in a NamedTuple
+                fields.append(f"`{name}: {source}`")
         for name, member in vars(cls).items():
             is_property = isinstance(member, property | cached_property)
             function = (member.fget if isinstance(member, property) else member.func) if is_property else member
@@ -170,7 +173,8 @@ def scenario_keys() -> str:
     for name in dict.fromkeys(name for settings in offered.values() for name in settings):
         found = {command: settings[name] for command, settings in offered.items() if name in settings}
         first = next(iter(found.values()))
-        shown = [f"`{first.shown_default}`"] if first.shown_default else []
+        has_own_table = isinstance(first.default, msgspec.Struct) and not first.default_text
+        shown = [f"`{first.shown_default}`"] if first.shown_default and not has_own_table else []
         shown += [
             f"{command}: `{each.shown_default}`"
             for command, each in found.items()
@@ -239,6 +243,22 @@ def table_keys(path: str, show_defaults: bool = True, **descriptions: str) -> st
     return table(["Key", "Description", *(["Default"] if show_defaults else [])], rows)
 
 
+def profile_keys(**descriptions: str) -> str:
+    """Document the keys of a profile with their shipped values. ``descriptions`` override the docstrings."""
+    profiles = [find_profile(name) for name in profile_names() if name != "zero"]
+    texts = {name: field.doc for name, field in documented_fields(Profile).items()} | descriptions
+    rows = []
+    for key in Profile.__struct_fields__:
+        values = [getattr(profile, key) for profile in profiles]
+        rows.append([f"`{key}`", texts[key], *(f"{each:g}" if isinstance(each, float) else "" for each in values)])
+    return table(["Key", "Description", *(f"`{profile.name}`" for profile in profiles)], rows)
+
+
+def limit(constant: str, unit: float = 1) -> str:
+    """Format the value of ``MODULE:NAME`` as a multiple of ``unit``."""
+    return f"{resolve_name(f'consensus_bench.{constant}') / unit:,.0f}"
+
+
 def _value(default: object) -> str:
     return msgspec.json.encode(default).decode()
 
@@ -251,6 +271,8 @@ def render(page: str) -> str:
         command_section,
         flags_of,
         function_section,
+        limit,
+        profile_keys,
         scenario_keys,
         table,
         table_keys,
@@ -260,6 +282,7 @@ def render(page: str) -> str:
         {helper.__name__: helper for helper in helpers},
         cli=cli,
         repeatable=REPEATABLE,
+        version=VERSION,
         stored_names={each.name: key for key, each in Scenario.declared().items() if each.name != key},
     )
     body = re.sub(r"\n{3,}", "\n\n", text).strip()

@@ -91,7 +91,7 @@ def test_commands_and_their_options_exist(page: Path) -> None:
     text = page.read_text(encoding="utf-8")
     for block, inline in COMMAND.findall(text):
         name, *args = shlex.split(block.replace("\\\n", " ") or inline.replace("\\|", "|"))
-        if name in ("...", "--help", "--version", "COMMAND"):
+        if name in ("...", "-h", "--help", "--version", "COMMAND"):
             continue
         command = group.get_command(click.Context(group), name)
         assert command is not None, f"{name} is not a command"

@@ -1,17 +1,23 @@
 """The generated reference pages are current and complete."""
 
+import json
 import re
 import runpy
 import tomllib
 from pathlib import Path
+from textwrap import dedent
 
 import pytest
+from click.testing import CliRunner
 
 import consensus_bench
+import consensus_bench.report
+from consensus_bench.cli import group
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.throughput.run import Throughput
+from consensus_bench.topology.prices import load_prices
 
 DOCS = Path(__file__).parents[1] / "docs"
 
@@ -42,6 +48,44 @@ def test_the_example_scenario_is_valid():
     example = tomllib.loads(page("scenarios.md").split("```toml")[1].partition("```")[0])
     scenario = prepare(make_scenario(example)).scenario
     assert (len(scenario.seeds), scenario.workload.reads, scenario.load_rates) == (5, 0.5, ())
+
+
+def test_the_example_profiles_are_valid(tmp_path):
+    def read(text):
+        (tmp_path / "rack.toml").write_text(text, encoding="utf-8")
+        settings = {"profile": str(tmp_path / "rack.toml"), "sites": ["Virginia", "Tokyo", "Singapore"]}
+        return prepare(make_scenario(settings)).profile
+
+    rack, disk, sites = map(read, re.findall(r"```toml\n(.*?)```", page("scenarios.md"), re.DOTALL)[1:])
+    assert (rack.name, rack.receive_us, rack.execute_us) == ("rack", 4, 7)
+    assert disk.fsync_percentiles_ms
+    assert (sites.at("ap-southeast-1").fsync_ms, sites.at("ap-northeast-1").receive_us) == (10, 25)
+
+
+def indented_blocks(name):
+    return [dedent(block) for block in re.findall(r"\n\n((?: {4}.*\n)+)", page(name))]
+
+
+def test_the_example_tables_are_read_as_shown(tmp_path, monkeypatch):
+    table, session, metadata, prices = indented_blocks("input-formats.md")
+    monkeypatch.chdir(tmp_path)
+    for name, text in {"lab.csv": table, "lab.toml": metadata, "prices.csv": prices}.items():
+        Path(name).write_text(text, encoding="utf-8")
+    command, line = session.splitlines()
+    assert line in CliRunner().invoke(group, command.split()[2:]).output
+    assert consensus_bench.load_topology("lab.csv").locations[0].name == "Vienna"
+    read = load_prices(consensus_bench.load_topology("aws-2025"), Path("prices.csv"))
+    assert (read.price("sa-east-1", "us-east-1"), read.price("us-east-1", "sa-east-1")) == (0.14, 0.02)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", indented_blocks("measures.md"), ids=["reads", "staleness"])
+def test_the_example_limits_pass(command, tmp_path, monkeypatch):
+    monkeypatch.setattr(consensus_bench.report, "write_report", lambda folder, **_: folder / "report.html")
+    arguments = [*command.split()[1:], "--protocols=raft", "--runs=1", "--duration=6", "--jobs=1", f"--out={tmp_path}"]
+    assert CliRunner().invoke(group, arguments).exit_code == 0
+    limits = json.loads((tmp_path / "manifest.json").read_bytes())["limits"]
+    assert [each["verdict"] for each in limits] == ["passed"]
 
 
 def test_the_keyword_types_are_current():

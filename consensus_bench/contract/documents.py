@@ -1,4 +1,4 @@
-"""Limits on the size and nesting of scenario and trace files (docs/compatibility.md)."""
+"""Limits on the size and nesting of scenario and trace files (docs/cli.md)."""
 
 from __future__ import annotations
 

@@ -35,7 +35,7 @@ METRICS: Final = {name: each for table in (*OF_KIND.values(), BY_PROTOCOL.metric
 
 _WEIGHTED: Final = (*SCORECARD_LATENCIES, *variants(SCORECARD_LATENCIES))
 _BY_METHOD: Final = ("max_throughput_batched_ops", "failover_ms", "failover_worst_site_ms")
-"""The scorecard's other columns that the two versions of the method define differently (docs/measures.md)."""
+"""The scorecard's other columns that the two versions of the method define differently (docs/compatibility.md)."""
 
 
 class Compared(NamedTuple):

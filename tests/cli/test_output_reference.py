@@ -37,12 +37,25 @@ SECTIONS = sections(PAGE, "##")
 COMMON = row_names(SECTIONS["Conventions"])
 
 
+def columns_by_file(section):
+    """Read the tables of ``section``. A file is named by a heading, or in the first column of a table of several."""
+    found = {}
+    for heading, body in sections(section, "###").items():
+        found |= dict.fromkeys(re.findall(r"`([^`]+)`", heading), row_names(body))
+    for table in re.findall(r"^\| File \| Column .*\n.*\n((?:\|.*\n)+)", section, re.MULTILINE):
+        for row in table.splitlines():
+            _, file, columns, _ = row.split("|", 3)
+            if file.strip():
+                names = found[file.split("`")[1]] = set()
+            names.update(re.findall(r"`([^`]+)`", columns))
+    return found
+
+
 def documented(command, file):
     """Return the columns of ``file``, from the command's own section or else from the first that describes it."""
     for text in (SECTIONS.get(command, ""), *SECTIONS.values()):
-        for heading, body in sections(text, "###").items():
-            if f"`{file}`" in heading:
-                return row_names(body) | COMMON
+        if columns := columns_by_file(text).get(file):
+            return columns | COMMON
     return set()
 
 

@@ -123,7 +123,7 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "with --set workload.KEY=VALUE.", "NAME|FILE", "Load", accepts="str | Path | Mapping[str, Any]",
         default_text="conflict", always_saved=True, entry_needs=conditions.WORKLOAD_NEEDS)] = Workload(swaps=0.5)
     profile: Annotated[str | Profile, Setting(
-        "Use this hardware profile of CPU, NIC and disk overhead (docs/profiles.md). Adjust it with --set "
+        "Use this hardware profile of CPU, NIC and disk overhead (docs/scenarios.md#profiles). Adjust it with --set "
         "profile.KEY=VALUE.", "NAME|FILE", "Cluster", accepts="str | Path | Profile | Mapping[str, Any]",
         always_saved=True, entry_needs=conditions.PROFILE_NEEDS)] = DEFAULT_PROFILE
     # The default of 2% lies between the jitter measured with pings and that measured with HTTP requests. As one-way
@@ -177,7 +177,7 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "Set the number of runs per sweep level, up to --runs.", "COUNT", "Sweeps", name="sweep_runs", least=1,
         most=1000, fixed=_NO_SWEEPS, always_saved=True, needs=(conditions.ANY_SWEEP, conditions.SEVERAL_RUNS))] = 1
     method: Annotated[int, Setting(
-        "Use this version of the measurement method (docs/measures.md). Scenarios of formats 1 to 3 use version 1.",
+        "Use this version of the measurement method (docs/compatibility.md#method-versions).",
         "VERSION", "Runs", least=1, most=2, always_saved=True)] = 2
     options: Annotated[dict[str, dict[str, Any]], Setting(
         'Set protocol options, by protocol label. The label "*" applies to every protocol that has the option. Python '

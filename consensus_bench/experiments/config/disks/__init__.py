@@ -1,1 +1,1 @@
-"""Readers of the reports that measure a disk (docs/profiles.md)."""
+"""Readers of the reports that measure a disk (docs/scenarios.md#profiles)."""
