@@ -120,7 +120,7 @@ def test_a_plan_finds_a_deployment(command):
 
 @examples("live", "reproduce")
 def test_the_flags_of_a_real_system_are_valid(command):
-    """tests/live and tests/reproduce run these commands."""
+    """Running them is left to the tests of the two commands."""
     name, *arguments = command
     assert group.get_command(click.Context(group), name).make_context(name, arguments).args == []
 
