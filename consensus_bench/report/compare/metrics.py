@@ -1,4 +1,4 @@
-"""The report section and charts for custom metrics, which a user's SimPy processes record (docs/processes.md)."""
+"""The report section and charts for custom metrics, which a user's SimPy processes record (docs/workloads.md)."""
 
 from __future__ import annotations
 
