@@ -6,6 +6,7 @@ import math
 
 import pytest
 
+from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.scenario import prepare_failover
@@ -76,6 +77,12 @@ def test_one_group_has_the_downtime_of_the_plain_protocol(settle):
     plain, grouped = rows_of("raft", **keys), rows_of(groups=1, **keys)
     assert [row | {"protocol": ""} for row in grouped.values()] == [row | {"protocol": ""} for row in plain.values()]
     assert plain["eu-west-1"]["downtime_ms"] > 900
+
+
+@pytest.mark.parametrize(("groups", "probes"), [(1, 75), (25, 75), (75, 25), (5000, 9)])
+def test_the_scorecard_probes_groups_as_often_as_their_cost_allows(groups, probes):
+    runs = crash_runs(prepare(make_scenario({"protocols": ["raft+groups"], "groups": groups})))
+    assert sum(run.settings.workload.rate > 0 for run in runs) == probes
 
 
 def test_slowed_machines_keep_the_heartbeats_share_of_the_load():

@@ -42,6 +42,8 @@ TRIALS_PER_SEED: Final = 3
 _PROBES_PER_SEED: Final = 25
 """Probe trials of a protocol with a leader. Elections have a tail, which a few trials would miss."""
 _MOST_PROBES: Final = 200
+_FULLY_PROBED_GROUPS: Final = 25
+"""A trial costs in proportion to its groups, so more groups than this get fewer probe trials."""
 CLIENTS: Final = 2
 MIN_CYCLE_MS: Final = 50.0
 """If the largest RTT is below this, clients get a think time of this value minus the RTT, which keeps the load low."""
@@ -99,8 +101,11 @@ def crash_runs(setup: Setup) -> list[Run]:
         runs += [planner.closed_loop(seed, config["client_timeout_ms"]) for seed in few]
         if not config["probe_trials"]:
             continue
-        if planner.has_several_groups:  # each trial has many elections, and costs as many times more
-            runs += [planner.probe_groups(seed, config["client_timeout_ms"]) for seed in few]
+        if planner.groups > 1:
+            count = max(
+                len(few), config["probe_trials"] * _FULLY_PROBED_GROUPS // max(planner.groups, _FULLY_PROBED_GROUPS)
+            )
+            runs += [planner.probe_groups(seed, config["client_timeout_ms"]) for seed in more_seeds(few, count)]
         elif planner.has_leader:  # it orders all keys alike, so a contended key needs no trials of its own
             runs += [planner.probe(_OTHER_SITES, seed) for seed in more_seeds(few, config["probe_trials"])]
         else:
@@ -120,7 +125,7 @@ class _Planner:
         first_election_s = self._two_elections_s if setup.settled_leader is None else 0
         self._warmup_s = max(0.5, 2 * self._rtt_ms / 1000) + first_election_s
         self.has_leader = entry.protocol.decides == "log"
-        self.has_several_groups = setup.has_several_groups(entry)
+        self.groups: int = layout.count if (layout := setup.layout(entry)) else 1
 
     def closed_loop(self, seed: int, client_timeout_ms: float) -> Run:
         """Plan a trial with the scenario's workload."""
