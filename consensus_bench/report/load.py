@@ -254,7 +254,7 @@ class Run:
         if len(self.operations) and len(self.bounds):
             keys = ["site", "protocol"]
             totals = indexed_rows(self.summary.query("seed == 'ALL' and metric == 'execute'").set_index(keys))
-            bounds = self.bounds.query("metric == 'execute'").set_index(keys)
+            bounds = bounds_of_each_operation(self).query("metric == 'execute'").set_index(keys)
             minimum_ms = bounds["bound_ms"].fillna(bounds["floor_ms"]).to_dict()
             measured = split_by(self.operations.query("measured"), keys)
             for key in product(self.client_sites, self.protocols):
@@ -316,6 +316,12 @@ class Run:
         if metric == "commit":
             latency = latency - (o["executed_ns"] - o["committed_ns"])
         return latency.astype("float64") / 1e6
+
+
+def bounds_of_each_operation(run: Run) -> Frame:
+    """Return ``run.bounds`` without the closed forms that are means over groups, and so fit no single operation."""
+    grouped = [label for label in run.protocols if run.recorded.options_of(label).get("groups", 1) != 1]
+    return run.bounds.assign(bound_ms=run.bounds["bound_ms"].mask(run.bounds["protocol"].isin(grouped)))
 
 
 def _causes(operations: Frame, total: Row, network_ms: float) -> Iterator[tuple[Any, ...]]:

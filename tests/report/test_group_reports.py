@@ -10,7 +10,11 @@ from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.groups import machine_tables, tolerance_lines
+from consensus_bench.report.common.page import MISSING
+from consensus_bench.report.common.roles import new_leader_tables
+from consensus_bench.report.compare.latency import breakdown_at
 from consensus_bench.report.compare.rows import score_rows
+from consensus_bench.report.failover.tables import rows_of
 
 QUICK = {"runs": 1, "duration": 2.5, "clients": 2, "jobs": 1}
 
@@ -27,6 +31,26 @@ def test_a_comparison_has_groups_led_per_machine_and_no_single_leader(tmp_path):
     assert run.resources.query("protocol == 'raft'")["groups_led"].isna().all()
     with pytest.raises(ConfigError, match="groups"):
         consensus_bench.view(tmp_path, protocols=["raft+groups"])
+    causes = breakdown_at(run, "p50").groupby("protocol")[["queueing_ms", "unattributed_ms"]].count()
+    assert causes.to_dict("index") == {
+        "raft": {"queueing_ms": 5, "unattributed_ms": 0},
+        "raft+groups": {"queueing_ms": 0, "unattributed_ms": 5},  # a distant leader is no queue
+    }
+
+
+@pytest.mark.slow
+def test_a_failover_report_has_no_single_leader_or_gap_for_groups(tmp_path):
+    keys = {"runs": 1, "at": 1.5, "rate": 20, "client_timeout": 600, "locality": 80, "jobs": 1}
+    run = consensus_bench.failover(protocols=["raft", "raft+groups"], groups=5, out=tmp_path, **keys).run
+    [leaders] = new_leader_tables(run.recorded, run.trials)
+    assert [row[0] for row in leaders.rows] == ["raft"]
+    assert rows_of(run, "crash-leader")[1][2:4] == [MISSING, MISSING]
+
+
+@pytest.mark.parametrize(("command", "gap"), [("failover", "downtime_ms"), ("compare", "failover_other_sites_ms")])
+def test_a_limit_on_gaps_cannot_pass_over_groups(command, gap, tmp_path):
+    with pytest.raises(ConfigError, match="longest_wait_ms"):
+        getattr(consensus_bench, command)(protocols=["raft", "raft+groups"], limit=[f"{gap}=9000"], out=tmp_path)
 
 
 @pytest.mark.slow

@@ -11,6 +11,7 @@ from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAIT
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.failover import tables as failover
+from consensus_bench.experiments.failover.downtime import refuse_gap_limit
 from consensus_bench.experiments.metrics.availability import SITE_METRICS
 from consensus_bench.experiments.metrics.by_kind import check_kind, latency_metrics
 from consensus_bench.experiments.metrics.definition import RATE, TIME, Metric
@@ -66,7 +67,10 @@ def check_measured(limits: Iterable[Limit], setup: Setup) -> None:
     """Raise ``ConfigError`` if a limit refers to a metric that this comparison will not measure."""
     searches = [each for each in scorecard_searches(setup) if each.variant in ("unbatched", "batched")]
     searched = {(MAXIMA[each.variant == "batched"], each.entry.label) for each in searches}
-    for protocol, measure, _ in limits:
+    for limit in limits:
+        protocol, measure, _ = limit
+        if measure in DOWNTIMES and measure not in WAITS:
+            refuse_gap_limit(setup, limit, WAITS[0])
         check_kind("--limit", measure, [setup.workload])
         check_staleness(measure, (run.settings for run in plan(setup) if protocol in ("", run.protocol)))
         if measure in (*MAXIMA, *_BY_OPTIONS, *DOWNTIMES) and setup.scenario.load_rates != "auto":

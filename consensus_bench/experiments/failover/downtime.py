@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Mapping
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.latency import NS_PER_MS
 from consensus_bench.experiments.metrics.outage import DELAYED_NS, Outage
+
+if TYPE_CHECKING:
+    from consensus_bench.experiments.config.resolve import Setup
+    from consensus_bench.experiments.runs.limits import Limit
 
 MIN_EXTRA_GAP_MS: Final = 100
 """A gap between responses is downtime if it exceeds an ordinary gap by this much."""
@@ -31,6 +36,13 @@ def downtime_of(outage: Outage) -> float:
     if outage.unavailable_ms is None or outage.usual_ms is None:
         return outage.longest_wait_ms or 0.0
     return math.inf if outage.ongoing else downtime_ms(outage.unavailable_ms, outage.usual_ms, outage.after_ms)
+
+
+def refuse_gap_limit(setup: Setup, limit: Limit, instead: str) -> None:
+    """Raise ``ConfigError`` if ``limit``, which is on a gap between responses, applies to several groups."""
+    for entry in setup.entries:
+        if limit.protocol in ("", entry.label) and setup.has_several_groups(entry):
+            raise ConfigError(f"--limit {limit.measure}: not measured for the groups of {entry.label}; use {instead}")
 
 
 class Recovery(NamedTuple):

@@ -11,7 +11,13 @@ import msgspec
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS, crashed_sites, downtime_of, recovery
+from consensus_bench.experiments.failover.downtime import (
+    MIN_EXTRA_GAP_MS,
+    crashed_sites,
+    downtime_of,
+    recovery,
+    refuse_gap_limit,
+)
 from consensus_bench.experiments.failover.scenario import KIND, Failover, resolve_failover
 from consensus_bench.experiments.failover.tables import measured_trials, write_failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, do_trial, trials
@@ -40,6 +46,8 @@ def plan_failover(scenario: Failover, where: str, _notify: Notify) -> Job:
 def _check_kinds(setup: Setup, limits: list[Limit]) -> None:
     for limit in limits:
         check_kind("--limit", limit.measure, [setup.workload])
+        if limit.measure in ("downtime_ms", "unavailable_ms", "write_unavailable_ms"):
+            refuse_gap_limit(setup, limit, "longest_wait_ms")
 
 
 def run_failover(setup: Setup, progress: Progress = silent) -> ComparisonResult:

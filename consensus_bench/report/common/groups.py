@@ -33,9 +33,14 @@ def _group_options(manifest: Manifest) -> dict[str, dict[str, Any]]:
     return found
 
 
+def with_several_groups(manifest: Manifest) -> list[str]:
+    """Return the protocols of a run that have more than one leader."""
+    return [label for label, options in _group_options(manifest).items() if options.get("groups") != 1]
+
+
 def has_several_groups(manifest: Manifest) -> bool:
     """Whether any protocol of a run has more than one leader."""
-    return any(options.get("groups") != 1 for options in _group_options(manifest).values())
+    return bool(with_several_groups(manifest))
 
 
 def tolerance_lines(manifest: Manifest) -> list[str]:

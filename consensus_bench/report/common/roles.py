@@ -9,7 +9,7 @@ from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import Places, display_name, joined
-from consensus_bench.report.common.groups import has_several_groups, tolerance_lines
+from consensus_bench.report.common.groups import has_several_groups, tolerance_lines, with_several_groups
 from consensus_bench.report.common.impact import after_fault, mean_over_sites
 from consensus_bench.report.common.members import CHANGE_MEMBERS
 from consensus_bench.report.common.page import MISSING, Table
@@ -117,7 +117,9 @@ def new_leader_tables(manifest: AnyManifest, trials: Frame) -> list[Table]:
     city = Places(manifest).city
     by_site = trials[(trials["site"] != ALL) & (trials["given_up"] == 0)]  # without the sites whose clients crashed
     shares = {site: (manifest.shares or {}).get(site, 1) for site in by_site["site"].unique()}
-    trials = trials[(trials["site"] == ALL) & ~trials["protocol"].isin(manifest.leaderless)]
+    trials = trials[
+        (trials["site"] == ALL) & ~trials["protocol"].isin([*manifest.leaderless, *with_several_groups(manifest)])
+    ]
     if trials["new_leader"].isna().all():
         return []
     rows = []

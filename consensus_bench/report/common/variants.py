@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from consensus_bench.contract.registry import GROUPED, has_groups
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import MISSING, Table
@@ -23,6 +24,10 @@ def _switch(value: object) -> str:
 
 
 OPTIMIZATIONS: Final[dict[str, tuple[str, Callable[[Any], str]]]] = {
+    "groups": ("Groups", str),
+    "group_size": ("Replicas per group", lambda size: str(size or "all")),
+    "leaders": ("Leader placement", str),
+    "coalesce": ("Coalesced messages", _switch),
     "batch_size": ("Batching", lambda size: "off" if size == 1 else f"up to {size}"),
     "batch_ms": ("Batch delay (ms)", str),
     "thrifty": ("Thrifty quorums", _switch),
@@ -59,4 +64,6 @@ def variants(manifest: AnyManifest) -> Table:
 
 
 def _variant(spec: str, options: Mapping[str, Any]) -> str:
+    if has_groups(spec):
+        return _variant(spec.removesuffix(GROUPED), options)
     return (RULES.get(options.get("rules", "")) if spec == "epaxos" else VARIANTS.get(spec)) or display_name(spec)

@@ -21,7 +21,7 @@ from consensus_bench.report.compare.summary import (
     with_kind,
 )
 from consensus_bench.report.frames import Frame, Row, indexed_rows, records, split_by
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import Run, bounds_of_each_operation
 
 CAUSES: Final = {
     "network_ms": "network minimum",
@@ -91,7 +91,10 @@ def breakdown_at(run: Run, name: str) -> Frame:
     """
     rows = run.breakdown.iloc[:0] if len(membership_changes(run)) else run.breakdown
     rows = rows[(rows["percentile"] == name) & (rows["count"] >= MIN_SAMPLES.get(f"{name}_ms", 0))]
-    unknown: list[str] = [*run.bounds.loc[run.bounds["bound_ms"].isna(), "protocol"]] if len(rows) else []
+    unknown: list[str] = []
+    if len(rows):
+        bounds = bounds_of_each_operation(run)
+        unknown = [*bounds.loc[bounds["bound_ms"].isna(), "protocol"]]
     is_disturbed = len(run.faults) > 0 or bool(run.recorded.scenario.processes)
     is_mixed, remainder = rows["protocol"].isin(unknown) | is_disturbed, rows["queueing_ms"]
     return rows.assign(queueing_ms=remainder.mask(is_mixed), unattributed_ms=remainder.where(is_mixed))

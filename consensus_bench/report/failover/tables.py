@@ -10,8 +10,9 @@ from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.caveats import TOO_SHORT
 from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.groups import with_several_groups
 from consensus_bench.report.common.impact import after_fault, downtime, impact_table, median_trial, mixed_kinds
-from consensus_bench.report.common.page import Table, number
+from consensus_bench.report.common.page import MISSING, Table, number
 from consensus_bench.report.failover.fault_names import describe_fault
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, records, split_by
@@ -59,6 +60,8 @@ def _phase_cell(
     """Format the quantiles ``columns`` of one metric. ``summary`` has the rows of this fault and protocol."""
     if metric == "elect" and protocol in run.recorded.leaderless:
         return "no leader"
+    if metric in ("elect", "longest gap") and protocol in with_several_groups(run.recorded):
+        return MISSING
     if metric == "longest gap":
         gaps_ms = _worst_gaps_ms(run, fault, protocol)
         values = [_gap(quantile(gaps_ms, _SHARES[name])) for name in columns] if gaps_ms else []
