@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from consensus_bench.checking.soak.run import Verdict
     from consensus_bench.experiments.runs.limits import Limit
     from consensus_bench.report.load import Run
+    from consensus_bench.topology import Topology
 
 STORED_NAMES: Final = {
     name: key for key, each in Scenario.declared().items() if (name := each.repeated or each.name) != key
@@ -94,3 +95,11 @@ def forwarded_note(run: Run) -> list[str]:
         return []
     means = rows.groupby("protocol")["max_throughput_ops"].mean().reindex(run.protocols)
     return [f"if followers batch for the leader instead: {' / '.join(map(estimate, means))} ops/s"]
+
+
+def with_cities(topology: Topology, text: str) -> str:
+    """Add the city to each region in ``text``, as in "Ohio (us-east-2)"."""
+    from consensus_bench.report.common.formatting import Places
+
+    coded = {site: {"place": topology.city(site)} for site in topology.sites if not topology.names_location(site)}
+    return Places({"topology": {"sites": coded}}).with_cities(text, capitalize=False) if coded else text

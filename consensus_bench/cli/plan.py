@@ -24,13 +24,12 @@ MAX_LISTED_SITES = 10
 @click.option(
     "--system",
     type=click.Choice(("etcd", "consul", "cockroachdb"), case_sensitive=False),
-    default="etcd",
-    show_default=True,
-    help="Print the settings and the downtime of this system. plan.html and --json have all three.",
+    help="Print the settings and the downtime of this system. plan.html and --json have all three.  "
+    "[default: etcd; consul if the only protocol is raft-hashicorp]",
 )
 @details_option
 @click.option("--json", "as_json", is_flag=True, help="Print the deployments as one JSON object.")
-def command(as_json: bool, system: str = "etcd", details: bool = False, **flags: Any) -> None:
+def command(as_json: bool, system: str | None = None, details: bool = False, **flags: Any) -> None:
     """Find the replica and leader placement with the lowest latency for your users.
 
     Deployments are ranked by their latency, calculated in closed form from measured round-trip times. Without load,
@@ -71,18 +70,23 @@ def _warnings(skipped: list[str]) -> list[str]:
     return [f"Not considered for replicas because RTTs are missing: {listed}{more}."] if skipped else []
 
 
-def _print(result: PlanResult, system: str, details: bool) -> None:
+def _print(result: PlanResult, system: str | None, details: bool) -> None:
     from consensus_bench.api.planning import RAFT_PLAN
     from consensus_bench.report.placement.answer import print_answer, print_settings
     from consensus_bench.report.placement.text import print_tables
 
     plan, console = result.plan, plain_console()
-    print_answer(plan, _warnings(result.unmeasured), console)
+    warnings = _warnings(result.unmeasured)
+    if system is not None and plan.led is None:
+        warnings.append("--system has no effect: these systems run Raft. Add raft to --protocols.")
+    if system is None:
+        system = "consul" if plan.led is not None and plan.led.protocols == ("raft-hashicorp",) else "etcd"
+    print_answer(plan, warnings, console)
     if details:
         print_tables(plan, console)
     for each in plan.settings:
         if each.system.lower() == system:
-            print_settings(plan, each, console, details)
+            print_settings(each, console, details)
     is_raft = plan.led is not None and plan.led != result.best and plan.led.protocols != ("multi-paxos",)
     scenario = result.folder / RAFT_PLAN if is_raft else result.scenario
     click.echo(closing_lines(result.folder / "plan.html", f"compare {shlex.quote(str(scenario))}"))

@@ -103,6 +103,13 @@ def test_the_terminal_shows_the_chosen_system_and_the_files_all(system, tmp_path
         assert all(setting in (tmp_path / name).read_text(encoding="utf-8") for setting in SETTING_OF.values())
 
 
+def test_the_settings_follow_the_protocol(tmp_path):
+    args = ["--topology", write_table(tmp_path, NEAR), "--users", "a", "--protocols"]
+    output = plan(tmp_path, *args, "raft-hashicorp")
+    assert [name for name, setting in SETTING_OF.items() if setting in output] == ["Consul"]
+    assert "--system" in plan(tmp_path, *args, "epaxos", "--system", "consul")
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("system", ["etcd", "cockroachdb"])
 def test_the_output_fits_a_terminal_and_leads_with_raft(system, tmp_path, monkeypatch):
@@ -113,6 +120,7 @@ def test_the_output_fits_a_terminal_and_leads_with_raft(system, tmp_path, monkey
     assert len(lines) <= 24 and max(map(len, lines)) <= 80
     assert load_scenario(Path("out/plan.toml")).protocols == ("epaxos",)
     assert "Raft" in lines[3] and lines[-1].endswith("plan-raft.toml")
+    assert "Northern Virginia (us-east-1)" in Path("out/plan.json").read_text(encoding="utf-8")
 
 
 @pytest.mark.slow

@@ -359,6 +359,7 @@ NAMES: Final = {
         **_split_off("report.failover.charts", "draw_outage draw_timeline typical"),
         **_split_off("report.failover.tables", "METRICS AFTER COLUMNS shown rows_of"),
     },
+    "report.placement.names": _split_off("api.former", "with_cities"),
     "report.readers": {"read_run": "api.loading:load"},
     "report.study.curves": {
         **_split_off("report.study.export", "latex write"),

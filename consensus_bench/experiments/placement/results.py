@@ -166,7 +166,9 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
             return []
         roles = self.led.voters, self.led.witnesses, self.led.learners, self.led.preferred_leaders
         voters, witnesses, learners, leaders = ([region_of(self.topology, site) for site in sites] for sites in roles)
-        layout = Layout(voters, witnesses, learners, leaders, self.read_by)
+        coded = [region for region in voters + learners if not self.topology.names_location(region)]
+        cities = {region: self.topology.city(region) for region in coded}
+        layout = Layout(voters, witnesses, learners, leaders, self.read_by, cities)
         systems = system_settings(self.timeouts, farthest_pair(self.topology, self.led.replicas)[0], layout)
         return [msgspec.structs.replace(each, downtime=self.system_downtimes.get(each.system)) for each in systems]
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -23,6 +23,8 @@ class Layout(NamedTuple):
     learners: Sequence[str]
     preferred_leaders: Sequence[str]
     read_by: ReadMode | None
+    cities: Mapping[str, str] = {}
+    """The city of each region whose name does not show it."""
 
 
 class Feature(msgspec.Struct, frozen=True):
@@ -48,8 +50,8 @@ def etcd_features(layout: Layout) -> Iterator[Feature]:
         yield _no_witness(layout, "member, and leave it out of the clients' endpoints")
     if count := len(layout.learners):
         text = (
-            f"Add the members in {_listed(layout.learners)} with this command. Unlike the plan's, an etcd learner "
-            "serves only serializable reads: send writes and linearizable reads to a voter."
+            f"Add the members in {_listed(layout, layout.learners)} with this command. Unlike the plan's, an etcd "
+            "learner serves only serializable reads: send writes and linearizable reads to a voter."
         )
         if count > 1:
             text += f" Start every member with --max-learners={count} (v3.6; the default is 1)."
@@ -72,8 +74,8 @@ def consul_features(layout: Layout) -> Iterator[Feature]:
         yield _no_witness(layout, "server")
     if layout.learners:
         text = (
-            f"Only in Consul Enterprise. Set this on the servers in {_listed(layout.learners)}. They answer stale "
-            "reads themselves, and forward the other requests to the leader."
+            f"Only in Consul Enterprise. Set this on the servers in {_listed(layout, layout.learners)}. They answer "
+            "stale reads themselves, and forward the other requests to the leader."
         )
         yield Feature("learners", True, text, ["read_replica = true"])
     if layout.read_by == "local":
@@ -102,10 +104,14 @@ def cockroach_features(layout: Layout) -> Iterator[Feature]:
     text = "Start each node with --locality=region=REGION. This SQL places the replicas and the leaseholder."
     yield Feature("preferred leaders", True, text, statement)
     if layout.witnesses:
-        text = f"None. The statement puts a full voter in {_listed(layout.witnesses)}, without a lease preference."
+        text = (
+            f"None. The statement puts a full voter in {_listed(layout, layout.witnesses)}, without a lease preference."
+        )
         yield Feature("witnesses", False, text)
     if layout.learners:
-        text = f"The statement puts non-voting replicas in {_listed(layout.learners)}. They serve follower reads."
+        text = (
+            f"The statement puts non-voting replicas in {_listed(layout, layout.learners)}. They serve follower reads."
+        )
         yield Feature("learners", True, text)
     if layout.read_by == "local":
         text = "Use follower reads. They return data that is at least 4.2 s old."
@@ -118,18 +124,21 @@ def cockroach_features(layout: Layout) -> Iterator[Feature]:
 
 
 def _manual_transfer(layout: Layout, command: str, usage: str = "") -> Feature:
-    order = ", or else ".join(dict.fromkeys(layout.preferred_leaders))
+    order = _listed(layout, layout.preferred_leaders, ", or else ")
     text = f"There is no such setting. After each election, move the leadership to {order}.{usage}"
     return Feature("preferred leaders", False, text, [command])
 
 
 def _no_witness(layout: Layout, substitute: str) -> Feature:
-    text = f"None. In {_listed(layout.witnesses)}, run a full {substitute}. It can be elected and stay the leader."
+    text = (
+        f"None. In {_listed(layout, layout.witnesses)}, run a full {substitute}. It can be elected and stay the leader."
+    )
     return Feature("witnesses", False, text)
 
 
-def _listed(regions: Sequence[str]) -> str:
-    return " and ".join(dict.fromkeys(regions))
+def _listed(layout: Layout, regions: Sequence[str], separator: str = " and ") -> str:
+    names = [f"{layout.cities[region]} ({region})" if region in layout.cities else region for region in regions]
+    return separator.join(dict.fromkeys(names))
 
 
 def _constraint(region: str) -> str:

@@ -19,7 +19,6 @@ from consensus_bench.report.placement.names import (
     leader_first,
     outage,
     role_of,
-    with_cities,
 )
 from consensus_bench.topology.placement import Deployment
 
@@ -94,14 +93,14 @@ def downtime_sentence(system: SystemSettings) -> str:
     return f"Downtime at the other sites after a leader crash: {median} (p90 {p90})."
 
 
-def print_settings(plan: Plan, system: SystemSettings, console: Console, details: bool) -> None:
+def print_settings(system: SystemSettings, console: Console, details: bool) -> None:
     """Print one system's timeouts and downtime, and with ``details`` its notes and its commands for roles and reads."""
     width = text_width(console)
     print_lines([f"{system.system}, in the {system.where}:"], console, width)
     _print_code(system.lines, console)
     print_lines([downtime_sentence(system), *system.warnings, *(system.notes if details else ())], console, width)
     for feature in system.features if details else ():
-        print_lines([f"{feature.topic.capitalize()}: {with_cities(plan.topology, feature.text)}"], console, width)
+        print_lines([f"{feature.topic.capitalize()}: {feature.text}"], console, width)
         _print_code(feature.lines, console)
     console.print()
 

@@ -7,7 +7,6 @@ works offline: it embeds the latency matrix, the coastlines and D3.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 from importlib.resources import files
 from io import BytesIO
 from pathlib import Path
@@ -19,7 +18,7 @@ from consensus_bench.report.common.maps import world_map
 from consensus_bench.report.common.page import Section, Table, load_template, number
 from consensus_bench.report.common.style import literal_text, save
 from consensus_bench.report.placement.answer import downtime_sentence
-from consensus_bench.report.placement.names import cities, city, family, leader_first, preferred_leaders, with_cities
+from consensus_bench.report.placement.names import cities, city, family, leader_first, preferred_leaders
 from consensus_bench.topology import Topology, shipped_folder
 from consensus_bench.topology.loading import NOT_STATED
 from consensus_bench.topology.matrix import NEVER_NS
@@ -64,7 +63,6 @@ def write_planner(
         sections=sections,
         settings=settings,
         downtime_sentence=downtime_sentence,
-        with_cities=partial(with_cities, topology),
         leaders=next((preferred_leaders(topology, each) for each in choices if each.leader), ""),
         demand=demand,
         is_map=any(topology.locations),

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from consensus_bench.experiments.placement.results import Plan
-from consensus_bench.report.common.formatting import Places, display_name, seconds
+from consensus_bench.report.common.formatting import display_name, seconds
 from consensus_bench.topology import Topology
 from consensus_bench.topology.placement import Deployment, region_of
 
@@ -20,12 +20,6 @@ def city(topology: Topology, site: str) -> str:
     """Return the city of a site or zone, or the region's own name if the topology has another region in that city."""
     region, name = region_of(topology, site), topology.city(site)
     return region if any(topology.city(other) == name for other in topology.sites if other != region) else name
-
-
-def with_cities(topology: Topology, text: str) -> str:
-    """Add the city to each region in ``text``, as in "Ohio (us-east-2)"."""
-    coded = {site: {"place": topology.city(site)} for site in topology.sites if not topology.names_location(site)}
-    return Places({"topology": {"sites": coded}}).with_cities(text, capitalize=False) if coded else text
 
 
 def family(deployment: Deployment) -> str:

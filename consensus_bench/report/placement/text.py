@@ -51,7 +51,7 @@ def print_plan(plan: Plan, console: Console) -> None:
     print_answer(plan, (), console)
     print_tables(plan, console)
     for each in plan.settings:
-        print_settings(plan, each, console, details=True)
+        print_settings(each, console, details=True)
 
 
 def print_tables(plan: Plan, console: Console) -> None:

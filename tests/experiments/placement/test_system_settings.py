@@ -97,3 +97,9 @@ def test_roles_use_each_systems_features():
 def test_a_site_name_cannot_break_the_sql():
     statement = features(None, voters=("St. John's, NL", "b", "c"))[2]["preferred leaders"].lines
     assert statement[-1].strip() == "lease_preferences = '[[+region=St.-John-s-NL], [+region=b], [+region=c]]';"
+
+
+def test_only_regions_are_given_their_cities():
+    layout = Layout(["to", "a", "is"], [], [], ["to", "is"], None, {"to": "Toronto", "a": "Accra"})
+    [etcd, *_] = system_settings(Timeouts(20, (200, 400)), 20, layout)
+    assert "leadership to Toronto (to), or else is." in etcd.features[0].text

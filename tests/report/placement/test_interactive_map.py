@@ -200,7 +200,8 @@ def american_plan(page: Path) -> Deployment:
         ["us-east-1", "us-east-2", "ca-central-1"],
     )
     choice = placement.evaluate(("raft",), replicas, 0)
-    settings = system_settings(DEFAULTS, 30, Layout(replicas, [], [], replicas[:2], None))
+    cities = {"us-east-1": "Northern Virginia", "us-east-2": "Ohio"}
+    settings = system_settings(DEFAULTS, 30, Layout(replicas, [], [], replicas[:2], None, cities))
     write_planner(placement.topology, placement.demand, [choice], page, settings=settings)
     return choice
 
