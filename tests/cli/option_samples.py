@@ -86,6 +86,9 @@ SHARED: dict[str, list[Sample]] = {
     "--route": [None, "leader", "direct"],
     "--method": [None, "1"],
     "--protocols": ["raft", "mine=multi-paxos,epaxos"],
+    "--groups": [None],  # these two need a protocol with groups; see GROUPS
+    "--leaders": [None],
+    "--locality": [None, "80"],
     "--workload": [None, "ycsb-f"],
     "--clients": ["1", "2"],
     "--rate": [None, "20"],
@@ -127,6 +130,7 @@ OF_OTHER_KINDS: dict[str, list[Sample]] = {
         *(
             "--at",
             "--restart-after",
+            "--settle",
             "--background",
             "--reroute",
             "--slo",
@@ -139,6 +143,7 @@ OF_OTHER_KINDS: dict[str, list[Sample]] = {
             "--vote-write",
             "--candidate-write",
             "--elections-per-seed",
+            "--timer-resolution",
             "--since",
             "--vary",
             "--sample",
@@ -194,8 +199,18 @@ ELECTIONS: dict[str, list[Sample]] = {
     "--logs": [None, "staggered"],
     "--vote-write": [None, "1,5"],
     "--candidate-write": [None, "1,5"],
+    "--timer-resolution": [None, "1"],
     "--since": [None, "crash"],
     "--set": [None, "pre_vote=true"],
+}
+GROUPS: dict[str, list[Sample]] = {
+    **{flag: [None] for flag in (*TABLE, "--witnesses", "--learners", "--preferred-leaders")},
+    "--protocols": ["raft+groups", "multi-paxos+groups"],
+    "--groups": ["4"],
+    "--leaders": [None, "one-site", "home"],
+    "--clients": ["1"],
+    "--runs": ["1"],
+    "--precision": [None],
 }
 
 MODES = {
@@ -231,6 +246,7 @@ MODES = {
         rejects="--no-sweeps",
         conflicts=("--workload --conflict-levels=0,100", NO_LEASE),
     ),
+    "compare-groups": Mode("compare", GROUPS | {"--no-sweeps": [True]}, rejects="--load-rates --conflict-levels"),
     "throughput": Mode(
         "throughput",
         {
@@ -258,6 +274,7 @@ MODES = {
             "--restart-after": [None, "1"],
             "--election-timeout": [None, "300,600"],
             "--heartbeat": [None, "50"],
+            "--settle": [None, "0.5"],
             "--background": [None, "lossy-link:all,rate=0.05"],
             "--reroute": [None, "us-east-1=eu-west-1"],
             "--fault": [None, ("pause-leader", "crash-site:eu-west-1")],
@@ -296,7 +313,7 @@ MODES = {
         rejects=f"{SWEEPS} --no-sweeps --nemesis scenario --client-sites --leader --workload --clients --rate "
         "--conflict --read-percent --reads --size --duration --warmup --jitter --profile --local-rtt "
         "--client-timeout --fault --precision --process --route --method --read-by --witnesses --learners "
-        "--preferred-leaders --zipf-constant",
+        "--preferred-leaders --zipf-constant --locality",
     ),
     "elections": Mode(
         "elections",
@@ -415,6 +432,7 @@ MODES = {
         "live",
         {
             "--etcd": [None],
+            "--locality": [None],
             "--calibrate": [None],
             "--duration": ["3"],
             "--at": [None, "0.5"],

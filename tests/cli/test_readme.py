@@ -13,15 +13,21 @@ from released import invoke
 
 from benchmarks.reports import readme
 from consensus_bench.cli import group
-from consensus_bench.cli.options import changes_from_flags
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.runs import runner
 
 ROOT = Path(__file__).parents[2]
 QUICK = ("topology", "break")
 TEXT = (ROOT / "README.md").read_text(encoding="utf-8")
 COMMANDS = re.findall(r"(?:^    |`)(?:uvx --from \S+ )?consensus-bench ([^`\n]+?)(?:  +#.*)?(?:`|$)", TEXT, re.M)
 CITIES = "office-a office-b x y z".split()
+
+
+class Started(BaseException):
+    """A command has checked all its input and reached its first simulation."""
+
+
+def stop(*_):
+    raise Started
 
 
 @pytest.fixture
@@ -39,7 +45,7 @@ def _example_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("_example_files")
 @pytest.mark.parametrize("line", list(dict.fromkeys(COMMANDS)))
-def test_a_command_of_the_readme_works(line: str) -> None:
+def test_a_command_of_the_readme_works(line: str, monkeypatch: pytest.MonkeyPatch) -> None:
     name, *args = shlex.split(line)
     if name in QUICK or ("RUN_ALL" in os.environ and "FILE" not in line):
         result = invoke(name, *args)
@@ -47,10 +53,11 @@ def test_a_command_of_the_readme_works(line: str) -> None:
         return
     command = group.get_command(click.Context(group), name)
     assert command is not None
-    flags = command.make_context(name, args).params
-    if name == "compare" and flags.pop("scenario") is None:
-        del flags["as_json"], flags["quiet"]
-        prepare(make_scenario(changes_from_flags(flags)))
+    command.make_context(name, args)
+    if name == "compare":
+        monkeypatch.setattr(runner, "_serially", stop)
+        with pytest.raises(Started):
+            invoke(name, *args, "--jobs", "1")
 
 
 def test_the_readme_has_commands() -> None:
