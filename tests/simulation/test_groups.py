@@ -9,6 +9,7 @@ import pytest
 from group_runs import MINI_RAFT, NINE, random_run, run, setup_of, unsettled
 
 from consensus_bench.contract import ConfigError, Context
+from consensus_bench.experiments.config.run_list import plan_run
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.bounds import bounds
 from consensus_bench.simulation.groups.member import Member
@@ -122,6 +123,17 @@ def test_subsets_are_balanced_and_survive_what_they_promise():
     assert (regions("region"), regions("zone")) == ({3}, {1})
 
 
+def test_heartbeats_count_toward_the_size_of_a_run():
+    setups = [setup_of("raft+groups", {"groups": count}, rate=100, duration=2) for count in (1, 500)]
+    assert [plan_run(setup, "main", setup.entries[0], 1, None).weight for setup in setups] == [200, 10_200]
+
+
+def test_free_lease_reads_at_any_home_are_refused_in_a_closed_loop():
+    keys = {"profile": "zero", "read_percent": 100, "leader": "us-east-1", "client_sites": ["eu-west-1"]}
+    with pytest.raises(ConfigError, match="no simulated time"):
+        run("raft+groups", {"leaders": "home", "reads": "lease"}, **keys)
+
+
 def test_a_nemesis_leaves_every_group_a_majority():
     setup = setup_of("raft+groups", {"group_size": 3}, sites=NINE, nemesis="safe")
     assert setup.geography.tolerated() == 1
@@ -147,7 +159,9 @@ def test_private_keys_do_not_pin_a_client_to_a_group():
         assert len({world.groups.layout.group_of(key) for key in keys}) >= 4
 
 
-@pytest.mark.parametrize("protocol", ["raft", pytest.param("multi-paxos", marks=slow)])
+@pytest.mark.parametrize(
+    "protocol", ["raft", *(pytest.param(name, marks=slow) for name in ("multi-paxos", "raft-etcd", "raft-hashicorp"))]
+)
 def test_only_the_crashed_machines_groups_elect_and_their_leaders_return(protocol):
     outcome = run(f"{protocol}+groups", {"groups": 5}, duration=11, rate=10, faults=["crash:eu-west-1@1.5+4"])
     groups = outcome.world.groups

@@ -183,9 +183,10 @@ def _takes_no_time(setup: Setup, entry: ProtocolEntry, workload: Workload) -> bo
     has_cost = profile.receive_us or profile.send_us or profile.command_us() or profile.bandwidth_mbps
     if workload.rate or workload.think_ms or workload.reads < 1 or has_cost:
         return False
-    reads = entry.options.get("reads")
+    reads, layout = entry.options.get("reads"), setup.layout(entry)
+    leaders = [setup.settled_leader] if layout is None else layout.homes
     return any(
-        reads == "local" or (reads == "lease" and nearest == setup.settled_leader)
+        reads == "local" or (reads == "lease" and nearest in leaders)
         for site, place in enumerate(geography.clients)
         if not geography.one_way_ns[place][geography.replicas[nearest := geography.contacts(site)[0]]]
     )
@@ -220,6 +221,8 @@ def plan_run(setup: Setup, purpose: Purpose, entry: ProtocolEntry, seed: int, le
     else:
         settings = run_settings(setup, entry, seed, workload, duration, warmup)
     rate = settings.workload.rate or len(setup.client_sites) * workload.clients / TYPICAL_LATENCY_S
+    if (layout := setup.layout(entry)) and layout.count > 1:  # a group's heartbeat costs about as much as an operation
+        rate += layout.count * 1000 / entry.all_options(len(setup.sites)).heartbeat_ms
     name = "" if level is None else f"-{level:g}"
     key = f"{purpose}{name}-{entry.label}-seed{seed}"
     return Run(key, purpose, entry.label, seed, level, settings, rate * duration, shares=setup.shares)
