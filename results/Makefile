@@ -5,7 +5,7 @@ endif
 
 GENERATE := $(BIN)/python -m benchmarks.reports
 COMPRESS := $(GENERATE).compress
-RESULTS := reference break-even notebook plan reproduce live failover reads protection break liveness speed \
+RESULTS := reference break-even notebook plan reproduce live failover reads groups protection break liveness speed \
 	soak track-record explored state-counts libraries hashicorp sensitivity
 
 .PHONY: results elections quepaxa throughput conflicts $(RESULTS)
@@ -51,6 +51,10 @@ failover: $(STAMP) ## Leader crashes, gray failures and election timeouts
 
 reads: $(STAMP) ## Log reads, ReadIndex, leases and quorum reads
 	$(GENERATE).reads $(ARGS)
+	$(COMPRESS)
+
+groups: $(STAMP) ## EPaxos or sharded Raft, and its tables in docs/groups.md
+	$(GENERATE).groups $(ARGS)
 	$(COMPRESS)
 
 protection: $(STAMP) ## The cost of each safety rule

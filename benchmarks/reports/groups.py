@@ -1,0 +1,174 @@
+"""Generate results/groups, the study "EPaxos or sharded Raft?", and its tables in docs/groups.md."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, Final
+
+import msgspec
+import pandas as pd
+
+import consensus_bench
+from benchmarks.reports.pages import RESULTS, ROOT, replace_block, run_parts, table
+from benchmarks.reports.runs import checked, failover
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.experiments.runs.tables import write_csv
+from consensus_bench.experiments.throughput.tasks import Findings, scorecard_searches
+from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.style import drawing, save
+
+PAGE: Final = ROOT / "docs/groups.md"
+NAMES: Final = {"epaxos": "EPaxos", "raft": "Raft", "groups": "Groups of 5", "small": "Groups of 3"}
+DELAYED: Final = {"batch_size": 100, "batch_ms": 25.0}
+PROTOCOLS: Final[dict[str, tuple[str, dict[str, Any]]]] = {
+    "epaxos": ("epaxos", {}),
+    "epaxos-toq": ("epaxos", {"rules": "sosp13", "toq": True}),
+    "raft": ("raft", {}),
+    "groups": ("raft+groups", {"leaders": "home"}),
+    "groups-delayed": ("raft+groups", {"leaders": "home", **DELAYED}),
+    "small": ("raft+groups", {"leaders": "home", "group_size": 3}),
+    "small-delayed": ("raft+groups", {"leaders": "home", "group_size": 3, **DELAYED}),
+}
+"""By label, the protocol and its options. A table shows the best of the labels that begin with one of ``NAMES``."""
+READS: Final = "90 % reads"
+WORKLOADS: Final[dict[str, dict[str, Any]]] = {
+    "2 % conflicts": {"conflict": 2},
+    "10 % conflicts": {"conflict": 10},
+    "10 % conflicts, a tenth of the clients": {"conflict": 10, "clients": 1, "duration": 31},
+    "25 % conflicts": {"conflict": 25},
+    "Zipfian, 1,000 keys per site": {"workload": {"preset": "zipf", "records": 1000}},
+    READS: {"read_percent": 90, "rate": 450},
+}
+DRAWN: Final = ("2 % conflicts", "25 % conflicts", READS)
+LOCALITIES: Final = (20, 50, 80, 95, 100)
+"""At 20 %, the keys of all five sites are equally likely."""
+USUAL_LOCALITY: Final = 95
+CRASHED: Final = "us-east-1"
+
+
+def _scenario(labels: Any) -> dict[str, Any]:
+    return {
+        "protocols": [f"{label}={PROTOCOLS[label][0]}" for label in labels],
+        "options": {label: dict(PROTOCOLS[label][1]) for label in labels},
+    }
+
+
+def latency(folder: Path) -> None:
+    """Write each run's mean latency over the sites. The route "leader" saves small groups a detour."""
+    means = {}
+    for workload, keys in WORKLOADS.items():
+        scenario = _scenario([*NAMES, "epaxos-toq"]) | {"route": "leader", "duration": 7, **keys}
+        if workload == READS:
+            for label, options in scenario["options"].items():
+                options["reads"] = "quorum" if label.startswith("epaxos") else "lease"
+        with TemporaryDirectory() as out:
+            study = consensus_bench.study({"locality": LOCALITIES}, **scenario, runs=3, jobs=1, out=out)
+            checked(study)
+            rows = study.results.query("metric == 'execute' and site != 'ALL'")
+        means[workload] = rows.groupby(["protocol", "locality", "seed"], observed=True)["mean_ms"].mean()
+    pd.concat(means, names=["workload"]).round(1).to_csv(folder / "latency.csv")
+
+
+def throughput(folder: Path) -> None:
+    """Write the maximum throughput under each set of options that ``compare`` tries."""
+    labels = [label for label in PROTOCOLS if label != "epaxos-toq"]
+    setup = prepare(make_scenario({**_scenario(labels), "locality": USUAL_LOCALITY, "seeds": 1}))
+    rows = []
+    for search in scorecard_searches(setup):
+        if search.entry.label in NAMES or search.variant == "tuned":
+            found = Findings(msgspec.structs.replace(search, loads=()), lambda run: measure(run)[0]).capacity
+            if found is None:
+                raise RuntimeError(f"{search.key}: a check failed")
+            rows.append((search.entry.label, search.variant, round(found.ops), found.resource))
+    write_csv(folder / "throughput.csv", ("protocol", "variant", "max_throughput_ops", "bottleneck"), rows)
+
+
+def crash(folder: Path) -> None:
+    """Write, for each trial, what the crash of one machine does to the clients."""
+    keys = {"rate": 200, "locality": USUAL_LOCALITY, "at": 1.5, "duration": 8, "client_timeout_ms": 500}
+    with failover(**_scenario(NAMES), **keys, leader=CRASHED, seeds=60, jobs=1) as run:
+        rows = run.failover.set_index(["protocol", "seed"])
+    own, others = rows[rows["site"] == CRASHED], rows[~rows["site"].isin(["ALL", CRASHED])]
+    found = rows.loc[rows["site"] == "ALL", ["delayed_share", "last_leader_ms"]].assign(
+        other_sites_wait_ms=others.groupby(["protocol", "seed"], observed=True)["longest_wait_ms"].max(),
+        crashed_site_wait_ms=own["longest_wait_ms"],
+    )
+    found.round(3).to_csv(folder / "crash.csv")
+
+
+def render(folder: Path, page: Path = PAGE) -> None:
+    """Draw the figure and write the tables, from the CSV files."""
+    by_label = pd.read_csv(folder / "latency.csv").groupby(["workload", "protocol", "locality"], as_index=False).mean()
+    means = by_label.groupby(["workload", _names(by_label), "locality"])["mean_ms"].min()
+    with drawing():
+        save(_draw(means), folder / "figures", "latency")
+    rows = [
+        [workload, *(break_even(means[workload][name] - means[workload]["epaxos"]) for name in ("groups", "small"))]
+        for workload in WORKLOADS
+    ]
+    heading = ["Locality from which the mean is below EPaxos'", NAMES["groups"], NAMES["small"]]
+    replace_block(page, "study", f"{table(heading, rows)}\n\n{_at_usual_locality(folder)}")
+
+
+def _names(rows: pd.DataFrame) -> Any:
+    return rows["protocol"].str.partition("-")[0]
+
+
+def break_even(excess_ms: Any) -> str:
+    """Return the locality at which the excess over EPaxos falls to 0. It is linear in the locality."""
+    if excess_ms.iloc[0] <= 0:
+        return "always"
+    for (low, above), (high, below) in pairwise(excess_ms.items()):
+        if below <= 0:
+            return f"{low + (high - low) * above / (above - below):.0f} %"
+    return "never"
+
+
+def _at_usual_locality(folder: Path) -> str:
+    maxima, crashes = pd.read_csv(folder / "throughput.csv"), pd.read_csv(folder / "crash.csv").groupby("protocol")
+    unbatched = maxima[maxima["variant"] == "unbatched"].set_index("protocol")["max_throughput_ops"]
+
+    def seconds(column: str) -> Any:
+        """The median would be unstable: about half of the trials with groups have a split vote."""
+        mean, p95 = crashes[column].mean() / 1000, crashes[column].quantile(0.95, interpolation="lower") / 1000
+        return (mean.map("{:.1f} / ".format) + p95.map("{:.1f} s".format)).mask(mean.isna(), "n/a")
+
+    rows = {
+        "Failures tolerated": {name: 1 if name == "small" else 2 for name in NAMES},
+        "Max throughput, unbatched": unbatched.map(_rate),
+        "Max throughput, best options": maxima.groupby(_names(maxima))["max_throughput_ops"].max().map(_rate),
+        "Crash: longest wait at other sites, mean / p95": seconds("other_sites_wait_ms"),
+        "Crash: longest wait at the machine's site": seconds("crashed_site_wait_ms"),
+        "Crash: last group has a leader": seconds("last_leader_ms"),
+        "Crash: operations delayed by over 1 s": (100 * crashes["delayed_share"].mean()).map("{:.0f} %".format),
+    }
+    cells = ([label, *(values[name] for name in NAMES)] for label, values in rows.items())
+    return table([f"At {USUAL_LOCALITY} % locality and 2 % conflicts", *NAMES.values()], cells)
+
+
+def _rate(ops: float) -> str:
+    return f"{float(f'{ops:.2g}') / 1000:g}k/s"
+
+
+def _draw(means: Any) -> Any:
+    import matplotlib.pyplot as plt
+
+    figure, panels = plt.subplots(1, len(DRAWN), figsize=(8, 3.3), sharey=True, layout="constrained")
+    looks = Looks(NAMES)
+    for axes, workload in zip(panels, DRAWN, strict=True):
+        for name, label in NAMES.items():
+            line = means[workload][name]
+            axes.plot(line.index, line, label=label, **looks.line(name) | looks.marks(name))
+        axes.set(title=workload, xlabel="locality, %", xticks=range(20, 101, 20))
+    panels[0].set(ylabel="mean latency, ms", ylim=(0, 1.1 * means.max()))
+    figure.legend(*panels[0].get_legend_handles_labels(), loc="outside upper center", ncols=len(NAMES))
+    return figure
+
+
+if __name__ == "__main__":
+    (RESULTS / "groups").mkdir(exist_ok=True)
+    run_parts(__doc__, {part.__name__: part for part in (latency, throughput, crash, render)}, RESULTS / "groups")
