@@ -125,9 +125,15 @@ class Search(msgspec.Struct, frozen=True):
         return self.entry.protocol.decides == "log"
 
     @property
-    def followers_batch(self) -> bool:
-        """Whether followers batch requests for a leader. They are rarely busy, so only a delay fills their batches."""
-        return self.has_leader and self.variant in ("forwarded", "tuned")
+    def needs_batch_timeout(self) -> bool:
+        """Whether the capacity with full batches is reached only if a timeout fills them.
+
+        Otherwise a busy CPU does. Followers that batch for a leader are rarely busy. Thrifty replicas without a leader
+        must not be: they would take each other for slow, and change their quorums until throughput collapses.
+        """
+        if self.has_leader:
+            return self.variant in ("forwarded", "tuned")
+        return self.variant != "configured" and bool(self.option("thrifty", False))
 
     def fill_ms(self, ops: float) -> float:
         """Return the time in which a client site fills a batch at the total rate ``ops``."""
@@ -349,19 +355,27 @@ class Findings:
         return find_capacity(self._slowed_probe, guess, MAX_RATE, ESTIMATE_RESOLUTION)
 
     def _extrapolated(self, ops: float, full: Probe) -> Capacity:
-        """Return the capacity ``ops`` with full batches, and raise ``batch_ms`` if followers need that to fill theirs.
+        """Return the capacity ``ops`` with full batches, and raise ``batch_ms`` if only that fills them.
 
         Search at full scale instead if the timeout is the user's, or exceeds the heartbeat interval, which limits a
         follower's wait. Slowed machines overstate the capacity with partial batches.
         """
         search, fill_ms = self.search, self.search.fill_ms(ops)
-        if search.followers_batch:
+        if search.needs_batch_timeout:
             if not search.as_configured and fill_ms <= search.option("heartbeat_ms", 0):
                 self.batch_ms = max(self.batch_ms, float(math.ceil(_FILL_MARGIN * fill_ms)))
             if self.batch_ms < fill_ms:
-                return find_capacity(self._probe, _PARTIAL_SHARE * ops, MAX_RATE, ESTIMATE_RESOLUTION)
+                return self._with_partial_batches(_PARTIAL_SHARE * ops)
         _, replica, resource = full.busiest
         return Capacity(ops, resource, replica, full)
+
+    def _with_partial_batches(self, guess: float) -> Capacity:
+        """Search at full scale. The utilization law overstates this capacity, so it is at most what overload serves."""
+        found = find_capacity(self._probe, guess, MAX_RATE, ESTIMATE_RESOLUTION)
+        overloaded = [probe.served_ops for probe in self.probes if probe.slowdown == 1 and probe.saturated]
+        if found.probe is None or not overloaded:
+            return found
+        return replace(found, ops=min(found.ops, max(*overloaded, found.probe.served_ops)))
 
     def _slowed_probe(self, rate: float) -> Probe:
         slowdown = self.search.slowdown(rate / SLOWED_RATE)
@@ -389,6 +403,8 @@ class Findings:
         search, full_s, least = self.search, settings.duration_s - settings.warmup_s, 1 / 3
         if search.variant != "configured" and search.setup.scenario.method > 1:
             least = min(least, max(_SHORTEST_SHARE, 1.1 * latency_s / full_s))
+            if search.batch_size > 1:  # batches grow with the queues, which looks like saturation until they settle
+                warmup_s = max(warmup_s, search.settings(settings.workload.rate).warmup_s)
         if search.setup.learners or search.entry.options.get("reads") == "local" or has_several_groups(settings):
             # A few operations are then much slower than most. They must fit into half the run, or count as unbounded.
             writes = self.probes[0].numbers.by_kind.get("write_execute", self.probes[0].numbers.execute)

@@ -8,12 +8,14 @@ from typing import Any
 
 import pandas as pd
 import pytest
+from msgspec.structs import replace
 from small import SITES, small
 
 from consensus_bench.experiments.comparison.run import compare, early_scorecard
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.experiments.throughput.search import predicted
 from consensus_bench.experiments.throughput.tasks import Findings, scorecard_searches
 from consensus_bench.report import load
 from consensus_bench.report.compare.rows import score_rows
@@ -72,6 +74,29 @@ def test_leader_changes_are_counted_and_a_lost_majority_does_not_recover(tmp_pat
     values = {row.key: row.values["raft"] for row in score_rows(run)}
     assert (values["leader_changes"], values["silence_ms"], values["site_silence_ms"]) == (1, math.inf, math.inf)
     assert 2.5 < run.leader_changes["time_s"].item() < 6 and not warm_up(run)
+
+
+def test_a_timeout_fills_the_batches_of_followers_and_of_thrifty_replicas_without_a_leader() -> None:
+    def with_timeout(**changes: Any) -> set[tuple[str, str]]:
+        searches = scorecard_searches(prepare(small(protocols=["raft", "epaxos"], load_rates="auto", **changes)))
+        return {
+            (each.entry.label, each.variant) for each in searches if each.batch_size > 1 and each.needs_batch_timeout
+        }
+
+    assert with_timeout() == {("raft", "forwarded"), ("raft", "tuned"), ("epaxos", "tuned")}
+    thrifty = with_timeout(options={"*": {"thrifty": True}})
+    assert thrifty == {("raft", "forwarded"), ("epaxos", "batched"), ("epaxos", "forwarded")}
+
+
+@pytest.mark.slow
+def test_partial_batches_are_credited_with_no_more_than_they_serve() -> None:
+    costs = {"receive_us": 1250, "send_us": 50, "execute_us": 700}
+    scenario = small(protocols=["raft"], load_rates="auto", profile=costs, options={"raft": {"batch_size": 100}})
+    [search] = (each for each in scorecard_searches(prepare(scenario)) if each.as_configured)
+    found = Findings(replace(search, before_sweep=True), lambda run: measure(run)[0])
+    assert found.capacity and found.batch_ms == 0
+    assert found.capacity.probe and found.capacity.ops <= max(probe.served_ops for probe in found.probes)
+    assert found.capacity.ops < predicted(found.capacity.probe)
 
 
 @pytest.mark.slow
