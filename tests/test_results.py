@@ -191,3 +191,10 @@ def test_the_sensitivity_table_marks_a_winner_that_changed() -> None:
     changed.summary.loc[changed.summary["protocol"] == "raft", "mean_ms"] /= 10
     tables = sensitivity.sensitivity_tables({"default": usual, "other": changed})
     assert re.findall(r"\*\*(.*?)\*\*", tables) == ["Raft"]
+
+
+def test_the_sensitivity_check_notices_a_lead_that_ends_at_another_kind_of_limit() -> None:
+    usual, changed = load(RESULTS / "reference"), load(RESULTS / "reference")
+    assert sensitivity.claims(usual) == sensitivity.claims(changed)
+    changed.load.loc[changed.load["protocol"] == "epaxos", "sites_mean_ms"] = 1000.0
+    assert sensitivity.claims(usual) != sensitivity.claims(changed)

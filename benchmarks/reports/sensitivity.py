@@ -1,11 +1,12 @@
 """Update the sensitivity table in docs/measures.md: the default comparison's conclusions under other settings.
 
 Finished comparisons are kept in results/runs/sensitivity, so an interrupted command resumes. The exit status is 1 if a
-setting changes a winner.
+setting changes a conclusion: a winner, or whether its lead ends in a sweep.
 """
 
 from __future__ import annotations
 
+import math
 import sys
 from collections.abc import Mapping
 from pathlib import Path
@@ -17,7 +18,7 @@ from consensus_bench.experiments.comparison.run import compare
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.compare.best import latency_leaders
 from consensus_bench.report.compare.conclusions import conclusions
-from consensus_bench.report.compare.lead_limits import lead_limits
+from consensus_bench.report.compare.lead_limits import LeadLimits, lead_limits
 from consensus_bench.report.compare.recovery import longer_tails
 from consensus_bench.report.compare.rows import score_rows
 from consensus_bench.report.load import Run, load
@@ -63,9 +64,23 @@ def sensitivity_tables(runs: Mapping[str, Run]) -> str:
 def _values(run: Run) -> list[str]:
     found = {row.key: row.values.values() for row in score_rows(run)}
     return [
-        " / ".join(f"{value / divisor:.{decimals}f}" for value in found.get(key, ()))
+        " / ".join(_number(value / divisor, decimals) for value in found.get(key, ()))
         for key, (_, divisor, decimals) in _VALUES.items()
     ]
+
+
+def _number(value: float, decimals: int) -> str:
+    return "n/a" if math.isnan(value) else f"{value:.{decimals}f}"
+
+
+def _limits(run: Run) -> LeadLimits:
+    leaders = latency_leaders(run)
+    return lead_limits(run, leaders) if leaders else LeadLimits(None, None, None, None)
+
+
+def claims(run: Run) -> tuple[object, ...]:
+    """Return what the conclusions state, without the levels, which follow a protocol's capacity."""
+    return winners(run), [level is not None for level in _limits(run)], longer_tails(run)
 
 
 def _stated(run: Run, usual: Mapping[str, tuple[str, ...]]) -> list[str]:
@@ -74,7 +89,7 @@ def _stated(run: Run, usual: Mapping[str, tuple[str, ...]]) -> list[str]:
         names = winners(run)[topic]
         text = joined(map(display_name, names)) if names else "none"
         cells.append(text if names == usual[topic] else f"**{text}**")
-    limits = lead_limits(run, leaders) if (leaders := latency_leaders(run)) else (None,) * 4
+    limits = _limits(run)
     for percent, ops in (limits[:2], limits[2:]):
         levels = [f"{percent:g} %" if percent is not None else "", f"{ops:,.0f} ops/s" if ops else ""]
         cells.append(", ".join(filter(None, levels)))
@@ -82,13 +97,13 @@ def _stated(run: Run, usual: Mapping[str, tuple[str, ...]]) -> list[str]:
 
 
 def render(page: Path, folder: Path) -> bool:
-    """Run the comparisons in ``folder`` and replace the tables in ``page``. Returns whether no winner changes."""
+    """Run the comparisons in ``folder`` and replace the tables in ``page``. Returns whether no claim changes."""
     runs = {}
     for number, (name, changes) in enumerate(_CHANGES.items()):
         runs[name] = load(checked(compare(None, **changes, out=folder / str(number))))
         print(f"{number + 1} of {len(_CHANGES)}: {name}", flush=True)
     replace_block(page, "sensitivity", sensitivity_tables(runs))
-    return all(winners(run) == winners(runs["Default"]) for run in runs.values())
+    return all(claims(run) == claims(runs["Default"]) for run in runs.values())
 
 
 if __name__ == "__main__":

@@ -39,7 +39,8 @@ def weighted(sites: Sequence[LatencySamples], shares: Sequence[float], together:
     found = {}
     means = [summarise(site).mean_ms for site in sites]
     if None not in means:
-        found["sites_mean_ms"] = sum(share * (ms or 0) for share, ms in zip(shares, means, strict=True)) / sum(shares)
+        mean_ms = sum(share * (ms or 0) for share, ms in zip(shares, means, strict=True)) / sum(shares)
+        found["sites_mean_ms"] = math.inf if math.isinf(together.mean_ms) else mean_ms
     for name, percentile in _PERCENTILES.items():
         is_unbounded = math.isinf(getattr(together, name))
         found[f"sites_{name}"] = math.inf if is_unbounded else weighted_percentile_ms(sites, shares, percentile)
@@ -56,12 +57,19 @@ def weighted_by_kind(
 
 
 def weighted_in_run(table: Table, window: Window, metric: Metric, shares: Sequence[float]) -> dict[str, float]:
-    """Return ``weighted_by_kind`` for the operations of one run."""
+    """Return ``weighted_by_kind`` for the operations of one run of a sweep.
+
+    Such a run may be hardly longer than an operation of its slowest site, whose own samples would then look stuck.
+    Whether operations are stuck is therefore decided for all sites together.
+    """
     window, kinds = with_stalls(window, table), kinds_in(table)
-    by_site = (table[column(table, "site") == site] for site in range(len(shares)))
-    together = samples_by_kind(table, window, metric, kinds)
-    return weighted_by_kind(
-        [samples_by_kind(rows, window, metric, kinds) for rows in by_site],
-        shares,
-        for_each_kind(kinds, lambda kind: summarise(together[kind])),
-    )
+    samples = samples_by_kind(table, window, metric, kinds)
+    together = for_each_kind(kinds, lambda kind: summarise(samples[kind]))
+    sites = [samples_by_kind(table[column(table, "site") == n], window, metric, kinds) for n in range(len(shares))]
+    if not together[""].stuck_share:
+        sites = [{kind: _uncensored(sample) for kind, sample in site.items()} for site in sites]
+    return weighted_by_kind(sites, shares, together)
+
+
+def _uncensored(sample: LatencySamples) -> LatencySamples:
+    return sample._replace(elapsed_ns=sample.latency_ns, completed=sample.latency_ns >= 0, rising=False, half=None)
