@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from tempfile import TemporaryDirectory
+from typing import Any, Final, TypeVar
 
 import msgspec
 
@@ -16,13 +17,14 @@ from consensus_bench.experiments.config.flag_values import check_choice
 from consensus_bench.experiments.config.run_list import expected_operations
 from consensus_bench.experiments.failover.scenario import KIND as FAILOVER
 from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.upgrades.folders import other_release
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.load import Frame
 from consensus_bench.report.player.scene import Scene
 from consensus_bench.report.player.stored import StoredScenes, save_scenes
 from consensus_bench.reruns.crashes import crash_scene, failover_scene, typical_trial
 from consensus_bench.reruns.operations import Operation, at_percentile, by_number, operation_scene, telling_site
-from consensus_bench.reruns.stored_run import StoredComparison, StoredRun, StoredTrials
+from consensus_bench.reruns.stored_run import RerunDiffers, StoredComparison, StoredRun, StoredTrials
 from consensus_bench.reruns.windows import Window, chrome_trace, window_scene
 
 _PERCENTILES: Final = {"median": 50.0, "tail": 99.0}
@@ -32,6 +34,9 @@ MAX_REPORT_OPERATIONS: Final = 10_000
 _USUAL_REPLICAS: Final = 5
 """An operation's cost grows with the cluster, so in one larger than this it counts as several."""
 _TOO_LONG: Final = "needs a long rerun; 'consensus-bench view' shows it."
+_REPEATED_SEEDS: Final = 3
+"""At most this many seeds of another release's run are repeated to find a typical operation and outage."""
+_T = TypeVar("_T")
 
 
 class Selection(msgspec.Struct, frozen=True):
@@ -134,9 +139,35 @@ def _select(folder: Path, selection: Selection) -> _Selected:
     return _Selected(StoredComparison(folder), selection)
 
 
-def scenes_of(folder: Path, selection: Selection) -> list[Scene]:
-    """Rerun the selected parts. Raises ``ConfigError`` if they do not exist, or do not reproduce the stored run."""
+def _shown(folder: Path, selection: Selection, show: Callable[[_Selected], _T]) -> tuple[_T, str]:
+    """Return the result of ``show`` and a notice. This release's protocols may act unlike those that wrote the folder.
+
+    Such a folder's scenario is repeated, and shown instead.
+    """
     selected = _select(folder, selection)
+    try:
+        return show(selected), ""
+    except RerunDiffers:
+        release = other_release(read_manifest(folder) or {})
+        if not release:
+            raise
+    with TemporaryDirectory() as out:
+        with_crash = selection == Selection(selection.protocols, fault=selection.fault)
+        seeds = selected.stored.setup.scenario.seeds[: _REPEATED_SEEDS if with_crash else 1]
+        selected.stored.repeat(Path(out), seeds if selection.seed is None else [selection.seed], with_crash=with_crash)
+        notice = f"The folder is from {release}. This shows its scenario under the current one, whose times differ."
+        return show(_select(Path(out), selection)), notice
+
+
+def scenes_of(folder: Path, selection: Selection) -> list[Scene]:
+    """Rerun the selected parts. Raises ``ConfigError`` if they do not exist, or do not reproduce this release's run."""
+    scenes, notice = _shown(folder, selection, _scenes)
+    for scene in scenes:
+        scene.notice = " ".join(filter(None, (notice, scene.notice)))
+    return scenes
+
+
+def _scenes(selected: _Selected) -> list[Scene]:
     operations = [selected.operation_scene(*each) for each in selected.operations()]
     chosen, faults = [*operations, *map(window_scene, selected.windows())], [*selected.fault_scenes()]
     if not selected.shows_trials:
@@ -152,7 +183,11 @@ def scenes_of(folder: Path, selection: Selection) -> list[Scene]:
 
 def perfetto_trace(folder: Path, selection: Selection) -> dict[str, Any]:
     """Export all events in the selected window, or during the selected operation, by default the median one."""
-    selected = _select(folder, selection)
+    trace, notice = _shown(folder, selection, _trace)
+    return trace | {"otherData": {"notice": notice}} if notice else trace
+
+
+def _trace(selected: _Selected) -> dict[str, Any]:
     for _, _, chosen in selected.operations():
         return chrome_trace(selected.window(o.protocol, o.seed, o.due_ns, o.answered_ns) for o in chosen)
     return chrome_trace(selected.windows())

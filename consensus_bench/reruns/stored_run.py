@@ -4,18 +4,21 @@ from __future__ import annotations
 
 import gc
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import closing
 from pathlib import Path
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.comparison.run import run_prepared
 from consensus_bench.experiments.config.flag_values import check_choice
 from consensus_bench.experiments.config.resolve import Setup, prepare
 from consensus_bench.experiments.config.run_list import Run, plan
-from consensus_bench.experiments.config.scenario import make_scenario, read_toml
+from consensus_bench.experiments.config.scenario import Scenario, make_scenario, read_toml
+from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.metrics.latency import column
@@ -36,7 +39,7 @@ _NO_OPERATIONS: Final = "has no operations to show; operations.parquet is missin
 _COMPARED: Final = ["client", "sequence", "due_ns", "answered_ns"]
 
 
-class _NotReproduced(ConfigError):
+class RerunDiffers(ConfigError):
     """A rerun differs from the stored run, or is impossible."""
 
 
@@ -79,9 +82,9 @@ class Subject(msgspec.Struct, frozen=True):
                 gc.enable()
         return world
 
-    def differs(self, how: str) -> _NotReproduced:
+    def differs(self, how: str) -> RerunDiffers:
         """Return the error for a rerun that departs from the stored run."""
-        return _NotReproduced(
+        return RerunDiffers(
             f"the rerun of {self.run.protocol} with seed {self.run.seed} does not reproduce the stored run ({how}); "
             "the code or an input file has changed, so repeat the run"
         )
@@ -94,6 +97,10 @@ def subject_of(run: Run, setup: Setup, city: Callable[[str], str], looks: Looks)
     return Subject(run, replicas, [*map(city, setup.client_sites)], looks.number(run.protocol) + 1)
 
 
+def _repeated(scenario: Scenario, out: Path, seeds: Sequence[int]) -> Scenario:
+    return replace(scenario, out=str(out), seeds=tuple(seeds), precision=0.0, jobs=1)
+
+
 class StoredRun(ABC):
     """A run folder, with its ``operations`` and the ``setup`` from which its simulations can be repeated."""
 
@@ -103,7 +110,7 @@ class StoredRun(ABC):
     def __init__(self, folder: Path, manifest: AnyManifest) -> None:
         manifest = Manifest.of(manifest)
         if manifest.live:
-            raise _NotReproduced(f"{folder}: {LIVE}")
+            raise RerunDiffers(f"{folder}: {LIVE}")
         self.folder, self.protocols, self.places = folder, list(manifest.protocols), Places(manifest)
         self.city = self.places.city
 
@@ -115,15 +122,19 @@ class StoredRun(ABC):
     def _runs(self, seed: int) -> Iterable[Run]:
         """Plan the simulations with ``seed`` whose operations are stored."""
 
+    @abstractmethod
+    def repeat(self, out: Path, seeds: Sequence[int], *, with_crash: bool) -> None:
+        """Run the scenario again into ``out``, with ``seeds``. ``with_crash`` asks for a comparison's leader crash."""
+
     def latency_run(self, protocol: str, seed: int) -> Subject:
         """Return the simulation whose operations are stored under ``protocol`` and ``seed``."""
         for run in self._runs(seed):
             if run.protocol == protocol:
                 return self.subject(run)
-        raise _NotReproduced(f"{self.folder}: {SCENARIO_FILE} does not list {protocol}")
+        raise RerunDiffers(f"{self.folder}: {SCENARIO_FILE} does not list {protocol}")
 
     def record(self, subject: Subject, since_ns: int, until_ns: int) -> RecordedWorld:
-        """Record a window. Raises ``_NotReproduced`` unless all responses up to its end come at the stored times."""
+        """Record a window. Raises ``RerunDiffers`` unless all responses up to its end come at the stored times."""
         world, table = subject.record(since_ns, until_ns), self.operations
         stored: Frame = table[(table["protocol"] == subject.run.protocol) & (table["seed"] == subject.run.seed)]
         until_ns = min(until_ns, int(stored["answered_ns"].fillna(0).max()))
@@ -150,6 +161,13 @@ class StoredComparison(StoredRun):
     def _runs(self, seed: int) -> Iterable[Run]:
         return (run for run in plan(self.setup, [seed]) if run.purpose == "main")
 
+    def repeat(self, out: Path, seeds: Sequence[int], *, with_crash: bool) -> None:
+        """Run the scenario again. The leader crash comes only with the load sweep."""
+        scenario = _repeated(self.setup.scenario, out, seeds)
+        load_rates = "auto" if with_crash and scenario.load_rates == "auto" else ()
+        scenario = replace(scenario, load_rates=load_rates, conflict_levels=(), sweep_seeds=1)
+        run_prepared(replace(self.setup, scenario=scenario))
+
 
 class StoredTrials(StoredRun):
     """The trials of one ``fault`` in the folder of a failover experiment, by default those of the first."""
@@ -169,10 +187,14 @@ class StoredTrials(StoredRun):
         data = self.results.recorded.settings if is_own else read_toml(file, lambda _note: None)
         self.setup = prepare_failover(data, f"scenario {file}")
 
+    def repeat(self, out: Path, seeds: Sequence[int], *, with_crash: bool) -> None:
+        """Run the trials again."""
+        run_failover(replace(self.setup, scenario=_repeated(self.setup.scenario, out, seeds)))
+
     def _runs(self, seed: int) -> Iterable[Run]:
         durations_s = self.results.durations_s(self.fault)
         for trial in trials(self.setup, [seed]):
             if trial.fault == self.fault:
                 duration_s = float(durations_s.get((trial.protocol, str(seed)), trial.settings.duration_s))
-                settings = msgspec.structs.replace(trial.settings, duration_s=duration_s)
+                settings = replace(trial.settings, duration_s=duration_s)
                 yield Run(trial.key, "main", trial.protocol, seed, None, settings, trial.weight)

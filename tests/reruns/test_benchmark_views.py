@@ -166,6 +166,18 @@ def test_a_rerun_that_differs_is_refused_and_the_report_says_so(copy):
     assert (section.player, len(section.text), "does not reproduce" in section.text[0]) == ("", 1, True)
 
 
+def test_a_comparison_of_another_release_that_differs_is_repeated(folder, copy):
+    table = pd.read_parquet(copy / "operations.parquet")
+    table.assign(answered_ns=table["answered_ns"] + 1).to_parquet(copy / "operations.parquet")
+    manifest = json.loads((copy / "manifest.json").read_text())
+    manifest["code"]["version"] = "0.3.0"
+    (copy / "manifest.json").write_text(json.dumps(manifest))
+    [scene], [expected] = (view(each, percentile=50).scenes for each in (copy, folder))
+    assert scene.panels == expected.panels and "0.3.0" in scene.notice
+    exported = view(copy, between=(1, 1.1), format="perfetto", out=copy / "trace.json").file
+    assert "0.3.0" in json.loads(exported.read_text())["otherData"]["notice"]
+
+
 def test_a_live_run_is_not_rerun(copy):
     manifest = json.loads((copy / "manifest.json").read_text())
     (copy / "manifest.json").write_text(json.dumps(manifest | {"live": {}}))

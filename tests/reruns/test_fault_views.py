@@ -61,6 +61,21 @@ def test_an_unknown_fault_and_a_changed_scenario_are_refused(folder, tmp_path) -
         view(file.parent, between=(1, 1.1))
 
 
+def test_a_folder_of_another_release_that_differs_is_repeated_with_a_notice(tmp_path) -> None:
+    folder = failover(tmp_path / "run", ["crash-leader"], seeds=1)
+    expected = view(folder).scenes
+    table = pd.read_parquet(folder / "operations.parquet")
+    table.assign(answered_ns=table["answered_ns"] + 1).to_parquet(folder / "operations.parquet")
+    manifest = json.loads((folder / "manifest.json").read_text())
+    manifest["code"]["version"] = "0.3.0"
+    (folder / "manifest.json").write_text(json.dumps(manifest))
+    before = {path: path.read_bytes() for path in folder.iterdir()}
+    scenes = view(folder).scenes
+    assert [scene.panels for scene in scenes] == [scene.panels for scene in expected]
+    assert all("0.3.0" in scene.notice for scene in scenes) and not any(scene.notice for scene in expected)
+    assert before == {path: path.read_bytes() for path in folder.iterdir()}
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "shown"),
