@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
-from consensus_bench.experiments.failover.downtime import downtime_of
+from consensus_bench.experiments.failover.downtime import crashed_sites, downtime_of
 from consensus_bench.experiments.failover.trial import ALL, FaultImpact, Trial, TrialResult
 from consensus_bench.experiments.metrics.definition import FAILURES, TIME, TIME_UNTIL
 from consensus_bench.experiments.metrics.intervals import quantile
@@ -22,7 +22,7 @@ from consensus_bench.experiments.runs.tables import Row, read_csv, write_csv
 FAILOVER: Final = (
     "protocol", "seed", "fault", "site", "detect_ms", "elect_ms", "unavailable_ms", "recovered_ms", "failed",
     "given_up", "retried", "duplicates", "recovered90_ms", "downtime_ms", "longest_wait_ms", "delayed_share",
-    "leader_changes", "last_leader_ms",
+    "leader_changes", "last_leader_ms", "majority_lost",
 )  # fmt: skip
 _OUTAGE_ONLY_COLUMNS: Final = tuple(name for name in Outage.__struct_fields__ if name not in FAILOVER)
 OUTAGES: Final = (
@@ -97,8 +97,13 @@ def rows_of_trial(trial: Trial, cost: FaultImpact) -> Iterator[tuple[Any, ...]]:
             trial.protocol, trial.seed, trial.fault, site, cost.detect_ms, cost.elect_ms, o.unavailable_ms,
             o.recovered_ms, o.failed, o.given_up, o.retried, cost.duplicates, o.recovered_ms,
             None if o.unavailable_ms is None else downtime_of(o), o.longest_wait_ms, o.delayed_share,
-            cost.leader_changes, cost.last_leader_ms,
+            cost.leader_changes, cost.last_leader_ms, int(_has_lost_majority(trial, cost)),
         )  # fmt: skip
+
+
+def _has_lost_majority(trial: Trial, cost: FaultImpact) -> bool:
+    voters = {site: site for number, site in enumerate(trial.replicas) if number not in trial.settings.learners}
+    return 2 * len(crashed_sites(voters, ",".join(cost.stopped))) >= len(voters)
 
 
 def _outages(planned: list[Trial], results: dict[str, TrialResult]) -> Iterator[Row]:

@@ -26,7 +26,7 @@ from consensus_bench.experiments.runs.measure import Result, _collector_paused, 
 from consensus_bench.simulation.early_end import end_after_recovery
 from consensus_bench.simulation.faults import Fault
 from consensus_bench.simulation.faults.effects import NO_EFFECT, Injected
-from consensus_bench.simulation.faults.kinds import AdminCommand
+from consensus_bench.simulation.faults.kinds import KINDS, AdminCommand
 from consensus_bench.simulation.faults.parsing import SHORT, fault_line
 from consensus_bench.simulation.faults.times import time_text
 from consensus_bench.simulation.groups.fault_writes import FIRST_KEY, has_several_groups, write_at_fault
@@ -82,6 +82,8 @@ class FaultImpact(msgspec.Struct, frozen=True):
     """When the load ended."""
     last_leader_ms: float | None = None
     """When every group that held an election after the fault had a new leader."""
+    stopped: tuple[str, ...] = ()
+    """The logged targets of the faults that kept a replica from running until the trial ended."""
 
 
 class TrialResult(msgspec.Struct, frozen=True):
@@ -206,8 +208,13 @@ def cost(world: ObservedRun, table: Table, sites: tuple[str, ...]) -> FaultImpac
         leader_changes=sum(at >= fault_ns and old != new for (_, old), (at, new) in pairwise(world.elections)),
         duration_s=world.settings.duration_s,
         last_leader_ms=(elected[0][0] - fault_ns) / NS_PER_MS if elected else None,
+        stopped=tuple(entry.target for entry in world.fault_log if _stops_for_good(entry, world.settings)),
     )
     return _over_groups(impact, world, table) if has_several_groups(world.settings) else impact
+
+
+def _stops_for_good(entry: Injected, settings: Settings) -> bool:
+    return KINDS.get(entry.kind, Fault).stops and entry.end_ns >= round(settings.duration_s * NS_PER_S)
 
 
 def _over_groups(impact: FaultImpact, world: ObservedRun, table: Table) -> FaultImpact:

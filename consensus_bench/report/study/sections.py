@@ -18,12 +18,12 @@ from consensus_bench.report.common.caveats import (
     coordinated_omission,
 )
 from consensus_bench.report.common.formatting import display_name, joined, percent, plural
+from consensus_bench.report.common.impact import outage_text
 from consensus_bench.report.common.page import MISSING, Section, Table, collapsed, number, print_lines, print_table
 from consensus_bench.report.common.roles import role_lines
 from consensus_bench.report.common.settings import preamble
 from consensus_bench.report.common.style import drawing, save
 from consensus_bench.report.common.write import write_run_report
-from consensus_bench.report.compare.rows import downtime_cell
 from consensus_bench.report.study.charts import MAX_CHARTS, charted, charts_of
 from consensus_bench.report.study.configuration import changed_settings, configuration
 from consensus_bench.report.study.metrics import unit_of
@@ -73,7 +73,7 @@ def _evenly(items: Sequence[_T], most: int) -> list[_T]:
 
 def _with_unit(measure: Measure, value: float) -> str:
     if measure.column in ("downtime_ms", "longest_wait_ms", "unavailable_ms"):
-        return downtime_cell(value)
+        return outage_text(value)
     unit = unit_of(measure.column)
     return number(value, measure.digits) + ("/s" if unit == "ops/s" else f" {unit}".rstrip())
 
@@ -124,11 +124,20 @@ class StudyReport(StudyValues):
 
     def answer(self) -> list[str]:
         """Return a sentence for each ranked metric. Without a rival, it gives the range of the values."""
-        return [
-            sentence
-            for measure, found in self.rankings.items()
-            for sentence in (found.findings() if found.at else [self._range(measure)])
-        ]
+        sentences = []
+        for measure, found in self.rankings.items():
+            if found.at:
+                sentences += found.findings()
+            elif not sentences or self.kind != "failover":  # the longest wait only repeats a single downtime
+                sentences.append(self._range(measure))
+        return sentences
+
+    def _lost_majorities(self) -> list[str]:
+        lost = self.without_majority()
+        if not lost:
+            return []
+        cases = self.results.groupby([*self.keys, "protocol"]).ngroups
+        return [f"In {len(lost):,} of {plural(cases, 'case')}, the fault leaves no majority of the voters running."]
 
     def _range(self, measure: Measure) -> str:
         _, cells = self._cells(measure, with_unit=True)
@@ -198,6 +207,7 @@ class StudyReport(StudyValues):
         warnings = [self._verdict()] if self.recorded.violations else []
         if missing := unfinished_runs(self.folder):
             warnings.append(f"Incomplete: {missing:,} of {self.recorded.planned_runs:,} runs are missing.")
+        warnings += self._lost_majorities()
         return warnings + (coordinated_omission(self.recorded.settings) if self.kind == "study" else [])
 
     def cluster_notes(self) -> list[str]:

@@ -42,11 +42,8 @@ class Measure(NamedTuple):
     sites: str = "ALL"
     metric: str = "execute"
     best: str = ""
-
-    @property
-    def name(self) -> str:
-        """The title without the unit."""
-        return self.title.removesuffix(f" ({unit_of(self.column)})")
+    name: str = ""
+    """The title without the unit."""
 
 
 def _measure(
@@ -54,7 +51,7 @@ def _measure(
 ) -> Measure:
     """Return a measure whose title is ``name`` with the column's unit."""
     title = f"{name} ({unit_of(column)})" if unit_of(column) else name
-    return Measure(section, title, column, digits, sites, metric, best)
+    return Measure(section, title, column, digits, sites, metric, best, name)
 
 
 AVAILABILITY: Final = _measure(
@@ -183,6 +180,13 @@ class StudyValues(Folder):
         """Return each combination and protocol whose true value may be larger."""
         rows = self._rows(measure)
         return {*_censored(rows, measure)[[*self.keys, "protocol"]].itertuples(index=False, name=None)}
+
+    def without_majority(self) -> set[Any]:
+        """Return each combination and protocol in most of whose failover trials no majority of voters is left."""
+        if "majority_lost" not in self.results:
+            return set()
+        shares = self.results.groupby([*self.keys, "protocol"])["majority_lost"].mean()
+        return {*shares.index[shares >= 0.5]}
 
     def by_combination(self, measure: Measure) -> Series:
         """Return one value per combination and protocol."""

@@ -358,3 +358,20 @@ def test_faults_on_one_site_have_separate_trials() -> None:
     planned = trials(prepare_failover({"protocols": ["raft"], "seeds": 1, "faults": faults}))
     assert [trial.fault for trial in planned] == ["crash:us-east-1", "pause:us-east-1", "crash-site:us-east-1"]
     assert {len(trial.settings.faults) for trial in planned} == {1}
+
+
+@pytest.mark.parametrize(
+    ("fault", "changes", "is_lost"),
+    [
+        ("crash:any 2", {}, True),
+        ("crash:any 2@1+0.2", {}, False),
+        ("crash:any 1", {}, False),
+        ("partition:leader|*", {}, False),
+        (f"crash:{SITES[0]},Tokyo", {"sites": [*SITES, "Tokyo"], "learners": ["Tokyo"]}, False),
+        (f"crash:{SITES[0]},Tokyo", {"sites": [*SITES, "Tokyo"]}, True),
+    ],
+)
+def test_a_trial_records_whether_a_majority_is_left(tmp_path: Path, fault: str, changes: Any, is_lost: bool) -> None:
+    short = {"seeds": 1, "warmup": 0.5, "at": 1.0, "duration": 2.5, "workload": {"clients": 1}}
+    run_failover(prepare_failover(settings(protocols=["raft"], faults=[fault], out=str(tmp_path), **short, **changes)))
+    assert {row["majority_lost"] for row in rows(tmp_path, "failover.csv")} == {str(int(is_lost))}

@@ -72,14 +72,15 @@ def test_downtime_is_the_median_at_the_worst_site(tmp_path: Path) -> None:
 
 def test_a_lost_majority_is_not_a_number_of_seconds(tmp_path: Path) -> None:
     rows = [
-        (n, "raft", 1, site, 6500.0, math.inf if n == 3 else ms, ms, 0, 1, 3 * (n == 3), 0)
+        (n, "raft", 1, site, 6500.0, math.inf if n == 3 else ms, ms, 0, 1, 3 * (n == 3), 0, n == 3)
         for n in (3, 5)
         for site, ms in (("a", 3100.0), ("b", 1800.0), ("ALL", 1500.0))
     ]
-    columns = "unavailable_ms downtime_ms longest_wait_ms detect_ms leader_changes failed given_up"
+    columns = "unavailable_ms downtime_ms longest_wait_ms detect_ms leader_changes failed given_up majority_lost"
     brief = study(tmp_path, "failover", f"replicas protocol seed site {columns}", rows).brief()
     assert brief.table.rows == [["3", "does not recover"], ["5", "3.1 s"]]
     assert numbers(brief.conclusions[0]) == [3.1, 5, 1, 2]
+    assert [numbers(text) for text in brief.warnings if "majority" in text] == [[1, 2]]
 
 
 def test_percentiles_are_weighted_by_site_and_reads_are_not_commits(tmp_path: Path) -> None:
