@@ -82,7 +82,7 @@ def _brief(run: Throughput) -> Brief:
     table = row_table(run.protocols, [*_maxima(run), *_latencies(run), *_cpu_times(run)])
     setup = setup_text(run)
     if slo := run.recorded.scenario.slo:
-        setup = f"{setup.removesuffix('.')}. Target: {', '.join(f'{name} ≤ {ms:g}' for name, ms in slo.items())}."
+        setup = f"{setup} Target: {', '.join(f'{name} ≤ {ms:g}' for name, ms in slo.items())}."
     conclusions = [*_ranking(run), _bottlenecks(run), f"Safety: {tally(run)}."]
     return Brief(setup, table, conclusions, [*alerts(run), *stale_note(run), *falling_behind(run)])
 

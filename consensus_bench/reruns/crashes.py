@@ -61,7 +61,8 @@ def typical_trial(stored: StoredComparison, protocol: str) -> Trial | None:
 
     If only writes to a contended key wait, it is one of their trials.
     """
-    if not (stored.results.manifest.get("crash") or {}).get("probe_trials"):
+    crash = stored.results.recorded.crash
+    if crash is None or not crash.probe_trials:
         return _closed_loop_trial(stored, protocol)
     samples = stored.results.scorecard_samples
     for name in (_OTHER_SITES, _CONTENDED):

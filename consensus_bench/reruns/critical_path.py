@@ -13,12 +13,16 @@ _PROCESSING: Final = "disk and CPU"
 
 
 class Part(NamedTuple):
-    """A part that ends at ``end_ns``: the flight of ``message``, or else a wait at ``replica`` or the ``CLIENT``."""
+    """A part that ends at ``end_ns``: the flight of ``message``, or else a wait at ``replica`` or the ``CLIENT``.
+
+    ``is_delay`` marks a wait that is more than ordinary processing.
+    """
 
     end_ns: int
     text: str
     replica: int = CLIENT
     message: Sent | None = None
+    is_delay: bool = False
 
 
 class Path(NamedTuple):
@@ -61,16 +65,17 @@ def flight(sent: Sent) -> list[Part]:
     """Return the parts from the call that sends a message to its arrival."""
     if sent.source == sent.to:
         return [Part(sent.arrive_ns, _PROCESSING, sent.source)]
-    before = "client retry" if sent.source == CLIENT else _PROCESSING
-    return [Part(sent.leave_ns, before, sent.source), Part(sent.arrive_ns, sent.kind, message=sent)]
+    is_retry = sent.source == CLIENT
+    before = Part(sent.leave_ns, "client retry" if is_retry else _PROCESSING, sent.source, is_delay=is_retry)
+    return [before, Part(sent.arrive_ns, sent.kind, message=sent)]
 
 
 def parts_to(call: Call) -> list[Part]:
     """Return the parts from the parent of ``call`` to ``call``."""
     if isinstance(call.cause, Sent):
-        return [*flight(call.cause), Part(call.at_ns, "backpressure", call.replica)]
+        return [*flight(call.cause), Part(call.at_ns, "backpressure", call.replica, is_delay=True)]
     text = f"{timer_name(call.given)} timer" if call.kind == "timer" else "earlier events"
-    return [Part(call.at_ns, text, call.replica)]
+    return [Part(call.at_ns, text, call.replica, is_delay=call.kind == "timer")]
 
 
 def path_of(start_ns: int, calls: list[Call], parts: Iterable[Part], waits: Sequence[str] = ()) -> Path:
@@ -119,7 +124,7 @@ def operation_path(response: Sent, due_ns: int, handlers: Sequence[Call], sites:
             call = call.parent
         else:
             waits.append(_wait(call, response.message, sites))
-            parts.insert(0, Part(call.at_ns, waits[-1], call.replica))
+            parts.insert(0, Part(call.at_ns, waits[-1], call.replica, is_delay=True))
             call = earlier[-1]
     return path_of(due_ns, calls[::-1], parts, waits[::-1])
 

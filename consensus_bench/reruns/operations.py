@@ -124,8 +124,8 @@ def _panel(stored: StoredRun, operation: Operation, until_ns: int) -> Panel:
     panel.summary = f"{plural(len(route) - 1, 'hop')}: {' → '.join(route)}." if len(route) > 1 else "Served locally."
     if command.kind == "get" and getattr(world.options, "reads", "") == "local":
         panel.summary += " The value may be stale."
-    for leg in panel.path:
-        if leg.text in (*path.waits, "client retry", "backpressure") or leg.text.endswith(" timer"):
+    for leg, part in zip(panel.path, path.parts, strict=True):
+        if part.is_delay:
             panel.summary += f" Waits {leg.t1 - leg.t0:,.1f} ms ({leg.text})."
     latency_ms = builder.ms(operation.answered_ns)
     panel.result = f"{latency_ms:,.{0 if latency_ms >= 20 else 2}f} ms"

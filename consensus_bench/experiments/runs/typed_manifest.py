@@ -147,6 +147,7 @@ class _Role(msgspec.Struct, frozen=True):
 class _Crash(msgspec.Struct, frozen=True):
     clients: int = 0
     client_timeout_ms: float = 0.0
+    probe_trials: int = 0
 
 
 class _Violation(msgspec.Struct, frozen=True):

@@ -34,8 +34,7 @@ class Brief(msgspec.Struct, frozen=True):
     def opening(self) -> Section:
         """Return the first section of a report that shows cards or figures instead of the table."""
         first, *others = self.conclusions or [""]
-        setup = [f"{self.setup.removesuffix('.')}."]
-        return Section("answer", "Scorecard", others, warnings=[*self.warnings], result=first, setup=setup)
+        return Section("answer", "Scorecard", others, warnings=[*self.warnings], result=first, setup=[self.setup])
 
 
 def print_brief(brief: Brief, console: Console) -> None:

@@ -99,12 +99,11 @@ def outcomes(faults: Frame) -> list[str]:
         runs = "" if len(rows) == 1 else f" ({len(rows)} occurrences)"
         took_effect = outcome == TOOK_EFFECT and times.iloc[-1] > 0
         after = f" after {rounded(times.iloc[len(times) // 2])} ms" if took_effect else ""
-        result, _, reason = str(outcome).replace(NO_EFFECT, f"had {NO_EFFECT}").partition(": ")
-        because = f": {reason}" if reason else ""
+        result = f"had {NO_EFFECT}" if outcome == NO_EFFECT else outcome
         preposition = "by" if is_admin[rows.index[0]] else "on"  # an admin command is executed by its target
         at = f"{first['start_ms'] / 1e3:.3f} s"
         what = f"{kind} {preposition} {first['target']} at {at}"
-        lines.append(f"{display_name(protocol)}: {what} {result}{after}{runs}{because}")
+        lines.append(f"{display_name(protocol)}: {what} {result}{after}{runs}")
     return lines
 
 

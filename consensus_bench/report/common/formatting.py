@@ -20,6 +20,8 @@ NAMES: Final = {
     "epaxos": "EPaxos",
     "basic-paxos": "Basic Paxos",
 }
+_BEFORE_UNIT: Final = re.compile(r"(?<=\d) (?=%|(?:ms|s|ops/s)\b)")
+_NO_BREAK: Final = "\0"
 
 
 def display_name(protocol: str) -> str:
@@ -61,8 +63,9 @@ def seconds(ms: float) -> str:
 
 
 def filled(text: str, width: int) -> str:
-    """Wrap ``text`` at spaces only, so that a name such as ap-northeast-1 stays on one line."""
-    return textwrap.fill(text, width, break_long_words=False, break_on_hyphens=False)
+    """Wrap ``text`` at spaces only. A name such as ap-northeast-1 stays on one line, as does a number with its unit."""
+    unbroken = _BEFORE_UNIT.sub(_NO_BREAK, text)
+    return textwrap.fill(unbroken, width, break_long_words=False, break_on_hyphens=False).replace(_NO_BREAK, " ")
 
 
 def _has_several_names(site: str) -> bool:

@@ -65,17 +65,17 @@ def _downtime_rows(trials: Frame, sites: Sequence[str]) -> Iterator[_Row]:
     groups = [*site_groups(trials, sites).items()]
     if not groups:
         return
-    (where, first), *others = groups
+    (main, first), *others = groups
     measure, name = outage_measure(trials)
     worst = worst_per_trial(first, measure)
-    yield f"{name} at {where}, median", quantile_cells(worst, measure, 0.5)
+    yield f"{name} at {main}, median", quantile_cells(worst, measure, 0.5)
     if worst.groupby("protocol").size().min() >= _TRIALS_FOR_P95:
         yield "  p95", quantile_cells(worst, measure, 0.95)
     yield "  worst trial", quantile_cells(worst, measure, 1.0)
     for where, rows in others:
         yield f"  at {where}, median", quantile_cells(worst_per_trial(rows, measure), measure, 0.5)
     if measure != _WAIT and _WAIT in first and first[_WAIT].notna().any():
-        yield "Longest wait of an operation, median", quantile_cells(worst_per_trial(first, _WAIT), _WAIT, 0.5)
+        yield f"Longest wait at {main}, median", quantile_cells(worst_per_trial(first, _WAIT), _WAIT, 0.5)
     if "delayed_share" in first and first["delayed_share"].notna().any():
         shares = first.groupby("protocol")["delayed_share"].mean().dropna()
         yield "Operations delayed by over 1 s", {str(name): f"{100 * share:.0f} %" for name, share in shares.items()}
@@ -84,7 +84,7 @@ def _downtime_rows(trials: Frame, sites: Sequence[str]) -> Iterator[_Row]:
 def _other_rows(trials: Frame, shares: Mapping[str, float]) -> Iterator[_Row]:
     by_protocol = split_by(trials, "protocol")
     for kind in (mixed_kinds(trials) or ("",)) if shares else ():
-        name = f"Mean {kind} latency".replace("  ", " ")
+        name = f"Mean {kind} latency" if kind else "Mean latency"
         for label, when in ((f"{name} before", "before_ms"), ("  after recovery", "after_ms")):
             yield label, {p: _latency_cell(rows, prefixed(kind, when), shares) for p, rows in by_protocol.items()}
     whole = trials[trials["site"] == "ALL"]

@@ -16,7 +16,7 @@ from consensus_bench.report.common.style import BOUND
 from consensus_bench.report.compare.distributions import distribution as distribution
 from consensus_bench.report.compare.distributions import legend_name
 from consensus_bench.report.compare.latency import CAUSES, UNATTRIBUTED, breakdown_at, has_commits
-from consensus_bench.report.compare.rows import throughput_cell
+from consensus_bench.report.compare.rows import short_count
 from consensus_bench.report.compare.significance import MIN_SAMPLES
 from consensus_bench.report.compare.stale_reads import labelled
 from consensus_bench.report.compare.summary import (
@@ -154,7 +154,7 @@ def searches(axes: Any, run: Run) -> None:
     """Draw the result of each kind of search for the maximum throughput."""
     found = run.capacity.groupby(["variant", "protocol"], sort=False)["max_throughput_ops"].mean()
     groups = {label: found[variant] for variant, label in _VARIANTS.items() if variant in found}
-    _grouped_bars(axes, run, groups, lambda ops: throughput_cell(ops).removesuffix("/s"))
+    _grouped_bars(axes, run, groups, short_count)
     _throughput_axis(axes)
 
 

@@ -9,17 +9,18 @@ from typing import NamedTuple
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.report.common.formatting import display_name, joined, under_each
 from consensus_bench.report.common.groups import has_several_groups
+from consensus_bench.report.common.impact import outage_text
 from consensus_bench.report.compare.best import latency_leaders, throughput_leaders
 from consensus_bench.report.compare.lead_limits import LeadLimits, lead_limits
 from consensus_bench.report.compare.recovery import first_to_recover, has_recoveries, longer_tails
-from consensus_bench.report.compare.rows import Topic, downtime_cell
+from consensus_bench.report.compare.rows import Topic
 from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP
 from consensus_bench.report.compare.stale_reads import is_comparable, labelled
 from consensus_bench.report.compare.summary import kinds_of, overall
 from consensus_bench.report.load import Run
 
 
-class Conclusion(NamedTuple):
+class _Conclusion(NamedTuple):
     """A sentence, and the protocols whose lead it states. There are none in a tie."""
 
     topic: Topic
@@ -27,7 +28,7 @@ class Conclusion(NamedTuple):
     winners: tuple[str, ...] = ()
 
 
-def conclusions(run: Run) -> list[Conclusion]:
+def conclusions(run: Run) -> list[_Conclusion]:
     """Return at most one conclusion per topic. A single protocol has none."""
     if len(run.protocols) < 2 or not len(run.summary):
         return []
@@ -42,7 +43,7 @@ def _with_verb(protocols: Sequence[str], singular: str, plural: str) -> str:
     return f"{_names(protocols)} {singular if len(protocols) == 1 else plural}"
 
 
-def _availability(run: Run) -> list[Conclusion]:
+def _availability(run: Run) -> list[_Conclusion]:
     """If availability differs, it replaces latency: a protocol that rarely responds could otherwise appear fastest."""
     table = overall(run)
     behind = table["in_time_share"] < table["in_time_share"].max() - MAX_AVAILABILITY_GAP
@@ -50,28 +51,43 @@ def _availability(run: Run) -> list[Conclusion]:
         return []
     winners = tuple(table.index[~behind & table["count"].notna()])
     names = joined(labelled(run, name) for name in winners)
-    return [Conclusion("availability", f"Highest availability: {names}.", winners)]
+    return [_Conclusion("availability", f"Highest availability: {names}.", winners)]
 
 
-def _latency(run: Run) -> list[Conclusion]:
+def _latency(run: Run) -> list[_Conclusion]:
     """With reads and writes, judge each kind. Stale and linearizable reads are not ranked."""
-    clauses, leaders = [], []
+    clauses, leaders, tied = [], [], []
     for part in kinds_of(run) or [run]:
         means = overall(part)["sites_mean_ms"].dropna()
         if is_comparable(part) and len(means) > 1 and math.isfinite(means.min()):
             leaders.append(latency_leaders(part))
-            clauses.append(_latency_clause(part, leaders[-1]))
+            if leaders[-1]:
+                clauses.append(_lead_clause(part, leaders[-1]))
+            else:
+                tied.append(part)
+    if tied:
+        clauses.append(_tie_clause(tied, is_first=not clauses))
     if not clauses:
         return []
     winners = tuple(name for name in run.protocols if all(name in group for group in leaders))
-    return [Conclusion("latency", f"{'; '.join(clauses)}.", winners)]
+    return [_Conclusion("latency", f"{'; '.join(clauses)}.", winners)]
 
 
-def _latency_clause(run: Run, leaders: list[str]) -> str:
-    what, means = f"mean {run.operation_kind} latency".replace("  ", " "), overall(run)["sites_mean_ms"].dropna()
-    if not leaders:
-        return f"{_names(means.index)} tie in {what}" if len(means) == 2 else f"No protocol leads in {what}"
-    text = f"{_with_verb(leaders, 'has', 'have')} the lowest {what}"
+def _mean_latency(parts: Sequence[Run]) -> str:
+    kinds = [part.operation_kind for part in parts if part.operation_kind]
+    return f"mean {joined(kinds, 'or')} latency" if kinds else "mean latency"
+
+
+def _tie_clause(parts: Sequence[Run], *, is_first: bool) -> str:
+    protocols = overall(parts[0])["sites_mean_ms"].dropna().index
+    if len(protocols) == 2 and len(parts) == 1:
+        return f"{_names(protocols)} tie in {_mean_latency(parts)}"
+    return f"{'No' if is_first else 'no'} protocol leads in {_mean_latency(parts)}"
+
+
+def _lead_clause(run: Run, leaders: list[str]) -> str:
+    means = overall(run)["sites_mean_ms"].dropna()
+    text = f"{_with_verb(leaders, 'has', 'have')} the lowest {_mean_latency([run])}"
     if math.isfinite(rival_ms := means.drop(leaders).min()):
         text += f", by {100 * (1 - means[leaders].max() / rival_ms):.0f} %"
     return text + _limits_clause(lead_limits(run, leaders), is_plural=len(leaders) > 1)
@@ -91,7 +107,7 @@ def _levels(conflict_percent: float | None, ops: float | None) -> str:
     return " or ".join(levels if ops is None else [*levels, f"{ops:,.9g} ops/s"])
 
 
-def _throughput(run: Run) -> Iterator[Conclusion]:
+def _throughput(run: Run) -> Iterator[_Conclusion]:
     leaders, verdict = throughput_leaders(run)
     if verdict == "unknown" or not is_comparable(run):
         return
@@ -100,18 +116,18 @@ def _throughput(run: Run) -> Iterator[Conclusion]:
         "options": "Throughput has no winner: the order depends on the options.",
         "uncertain": "Throughput has no winner: the lead is within the uncertainty of the estimates.",
     }.get(verdict) or f"{_with_verb(leaders, 'has', 'have')} the highest throughput, whatever the options."
-    yield Conclusion("throughput", text, tuple(leaders))
+    yield _Conclusion("throughput", text, tuple(leaders))
 
 
-def _waits(run: Run) -> Iterator[Conclusion]:
+def _waits(run: Run) -> Iterator[_Conclusion]:
     """Compare the longest waits, which is how an outage of some groups shows."""
     if len(run.scorecard) and (medians := run.by_protocol(run.scorecard)[WAITS[0]].dropna()).size > 1:
-        times = under_each({str(name): downtime_cell(ms) for name, ms in medians.items()})
+        times = under_each({str(name): outage_text(ms) for name, ms in medians.items()})
         text = f"After a leader crash, the longest wait at the other sites is {times}."
-        yield Conclusion("failover", text, tuple(first_to_recover(run, WAITS[0])))
+        yield _Conclusion("failover", text, tuple(first_to_recover(run, WAITS[0])))
 
 
-def _failover(run: Run) -> Iterator[Conclusion]:
+def _failover(run: Run) -> Iterator[_Conclusion]:
     if has_several_groups(run.recorded):
         yield from _waits(run)
         return
@@ -132,8 +148,8 @@ def _failover(run: Run) -> Iterator[Conclusion]:
         text = f"only {_with_verb(first, 'keeps', 'keep')} serving the other sites"
         text += ", except on a contended key" if card[contended][first].max() > 0 else ""
     else:
-        text = f"{_with_verb(first, 'recovers', 'recover')} first, in {downtime_cell(medians[first].max())}"
+        text = f"{_with_verb(first, 'recovers', 'recover')} first, in {outage_text(medians[first].max())}"
     if longer := longer_tails(run):
         slow, quick = longer[0]
         text += f"; {display_name(slow)} has more long outages than {display_name(quick)}"
-    yield Conclusion("failover", f"After a leader crash, {text}.", tuple(first))
+    yield _Conclusion("failover", f"After a leader crash, {text}.", tuple(first))

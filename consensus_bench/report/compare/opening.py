@@ -78,4 +78,6 @@ def row_table(protocols: Sequence[str], rows: Sequence[ScoreRow]) -> Table:
 def first_row(run: Run, topic: str) -> str:
     """Word the first row of the scorecard on ``topic``, or return "" if it has none."""
     row = next((row for row in score_rows(run) if row.topic == topic), None)
-    return f"{row.label.replace(':', ',')}: {under_each(row.cells)}." if row else ""
+    if row is None:
+        return ""
+    return f"{row.label}{' is' if topic == 'failover' else ':'} {under_each(row.cells)}."

@@ -12,7 +12,7 @@ from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY, NOT_SATURATED, OUTAGE_MS, infinite_labels, peak
 from consensus_bench.report.common.formatting import percent
 from consensus_bench.report.common.groups import has_several_groups, longest_waits_ms
-from consensus_bench.report.common.impact import downtime
+from consensus_bench.report.common.impact import outage_text
 from consensus_bench.report.common.page import MISSING, latency_cell, number
 from consensus_bench.report.compare.best import SIMILAR, fastest, highest, lowest, throughput_leaders
 from consensus_bench.report.compare.capacity import has_estimates
@@ -54,16 +54,13 @@ def throughput_cell(ops: float, *, at_least: bool = False) -> str:
     """Format a rate to two digits, as in "14k/s"."""
     if math.isnan(ops):
         return MISSING
-    ops = float(f"{ops:.2g}")
-    text = f"{ops / 1000:,g}k/s" if ops >= 1000 else f"{ops:g}/s"
-    return f"≥ {text}" if at_least else text
+    return f"{'≥ ' if at_least else ''}{short_count(ops)}/s"
 
 
-def downtime_cell(ms: float) -> str:
-    """Format a downtime, as in "1.9 s"."""
-    if ms == 0:
-        return "none"
-    return f"{downtime(ms)} s" if math.isfinite(ms) else downtime(ms)
+def short_count(count: float) -> str:
+    """Format a count to two digits, as in "14k"."""
+    count = float(f"{count:.2g}")
+    return f"{count / 1000:,g}k" if count >= 1000 else f"{count:g}"
 
 
 def _row(
@@ -99,7 +96,7 @@ def _availability(run: Run) -> Iterator[ScoreRow]:
     yield _row("in_time_share", "availability", "Responses within 1 s", "", shares, percent, best)
     for key, label, ms in _outages(run):
         best = lowest(ms, SIMILAR, _GAP_RESOLUTION_MS) if comparable else None
-        yield _row(key, "availability", label, "ms", ms, downtime_cell, best)
+        yield _row(key, "availability", label, "ms", ms, outage_text, best)
     for key, label in (("unanswered", "Operations without a response"), ("given_up", "Abandoned operations")):
         if table[key].any():
             yield _row(key, "availability", label, "", table[key], lambda count: number(count, 0))
@@ -256,4 +253,4 @@ def _failover(run: Run) -> Iterator[ScoreRow]:
         ms = _scorecard_column(run, key)
         if key != FAILOVER_TAIL or ms.notna().any():
             first = first_to_recover(run, key) if key in (other_sites, contended, *WAITS) else []
-            yield _row(key, "failover", label, "ms", ms, downtime_cell, first[0] if len(first) == 1 else None)
+            yield _row(key, "failover", label, "ms", ms, outage_text, first[0] if len(first) == 1 else None)

@@ -45,8 +45,7 @@ def brief(run: Run) -> Brief:
 
 def setup_text(run: Run) -> str:
     """State the conditions and the roles."""
-    line, roles = conditions(run.recorded), [*member_lines(run), *role_lines(run.recorded)]
-    return " ".join([f"{line}.", *roles]) if roles else line
+    return " ".join([f"{conditions(run.recorded)}.", *member_lines(run), *role_lines(run.recorded)])
 
 
 def scorecard(run: Run) -> Table:

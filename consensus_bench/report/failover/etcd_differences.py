@@ -47,11 +47,11 @@ def etcd_caveats(options: Mapping[str, Mapping[str, Any]], injected: Frame, tria
     if links:
         caveats.append(
             f"{', '.join(links)}: a leader that loses its quorum but still reaches a follower is replaced sooner than "
-            "in etcd. Use raft-etcd to predict etcd's downtime (docs/etcd.md)."
+            "in etcd. Use raft-etcd to predict etcd's downtime (docs/validation.md#etcd)."
         )
     if disks:
         caveats.append(
             f"{', '.join(disks)}: a leader with a stalled disk sends heartbeats until it steps down. etcd stops "
-            "sending at once, so its downtime differs (docs/etcd.md)."
+            "sending at once, so its downtime differs (docs/validation.md#etcd)."
         )
     return caveats

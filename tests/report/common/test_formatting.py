@@ -47,3 +47,8 @@ def test_terminal_output_does_not_wrap_at_hyphens(tmp_path: Path) -> None:
 def test_a_page_keeps_flags_on_one_line_and_escapes_the_text_around_them() -> None:
     page = section_html(Section("key", "Title", ["<u> (--client-timeout) a--b"]), {})
     assert '<p>&lt;u&gt; (<span class="s">--client-timeout</span>) a--b</p>' in page
+
+
+@pytest.mark.parametrize("unit", ["%", "s", "ms", "ops/s"])
+def test_a_number_stays_with_its_unit(unit: str) -> None:
+    assert filled(f"it takes 25 {unit}, or 3 sites", 11).splitlines()[1].startswith(f"25 {unit},")
