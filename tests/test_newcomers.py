@@ -89,7 +89,8 @@ def test_a_registered_metric_appears_in_the_report_of_an_older_run(monkeypatch):
     metric = SiteMetric(lambda run: float((column(run.table, "attempts") > 1).mean()), mean, "retried", "Retries.")
     monkeypatch.setitem(SITE_METRICS, "retried_share", metric)
     monkeypatch.setattr(tables, "SUMMARY", (*tables.SUMMARY, "retried_share"))  # derived at import
-    section = sections(consensus_bench.load(ROOT / "tests/report/older/compare"))[1]
+    parts = sections(consensus_bench.load(ROOT / "tests/report/older/compare"))
+    [section] = (part for part in parts if part.key == "sites")
     table = section.tables[0]
     assert {row[0]: row[table.columns.index("retried")] for row in table.rows}["epaxos"] == "1.1%"
     assert metric.meaning in " ".join(section.notes)

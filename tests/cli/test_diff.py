@@ -20,7 +20,15 @@ import consensus_bench
 from consensus_bench.api.kinds import experiment
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, BY_SITE, OF_COMPARISON, exceeded, parse_limits
+from consensus_bench.experiments.comparison.leader_crash import WAITS
+from consensus_bench.experiments.comparison.limits import (
+    BY_PROTOCOL,
+    BY_SITE,
+    FAILOVER_TAIL,
+    OF_COMPARISON,
+    exceeded,
+    parse_limits,
+)
 from consensus_bench.experiments.elections.run import Elections, prepare, run_elections
 from consensus_bench.experiments.elections.tables import write_elections
 from consensus_bench.experiments.metrics.by_kind import split_kind
@@ -223,7 +231,8 @@ def test_downtime_and_batched_throughput_depend_on_the_method(tmp_path: Path) ->
     result = consensus_bench.diff(tmp_path / "old", reference)
     assert {*result.redefined} == {"max_throughput_batched_ops", "failover_ms", "failover_worst_site_ms"}
     compared = {change.measure for change in result.changes}
-    assert compared >= {name for name in BY_PROTOCOL.metrics if not split_kind(name)[0]} - {*result.redefined}
+    left_out = {*result.redefined, FAILOVER_TAIL, "leader_changes", *WAITS}  # not one value per seed, or only of groups
+    assert compared >= {name for name in BY_PROTOCOL.metrics if not split_kind(name)[0]} - left_out
 
 
 @pytest.mark.parametrize(("far_ms", "regressed"), [(280.0, set()), (300.0, {"p90_ms"})])

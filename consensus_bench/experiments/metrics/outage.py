@@ -177,10 +177,12 @@ def _recovery_ns(table: Table, window: Window, fault_ns: int) -> int:
 
     Among the gaps between responses that end after the fault, the outage is taken to be the first that is at least half
     as long as the longest. The longest gap itself is a poor choice: if a fault slows all operations permanently, that
-    gap can occur at any time after the fault.
+    gap can occur at any time after the fault. A short gap in the second half of that time is never the outage.
     """
     begin, end = response_gaps(table, window)
-    length, end = (end - begin)[end > fault_ns], end[end > fault_ns]
+    is_early = begin < (fault_ns + window.end_ns) // 2
+    may_be_outage = (end > fault_ns) & (is_early | (end - begin >= DELAYED_NS))
+    length, end = (end - begin)[may_be_outage], end[may_be_outage]
     if not len(end):
         return fault_ns
     outage_end_ns = end[2 * length >= length.max()][0]

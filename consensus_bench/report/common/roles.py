@@ -106,8 +106,15 @@ def leader_notes(manifest: AnyManifest) -> list[str]:
     return [f"{subject}: {Places(manifest).with_cities(choice, capitalize=False)}"] if choice else []
 
 
+def _surviving_sites(trials: Frame) -> Frame:
+    """Return the rows of the sites whose clients did not crash. There are none if a row's trial is unknown."""
+    if not {"seed", "given_up"} <= set(trials.columns):
+        return trials.assign(seed=0).iloc[:0]
+    return trials[(trials["site"] != ALL) & (trials["given_up"] == 0)]
+
+
 def _latency_after(whole: Frame, by_site: Frame, shares: dict[str, float]) -> str:
-    ms = mean_over_sites(by_site, "after_ms", shares) if shares else math.nan
+    ms = mean_over_sites(by_site, "after_ms", shares) if shares else whole["after_ms"].mean()
     return after_fault(whole, "after_ms", lambda _: MISSING if math.isnan(ms) else rounded(ms))
 
 
@@ -115,7 +122,7 @@ def new_leader_tables(manifest: AnyManifest, trials: Frame) -> list[Table]:
     """Tabulate who led at the end of one fault's ``trials``, and the latency then. Empty if no leader was elected."""
     manifest = Manifest.of(manifest)
     city = Places(manifest).city
-    by_site = trials[(trials["site"] != ALL) & (trials["given_up"] == 0)]  # without the sites whose clients crashed
+    by_site = _surviving_sites(trials)
     shares = {site: (manifest.shares or {}).get(site, 1) for site in by_site["site"].unique()}
     trials = trials[
         (trials["site"] == ALL) & ~trials["protocol"].isin([*manifest.leaderless, *with_several_groups(manifest)])
@@ -127,7 +134,7 @@ def new_leader_tables(manifest: AnyManifest, trials: Frame) -> list[Table]:
         for leader, count in own["new_leader"].fillna("").value_counts().items():
             led = own[own["new_leader"].fillna("") == leader]
             name = city(str(leader)) if leader else "no election"
-            sites = by_site[(by_site["protocol"] == protocol) & by_site["seed"].isin(led["seed"])]
+            sites = by_site[(by_site["protocol"] == protocol) & by_site["seed"].isin(led.get("seed", ()))]
             latency = _latency_after(led, sites, shares)
             rows.append([protocol, name, f"{count:,} of {len(own):,}", latency])
     columns = ["protocol", "leader at the end", "trials", "latency after ms"]

@@ -8,6 +8,7 @@ from typing import Final
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import TOO_SHORT, coordinated_omission, too_short_for
 from consensus_bench.report.common.checks import alerts, safety
+from consensus_bench.report.common.conditions import conditions
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.lag import falling_behind
 from consensus_bench.report.common.members import member_lines
@@ -15,7 +16,6 @@ from consensus_bench.report.common.page import MISSING, Section, Table
 from consensus_bench.report.common.roles import leadership_lines, role_lines
 from consensus_bench.report.compare.best import SIMILAR as SIMILAR
 from consensus_bench.report.compare.conclusions import conclusions
-from consensus_bench.report.compare.conditions import conditions
 from consensus_bench.report.compare.rows import degraded as degraded
 from consensus_bench.report.compare.rows import score_rows
 from consensus_bench.report.compare.stale_reads import stale_note

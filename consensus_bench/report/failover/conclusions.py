@@ -10,6 +10,7 @@ from consensus_bench.experiments.metrics.intervals import median_interval, quant
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import with_local_reads
+from consensus_bench.report.common.conditions import conditions
 from consensus_bench.report.common.faults import outcomes
 from consensus_bench.report.common.formatting import display_name, joined, plural
 from consensus_bench.report.common.impact import (
@@ -24,7 +25,6 @@ from consensus_bench.report.common.impact import (
     worst_per_trial,
 )
 from consensus_bench.report.common.page import Table
-from consensus_bench.report.compare.conditions import conditions
 from consensus_bench.report.failover.fault_names import describe_fault
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, split_by

@@ -19,7 +19,7 @@ from small import BROKEN, HERE, PRIMARY, SITES, small
 
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.comparison.limits import (
     FAILOVER_TAIL,
     OF_SCORECARD,
@@ -98,7 +98,7 @@ def test_diff_finds_lost_throughput(compared: Path, tmp_path: Path, factor: floa
     table.to_csv(after / "capacity.csv", index=False)
     found, _ = changes(compared, after)
     pooled = {FAILOVER_TAIL, "leader_changes"}  # not one value per seed
-    assert {change.measure for change in found} >= set(OF_SCORECARD) - {*variants(SCORECARD_LATENCIES), *pooled}
+    assert {change.measure for change in found} >= set(OF_SCORECARD) - {*variants(SCORECARD_LATENCIES), *pooled, *WAITS}
     batched = {"max_throughput_batched_ops", "max_throughput_best_ops"}
     assert {c.measure for c in found if c.is_worse(0.01)} == (batched if worse else set())
 

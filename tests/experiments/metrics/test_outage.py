@@ -117,3 +117,9 @@ def test_a_lasting_slowdown_is_latency_and_not_an_outage() -> None:
 def test_an_outage_that_is_cut_off_within_a_second_is_ongoing(left_ms: int, ongoing: bool) -> None:
     rows = table([*closed_loop(100, 0, FAULT), (FAULT, FAULT + 2 * S)])
     assert outage(rows, Window(S, FAULT + left_ms * MS), FAULT).ongoing == ongoing
+
+
+def test_one_slow_operation_near_the_end_is_not_the_outage() -> None:
+    slow = (20 * S, 20 * S + 400 * MS)
+    impact = outage(table([*closed_loop(100, 0, slow[0]), slow, *closed_loop(100, slow[1], 21 * S)]), WINDOW, FAULT)
+    assert impact.after_ms == pytest.approx(104, abs=1)

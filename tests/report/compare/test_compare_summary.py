@@ -77,9 +77,13 @@ def test_the_scorecard_is_the_same_everywhere(tmp_path: Path, monkeypatch: pytes
     ]  # fmt: skip
     run = consensus_bench.load(folder)
     table = " ".join(["Raft EPaxos", *(cell.strip() for row in scorecard(run).rows[:-1] for cell in row)])
-    assert terminal(folder).startswith(f"{scorecard(run).caption} {table}")
+    assert terminal(folder).startswith(f"{scorecard(run).caption}. {table}")
+    rows = [
+        " ".join(cell.strip() for cell in row) for row in scorecard(run).rows[:-1]
+    ]  # a page spreads them over cards
     for text in (repr(run), write_report(folder).read_text("utf-8"), (folder / "report.md").read_text("utf-8")):
-        assert table in " ".join(re.sub(r"<[^>]*>|[|\\*]|---:?", " ", text).split())
+        plain = " ".join(re.sub(r"<[^>]*>|[|\\*]|---:?", " ", text).split())
+        assert [row for row in rows if row not in plain] == []
     assert not scorecard(run).footnote
 
 

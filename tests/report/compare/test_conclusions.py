@@ -12,14 +12,17 @@ import pytest
 import run_folder
 from rich.console import Console
 
+from consensus_bench.experiments.comparison.run import FILES
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report import load, print_summary
+from consensus_bench.report.common.conditions import conditions
 from consensus_bench.report.compare.best import latency_leaders, throughput_leaders
 from consensus_bench.report.compare.conclusions import conclusions
-from consensus_bench.report.compare.conditions import conditions
 from consensus_bench.report.compare.lead_limits import LeadLimits, lead_limits
+from consensus_bench.report.compare.opening import TIMELINES
 from consensus_bench.report.compare.recovery import first_to_recover, longer_tails
 from consensus_bench.report.compare.rows import score_rows, throughput_cell
+from consensus_bench.report.compare.sections import sections
 from consensus_bench.report.compare.terminal import print_conclusions, print_scores
 from consensus_bench.report.load import Run
 
@@ -145,3 +148,8 @@ def test_the_default_output_fits_a_terminal() -> None:
     print_summary(REFERENCE, Console(file=(out := StringIO()), width=80))
     lines = out.getvalue().splitlines()
     assert len(lines) + len(["Report", "Next"]) <= 24 and max(map(len, lines)) <= 80
+
+
+def test_every_figure_of_the_report_is_protected_from_overwriting() -> None:
+    names = {name for part in sections(load(REFERENCE)) for name in part.figure_names}
+    assert {f"figures/{name}.png" for name in (*names, *TIMELINES, "longest_wait")} <= set(FILES)
