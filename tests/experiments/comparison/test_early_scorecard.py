@@ -15,7 +15,7 @@ from consensus_bench.experiments.comparison.run import compare, early_scorecard
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.runs.measure import measure
-from consensus_bench.experiments.throughput.search import predicted
+from consensus_bench.experiments.throughput.search import Capacity, find_capacity
 from consensus_bench.experiments.throughput.tasks import Findings, scorecard_searches
 from consensus_bench.report import load
 from consensus_bench.report.compare.rows import score_rows
@@ -89,14 +89,19 @@ def test_a_timeout_fills_the_batches_of_followers_and_of_thrifty_replicas_withou
 
 
 @pytest.mark.slow
-def test_partial_batches_are_credited_with_no_more_than_they_serve() -> None:
+def test_partial_batches_are_credited_with_no_more_than_they_serve(monkeypatch: pytest.MonkeyPatch) -> None:
+    def overstated(*arguments: Any) -> Capacity:
+        """At full scale, the utilization law is too high by a fifth. That is too slow to simulate here."""
+        found = find_capacity(*arguments)
+        return replace(found, ops=2 * found.ops)
+
+    monkeypatch.setattr("consensus_bench.experiments.throughput.tasks.find_capacity", overstated)
     costs = {"receive_us": 1250, "send_us": 50, "execute_us": 700}
     scenario = small(protocols=["raft"], load_rates="auto", profile=costs, options={"raft": {"batch_size": 100}})
     [search] = (each for each in scorecard_searches(prepare(scenario)) if each.as_configured)
     found = Findings(replace(search, before_sweep=True), lambda run: measure(run)[0])
     assert found.capacity and found.batch_ms == 0
-    assert found.capacity.probe and found.capacity.ops <= max(probe.served_ops for probe in found.probes)
-    assert found.capacity.ops < predicted(found.capacity.probe)
+    assert found.capacity.ops <= max(probe.served_ops for probe in found.probes)
 
 
 @pytest.mark.slow
