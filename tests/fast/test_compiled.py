@@ -36,6 +36,7 @@ from consensus_bench.simulation.workload import Workload
 from test_world import world
 
 faults = tuple(map(parse_fault, ("crash-leader@1+1", "lossy-link:p0|p1@1+1,rate=0.1", "clock-drift:p2@0+3,ppm=50000")))
+transfers = tuple(map(parse_fault, ("pause:p0@0.4+0.2", "hand-over:p0@0.5", "hand-over:leader@1.2")))
 digest = sha256()
 open_loop = {"workload": Workload(rate=100.0, conflict=20.0, reads=0.3)}
 process = {"processes": (sys.argv[1],)}
@@ -44,6 +45,8 @@ built_in = ("multi-paxos", "raft", "raft-etcd", "epaxos", "raft+groups")
 for protocol in (*built_in, "docs/examples/fixed_primary.py:FixedPrimary"):
     shipped = [{"faults": faults}, process, process | open_loop, nemesis, nemesis | open_loop]
     shipped.append({"faults": faults, "options": {"reads": "local"}})
+    if protocol != "epaxos":
+        shipped.append({"faults": transfers})
     for changes in {}, *([{"faults": faults[1:]}] if "." in protocol else shipped):
         run = world(protocol, duration_s=2.0, client_timeout_ms=800.0, **changes)
         recorder = Recorder(run)

@@ -100,6 +100,18 @@ def test_class_attributes_of_compiled_protocols_are_class_variables():
 
 
 @pytest.mark.skipif(os.name != "posix", reason="the build needs POSIX")
+def test_compiled_code_never_calls_the_value_of_a_property_directly():
+    """mypyc compiles ``self.callback(event)`` as a call of the property's getter, and silently drops the event."""
+    sources = [(loader.PACKAGE / loader.source_of(name)).read_text(encoding="utf-8") for name in build.MODULES]
+    nodes = [node for source in sources for node in ast.walk(ast.parse(source))]
+    functions = [node for node in nodes if isinstance(node, ast.FunctionDef)]
+    properties = [each for each in functions if "property" in map(ast.unparse, each.decorator_list)]
+    callbacks = {each.name for each in properties if "Callable" in ast.unparse(each.returns)}
+    called = {node.func.attr for node in nodes if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute)}
+    assert "deliver_callback" in callbacks
+    assert not callbacks & called
+
+
 def test_a_missing_compiler_is_named(monkeypatch):
     monkeypatch.setenv("CC", "absent-cc -pthread")
     with pytest.raises(ConfigError, match="'absent-cc'"):

@@ -144,7 +144,8 @@ class FaultyMachine(Machine):
             self.inbox.append((self._on_admin_command, event))
         else:
             self.undelivered_admin_ns.discard(event.leave_ns)
-            self.deliver_callback(event)
+            deliver = self.deliver_callback  # mypyc would compile a direct call as a call of the property's getter
+            deliver(event)
 
     def _on_alarm(self, event: Alarm) -> None:
         if self.paused:
