@@ -146,7 +146,7 @@ def _failover(run: Run) -> Iterator[_Conclusion]:
         text = "the median downtime is a tie"
     elif medians[first].max() == 0:
         text = f"only {_with_verb(first, 'keeps', 'keep')} serving the other sites"
-        text += ", except on a contended key" if card[contended][first].max() > 0 else ""
+        text += ", except on the contended key" if card[contended][first].max() > 0 else ""
     else:
         text = f"{_with_verb(first, 'recovers', 'recover')} first, in {outage_text(medians[first].max())}"
     if longer := longer_tails(run):

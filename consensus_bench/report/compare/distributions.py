@@ -97,7 +97,7 @@ def by_key(axes: Any, run: Run, contended: bool) -> None:
     _draw_latencies(axes, run, run.operations[run.operations["key"].eq(HOT_KEY) == contended])
     measured = run.operations.query("measured")
     axes.set_xlim(0, 1.04 * (measured["answered_ns"] - measured["due_ns"]).fillna(0).max() / 1e6 or 1)
-    axes.set_title("The contended key" if contended else "Private keys", loc="left", fontsize="medium")
+    axes.set_title("The contended key" if contended else "Uncontended keys", loc="left", fontsize="medium")
 
 
 def contended_median_ms(run: Run, protocol: str) -> float:

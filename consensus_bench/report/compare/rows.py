@@ -154,7 +154,7 @@ def _latency(run: Run) -> Iterator[ScoreRow]:
     if _scorecard_column(run, "private_count").isna().all():
         yield from _tail(run)
         return
-    for keys, label in (("private", "on private keys"), ("contended", "on the contended key")):
+    for keys, label in (("private", "on uncontended keys"), ("contended", "on the contended key")):
         if name := _highest_percentile(_scorecard_column(run, f"{keys}_count")):
             key = f"{keys}_{name}_ms"
             yield _with_latencies(run, key, f"  {name} {label}", _scorecard_column(run, key), None)
@@ -238,7 +238,7 @@ def _failover(run: Run) -> Iterator[ScoreRow]:
         return
     other_sites, crashed_site, contended = RECOVERIES
     if has_several_groups(run.recorded):
-        labels = dict(zip(WAITS, ("Leader crash: longest wait at other sites", "  on a contended key"), strict=True))
+        labels = dict(zip(WAITS, ("Leader crash: longest wait at other sites", "  on the contended key"), strict=True))
     elif not has_recoveries(run):
         labels = {"failover_ms": "Leader crash: median downtime", "failover_worst_site_ms": "  at the worst-hit site"}
     elif _scorecard_column(run, other_sites).isna().all():
@@ -247,7 +247,7 @@ def _failover(run: Run) -> Iterator[ScoreRow]:
         labels = {
             other_sites: "Leader crash: median downtime at other sites",
             FAILOVER_TAIL: "  p95",
-            contended: "  median on a contended key",
+            contended: "  median on the contended key",
         }
     for key, label in labels.items():
         ms = _scorecard_column(run, key)

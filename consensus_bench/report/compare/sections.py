@@ -102,7 +102,7 @@ def _throughput(run: Run) -> Section:
 def _failover(run: Run) -> Section:
     section = Section("failover", "Failover", result=first_row(run, "failover"))
     section.figures = [
-        ("downtime", "Writes to private keys, at the worst of the surviving sites."),
+        ("downtime", "Writes to uncontended keys, at the worst of the surviving sites."),
         ("downtime_contended", "Writes to a contended key."),
     ]
     if has_several_groups(run.recorded):

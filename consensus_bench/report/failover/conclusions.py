@@ -32,6 +32,8 @@ from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
 
 _MOST_ROWS: Final = 10
 """A table of several faults has a single row for each if it would be longer."""
+_SIMILAR: Final = 0.1
+"""Medians that are not significantly different are called a tie only within this relative difference."""
 
 
 def brief_of(run: FailoverResults) -> Brief:
@@ -115,8 +117,10 @@ def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str
             clauses.append(f"{names} {'has' if is_one else 'have'} no downtime")
         elif is_one:
             clauses.append(f"{names} {'makes operations wait' if is_wait else 'is down'} for {span}")
-        else:
+        elif high - low <= max(MIN_EXTRA_GAP_MS, _SIMILAR * high):
             clauses.append(f"{names} tie at {span}")
+        else:
+            clauses.append(f"{names} take {span}, which these trials cannot tell apart")
     sentence = "; ".join(clauses)
     if all(map(math.isinf, medians.values())):
         return f"{opening}{sentence}."
