@@ -86,6 +86,24 @@ def test_a_stub_links_to_a_full_page() -> None:
         assert targets and targets <= set(PAGES) - set(STUBS), stub.name
 
 
+def test_nothing_refers_to_a_stub() -> None:
+    references = [
+        (page, (page.parent / target).resolve())
+        for page in PAGES
+        for target, _ in LINK.findall(page.read_text(encoding="utf-8"))
+    ]
+    for folder in ("consensus_bench", "protocols", "benchmarks"):
+        for source in (path for suffix in ("py", "j2", "js") for path in (ROOT / folder).rglob(f"*.{suffix}")):
+            names = re.findall(r"docs/[\w-]+\.md", source.read_text(encoding="utf-8"))
+            references += [(source, ROOT / name) for name in names]
+    assert [f"{relative_path(file)}: {target.name}" for file, target in references if target in STUBS] == []
+
+
+def test_the_compatibility_page_says_where_each_stub_went() -> None:
+    table = (ROOT / "docs/compatibility.md").read_text(encoding="utf-8").partition("## Merged pages")[2]
+    assert set(re.findall(r"`([\w-]+\.md)`", table)) == {stub.name for stub in STUBS}
+
+
 @pytest.mark.parametrize("page", PAGES, ids=relative_path)
 def test_commands_and_their_options_exist(page: Path) -> None:
     text = page.read_text(encoding="utf-8")
