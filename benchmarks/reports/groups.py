@@ -23,15 +23,12 @@ from consensus_bench.report.common.style import drawing, save
 
 PAGE: Final = ROOT / "docs/groups.md"
 NAMES: Final = {"epaxos": "EPaxos", "raft": "Raft", "groups": "Groups of 5", "small": "Groups of 3"}
-DELAYED: Final = {"batch_size": 100, "batch_ms": 25.0}
 PROTOCOLS: Final[dict[str, tuple[str, dict[str, Any]]]] = {
     "epaxos": ("epaxos", {}),
     "epaxos-toq": ("epaxos", {"rules": "sosp13", "toq": True}),
     "raft": ("raft", {}),
     "groups": ("raft+groups", {"leaders": "home"}),
-    "groups-delayed": ("raft+groups", {"leaders": "home", **DELAYED}),
     "small": ("raft+groups", {"leaders": "home", "group_size": 3}),
-    "small-delayed": ("raft+groups", {"leaders": "home", "group_size": 3, **DELAYED}),
 }
 """By label, the protocol and its options. A table shows the best of the labels that begin with one of ``NAMES``."""
 READS: Final = "90 % reads"
@@ -75,15 +72,13 @@ def latency(folder: Path) -> None:
 
 def throughput(folder: Path) -> None:
     """Write the maximum throughput under each set of options that ``compare`` tries."""
-    labels = [label for label in PROTOCOLS if label != "epaxos-toq"]
-    setup = prepare(make_scenario({**_scenario(labels), "locality": USUAL_LOCALITY, "seeds": 1}))
+    setup = prepare(make_scenario({**_scenario(NAMES), "locality": USUAL_LOCALITY, "seeds": 1}))
     rows = []
     for search in scorecard_searches(setup):
-        if search.entry.label in NAMES or search.variant == "tuned":
-            found = Findings(msgspec.structs.replace(search, loads=()), lambda run: measure(run)[0]).capacity
-            if found is None:
-                raise RuntimeError(f"{search.key}: a check failed")
-            rows.append((search.entry.label, search.variant, round(found.ops), found.resource))
+        found = Findings(msgspec.structs.replace(search, loads=()), lambda run: measure(run)[0]).capacity
+        if found is None:
+            raise RuntimeError(f"{search.key}: a check failed")
+        rows.append((search.entry.label, search.variant, round(found.ops), found.resource))
     write_csv(folder / "throughput.csv", ("protocol", "variant", "max_throughput_ops", "bottleneck"), rows)
 
 
@@ -103,7 +98,7 @@ def crash(folder: Path) -> None:
 def render(folder: Path, page: Path = PAGE) -> None:
     """Draw the figure and write the tables, from the CSV files."""
     by_label = pd.read_csv(folder / "latency.csv").groupby(["workload", "protocol", "locality"], as_index=False).mean()
-    means = by_label.groupby(["workload", _names(by_label), "locality"])["mean_ms"].min()
+    means = by_label.groupby(["workload", by_label["protocol"].str.partition("-")[0], "locality"])["mean_ms"].min()
     with drawing():
         save(_draw(means), folder / "figures", "latency")
     rows = [
@@ -112,10 +107,6 @@ def render(folder: Path, page: Path = PAGE) -> None:
     ]
     heading = ["Locality from which the mean is below EPaxos'", NAMES["groups"], NAMES["small"]]
     replace_block(page, "study", f"{table(heading, rows)}\n\n{_at_usual_locality(folder)}")
-
-
-def _names(rows: pd.DataFrame) -> Any:
-    return rows["protocol"].str.partition("-")[0]
 
 
 def break_even(excess_ms: Any) -> str:
@@ -140,7 +131,7 @@ def _at_usual_locality(folder: Path) -> str:
     rows = {
         "Failures tolerated": {name: 1 if name == "small" else 2 for name in NAMES},
         "Max throughput, unbatched": unbatched.map(_rate),
-        "Max throughput, best options": maxima.groupby(_names(maxima))["max_throughput_ops"].max().map(_rate),
+        "Max throughput, best options": maxima.groupby("protocol")["max_throughput_ops"].max().map(_rate),
         "Crash: longest wait at other sites, mean / p95": seconds("other_sites_wait_ms"),
         "Crash: longest wait at the machine's site": seconds("crashed_site_wait_ms"),
         "Crash: last group has a leader": seconds("last_leader_ms"),

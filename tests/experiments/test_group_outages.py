@@ -12,7 +12,7 @@ from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
 from consensus_bench.experiments.failover.trial import run_trial, trials
-from consensus_bench.experiments.throughput.tasks import Search
+from consensus_bench.experiments.throughput.tasks import Search, scorecard_searches
 
 OTHER_SITES = ("us-west-2", "eu-west-1", "ap-northeast-1", "ap-southeast-1")
 
@@ -89,3 +89,10 @@ def test_slowed_machines_keep_the_heartbeats_share_of_the_load():
     setup = prepare(make_scenario({"protocols": ["raft+groups"]}))
     settings = Search(setup, setup.entries[0], 1, "unbatched").settings(20_000, slowdown=12)
     assert settings.options["heartbeat_ms"] == 1200
+
+
+@pytest.mark.parametrize(("given", "delay_ms"), [({}, 25), ({"batch_size": 10}, 0), ({"groups": 1}, 0)])
+def test_the_best_options_of_groups_include_a_batch_timeout(given, delay_ms):
+    setup = prepare(make_scenario({"protocols": ["raft+groups"], "options": {"*": given}}))
+    delays = {search.variant: search.option("batch_ms", 0) for search in scorecard_searches(setup)}
+    assert delays == {"unbatched": 0, "thrifty": 0, "batched": 0, "forwarded": delay_ms, "tuned": delay_ms}

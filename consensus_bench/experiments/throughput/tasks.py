@@ -53,6 +53,8 @@ BATCH_WAIT_MS: Final = 260.0
 """The batch timeout of ``Search.with_full_batches``. It exceeds ``BATCH_FILL_S``, so that batches fill first."""
 _FILL_MARGIN: Final = 2.0
 """The batch timeout that goes with an estimate is this multiple of the time in which a batch fills at that load."""
+_GROUP_BATCH_HEARTBEATS: Final = 0.25
+"""The batch timeout of the "forwarded" variant with several groups, in heartbeat intervals."""
 _PARTIAL_SHARE: Final = 0.85
 """The first guess for the capacity with partial batches, as a share of that with full ones."""
 MAX_BATCHED_SLOWDOWN: Final = 10.0
@@ -252,10 +254,12 @@ def _by_route(batched: Search) -> list[Search]:
         rerouted = replace(setup, scenario=replace(scenario, route=route))
         return replace(batched, setup=rerouted, variant=variant, loads=(), as_configured=False)
 
-    return [
-        routed("batched", "leader"),
-        routed("forwarded", "nearest" if scenario.route == "leader" else scenario.route),
-    ]
+    forwarded = routed("forwarded", "nearest" if scenario.route == "leader" else scenario.route)
+    if setup.has_several_groups(batched.entry) and not (batched.as_configured or batched.option("batch_ms", 0)):
+        # A machine with spare CPU would send small batches to the busiest one, which follows its groups.
+        delay_ms = _GROUP_BATCH_HEARTBEATS * batched.option("heartbeat_ms", 0)
+        forwarded = next(iter(_variant(forwarded, "forwarded", batch_ms=delay_ms)), forwarded)
+    return [routed("batched", "leader"), forwarded]
 
 
 def _variant(given: Search, variant: Variant, **changes: Any) -> list[Search]:
