@@ -9,12 +9,13 @@ import consensus_bench
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.conditions import conditions
 from consensus_bench.report.common.groups import machine_tables, tolerance_lines
 from consensus_bench.report.common.page import MISSING
 from consensus_bench.report.common.roles import new_leader_tables
 from consensus_bench.report.compare.latency import breakdown_at
 from consensus_bench.report.compare.rows import score_rows
-from consensus_bench.report.failover.tables import rows_of
+from consensus_bench.report.failover.tables import impact_tables, rows_of
 
 QUICK = {"runs": 1, "duration": 2.5, "clients": 2, "jobs": 1}
 
@@ -45,6 +46,10 @@ def test_a_failover_report_has_no_single_leader_or_gap_for_groups(tmp_path):
     [leaders] = new_leader_tables(run.recorded, run.trials)
     assert [row[0] for row in leaders.rows] == ["raft"]
     assert rows_of(run, "crash-leader")[1][2:4] == [MISSING, MISSING]
+    _, by_site = impact_tables(run, "crash-leader")
+    assert by_site.columns[1] == "longest wait s"
+    assert min(float(row[1]) for row in by_site.rows) > 1
+    assert "80 % locality" in conditions(run.recorded)
 
 
 @pytest.mark.parametrize(("command", "gap"), [("failover", "downtime_ms"), ("compare", "failover_other_sites_ms")])

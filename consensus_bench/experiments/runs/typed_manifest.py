@@ -83,6 +83,8 @@ class RecordedWorkload(msgspec.Struct, frozen=True):
     size: int = 0
     zipf_constant: float = 0.99
     """The default is the value of the releases that did not record it."""
+    locality: float | None = None
+    private_keys: int | None = None
 
 
 class _Site(msgspec.Struct, frozen=True):

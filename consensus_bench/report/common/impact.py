@@ -32,14 +32,15 @@ _Row: TypeAlias = tuple[str, dict[str, str]]
 
 def impact_table(caption: str, trials: Frame, sites: Mapping[str, str]) -> Table:
     """Tabulate one fault under one protocol. ``trials`` has a row per trial and site; ``sites`` has display names."""
-    rows, kinds = [], mixed_kinds(trials)
+    rows, kinds, (measure, outage) = [], mixed_kinds(trials), outage_measure(trials)
     for site, name in sites.items():
         at_site = trials[trials["site"] == site]
-        rows.append([name, _downtime(at_site), _mean(at_site["before_ms"]), after_fault(at_site, "after_ms")])
+        rows.append([name, _downtime(at_site, measure), _mean(at_site["before_ms"]), after_fault(at_site, "after_ms")])
         rows[-1] += [
             f"{_mean(at_site[f'{kind}_before_ms'])} → {after_fault(at_site, f'{kind}_after_ms')}" for kind in kinds
         ]
-    return Table(f"{caption} (downtime: median / worst trial)", [*COLUMNS, *(f"{kind}s ms" for kind in kinds)], rows)
+    columns = ["site", f"{outage.lower()} s", *COLUMNS[2:], *(f"{kind}s ms" for kind in kinds)]
+    return Table(f"{caption} ({outage.lower()}: median / worst trial)", columns, rows)
 
 
 def mixed_kinds(trials: Frame) -> tuple[str, ...]:
@@ -206,7 +207,7 @@ def _mean(values: Series) -> str:
     return rounded(values.mean()) if values.notna().any() else "no response"
 
 
-def _downtime(trials: Frame) -> str:
-    """Format the median (nearest rank) and maximum downtime."""
-    times = sorted(_with_downtime(trials)["downtime_ms"])
+def _downtime(trials: Frame, measure: str) -> str:
+    """Format the median (nearest rank) and maximum of the downtime or the longest wait."""
+    times = sorted(_with_downtime(trials)[measure])
     return " / ".join(dict.fromkeys(downtime(quantile(times, share)) for share in (0.5, 1.0)))

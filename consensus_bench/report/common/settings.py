@@ -35,6 +35,7 @@ KEYS: Final = {
     "trace": "from the trace",
     "trace-mix": "from the trace",
 }
+_ROTATED: Final = "one hot key for {conflict:g} % of operations, otherwise private keys in rotation"
 
 
 def settings(run: Run) -> Section:
@@ -110,6 +111,11 @@ def _between_zones(topology: RecordedTopology) -> str:
 def _workload(workload: RecordedWorkload, is_throughput_search: bool) -> str:
     load = "open loop (Poisson)" if is_throughput_search else _load(workload)
     keys = KEYS.get(workload.keys, MISSING).format(**msgspec.structs.asdict(workload))
+    rotates = workload.private_keys > 1 if workload.private_keys else workload.locality is not None
+    if workload.keys == "conflict" and rotates:
+        keys = _ROTATED.format(conflict=workload.conflict)
+    if workload.locality is not None:
+        keys += f"; {workload.locality:g} % locality"
     return f"{workload.name}: {load}; keys: {keys}; {_mix(workload)}; {workload.size:,} bytes per value"
 
 
