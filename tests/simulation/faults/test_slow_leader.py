@@ -1,4 +1,4 @@
-"""A leader with a slow disk stays in place, and adds the latency that docs/failover.md states."""
+"""A leader with a slow disk stays in place, and adds the latency that docs/modelling.md states."""
 
 from __future__ import annotations
 
