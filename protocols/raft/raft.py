@@ -757,16 +757,16 @@ class Raft(RaftCore):
     def _record_leader_contact(self, ctx: Context) -> None:
         """Record a message from the leader and reset the election timer."""
         ctx.set_timer("election", *self.election_ns)
-        self._hear_leader(ctx)
+        self._mark_leader_heard(ctx)
 
-    def _hear_leader(self, ctx: Context) -> None:
+    def _mark_leader_heard(self, ctx: Context) -> None:
         self.elections.heard_ns = ctx.clock_ns
         if self.polls:
             self.elections.end_silence(self, ctx)
 
     def _acknowledge(self, ctx: Context, leader: int, message: AppendEntries) -> None:
         """Record leader contact, apply configuration entries and check repair progress before acknowledging."""
-        self._hear_leader(ctx)
+        self._mark_leader_heard(ctx)
         if self.batches and message.entries:
             self.forwarder.observe(ctx, len(message.entries), message.entries[0].command)
         for entry in message.entries:
@@ -783,7 +783,7 @@ class Raft(RaftCore):
 
     def _report_conflict(self, ctx: Context, leader: int, message: AppendEntries) -> None:
         """Record contact with the leader, even though its AppendEntries is rejected."""
-        self._hear_leader(ctx)
+        self._mark_leader_heard(ctx)
         super()._report_conflict(ctx, leader, message)
 
     def _truncate(self, ctx: Context, first: int) -> None:
