@@ -112,11 +112,12 @@ def test_recoveries_of_an_orphaned_instance_expose_a_stale_validation(monkeypatc
     assert run("epaxos", found.run.seed) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos"])
 def test_fresh_records_become_unreadable_on_several_replicas_and_are_repaired(protocol: str) -> None:
     replica, faults = find_protocol(protocol), EpisodeFaults(episodes=1, unreadable=50.0, crash=0.0)
     had_to_recover = 0
-    for seed in range(12):
+    for seed in range(40):
         run = Episodes(replica, make_options(replica, {}, 5), 5, seed, faults=faults)
         run.world.start()
         run.disturb()
