@@ -34,6 +34,8 @@ _MOST_ROWS: Final = 10
 """A table of several faults has a single row for each if it would be longer."""
 _SIMILAR: Final = 0.1
 """Medians that are not significantly different are called a tie only within this relative difference."""
+_RESUMED_WITHIN_MS: Final = 1000
+"""Clients that retried, and were served this long after the election, were waiting for their own timeout."""
 
 
 def brief_of(run: FailoverResults) -> Brief:
@@ -105,12 +107,14 @@ def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str
         return f"{opening}{'no' if opening else 'No'} client survives."
     where, *_ = site_groups(trials, run.surviving_sites(fault))
     is_wait = outage_measure(trials)[0] != "downtime_ms"
+    elections = {} if is_wait else _elections_before_timeouts(run, fault)
+    ranked = {name: times for name, times in _times(run, fault).items() if name not in elections}
     clauses = []
-    for tied in _ties(_times(run, fault)):
+    for tied in _ties(ranked):
         own = [medians[name] for name in tied]
         names, low, high = joined(map(display_name, tied)), min(own), max(own)
         is_one = len(tied) == 1
-        span = outage_text(high) if downtime(low) == downtime(high) else f"{downtime(low)} to {outage_text(high)}"
+        span = _span(own)
         if math.isinf(high):
             clauses.append(f"{names} {'does' if is_one else 'do'} not recover{_cause(run, fault)}")
         elif not high:
@@ -121,10 +125,36 @@ def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str
             clauses.append(f"{names} tie at {span}")
         else:
             clauses.append(f"{names} take {span}, which these trials cannot tell apart")
+    if elections:
+        names, has = joined(map(display_name, elections)), "has" if len(elections) == 1 else "have"
+        waits = _span([medians[name] for name in elections])
+        clauses.append(
+            f"{names} {has} a new leader after {_span([*elections.values()])}, "
+            f"but client timeouts extend the downtime to {waits}"
+        )
     sentence = "; ".join(clauses)
     if all(map(math.isinf, medians.values())):
         return f"{opening}{sentence}."
     return f"{opening}{'at' if opening else 'At'} {where}, {sentence}."
+
+
+def _span(times_ms: list[float]) -> str:
+    low, high = min(times_ms), max(times_ms)
+    return outage_text(high) if downtime(low) == downtime(high) else f"{downtime(low)} to {outage_text(high)}"
+
+
+def _elections_before_timeouts(run: FailoverResults, fault: str) -> dict[str, float]:
+    """Return the median election time of each protocol whose downtime measures the client timeout, so has no rank."""
+    main, *_ = site_groups(compared_trials(run, fault), run.surviving_sites(fault)).values()
+    by_protocol = split_by(worst_per_trial(main, "downtime_ms"), "protocol")
+    elections = {}
+    for name in (name for name in run.protocols if name in by_protocol):
+        trials = by_protocol[name]
+        late_ms = trials["downtime_ms"] - trials["elect_ms"]
+        timed_out = (trials["retried"] > 0) & late_ms.between(_RESUMED_WITHIN_MS, math.inf, inclusive="left")
+        if timed_out.mean() > 0.5:
+            elections[name] = quantile(sorted(trials["elect_ms"].dropna()), 0.5)
+    return elections
 
 
 def _ties(times: dict[str, list[float]]) -> list[list[str]]:

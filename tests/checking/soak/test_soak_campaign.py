@@ -138,12 +138,12 @@ def test_an_interrupted_soak_resumes(tmp_path: Path, monkeypatch: pytest.MonkeyP
     uninterrupted = run_soak(Soak(protocol="raft", runs=4), tmp_path / "whole", jobs=1)
     real = soak_module.run_scenario
 
-    def interrupted(scenario: Scenario, stop: Any) -> Any:
+    def interrupted(scenario: Scenario, *more: Any) -> Any:
         if len(done) == 2:
             done.append(0)
             raise KeyboardInterrupt
         done.append(scenario.seeds[0])
-        return real(scenario, stop)
+        return real(scenario, *more)
 
     monkeypatch.setattr(soak_module, "run_scenario", interrupted)
     with pytest.raises(Interrupted):

@@ -11,7 +11,7 @@ from blank_figures import skip_rendering
 from rich.console import Console
 
 import consensus_bench
-from consensus_bench.report.failover.conclusions import _ties, brief_of
+from consensus_bench.report.failover.conclusions import _elections_before_timeouts, _ties, brief_of
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.sections import print_failover
 from consensus_bench.report.player.stored import read_scenes
@@ -74,3 +74,17 @@ def test_a_lost_majority_is_no_number_of_seconds(tmp_path: Path) -> None:
 def test_only_medians_that_differ_beyond_the_noise_are_ranked() -> None:
     times = {"a": [1500, 1700, 1900], "b": [1600, 1850, 2000], "c": [0, 0, 900], "d": [2500, 2600, 2700]}
     assert _ties(times | {"e": [float("inf")] * 3}) == [["c"], ["a", "b"], ["d"], ["e"]]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("client_timeout", "unranked"), [(4000, ["raft-etcd"]), (400, [])])
+def test_a_downtime_that_measures_the_client_timeout_is_not_ranked(tmp_path: Path, client_timeout, unranked) -> None:
+    """etcd drops the requests that it forwarded to the crashed leader, whereas Raft forwards them again."""
+    given = SMALL | {"protocols": ["raft", "raft-etcd"], "client_timeout": client_timeout}
+    consensus_bench.failover(**given, out=tmp_path)
+    run, rows = FailoverResults(tmp_path), pd.read_csv(tmp_path / "failover.csv")
+    elections = _elections_before_timeouts(run, "crash-leader")
+    assert list(elections) == unranked
+    for name, elect_ms in elections.items():
+        assert elect_ms == rows.query("protocol == @name and site == 'ALL'")["elect_ms"].median()
+        assert f"{elect_ms / 1000:.1f} s" in brief_of(run).conclusions[0]
