@@ -13,7 +13,7 @@ from consensus_bench.report.failover.charts import draw_timeline
 from consensus_bench.report.failover.sections import FailoverReport
 from consensus_bench.report.failover.tables import impact_tables, sites_table
 from consensus_bench.report.study.query import mean_latencies
-from consensus_bench.report.study.sections import print_results
+from consensus_bench.report.study.sections import print_results, print_study
 
 pytestmark = pytest.mark.slow
 
@@ -27,7 +27,8 @@ def test_failover_separates_reads_from_writes(tmp_path):
     section = run.summary_section()
     latencies = [float(cell.removesuffix(" ms")) for _, cell in section.headline[0].rows if cell.endswith(" ms")]
     reads_before, reads_after, writes_before, writes_after = latencies
-    assert reads_before == 0 < reads_after < writes_before < writes_after
+    assert reads_before == 0 < reads_after < writes_before
+    assert writes_after == pytest.approx(writes_before, rel=0.02)  # Tokyo's writes still travel to the leader
     assert "reads=local" in section.headline[0].caption
     assert impact_tables(run, run.faults[0])[0].columns[-2:] == ["reads ms", "writes ms"]
     assert sites_table(run, run.faults[0]).caption.startswith("Reads and writes together")
@@ -65,5 +66,8 @@ def test_a_study_prints_its_roles_and_each_kind(tmp_path):
     consensus_bench.study({"reads": ["log", "local"]}, **SMALL, **cluster, out=tmp_path)
     reads, writes = (mean_latencies(tmp_path, kind).set_index("reads")["raft"] for kind in ("read", "write"))
     assert float(reads["local"]) == 0 < float(writes["local"]) == float(writes["log"])
-    print_results(tmp_path, Console(file=(out := io.StringIO()), width=200))
-    assert all(part in out.getvalue() for part in ("Learner: Sydney", "stale", "10 ms", writes["local"]))
+    print_results(tmp_path, console := Console(file=(out := io.StringIO()), width=200))
+    print_study(tmp_path, console)
+    assert all(
+        part in " ".join(out.getvalue().split()) for part in ("Learner: Sydney", "stale", "10 ms", writes["local"])
+    )

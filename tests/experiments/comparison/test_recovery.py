@@ -22,7 +22,7 @@ from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import Result, run_and_save
 from consensus_bench.experiments.runs.runner import load_results
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
-from consensus_bench.report.compare.recovery import recovery_notes, recovery_rows
+from consensus_bench.report.compare.recovery import first_to_recover, recovery_rows
 from consensus_bench.report.compare.summary import conflict_sweeps
 from consensus_bench.report.load import Run, load
 
@@ -127,4 +127,6 @@ def test_recovery_times_within_the_noise_tie(tmp_path: Path) -> None:
         {"protocol": [*trials], OTHER: [1700, 1850, 0], CRASHED: math.nan, CONTENDED: math.nan}
     )
     assert [*recovery_rows(run).values()][1:3] == [["1.7", "1.9", "no outage"], ["n/a"] * 3]
-    assert recovery_notes(run)[-1].endswith(": a and b (other sites)")
+    assert first_to_recover(run, OTHER) == ["c"]
+    run.scorecard[OTHER] = [1700, 1850, math.nan]
+    assert first_to_recover(run, OTHER) == []
