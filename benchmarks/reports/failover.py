@@ -1,4 +1,4 @@
-"""Generate results/failover: a leader crash, gray failures, open-loop load and conflicts, and election timeouts."""
+"""Generate results/failover: a leader crash, gray failures, load and conflicts, election timeouts, and libraries."""
 
 from __future__ import annotations
 
@@ -55,6 +55,15 @@ TIMEOUT_COLUMNS: Final = (
     "protocol", "election_timeout_low_ms", "election_timeout_high_ms", "trials", "outage_p50_ms", "outage_p90_ms",
     "false_elections_per_minute",
 )  # fmt: skip
+PRESETS: Final[dict[str, Any]] = {
+    "protocols": ["raft-etcd", "raft-hashicorp"],
+    "leader": "us-east-1",
+    "workload": {"rate": 20},
+    # Both libraries lose the requests that they forwarded to the crashed leader, so a long timeout would be measured.
+    "client_timeout_ms": 500.0,
+    "at": 2.0,
+    "settle": 2.0,
+}
 
 GRAY_PAGE: Final = """# Gray failures of the leader
 
@@ -191,6 +200,18 @@ def _timeout_rows(low_ms: int, trials: int) -> Iterator[tuple[Any, ...]]:
             yield protocol, low_ms, 2 * low_ms, len(downtime), *percentiles, per_minute
 
 
+def presets(folder: Path, trials: int = 100) -> None:
+    """Write presets.csv: the downtime of two Raft libraries with the same timeouts, at the worst of the other sites."""
+    with failover(**PRESETS, seeds=trials) as run:
+        rows = run.failover[~run.failover["site"].isin(["ALL", PRESETS["leader"]])]
+    worst_ms = rows.groupby(["protocol", "seed"], observed=True)["downtime_ms"].max()
+    found = []
+    for protocol in PRESETS["protocols"]:
+        downtime = sorted(worst_ms[protocol])
+        found.append((protocol, len(downtime), round(quantile(downtime, 0.5)), round(quantile(downtime, 0.9))))
+    write_csv(folder / "presets.csv", ("protocol", "trials", "downtime_p50_ms", "downtime_p90_ms"), found)
+
+
 def draw_timeouts(folder: Path) -> None:
     """Plot timeouts.csv."""
     import matplotlib.pyplot as plt
@@ -215,4 +236,5 @@ def draw_timeouts(folder: Path) -> None:
 
 
 if __name__ == "__main__":
-    run_parts(__doc__, {"leader": leader, "gray": gray, "load": load, "timeouts": timeouts}, RESULTS / "failover")
+    parts = {"leader": leader, "gray": gray, "load": load, "timeouts": timeouts, "presets": presets}
+    run_parts(__doc__, parts, RESULTS / "failover")
