@@ -45,15 +45,17 @@ class Grouped(Replica):
         for group, member in self._members.items():
             try:
                 member.recover(parts[group], LOST in disk)
-            except PropertyViolated as violation:
-                raise in_group(group, violation) from None
+            except Exception as error:
+                self._name_group(group, error)
+                raise
 
     def on_request(self, ctx: Context, command: Command) -> None:
         member = self._members[command.client % self._count]
         try:
             member.enter().on_request(member, command)
-        except PropertyViolated as violation:
-            raise in_group(member.group, violation) from None
+        except Exception as error:
+            self._name_group(member.group, error)
+            raise
 
     def on_timer(self, ctx: Context, name: Any) -> None:
         if name is FLUSH:
@@ -62,8 +64,9 @@ class Grouped(Replica):
         member = self._members[name[0]]
         try:
             member.enter().on_timer(member, name[1])
-        except PropertyViolated as violation:
-            raise in_group(member.group, violation) from None
+        except Exception as error:
+            self._name_group(member.group, error)
+            raise
 
     def on_in_group(self, ctx: Context, source: int, envelope: InGroup) -> None:
         """Pass a message to its member."""
@@ -98,8 +101,15 @@ class Grouped(Replica):
         if name is not None:
             try:
                 getattr(member.enter(), name)(member, source, message)
-            except PropertyViolated as violation:
-                raise in_group(member.group, violation) from None
+            except Exception as error:
+                self._name_group(member.group, error)
+                raise
+
+    def _name_group(self, group: int, error: Exception) -> None:
+        """Raise a violation again with its group. Record the group of any other error, which keeps its traceback."""
+        if isinstance(error, PropertyViolated):
+            raise in_group(group, error) from None
+        self._process.groups.raised_in = group
 
     def _leader_for(self, command: Command, source: int, now: int) -> int:
         return self._members[command.client % self._count].known_leader(source, now)

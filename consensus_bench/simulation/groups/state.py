@@ -30,6 +30,8 @@ class Groups:
         """The machine that each group elected last."""
         self.damaged: dict[int, set[int]] = {}
         """By machine, the groups that have yet to repair their part of its disk."""
+        self.raised_in: int | None = None
+        """The group whose protocol raised an exception."""
         self.issued: dict[int, list[int]] = {}
         """By session, the client's own sequence number of each operation."""
 
