@@ -57,7 +57,6 @@ def command(source: str, out: Path | None, **flags: Any) -> None:
         name = re.sub(r"[^\w.-]+", "-", path.stem if path.is_file() else path.name)
         out = VIEWS / f"{name}.{'html' if flags['format'] == 'html' else 'perfetto.json'}"
     result = view(source, out=out, **flags)
-    for scene in result.scenes:
-        if scene.notice:
-            click.echo(f"note: {scene.notice}", err=True)
+    for notice in dict.fromkeys(scene.notice for scene in result.scenes if scene.notice):
+        click.echo(f"note: {notice}", err=True)
     click.echo(result.file)

@@ -27,6 +27,7 @@ from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import Result, run_and_save
 from consensus_bench.experiments.runs.probes import Probe, longer_timers, slowed
 from consensus_bench.experiments.throughput.search import (
+    RESOLUTION,
     WINDOW,
     Capacity,
     bottleneck,
@@ -133,6 +134,8 @@ class Search(msgspec.Struct, frozen=True):
         Otherwise a busy CPU does. Followers that batch for a leader are rarely busy. Thrifty replicas without a leader
         must not be: they would take each other for slow, and change their quorums until throughput collapses.
         """
+        if self.batch_size == 1:
+            return False
         if self.has_leader:
             return self.variant in ("forwarded", "tuned")
         return self.variant != "configured" and bool(self.option("thrifty", False))
@@ -332,7 +335,7 @@ class Findings:
         for probe in [] if self.search.before_sweep else self._sweep(found):
             hidden_limit = probe.saturated and bottleneck(probe)[0] == WINDOW != found.resource
             if hidden_limit or probe.saturated != (probe.offered_ops > found.ops):
-                return find_capacity(self._probe, predicted(probe) or PILOT_RATE, MAX_RATE)
+                return self._at_full_scale(predicted(probe) or PILOT_RATE, RESOLUTION)
         return found
 
     def _estimate(self) -> Capacity:
@@ -369,15 +372,18 @@ class Findings:
             if not search.as_configured and fill_ms <= search.option("heartbeat_ms", 0):
                 self.batch_ms = max(self.batch_ms, float(math.ceil(_FILL_MARGIN * fill_ms)))
             if self.batch_ms < fill_ms:
-                return self._with_partial_batches(_PARTIAL_SHARE * ops)
+                return self._at_full_scale(_PARTIAL_SHARE * ops, ESTIMATE_RESOLUTION)
         _, replica, resource = full.busiest
         return Capacity(ops, resource, replica, full)
 
-    def _with_partial_batches(self, guess: float) -> Capacity:
-        """Search at full scale. The utilization law overstates this capacity, so it is at most what overload serves."""
-        found = find_capacity(self._probe, guess, MAX_RATE, ESTIMATE_RESOLUTION)
+    def _at_full_scale(self, guess: float, resolution: float) -> Capacity:
+        """Search at full scale.
+
+        If batches may stay partial, the utilization law overstates the capacity. It is then at most what was served.
+        """
+        found = find_capacity(self._probe, guess, MAX_RATE, resolution)
         overloaded = [probe.served_ops for probe in self.probes if probe.slowdown == 1 and probe.saturated]
-        if found.probe is None or not overloaded:
+        if found.probe is None or not (overloaded and self.search.needs_batch_timeout):
             return found
         return replace(found, ops=min(found.ops, max(*overloaded, found.probe.served_ops)))
 
