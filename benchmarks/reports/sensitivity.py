@@ -78,9 +78,12 @@ def _limits(run: Run) -> LeadLimits:
     return lead_limits(run, leaders) if leaders else LeadLimits(None, None, None, None)
 
 
-def claims(run: Run) -> tuple[object, ...]:
-    """Return what the conclusions state, without the levels, which follow a protocol's capacity."""
-    return winners(run), [level is not None for level in _limits(run)], longer_tails(run)
+def claims(run: Run, most_ops: float = math.inf) -> tuple[object, ...]:
+    """Return what the conclusions state up to the load ``most_ops``, without the levels, which follow the capacity."""
+    limits = _limits(run)
+    if limits.mean_ops is not None and limits.mean_ops > most_ops:
+        limits = limits._replace(mean_ops=None)
+    return winners(run), [level is not None for level in limits], longer_tails(run)
 
 
 def _stated(run: Run, usual: Mapping[str, tuple[str, ...]]) -> list[str]:
@@ -103,7 +106,8 @@ def render(page: Path, folder: Path) -> bool:
         runs[name] = load(checked(compare(None, **changes, out=folder / str(number))))
         print(f"{number + 1} of {len(_CHANGES)}: {name}", flush=True)
     replace_block(page, "sensitivity", sensitivity_tables(runs))
-    return all(claims(run) == claims(runs["Default"]) for run in runs.values())
+    most_ops = runs["Default"].load["offered_ops"].max()  # the default run says nothing about higher loads
+    return all(claims(run, most_ops) == claims(runs["Default"]) for run in runs.values())
 
 
 if __name__ == "__main__":
