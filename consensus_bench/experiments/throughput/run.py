@@ -30,6 +30,7 @@ from consensus_bench.experiments.throughput.tasks import THROUGHPUT_LOADS, Searc
 FILES: Final = (
     *REPORT, *CAPACITY_FILES, SCENARIO_FILE, "throughput.csv", "load.csv", "checks.json",
     *images("figures/load", "figures/load_p99", "figures/throughput", "figures/latency_by_load", "figures/cpu"),
+    *images("figures/world"),
 )  # fmt: skip
 
 

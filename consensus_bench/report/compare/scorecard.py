@@ -12,7 +12,7 @@ from consensus_bench.report.common.conditions import conditions
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.lag import falling_behind
 from consensus_bench.report.common.members import member_lines
-from consensus_bench.report.common.page import MISSING, Section, Table
+from consensus_bench.report.common.page import MISSING, Section, Table, latency_cell
 from consensus_bench.report.common.roles import leadership_lines, role_lines
 from consensus_bench.report.compare.best import SIMILAR as SIMILAR
 from consensus_bench.report.compare.conclusions import conclusions
@@ -72,8 +72,11 @@ def sentences(run: Run) -> list[str]:
 
 
 def first_paragraph(run: Run) -> str:
-    """Join ``sentences`` into one paragraph."""
-    return " ".join(sentences(run))
+    """Join ``sentences`` into one paragraph. A single protocol has no conclusions, so its mean latency is stated."""
+    text = sentences(run)
+    if len(run.protocols) == 1 and len(run.summary) and math.isfinite(ms := overall(run)["sites_mean_ms"].iloc[0]):
+        text.append(f"Mean latency: {display_name(run.protocols[0])} {latency_cell(ms)}.")
+    return " ".join(text)
 
 
 def _problems(run: Run) -> list[str]:
