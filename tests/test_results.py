@@ -175,6 +175,9 @@ def test_failover_pages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None
     assert rows_of(tmp_path / "load.md")[-1][2] == "0%"
     failover.timeouts(tmp_path, trials=1, timeouts_ms=[2000])
     assert pd.read_csv(tmp_path / "timeouts.csv")["outage_p50_ms"].between(1900, 7000).tolist() == [True, True]
+    failover.presets(tmp_path, trials=3)
+    etcd_ms, hashicorp_ms = pd.read_csv(tmp_path / "presets.csv")["downtime_p50_ms"]
+    assert 1000 < etcd_ms < hashicorp_ms < 5000
 
 
 @pytest.mark.slow

@@ -95,14 +95,24 @@ def crash(folder: Path) -> None:
     found.round(3).to_csv(folder / "crash.csv")
 
 
+def best_means(folder: Path) -> Any:
+    """Return the mean latency with the best options, by workload, key of ``NAMES`` and locality."""
+    by_label = pd.read_csv(folder / "latency.csv").groupby(["workload", "protocol", "locality"], as_index=False).mean()
+    return by_label.groupby(["workload", by_label["protocol"].str.partition("-")[0], "locality"])["mean_ms"].min()
+
+
+def locality_to_match(means: Any, workload: str, name: str) -> str:
+    """Return the locality from which the protocol ``name`` has a lower mean latency than EPaxos."""
+    return break_even(means[workload][name] - means[workload]["epaxos"])
+
+
 def render(folder: Path, page: Path = PAGE) -> None:
     """Draw the figure and write the tables, from the CSV files."""
-    by_label = pd.read_csv(folder / "latency.csv").groupby(["workload", "protocol", "locality"], as_index=False).mean()
-    means = by_label.groupby(["workload", by_label["protocol"].str.partition("-")[0], "locality"])["mean_ms"].min()
+    means = best_means(folder)
     with drawing():
         save(_draw(means), folder / "figures", "latency")
     rows = [
-        [workload, *(break_even(means[workload][name] - means[workload]["epaxos"]) for name in ("groups", "small"))]
+        [workload, *(locality_to_match(means, workload, name) for name in ("groups", "small"))]
         for workload in WORKLOADS
     ]
     heading = ["Locality from which the mean is below EPaxos'", NAMES["groups"], NAMES["small"]]

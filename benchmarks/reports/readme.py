@@ -8,6 +8,7 @@ from pathlib import Path
 from rich.console import Console
 
 from benchmarks.reports.accuracy import accuracy_table
+from benchmarks.reports.findings import findings
 from benchmarks.reports.pages import RESULTS, ROOT, replace_block
 from consensus_bench.report import print_summary
 
@@ -19,8 +20,9 @@ def _scorecard() -> str:
 
 
 def render(page: Path) -> None:
-    """Replace the scorecard and the accuracy table in ``page``."""
+    """Replace the scorecard, the findings and the accuracy table in ``page``."""
     replace_block(page, "scorecard", _scorecard())
+    replace_block(page, "findings", findings())
     replace_block(page, "accuracy", accuracy_table())
 
 

@@ -47,7 +47,8 @@ def _example_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize("line", list(dict.fromkeys(COMMANDS)))
 def test_a_command_of_the_readme_works(line: str, monkeypatch: pytest.MonkeyPatch) -> None:
     name, *args = shlex.split(line)
-    if name in QUICK or ("RUN_ALL" in os.environ and "FILE" not in line):
+    serves = "--play" in args  # until it is interrupted; the game's tests start it
+    if not serves and (name in QUICK or ("RUN_ALL" in os.environ and "FILE" not in line)):
         result = invoke(name, *args)
         assert (result.exit_code, bool(result.output)) == (0, True)
         return
