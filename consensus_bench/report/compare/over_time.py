@@ -71,16 +71,13 @@ def before_and_after(run: Run, faults: Frame) -> Table:
     """Tabulate each site's mean latency before the first of ``faults`` in its run, and after the last has ended."""
     spans = faults.groupby(["protocol", "seed"]).agg(start_ms=("start_ms", "min"), end_ms=("end_ms", "max"))
     measured = _latencies(run).query("measured").astype({"protocol": str, "seed": str, "site": str})
-    measured = measured.join(spans, on=["protocol", "seed"], how="inner")
+    measured = measured.merge(spans.reset_index(), on=["protocol", "seed"])
     parts = (
         measured[measured["answered_ns"] < measured["start_ms"] * NS_PER_MS],
         measured[measured["due_ns"] > measured["end_ms"] * NS_PER_MS],
     )
-    means, city, rows = (
-        [part.groupby(["protocol", "site"])["ms"].mean() for part in parts],
-        Places(run.recorded).city,
-        [],
-    )
+    means = [part.groupby(["protocol", "site"])["ms"].mean() for part in parts]
+    city, rows = Places(run.recorded).city, []
     for protocol in filter({*faults["protocol"]}.__contains__, run.protocols):
         for site in run.client_sites:
             values = (each.get((protocol, site), math.nan) for each in means)

@@ -79,8 +79,10 @@ def draw_timeline(run: FailoverResults, fault: str) -> Figure:
                 _steps(axes, found.edges, median, (median, slowest), name, looks.line(protocol))
     charts[0].set(ylabel="throughput, ops/s", ylim=(-0.03 * charts[0].get_ylim()[1], None))
     for axes, kind in zip(charts[1:], kinds, strict=True):
-        axes.set(ylabel=f"{kind or 'latency'}, ms", yscale="log")
-        _label_log_axis(axes)
+        axes.set_ylabel(f"{kind or 'latency'}, ms")
+        if axes.dataLim.ymax > 0:  # with the profile "zero", reads at the leader take no time
+            axes.set_yscale("log")
+            _label_log_axis(axes)
     for axes in charts:
         for row in records(faults):
             axes.axvline(row["start_ms"] / 1000, color=FAULT, lw=1)
