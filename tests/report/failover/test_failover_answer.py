@@ -86,5 +86,5 @@ def test_a_downtime_that_measures_the_client_timeout_is_not_ranked(tmp_path: Pat
     elections = _elections_before_timeouts(run, "crash-leader")
     assert list(elections) == unranked
     for name, elect_ms in elections.items():
-        assert elect_ms == rows.query("protocol == @name and site == 'ALL'")["elect_ms"].median()
+        assert elect_ms == rows.query(f"protocol == '{name}' and site == 'ALL'")["elect_ms"].median()
         assert f"{elect_ms / 1000:.1f} s" in brief_of(run).conclusions[0]
