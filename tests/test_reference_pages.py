@@ -67,7 +67,8 @@ def indented_blocks(name):
 
 
 def test_the_example_tables_are_read_as_shown(tmp_path, monkeypatch):
-    table, session, metadata, prices = indented_blocks("input-formats.md")
+    table, session, metadata = indented_blocks("input-formats.md")
+    prices = page("input-formats.md").split("```csv\n")[1].partition("```")[0]
     monkeypatch.chdir(tmp_path)
     for name, text in {"lab.csv": table, "lab.toml": metadata, "prices.csv": prices}.items():
         Path(name).write_text(text, encoding="utf-8")

@@ -21,7 +21,7 @@ ROOT = Path(__file__).parents[2]
 GUIDES = ("tutorial", "ci", "planning", "failover", "throughput", "studies", "workloads", "live", "player")
 FILES = {
     "pings.csv": ("tutorial", "csv"),
-    "prices.csv": ("planning", "csv"),
+    "prices.csv": ("input-formats", "csv"),
     "STUDY.toml": ("studies", "toml"),
     "trace.csv": ("workloads", "csv"),
     "chaos.py": ("workloads", "python"),
