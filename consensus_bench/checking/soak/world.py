@@ -133,7 +133,14 @@ class SoakWorld(World):
 
     def bound_ns(self) -> int:
         """Return the latency limit that applies once the faults have ended."""
-        return _BOUND_NS + self.patience_ns + self._catch_up_ns()
+        return _BOUND_NS + self.patience_ns + self._catch_up_ns() + self._client_retries_ns()
+
+    def _client_retries_ns(self) -> int:
+        """Return how long a client waits if its request is lost with the leader, and it tries each dead replica."""
+        dead = len(self.machines) - len(self.live())
+        if not dead or getattr(self.options, "resubmit_requests", True):
+            return 0
+        return (1 + dead) * ns(self.settings.client_timeout_ms)
 
     def _catch_up_ns(self) -> int:
         """Return the time to replicate all operations so far at one ``window`` of entries per round trip."""
