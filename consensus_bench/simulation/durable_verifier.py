@@ -48,6 +48,12 @@ class DurableVerifier(Verifier):
 
     def has_executed(self, replica: int, command: Command) -> bool:
         """Return whether ``replica`` has executed ``command``, including effects that are not durable yet."""
+        if self._shows_execution(replica, command):
+            return True
+        self.check_durable()  # what an installed snapshot covers is known only once its sender has been checked
+        return self._shows_execution(replica, command)
+
+    def _shows_execution(self, replica: int, command: Command) -> bool:
         return super().has_executed(replica, command) or any(
             (tag == EXECUTE and payload == command) or (tag == INSTALL and self.covers(payload, command))
             for _, (tag, payload, _) in self._deferred[replica]

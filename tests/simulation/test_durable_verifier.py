@@ -1,0 +1,25 @@
+"""Effects are checked lazily, so a response may rest on an effect of a peer that has not been checked yet."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from consensus_bench.contract import Command, PropertyViolated, Snapshot
+from consensus_bench.simulation.durable_verifier import DurableVerifier
+
+
+@pytest.mark.parametrize(("decides", "position"), [("graph", (0, 0)), ("log", 0)])
+def test_a_response_may_come_from_the_snapshot_of_an_idle_peer(decides, position):
+    clock = SimpleNamespace(now=0)
+    verifier = DurableVerifier(2, decides, clock, crashes=True)
+    verifier.disks = {0: SimpleNamespace(durable_ns=5), 1: SimpleNamespace(durable_ns=20)}
+    covered, other = Command(0, 1, "put", "x", 1), Command(0, 2, "put", "x", 2)
+    snapshot = Snapshot(0, (("x", 1),))
+    verifier.committed(0, position, covered)
+    verifier.executed(0, covered)
+    verifier.snapshot(0, snapshot)
+    clock.now = 10
+    verifier.installed(1, snapshot)
+    verifier.answered(1, covered)
+    with pytest.raises(PropertyViolated, match="has not executed"):
+        verifier.answered(1, other)
