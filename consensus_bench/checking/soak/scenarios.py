@@ -68,6 +68,7 @@ AT_DEFAULT: Final = {
     "execution_order": "the non-default value, 'published', can livelock under load",
     "last_votes": "the default (true) also covers the code for false, which runs whenever the leader does not wait",
     "whole_ticks": "it only shortens the election timeout, which is drawn; a soak of raft-etcd has it on",
+    "heartbeats_skip_disk": "it keeps a leader with a stalled disk by design; a soak of raft-hashicorp has it on",
     **dict.fromkeys(
         ("periodic_quorum_check", "transfer_on_step_down", "tick_timeouts", "resubmit_requests"),
         "a soak of raft-etcd covers the non-default value; for Multi-Paxos, see test_raft_etcd.py",
