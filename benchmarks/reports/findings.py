@@ -31,8 +31,8 @@ def _latency(run: Run) -> str:
     has_limits = limits.tail_conflict is not None and limits.mean_conflict is not None
     claim = _require("EPaxos' latency lead needs rare conflicts", latency_leaders(run) == ["epaxos"] and has_limits)
     return (
-        f"{claim} it has the worst p99 at {limits.tail_conflict:g} % conflicts, and no lead in the mean at "
-        f"{limits.mean_conflict:g} %."
+        f"{claim} with {run.recorded.workload.clients} clients per site, it has the worst p99 at "
+        f"{limits.tail_conflict:g} % conflicts, and no lead in the mean at {limits.mean_conflict:g} %."
     )
 
 

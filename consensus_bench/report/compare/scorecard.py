@@ -5,6 +5,8 @@ from __future__ import annotations
 import math
 from typing import Final
 
+import msgspec
+
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import TOO_SHORT, coordinated_omission, too_short_for
 from consensus_bench.report.common.checks import alerts, safety
@@ -40,7 +42,8 @@ def summary(run: Run) -> Section:
 
 def brief(run: Run) -> Brief:
     """Return the short answer of a comparison."""
-    return Brief(setup_text(run), scorecard(run), [each.text for each in conclusions(run)], warnings(run))
+    table = msgspec.structs.replace(scorecard(run), caption="")  # the setup has the same conditions
+    return Brief(setup_text(run), table, [each.text for each in conclusions(run)], warnings(run))
 
 
 def setup_text(run: Run) -> str:

@@ -222,3 +222,8 @@ def test_a_site_crash_that_loses_the_disk_says_so():
     crash = "crash:us-east-1,clients=true"
     assert "disk" not in describe_fault(crash, ["us-east-1"])
     assert all(word in describe_fault(f"{crash},disk=lose", ["us-east-1"]) for word in ("disk", "clients"))
+
+
+def test_a_notebook_shows_the_setup_once():
+    run = consensus_bench.load(Path(__file__).parents[3] / "results/reference")
+    assert [" ".join(shown.split()).count("hardware m5-large") for shown in (repr(run), run._repr_html_())] == [1, 1]
