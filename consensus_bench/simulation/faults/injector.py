@@ -209,9 +209,10 @@ class Injector:
     def _elected(self, replica: int) -> None:
         """Complete the pending leadership transfers away from other replicas, and announce that ``replica`` leads."""
         groups = self._world.groups
-        for entry in self._pending_commands(contract.HandOver) if groups is None or groups.layout.count == 1 else ():
-            if all(machine.me != replica for machine in entry.affected):
-                self._complete_command(entry, TOOK_EFFECT)
+        if groups is None or groups.layout.count == 1:  # with several, a transfer ends when the machine is drained
+            for entry in self._pending_commands(contract.HandOver):
+                if all(machine.me != replica for machine in entry.affected):
+                    self._complete_command(entry, TOOK_EFFECT)
         self.trigger(ELECTED)
         self._announce_leader(replica)
 
