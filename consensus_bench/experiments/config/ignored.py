@@ -18,6 +18,7 @@ _OPTION_NEEDS: Final[Mapping[str, tuple[str, tuple[object, ...]]]] = {
     "dial_peers": ("pre_vote", (True,)),
     "follower_reads": ("reads", ("index", "lease")),
     "heartbeats_skip_disk": ("check_quorum", (True,)),
+    "max_inflight": ("thrifty", (False,)),
     "one_read_batch": ("reads", ("index", "lease")),
     "quorum_timeout_share": ("check_quorum", (True,)),
     "unsafe_any_quorum": ("rules", ("sosp13",)),

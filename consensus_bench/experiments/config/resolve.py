@@ -63,7 +63,6 @@ FEW_SITES = 7
 PREREQUISITES: dict[str, tuple[str, object]] = {
     "clock_drift_bound": ("reads", "lease"),
     "lease_ms": ("reads", "lease"),
-    "max_inflight": ("thrifty", False),
     "periodic_quorum_check": ("check_quorum", True),
     "toq_slack_ms": ("toq", True),
     "transfer_on_step_down": ("check_quorum", True),

@@ -37,6 +37,13 @@ def test_a_scenario_is_determined_by_its_seed_and_survives_toml(protocol: str) -
     assert len({scenario.faults for scenario in drawn}) == len(drawn)
 
 
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_drawn_options_cause_no_warning(protocol: str) -> None:
+    """The user did not choose them."""
+    for seed in range(1, 61):
+        assert prepare(draw(protocol, seed)).idle_options == ()
+
+
 def test_some_runs_have_several_replicas_in_a_region() -> None:
     sharing = {}
     for seed in range(1, 101):

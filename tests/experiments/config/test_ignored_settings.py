@@ -159,6 +159,17 @@ def test_a_setting_that_the_cluster_ignores(change, name):
     assert behaviour(setup) == behaviour(setup_of(BASE, {"clients": 2}, without))
 
 
+@pytest.mark.parametrize(("option", "value"), [("max_inflight", 1), ("commit_notice_ms", 50)])
+def test_a_thrifty_leader_ignores_the_limits_of_pipelining(option, value):
+    def setup_with(**options):
+        return setup_of(BASE, {"protocols": "raft", "clients": 2, "options": {"raft": options}})
+
+    thrifty = setup_with(thrifty=True, **{option: value})
+    assert list(ignored_settings(thrifty)) == [f"raft.{option}"]
+    assert behaviour(thrifty) == behaviour(setup_with(thrifty=True))
+    assert ignored_settings(setup_with(**{option: value})) == {}
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("key", COST_KEYS)
 def test_every_cost_changes_a_run(key):

@@ -100,8 +100,6 @@ def test_sizes_take_units() -> None:
         (["batch_ms=2", "epaxos.batch_size=9"], ["raft"]),
         (["multi-paxos.window=9"], ["multi-paxos"]),
         (["batch_ms=2", "batch_size=9"], []),
-        (["raft.max_inflight=4", "thrifty=true"], ["raft"]),
-        (["raft.max_inflight=4"], []),
         (["raft.periodic_quorum_check=true", "raft.check_quorum=false"], ["raft"]),
         (["raft.clock_drift_bound=0.1", "epaxos.toq_slack_ms=1"], ["raft", "epaxos"]),
         (["raft.clock_drift_bound=0.1", "raft.reads=lease", "epaxos.toq_slack_ms=4"], []),
