@@ -127,10 +127,9 @@ def matching_sites(topology: Topology, name: str, among: Sequence[str]) -> tuple
     """
     if name.strip() in among:
         return (name.strip(),)
-    try:
-        return tuple(site for site in topology.find(name) if site in among)
-    except ConfigError:
-        return ()
+    found = topology._matching(name)  # ``find`` would search every built-in matrix for the hint of its error
+    regions = {split_zone(site)[0] for site in found}
+    return tuple(site for site in found if site in among) if len(regions) == 1 else ()
 
 
 def _parse_entry(topology: Topology, entry: str) -> list[_SiteRequest]:
