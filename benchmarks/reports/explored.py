@@ -16,7 +16,7 @@ from typing import Any, Final
 
 import msgspec
 
-from benchmarks.reports.mutants import MUTANTS, bug_description, mutants_of, print_progress, selection
+from benchmarks.reports.mutants import MUTANTS, bug_description, mutants_of, print_progress, selection, spec_of
 from benchmarks.reports.pages import RESULTS, ROOT, table
 from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.explorer.campaign import Report, explore
@@ -121,6 +121,7 @@ class Task(msgspec.Struct, frozen=True):
     ``weight`` and ``urgent`` are scheduling hints for the runner.
     """
 
+    spec: str
     file: str
     name: str
     rule: str
@@ -133,10 +134,6 @@ class Task(msgspec.Struct, frozen=True):
     @property
     def key(self) -> str:
         return f"{self.protocol}-{self.name}"
-
-    @property
-    def spec(self) -> str:
-        return f"{MUTANTS}/{self.file}_mutants.py:{self.name}"
 
     @property
     def protocol(self) -> str:
@@ -157,6 +154,7 @@ def all_tasks() -> list[Task]:
     """Return one task per mutant."""
     return [
         Task(
+            spec=spec_of(mutant),
             file=file,
             name=mutant.__name__,
             rule=bug_description(mutant),

@@ -23,8 +23,14 @@ def mutants_of(module: str) -> list[Any]:
     """
     if str(ROOT / MUTANTS) not in sys.path:
         sys.path.insert(0, str(ROOT / MUTANTS))
-    mutants = importlib.import_module(f"{module}_mutants").MUTANTS
+    files = sorted((ROOT / MUTANTS).glob(f"{module}*_mutants.py"))
+    mutants = [mutant for file in files for mutant in importlib.import_module(file.stem).MUTANTS]
     return [mutant for mutant in mutants if getattr(mutant, "settings", {}).get("reads") != "lease"]
+
+
+def spec_of(mutant: type) -> str:
+    """Return the mutant's name on the command line."""
+    return f"{MUTANTS}/{mutant.__module__}.py:{mutant.__name__}"
 
 
 def bug_description(mutant: type) -> str:

@@ -22,7 +22,7 @@ from typing import Any, Final
 
 import msgspec
 
-from benchmarks.reports.mutants import MUTANTS, bug_description, mutants_of, print_progress, selection
+from benchmarks.reports.mutants import MUTANTS, bug_description, mutants_of, print_progress, selection, spec_of
 from benchmarks.reports.pages import RESULTS, ROOT, table
 from consensus_bench.checking.random_runs import ScheduleViolated
 from consensus_bench.checking.soak.run import run_scenario
@@ -124,7 +124,7 @@ def all_tasks() -> list[Task]:
     """Return one task per mutant of Multi-Paxos, Raft and EPaxos."""
     return [
         Task(
-            spec=f"{MUTANTS}/{file}_mutants.py:{mutant.__name__}",
+            spec=spec_of(mutant),
             protocol=file.replace("_", "-"),
             name=mutant.__name__,
             guards=getattr(mutant, "guards", "safety"),
