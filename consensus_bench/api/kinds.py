@@ -35,6 +35,13 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     """Prints what ``--details`` adds to the summary."""
     next_command: Callable[[Path], str] | None = None
     """Returns the arguments of a command to try next."""
+    next_after_details: Callable[[Path], str] | None = None
+    """Replaces ``next_command`` once the details are printed, if that may suggest them."""
+
+    def _suggestion(self, details: bool) -> Callable[[Path], str] | None:
+        if details and self.next_after_details:
+            return self.next_after_details
+        return self.next_command
 
 
 class Experiment(Kind, frozen=True, kw_only=True):
@@ -66,6 +73,7 @@ def _compare() -> Experiment:
         print_summary=report.print_summary,
         print_details=terminal.print_details,
         next_command=terminal.next_command,
+        next_after_details=terminal._next_after_details,
     )
 
 

@@ -53,4 +53,5 @@ def command(folders: tuple[str, ...], out: str | None, as_json: bool, quiet: boo
         return
     kind = kind_at(first)
     print_folder(first, summary_printer(kind, details))
-    click.echo(closing_lines(path, kind.next_command(first)) if kind.next_command else str(path))
+    suggestion = kind._suggestion(details)
+    click.echo(closing_lines(path, suggestion(first)) if suggestion else str(path))

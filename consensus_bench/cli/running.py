@@ -81,8 +81,8 @@ def run_command(kind: str | None, scenario: ScenarioLike, flags: dict[str, Any],
     found = kind_at(result.folder)
     if early.rows is not None:
         found = msgspec.structs.replace(found, print_summary=early.print_rest)
-    print_summary = summary_printer(found, flags.get("details", False))
-    return _print_result(result, print_summary, as_json, quiet, found.next_command)
+    details = flags.get("details", False)
+    return _print_result(result, summary_printer(found, details), as_json, quiet, found._suggestion(details))
 
 
 class _EarlyScorecard:

@@ -215,6 +215,12 @@ def test_output_is_the_summary_and_the_report_path(tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("_no_report")
+def test_the_details_are_not_suggested_after_the_details(tmp_path: Path) -> None:
+    result = invoke(*QUICK, "--details", "--out", str(tmp_path / "run"))
+    assert shlex.split(result.stdout.splitlines()[-1])[2:] == ["view", str(tmp_path / "run")]
+
+
+@pytest.mark.usefixtures("_no_report")
 def test_quiet_prints_the_path_alone(tmp_path: Path) -> None:
     assert invoke(*QUICK, "--out", str(tmp_path / "run"), "--quiet").stdout == f"{tmp_path / 'run' / 'report.html'}\n"
 

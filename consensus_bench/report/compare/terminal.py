@@ -112,6 +112,11 @@ def next_command(folder: Path) -> str:
     return f"report {shlex.quote(str(folder))} --details"
 
 
+def _next_after_details(folder: Path) -> str:
+    """Suggest a look at one operation."""
+    return shlex.join(["view", str(folder)])
+
+
 def _at_offered_load(run: Run) -> Table:
     labels = infinite_labels(run)
     rows = [
