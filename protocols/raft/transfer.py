@@ -22,10 +22,11 @@ import math
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Context, HandOver, Message
+from consensus_bench.protocols.flow_control import chunk_bytes
 from consensus_bench.protocols.health import Report
 from consensus_bench.protocols.leadership import NEVER, Leadership, gives_way
 from consensus_bench.protocols.quorums import majority
-from consensus_bench.protocols.raft.core import LEADER
+from consensus_bench.protocols.raft.core import LEADER, PAUSED
 from consensus_bench.protocols.roles import cannot_lead, mask_of
 from consensus_bench.protocols.succession import Ready
 
@@ -217,12 +218,27 @@ class Transfer(Leadership):
         raft.health.check_peers(ctx, successors, list(raft.succession.healthy))
 
     def on_report(self, raft: Raft, ctx: Context, source: int, message: Report) -> None:
-        """Step down if the sender would do clearly better, and has been sent the whole log so that it can win."""
+        """Step down if the sender would do clearly better, and can be sent the whole log so that it can win."""
         if raft.role != LEADER:
             return
         members = [server for server in raft.roles.voters if raft.membership.includes(server)]
         quorum_ns = raft.health.quorum_ns(message, members, majority(len(members)))
         is_better = raft.health.should_give_way(ctx, source, message, quorum_ns, ~mask_of(raft.options.witnesses))
         is_free = self.transferee is None and not raft.membership.is_changing(raft)
-        if is_better and gives_way(raft.options) and is_free and source in raft.replicating:
+        if is_better and gives_way(raft.options) and is_free and _send_rest_of_log(raft, ctx, source):
             self._step_down(raft, ctx, source)
+
+
+def _send_rest_of_log(raft: Raft, ctx: Context, follower: int) -> bool:
+    """Send the entries that flow control holds back, if they fit in one chunk, and return whether ``follower`` has now
+    been sent the whole log. A slow leader's followers are always at their limit, so it cannot wait for that."""
+    progress, last = raft.progress[follower], raft.log.last_index
+    if progress.state != PAUSED:
+        return follower in raft.replicating
+    first = max(progress.next_index, raft.match_index[follower] + 1)
+    count = last + 1 - first
+    if first <= raft.log.base_index or raft.log.count_fitting(first, count, chunk_bytes(ctx)) < count:
+        return False
+    while first <= last:
+        first += raft._send_entries(ctx, follower, first, last + 1 - first)
+    return True

@@ -85,6 +85,18 @@ def test_the_rule_works_with_other_options(protocol, options):
     assert Run(protocol, BAD_PROPOSER["outgoing links"], options=options, duration=7).leaders == [A, B]
 
 
+@pytest.mark.parametrize(
+    "limit",
+    [{"max_inflight": 1}, {"max_inflight": 2, "max_append_entries": 16, "commit_notice_ms": 50}, {"window": 5}],
+    ids=str,
+)
+def test_a_raft_leader_gives_way_although_flow_control_holds_back_entries(limit):
+    fault = f"slow-cpu:{A}@1,factor=1,delay=7 ms"
+    run = Run("raft", fault, sites=FIVE, options=limit, rate=25, duration=5)
+    assert run.leaders == [A, B]
+    assert run.worst_ms(B, C, D, E, since=4) < 300
+
+
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 @pytest.mark.parametrize("fault", [f"partition:{A}>{D}@1", f"slow-link:{A}>{D}@1,delay=400 ms"])
 def test_a_learner_counts_like_any_site(protocol, fault):
