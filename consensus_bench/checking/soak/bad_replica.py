@@ -16,6 +16,7 @@ import msgspec
 from consensus_bench.checking.soak.healthy_sites import HEALTHY_SITES
 from consensus_bench.checking.soak.world import SoakWorld
 from consensus_bench.contract import ns
+from consensus_bench.contract.registry import replicas_in
 from consensus_bench.contract.replica import exemption_hint
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.latency import column, rounded
@@ -91,7 +92,7 @@ def check_bad_replica(scenario: Scenario, world: SoakWorld, table: Table, dead: 
     """Compare each healthy site with the slowest one in ``dead``, the operations of ``with_dead_replica``."""
     since_ns = scenario.faults[0].time_ns("at") + SETTLING_TIMEOUTS * ns(world.options.election_timeout_ms[1])
     reference_ns = max(_tail_by_site(scenario, dead, since_ns).values(), default=0)
-    limit_ns = reference_ns + _EXTRA_RTTS * world.rtt_ns() + _EXTRA_NS
+    limit_ns = reference_ns + _exchanges(scenario, world) * (_EXTRA_RTTS * world.rtt_ns() + _EXTRA_NS)
     for site, tail_ns in _tail_by_site(scenario, table, since_ns).items():
         if tail_ns > limit_ns:
             detail = (
@@ -101,6 +102,15 @@ def check_bad_replica(scenario: Scenario, world: SoakWorld, table: Table, dead: 
             )
             return Check(HEALTHY_SITES, "violated", len(table), detail + exemption_hint(HEALTHY_SITES))
     return Check(HEALTHY_SITES, "holds", len(table), "the healthy sites do about as well as without the bad replica")
+
+
+def _exchanges(scenario: Scenario, world: SoakWorld) -> int:
+    """Return how many exchanges with the leader an operation can wait for, each with the slowdown that is tolerated."""
+    options = world.options
+    if not (getattr(options, "one_read_batch", False) and scenario.workload.reads):
+        return 1
+    serves_reads = getattr(options, "follower_reads", False) or replicas_in(options, "learners")
+    return 2 if serves_reads and getattr(options, "reads", "log") in ("index", "lease") else 1
 
 
 def _tail_by_site(scenario: Scenario, table: Table, since_ns: int) -> dict[str, int]:

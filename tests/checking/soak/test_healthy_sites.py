@@ -70,6 +70,15 @@ def test_a_bad_leader_must_not_slow_the_others_more_than_a_dead_one(fault: str) 
     assert run_scenario(bad_leader(fault, transfer_on_step_down=False)).property == HEALTHY_SITES
 
 
+@pytest.mark.parametrize("one_read_batch", [True, False])
+@pytest.mark.parametrize(("delay_ms", "violated"), [(120, ""), (300, HEALTHY_SITES)])
+def test_the_tolerated_delay_does_not_depend_on_read_batches(delay_ms, one_read_batch, violated) -> None:
+    fault = f"slow-link:us-east-2,us-west-2>us-east-1@0.5+14,delay={delay_ms} ms"
+    options = {"reads": "index", "follower_reads": True, "one_read_batch": one_read_batch}
+    scenario = bad_leader(fault, transfer_on_step_down=False, **options)
+    assert run_scenario(replace(scenario, workload=replace(scenario.workload, reads=0.5))).property == violated
+
+
 def test_bad_replicas_vary_in_fault_role_and_clients() -> None:
     drawn = [draw_liveness("raft", seed) for seed in range(1, 150, EVERY)]
     assert {each.name for each in drawn} == {BAD_LINKS, BAD_MACHINE}
