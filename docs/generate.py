@@ -269,7 +269,6 @@ def render(page: str) -> str:
     helpers = (
         class_section,
         command_section,
-        flags_of,
         function_section,
         limit,
         profile_keys,
