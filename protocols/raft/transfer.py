@@ -26,7 +26,7 @@ from consensus_bench.protocols.flow_control import chunk_bytes
 from consensus_bench.protocols.health import Report
 from consensus_bench.protocols.leadership import NEVER, Leadership, gives_way
 from consensus_bench.protocols.quorums import majority
-from consensus_bench.protocols.raft.core import LEADER, PAUSED
+from consensus_bench.protocols.raft.core import LEADER, PAUSED, PROBE, AppendEntries
 from consensus_bench.protocols.roles import cannot_lead, mask_of
 from consensus_bench.protocols.succession import Ready
 
@@ -218,27 +218,47 @@ class Transfer(Leadership):
         raft.health.check_peers(ctx, successors, list(raft.succession.healthy))
 
     def on_report(self, raft: Raft, ctx: Context, source: int, message: Report) -> None:
-        """Step down if the sender would do clearly better, and can be sent the whole log so that it can win."""
+        """Step down if the sender would do clearly better, and can be sent what it needs to win."""
         if raft.role != LEADER:
             return
         members = [server for server in raft.roles.voters if raft.membership.includes(server)]
         quorum_ns = raft.health.quorum_ns(message, members, majority(len(members)))
         is_better = raft.health.should_give_way(ctx, source, message, quorum_ns, ~mask_of(raft.options.witnesses))
         is_free = self.transferee is None and not raft.membership.is_changing(raft)
-        if is_better and gives_way(raft.options) and is_free and _send_rest_of_log(raft, ctx, source):
+        if is_better and gives_way(raft.options) and is_free and _is_nearly_up_to_date(raft, ctx, source):
+            _bring_up_to_date(raft, ctx, source)
             self._step_down(raft, ctx, source)
 
 
-def _send_rest_of_log(raft: Raft, ctx: Context, follower: int) -> bool:
-    """Send the entries that flow control holds back, if they fit in one chunk, and return whether ``follower`` has now
-    been sent the whole log. A slow leader's followers are always at their limit, so it cannot wait for that."""
-    progress, last = raft.progress[follower], raft.log.last_index
-    if progress.state != PAUSED:
-        return follower in raft.replicating
-    first = max(progress.next_index, raft.match_index[follower] + 1)
-    count = last + 1 - first
-    if first <= raft.log.base_index or raft.log.count_fitting(first, count, chunk_bytes(ctx)) < count:
+def _last_sent(raft: Raft, follower: int) -> int:
+    """Return the last index that ``follower`` is known to have been sent."""
+    if follower in raft.replicating:
+        return raft.log.last_index
+    progress, match = raft.progress[follower], raft.match_index[follower]
+    return max(progress.next_index - 1, match) if progress.state == PAUSED else match
+
+
+def _is_nearly_up_to_date(raft: Raft, ctx: Context, follower: int) -> bool:
+    """Return whether at most one chunk of committed entries has yet to be sent to ``follower``. Uncommitted entries do
+    not count: flow control can hold back ever more of them for as long as a slow server leads."""
+    sent = _last_sent(raft, follower)
+    if raft.progress[follower].state == PROBE or sent < raft.log.base_index:
         return False
-    while first <= last:
-        first += raft._send_entries(ctx, follower, first, last + 1 - first)
-    return True
+    unsent = raft.commit_index - sent
+    return unsent <= 0 or raft.log.count_fitting(sent + 1, unsent, chunk_bytes(ctx)) == unsent
+
+
+def _bring_up_to_date(raft: Raft, ctx: Context, successor: int) -> None:
+    """Send ``successor`` all that any follower was sent, so that none of them has a longer log and denies its vote.
+
+    The entries bypass flow control and the disk, because Resigned must not overtake them. Entries that no follower was
+    sent are lost, as in any leader change.
+    """
+    if successor in raft.replicating and not raft.writes_first:
+        return
+    log = raft.log
+    end = max([_last_sent(raft, follower) for follower in raft.others])
+    for previous in range(max(raft.match_index[successor], log.base_index), end, raft.max_entries):
+        entries = log.slice(previous + 1, min(raft.max_entries, end - previous))
+        message = AppendEntries(raft.current_term, previous, log.term(previous), entries, raft.commit_index)
+        ctx.send_unsynced(successor, message)

@@ -97,6 +97,21 @@ def test_a_raft_leader_gives_way_although_flow_control_holds_back_entries(limit)
     assert run.worst_ms(B, C, D, E, since=4) < 300
 
 
+def test_a_raft_leader_gives_way_however_long_its_backlog_is():
+    run = Run("raft", BAD_PROPOSER["incoming links"], options={"window": 5}, size=65536, duration=7)
+    assert run.leaders == [A, B]
+    assert run.world.elections[1][0] < 7e9
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_the_successor_of_a_raft_leader_that_writes_before_it_sends_wins(seed):
+    options = {"max_inflight": 2, "max_append_entries": 16, "commit_notice_ms": 50, "write_before_send": True}
+    fault = f"slow-fsync:{A}@1,factor=1,delay=300 ms"
+    run = Run("raft", fault, sites=FIVE, options=options, duration=4, seed=seed)
+    assert run.leaders == [A, B]
+    assert run.world.elections[1][0] < 3.5e9  # sooner than an election timeout after the resignation
+
+
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 @pytest.mark.parametrize("fault", [f"partition:{A}>{D}@1", f"slow-link:{A}>{D}@1,delay=400 ms"])
 def test_a_learner_counts_like_any_site(protocol, fault):
