@@ -15,14 +15,14 @@ import msgspec
 
 from consensus_bench.checking.soak.healthy_sites import HEALTHY_SITES
 from consensus_bench.checking.soak.world import SoakWorld
-from consensus_bench.contract import ns
+from consensus_bench.contract import Options, ns
 from consensus_bench.contract.registry import replicas_in
 from consensus_bench.contract.replica import exemption_hint
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.latency import column, rounded
 from consensus_bench.simulation.faults import AnyFault
 from consensus_bench.simulation.faults.kinds import Crash, Partition, SlowCpu, SlowFsync, SlowLink
-from consensus_bench.simulation.operations import NEVER
+from consensus_bench.simulation.operations import KIND_CODES, NEVER
 from consensus_bench.verification import Check
 
 if TYPE_CHECKING:
@@ -89,39 +89,47 @@ def with_dead_replica(scenario: Scenario, world: SoakWorld) -> Scenario | None:
 
 
 def check_bad_replica(scenario: Scenario, world: SoakWorld, table: Table, dead: Table) -> Check:
-    """Compare each healthy site with the slowest one in ``dead``, the operations of ``with_dead_replica``."""
-    since_ns = scenario.faults[0].time_ns("at") + SETTLING_TIMEOUTS * ns(world.options.election_timeout_ms[1])
-    reference_ns = max(_tail_by_site(scenario, dead, since_ns).values(), default=0)
-    limit_ns = reference_ns + _exchanges(scenario, world) * (_EXTRA_RTTS * world.rtt_ns() + _EXTRA_NS)
-    for site, tail_ns in _tail_by_site(scenario, table, since_ns).items():
-        if tail_ns > limit_ns:
-            detail = (
-                f"the p{_PERCENTILE} latency at the healthy site {site} stays at {rounded(tail_ns / 1e6)} ms "
-                f"(at most {rounded(reference_ns / 1e6)} ms if {scenario.sites[0]} is dead; "
-                f"limit: {rounded(limit_ns / 1e6)} ms)"
-            )
-            return Check(HEALTHY_SITES, "violated", len(table), detail + exemption_hint(HEALTHY_SITES))
+    """Compare each healthy site with the slowest one in ``dead``, the operations of ``with_dead_replica``.
+
+    A read that waits for the previous batch takes two exchanges with the leader, and each may be slowed down. Such
+    reads are judged apart from the other operations.
+    """
+    for is_batched, exchanges in ((False, 1), (True, 2)):
+        reference_ns = max(_tail_by_site(scenario, world, dead, is_batched).values(), default=0)
+        limit_ns = reference_ns + exchanges * (_EXTRA_RTTS * world.rtt_ns() + _EXTRA_NS)
+        for site, tail_ns in _tail_by_site(scenario, world, table, is_batched).items():
+            if tail_ns > limit_ns:
+                detail = (
+                    f"the p{_PERCENTILE} {'read latency' if is_batched else 'latency'} at the healthy site {site} "
+                    f"stays at {rounded(tail_ns / 1e6)} ms (at most {rounded(reference_ns / 1e6)} ms if "
+                    f"{scenario.sites[0]} is dead; limit: {rounded(limit_ns / 1e6)} ms)"
+                )
+                return Check(HEALTHY_SITES, "violated", len(table), detail + exemption_hint(HEALTHY_SITES))
     return Check(HEALTHY_SITES, "holds", len(table), "the healthy sites do about as well as without the bad replica")
 
 
-def _exchanges(scenario: Scenario, world: SoakWorld) -> int:
-    """Return how many exchanges with the leader an operation can wait for, each with the slowdown that is tolerated."""
-    options = world.options
-    if not (getattr(options, "one_read_batch", False) and scenario.workload.reads):
-        return 1
-    serves_reads = getattr(options, "follower_reads", False) or replicas_in(options, "learners")
-    return 2 if serves_reads and getattr(options, "reads", "log") in ("index", "lease") else 1
+def _batching_sites(scenario: Scenario, options: Options) -> Sequence[str]:
+    """Return the sites whose reads wait for the previous batch."""
+    if not getattr(options, "one_read_batch", False) or getattr(options, "reads", "log") not in ("index", "lease"):
+        return ()
+    if getattr(options, "follower_reads", False):
+        return scenario.client_sites
+    return [scenario.sites[learner] for learner in replicas_in(options, "learners")]
 
 
-def _tail_by_site(scenario: Scenario, table: Table, since_ns: int) -> dict[str, int]:
-    """Return the tail latency of each healthy site's operations from ``since_ns`` on."""
+def _tail_by_site(scenario: Scenario, world: SoakWorld, table: Table, is_batched: bool) -> dict[str, int]:
+    """Return the tail latency of each healthy site's batched reads, or of its other operations, after settling."""
     import numpy as np
 
+    since_ns = scenario.faults[0].time_ns("at") + SETTLING_TIMEOUTS * ns(world.options.election_timeout_ms[1])
     due_ns, answered_ns = column(table, "due_ns"), column(table, "answered_ns")
-    is_judged = (due_ns >= since_ns) & (answered_ns != NEVER)
+    is_settled = (due_ns >= since_ns) & (answered_ns != NEVER)
+    is_read = column(table, "kind") == KIND_CODES["get"]
+    batching = _batching_sites(scenario, world.options)
     tails = {}
     for number, site in enumerate(scenario.client_sites):
-        latencies = (answered_ns - due_ns)[is_judged & (column(table, "site") == number)]
+        is_chosen = (is_read & (site in batching)) == is_batched
+        latencies = (answered_ns - due_ns)[is_settled & is_chosen & (column(table, "site") == number)]
         if site != scenario.sites[0] and len(latencies):
             tails[site] = int(np.percentile(latencies, _PERCENTILE))
     return tails

@@ -79,6 +79,13 @@ def test_the_tolerated_delay_does_not_depend_on_read_batches(delay_ms, one_read_
     assert run_scenario(replace(scenario, workload=replace(scenario.workload, reads=0.5))).property == violated
 
 
+@pytest.mark.parametrize("reads", [0.02, 0.5])
+def test_read_batches_do_not_excuse_slow_writes(reads) -> None:
+    options = {"reads": "index", "follower_reads": True, "one_read_batch": True, "transfer_on_step_down": False}
+    scenario = bad_leader("slow-fsync:us-east-1@1+13,factor=1,delay=300 ms", **options)
+    assert run_scenario(replace(scenario, workload=replace(scenario.workload, reads=reads))).property == HEALTHY_SITES
+
+
 def test_bad_replicas_vary_in_fault_role_and_clients() -> None:
     drawn = [draw_liveness("raft", seed) for seed in range(1, 150, EVERY)]
     assert {each.name for each in drawn} == {BAD_LINKS, BAD_MACHINE}
