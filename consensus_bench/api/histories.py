@@ -87,7 +87,8 @@ class HistoryResult(msgspec.Struct, frozen=True):
 
     def __repr__(self) -> str:
         check = self.check
-        counts = f"{check.checked} operations on {check.keys} keys, {check.open} without a response"
+        operations = f"{check.checked} operation{'s' * (check.checked != 1)}"
+        counts = f"{operations} on {check.keys} key{'s' * (check.keys != 1)}, {check.open} without a response"
         verdict = "inconclusive" if check.verdict == "not decided" else self.verdict
         lines = [f"{self.file}: {verdict} ({counts}, model {self.recorded.model})"]
         if check.verdict == "not decided":

@@ -91,6 +91,6 @@ def _table(fault: str, rows: list[dict[str, str]], places: Places) -> Table:
     interval = " (95 % confidence interval)" if any(row["measured_low_ms"] for row in rows) else ""
     caption = f"{fault}: median over trials{interval}, ms." if fault else "Median execution latency, ms."
     if ",every=" in fault:
-        caption += " Downtime is the longest outage of a trial; the other times refer to its first fault."
+        caption += " Downtime is the longest outage of a trial; the other times count from its first fault."
     columns = ["protocol", "metric" if fault else "site", "simulated", "measured", "deviation"]
     return Table(caption, columns, cells, texts=2, grouped=True)

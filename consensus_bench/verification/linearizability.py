@@ -174,7 +174,8 @@ class _Checker:
                 detail = f"budget exhausted after {self._configurations} configurations; undecided keys: {names}"
                 return self._verdict("not decided", detail)
             share *= 4
-        return self._verdict("holds", f"operations on {self._keys} keys; {self._indeterminate} without a response")
+        keys = f"{self._keys} key{'s' * (self._keys != 1)}"
+        return self._verdict("holds", f"operations on {keys}; {self._indeterminate} without a response")
 
     def _counterexample(self, key: Hashable, search: Search) -> HistoryCheck:
         step, pending, states = search.counterexample()

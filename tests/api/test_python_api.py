@@ -110,6 +110,14 @@ def test_a_compiled_process_checks_in_a_child_process(monkeypatch):
         consensus_bench.explore(BROKEN, proposers=9)
 
 
+@pytest.mark.parametrize(("writes", "counts"), [(1, "1 operation on 1 key"), (2, "2 operations on 1 key")])
+def test_a_history_counts_its_operations_and_keys(writes, counts):
+    events = [{"process": 0, "type": kind, "f": "write", "value": 1} for kind in ("invoke", "ok") * writes]
+    Path("history.json").write_text("\n".join(map(json.dumps, events)))
+    result = consensus_bench.check_history("history.json")
+    assert f"({counts}," in repr(result) and "on 1 key;" in result.check.detail
+
+
 def test_a_history_keeps_its_values_and_escapes_them():
     events = [
         ("invoke", "write", 2**62 + 1),
