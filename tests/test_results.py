@@ -144,6 +144,25 @@ def test_one_mutant_is_rerun_and_killed(tmp_path: Path, monkeypatch: pytest.Monk
 
 
 @pytest.mark.slow
+def test_a_harder_mutant_gets_a_longer_control(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    controls = []
+
+    def execute(tasks, parts, *_):
+        for task in tasks:
+            if not parts.holds(task):
+                controls.extend([] if task.name else [task.runs])
+                parts.save(task.key, track_record.Record(needed.get(task.name, 0)))
+
+    needed = {"IgnoresPromises": 1, "SkipsPhase1": 9}
+    monkeypatch.setattr(track_record, "FOLDER", tmp_path)
+    monkeypatch.setattr(track_record, "RESULTS", tmp_path)
+    monkeypatch.setattr(track_record, "execute", execute)
+    for name in needed:
+        assert track_record.update([task for task in track_record.all_tasks() if task.key == f"multi-paxos-{name}"])
+    assert controls == [1, 9]
+
+
+@pytest.mark.slow
 def test_the_smallest_state_count_is_current() -> None:
     assert list(state_counts.row(*state_counts.SEARCHES[0])) in rows_of(RESULTS / "explored/counts.md")
 

@@ -110,7 +110,7 @@ class Task(msgspec.Struct, frozen=True):
         if self.name:
             return f"{self.protocol}-{self.name}"
         settings = "".join(f"-{name}-{value}" for name, value in self.settings.items())
-        return f"control-{self.protocol}-{'-'.join(map(str, self.sizes))}{settings}"
+        return f"control-{self.protocol}-{'-'.join(map(str, self.sizes))}{settings}-{self.runs + self.scenarios}"
 
     def control(self, needed: int = 0) -> Task:
         """Return the control with ``needed`` runs. It has the mutant's options unless one of them is unsafe."""
@@ -260,7 +260,8 @@ def update(tasks: list[Task]) -> bool:
         for task in sorted(tasks, key=lambda task: records[task.key].runs):
             controls[task.control().key] = task.control(records[task.key].runs)
         execute(list(controls.values()), parts, check, 0, print_progress)
-        records |= load_results(list(controls.values()), parts)
+        saved = load_results(list(controls.values()), parts)
+        records |= {shared: saved[control.key] for shared, control in controls.items()}
     rows |= {task.key: row_of(task, records) for task in tasks}
     write_csv(path, COLUMNS, [list(rows[task.key].values()) for task in all_tasks() if task.key in rows])
     return all(passes(task, records) for task in tasks)
