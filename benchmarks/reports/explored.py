@@ -91,9 +91,10 @@ shortened for as long as the search still finds a violation within {near:,} stat
 the length of the counterexample after the prefix. The *control* is the correct protocol with the same prefix and
 bounds.
 
-The surviving safety mutants need network delays, clocks or a recovery beyond these bounds. Mutants of other rules,
-such as leadership transfer, violate no invariant and are killed by unit tests. Lease mutants are omitted because the
-model checker has no clock.
+The surviving safety mutants have no stored trace, so they are searched from the initial state only.
+[Randomized fault injection](../soak/track_record.md) kills most of them. Mutants of other rules, such as leadership
+transfer, violate no invariant and are killed by unit tests. Lease mutants are omitted because the model checker has no
+clock.
 
 {mutants}
 """

@@ -1065,10 +1065,6 @@ class ReadReplyOmitsUnreadableSlots(QuorumReads):
         return paxos.log.end
 
 
-UNSCORED = (
-    CountsAbstentions, AddsVotesOfDifferentBallots, AdoptsValuesBelowTheLeader, RepairsFromDeposedLeader,
-    ReadReplyOmitsUnreadableSlots,
-)  # fmt: skip
 MUTANTS = (
     ReadsLocallyWithoutLeader,
     KeepsFirstAcceptedValue, PromiseOmitsLastSlot, IgnoresPromises, ProposesLowestBallotValue, SkipsUndecidedSlots,
@@ -1090,6 +1086,8 @@ MUTANTS = (
     CountsAVoteTwice, RepairedValuesNotDurable, SendsChosenAfterDiskLoss, IgnoresBallotInSnapshot,
     ConfirmsDeposedLeader, SendsReadIndexBeforeRecovery, NeedsOneConfirmationLess, CountsOldConfirmations,
     LearnerAccepts, WitnessReportsNoValues, PreferredLeaderIgnoresPromises, IgnoresPreferredLeader,
+    CountsAbstentions, AddsVotesOfDifferentBallots, AdoptsValuesBelowTheLeader, RepairsFromDeposedLeader,
+    ReadReplyOmitsUnreadableSlots,
 )  # fmt: skip
 
 # Traces and results of earlier releases refer to some mutants by a former name.

@@ -1148,10 +1148,6 @@ class IgnoresTermOfPeerSnapshot(Salvage):
         super().on_gap_snapshot(raft, ctx, msgspec.structs.replace(message, term=raft.current_term))
 
 
-UNSCORED = (
-    ReportOmitsUnreadableEntries, ReportOmitsSavedEntries, LostEntriesNotDurable, SurveysWithoutFence,
-    SurveyIgnoresMembership, IgnoresTermOfPeerSnapshot, ReportAssumesTermOfEarlierEntry,
-)  # fmt: skip
 MUTANTS: tuple[type[Mutant], ...] = (
     ReadsUncommittedLocally,
     ComparesLastTermsOnly, KeepsTruncatedEntriesOnDisk, VotesForAnyLog, ComparesLengthsOnly, VotesTwice,
@@ -1177,6 +1173,8 @@ MUTANTS: tuple[type[Mutant], ...] = (
     CommitsReadIndexUnchecked,
     CommitsWithLearners, WitnessVotesForAnyLog, WitnessKeepsLeadership, VotesForAnyPreferredLeader,
     IgnoresPreferredLeader,
+    ReportOmitsUnreadableEntries, ReportOmitsSavedEntries, LostEntriesNotDurable, SurveysWithoutFence,
+    SurveyIgnoresMembership, IgnoresTermOfPeerSnapshot, ReportAssumesTermOfEarlierEntry,
 )  # fmt: skip
 """All Raft mutants."""
 
