@@ -23,6 +23,7 @@ class Prefix(msgspec.Struct, frozen=True):
     ``commands`` lists everything that clients may submit, during or after the prefix. ``last_round`` is the highest
     ballot round or Raft term in the messages sent during the prefix. ``where`` names the prefix in error messages.
     ``gone`` holds the (source, receiver, message) that cannot be delivered afterwards, unless they are sent again.
+    ``clocks_run`` tells whether the trace has clock readings, which the model checker ignores.
     """
 
     cluster: Cluster
@@ -31,6 +32,7 @@ class Prefix(msgspec.Struct, frozen=True):
     last_round: int
     where: str = "the prefix"
     gone: frozenset[tuple[int, int, Message]] = frozenset()
+    clocks_run: bool = False
 
 
 def split_prefix(where: str) -> tuple[Path, int | None]:
@@ -78,4 +80,5 @@ def prefix_of(
     last_round = max((round_of(message) for _, _, message in sent.values()), default=0)
     dropped = {each.message for each in trace.dropped or () if each.after <= last}
     gone = set(sent.values()) - {content for number, content in sent.items() if number not in dropped}
-    return Prefix(trace.cluster, trace.commands, tuple(events), last_round, where, frozenset(gone))
+    clocks_run = any(step.clock_ns for step in trace.steps[:last])
+    return Prefix(trace.cluster, trace.commands, tuple(events), last_round, where, frozenset(gone), clocks_run)

@@ -150,7 +150,8 @@ class Search:
             me = event.replica
             move = self.nodes.take(nodes, event)
             if move is None:
-                raise ConfigError(f"{prefix.where}: step {number} is impossible for {self.protocol.name}")
+                clocks = " with frozen clocks, and the trace's clocks run" if prefix.clocks_run else ""
+                raise ConfigError(f"{prefix.where}: step {number} is impossible for {self.protocol.name}{clocks}")
             nodes[me], environment = move.node, self.environments.unbounded(environment, move.change)
             if (broken := self.broken(nodes, environment, me)) is not None:
                 raise ConfigError(f"{prefix.where}: step {number} already violates {broken[0]}: use a shorter prefix")

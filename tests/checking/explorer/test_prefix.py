@@ -13,9 +13,11 @@ from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.explorer.campaign import explore
 from consensus_bench.checking.explorer.walks import Plan
 from consensus_bench.checking.harness.events import Event
+from consensus_bench.checking.harness.execution import Execution
 from consensus_bench.checking.harness.trace import Trace, TraceStep, read_trace
 from consensus_bench.checking.report.model_check import step_lines
-from consensus_bench.contract import ConfigError
+from consensus_bench.contract import Cluster, ConfigError
+from consensus_bench.contract.registry import find_protocol, make_options
 
 
 @pytest.fixture(scope="module")
@@ -86,6 +88,23 @@ def test_a_prefix_cannot_damage_a_missing_record(changes: dict[str, Any]) -> Non
     bad = with_step(trace, trace.steps[-1].number, **changes)
     with pytest.raises(ConfigError, match="step 2 is impossible"):
         explore("raft", Bounds(), after=(bad, 2))
+
+
+def epaxos_trace(clock_ns):
+    """Replica 1 receives a PreAccept whose sequence number is the clock reading of its sender."""
+    epaxos = find_protocol("epaxos")
+    execution = Execution(epaxos, make_options(epaxos, {}, 3), Cluster(3), [WRITE])
+    execution.start()
+    execution.take(Event("request", 0, WRITE, clock_ns=clock_ns))
+    execution.take(Event("deliver", 1, (0, execution.messages[0])))
+    return execution.trace("epaxos", {}, None)
+
+
+def test_a_prefix_that_depends_on_a_clock_is_rejected_with_the_cause() -> None:
+    assert explore("epaxos", Bounds(states=10), after=(epaxos_trace(0), 2)).states > 1
+    assert explore("epaxos", Bounds(states=10), after=(epaxos_trace(5_000), 1)).states > 1
+    with pytest.raises(ConfigError, match=in_order("step 2", "clocks")):
+        explore("epaxos", Bounds(states=10), after=(epaxos_trace(5_000), 2))
 
 
 def test_a_prefix_cannot_submit_an_unknown_command() -> None:
