@@ -166,7 +166,9 @@ def _former_name(module: ModuleType, names: Mapping[str, str], fallback: Callabl
     """Resolve a renamed module attribute. ``fallback`` is the module's previous ``__getattr__``, if any."""
     if name in names:
         new_module, _, current = names[name].rpartition(":")
-        return getattr(import_module(PREFIX + new_module) if new_module else module, current)
+        if new_module:
+            module = import_module(new_module if new_module in sys.stdlib_module_names else PREFIX + new_module)
+        return getattr(module, current) if current else module
     if fallback is None:
         raise AttributeError(f"module '{module.__name__}' has no attribute '{name}'")
     return fallback(name)

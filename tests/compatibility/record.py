@@ -2,9 +2,10 @@
 
     python tests/compatibility/record.py SOURCES NAME
 
-SOURCES is an unpacked release (``git archive``). The exported interface is written to NAME.json, all public
-definitions to NAME.definitions.xz, the output to NAME.tar.xz, and the release's own mutants, examples, notebooks and
-scripts to NAME.programs.tar.xz. Run this once per release, and never edit those files.
+SOURCES is an unpacked release (``git archive``). The exported interface is written to NAME.json, each module's
+``__all__`` to NAME.exports.xz, all public definitions to NAME.definitions.xz, the output to NAME.tar.xz, and the
+release's own mutants, examples, notebooks and scripts to NAME.programs.tar.xz. NAME.plan.msgpack belongs to the
+study in NAME.tar.xz. Files that exist are kept. Never edit them.
 """
 
 import io
@@ -51,21 +52,21 @@ COPIED = {
     "results/live": "live",
     "consensus_bench/reproduce/published": "published",
 }
-PROGRAMS = ("benchmarks", "docs", "results", "tests/mutants", "topologies")
+PROGRAMS = ("benchmarks", "docs", "results", "tests/mutants", "tools", "topologies")
 """The folders whose Python files and notebooks use the package as a user's program would."""
 EXCLUDED_SUFFIXES = (".png", ".pyc")
 """These files are not archived, because they are large and no command reads them."""
 
 
 def modules(sources):
-    """Map the name of each module to its file."""
+    """Map the name of each public module to its file."""
     found = {}
     top = "consensus_bench." if (sources / "consensus_bench/protocols").exists() else ""
     for prefix, folder in (("", "consensus_bench"), (top, "protocols")):
         for file in sorted((sources / folder).rglob("*.py")):
             found[prefix + ".".join(file.relative_to(sources).with_suffix("").parts).removesuffix(".__init__")] = file
     found.pop("consensus_bench.fast.clock", None)  # it exists only inside a build
-    return found
+    return {module: file for module, file in found.items() if "._" not in module}
 
 
 def record_definitions(sources, name):
@@ -80,6 +81,12 @@ def record_definitions(sources, name):
             if path not in hidden
         }
     save(listing, HERE / f"{name}.definitions.xz")
+
+
+def record_exports(sources, name):
+    """List each module's ``__all__``, including those that are computed on access."""
+    listing = {module: getattr(import_module(module), "__all__", None) for module in modules(sources)}
+    save({module: sorted(set(names)) for module, names in listing.items() if names}, HERE / f"{name}.exports.xz")
 
 
 def record_programs(sources, name):
@@ -98,6 +105,18 @@ def record_programs(sources, name):
             member = tarfile.TarInfo(file.relative_to(sources).as_posix())
             member.size = len(code)
             archive.addfile(member, io.BytesIO(code))
+
+
+def record_study_plan(sources, name):
+    """Keep the plan file that the recorded study has only while it runs, and therefore after it is killed."""
+    from consensus_bench.experiments.study import store
+    from consensus_bench.experiments.study.spec import prepare_study
+
+    with tarfile.open(HERE / f"{name}.tar.xz") as archive:
+        scenario = tomllib.load(archive.extractfile("study/scenario.toml"))
+    Path(store._PLAN).parent.mkdir(exist_ok=True)
+    store.write_plan(prepare_study(scenario), store.StudyFolder(Path()))
+    shutil.copy(store._PLAN, HERE / f"{name}.plan.msgpack")
 
 
 def public_names(sources):
@@ -174,9 +193,15 @@ def main(sources, name):
         os.environ["PYTHONPATH"] = os.pathsep.join(sys.path[:2])
         os.environ["CONSENSUS_BENCH_PURE"] = "1"
         os.chdir(work)
-        record(sources, name)
-        record_definitions(sources, name)
-        record_programs(sources, name)
+        for suffix, write in (
+            ("json", record),
+            ("exports.xz", record_exports),
+            ("definitions.xz", record_definitions),
+            ("programs.tar.xz", record_programs),
+            ("plan.msgpack", record_study_plan),
+        ):
+            if not (HERE / f"{name}.{suffix}").exists():
+                write(sources, name)
 
 
 if __name__ == "__main__":

@@ -10,8 +10,8 @@ from click.testing import CliRunner
 from consensus_bench.cli import group
 
 HERE = Path(__file__).parent
-RELEASES = ("e1476ae", "7157d31", "0.2.0", "0.3.0")
-"""Oldest first. The first two share the version 0.1.0. 0.2.0 is commit 4942b547, and 0.3.0 is 56918ac6."""
+RELEASES = ("e1476ae", "7157d31", "0.2.0", "0.3.0", "0.4.0")
+"""Oldest first. The first two share the version 0.1.0. docs/compatibility.md lists the commits of the others."""
 UNVERSIONED = RELEASES[:2]
 """The releases whose files record neither a format version nor the defaults that they ran with."""
 SNAPSHOTS = {release: json.loads((HERE / f"{release}.json").read_bytes()) for release in RELEASES}

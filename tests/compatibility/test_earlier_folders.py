@@ -8,7 +8,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from blank_figures import skip_rendering
-from released import RELEASES, SNAPSHOTS, invoke, unpack
+from released import HERE, RELEASES, SNAPSHOTS, invoke, unpack
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
@@ -45,6 +45,8 @@ def killed_study(release):
     for file in (folder / "results").iterdir():
         file.unlink()
     max((folder / "runs").glob("*.msgpack")).unlink()
+    if (plan := HERE / f"{release}.plan.msgpack").exists():  # since 0.4.0
+        shutil.copy(plan, folder / "results/.plan.msgpack")
     manifest = json.loads((folder / "manifest.json").read_bytes())
     (folder / "manifest.json").write_text(json.dumps(manifest | {"complete": False, "runs": 0}))
     return folder, table
@@ -85,11 +87,11 @@ def test_the_finished_runs_of_a_killed_study_are_read(release):
 @pytest.mark.parametrize("release", RELEASES[1:])
 def test_the_advice_for_a_killed_study_can_be_followed(release):
     folder, table = killed_study(release)
-    with pytest.raises(ConfigError, match=r"release 0\.[123]\.0") as refused:
+    with pytest.raises(ConfigError, match=r"release 0\.[1234]\.0") as refused:
         invoke(*command(release, "study"), "--out", folder)
     for file in (folder / "runs").iterdir():
         file.unlink()
-    with pytest.raises(ConfigError, match=r"release 0\.[123]\.0") as unreadable:
+    with pytest.raises(ConfigError, match=r"release 0\.[1234]\.0") as unreadable:
         invoke("report", folder)
     assert advised(refused.value) == advised(unreadable.value)
     assert invoke(*advised(refused.value), "--jobs", "1").exit_code == 0

@@ -1,5 +1,7 @@
 """Every module, name, parameter, flag and default of a release still works."""
 
+import json
+import lzma
 import os
 import subprocess
 import sys
@@ -10,7 +12,7 @@ from pkgutil import iter_modules
 
 import pytest
 from interface import commands, defaults, flags, parameters
-from released import SNAPSHOTS, UNVERSIONED, unpack
+from released import HERE, SNAPSHOTS, UNVERSIONED, unpack
 
 import consensus_bench
 from consensus_bench import compat
@@ -72,6 +74,15 @@ def test_modules_names_and_signatures(release):
             if not works:
                 broken.add(f"{module}:{name}")
     assert broken == NOT_RESTORED.get(release, set())
+
+
+@each_release
+def test_every_name_of_a_released_all_is_still_exported(release):
+    lost = set()
+    for module, names in json.loads(lzma.decompress((HERE / f"{release}.exports.xz").read_bytes())).items():
+        imported = import_module(module)
+        lost |= {f"{module}:{name}" for name in names if name not in imported.__all__ or not hasattr(imported, name)}
+    assert lost == set()
 
 
 @each_release
