@@ -44,7 +44,7 @@ from consensus_bench.contract import (
     View,
     ns,
 )
-from consensus_bench.protocols.quorums import majority
+from consensus_bench.protocols.common.quorums import majority
 
 NO_BALLOT: Final[Ballot] = (0, 0)
 """Lower than every real ballot, because rounds start at 1."""

@@ -11,7 +11,7 @@ import msgspec
 from consensus_bench.contract import NOOP, Ballot, Command, Context, ProtocolBug, Snapshot
 from consensus_bench.hosted.process import excerpt
 from consensus_bench.hosted.wire import MAX_BYTES
-from consensus_bench.protocols.sessions import SessionsImage
+from consensus_bench.protocols.common.sessions import SessionsImage
 
 _SNAPSHOT: Final = msgspec.json.Decoder(tuple[Snapshot, SessionsImage])
 

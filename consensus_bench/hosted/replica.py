@@ -35,7 +35,7 @@ from consensus_bench.contract.values import FRAME_BYTES
 from consensus_bench.hosted import wire
 from consensus_bench.hosted.disk import Disk, command_of, data_of, payload_of, snapshot_of
 from consensus_bench.hosted.process import HostFailed, Node, Process, excerpt
-from consensus_bench.protocols.sessions import Sessions, SessionsImage
+from consensus_bench.protocols.common.sessions import Sessions, SessionsImage
 
 _SEED_MASK: Final = (1 << 53) - 1
 _BOOT_NS: Final = 100_000

@@ -15,8 +15,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from consensus_bench.contract import Cluster, Command, Context, Entry, Message, Options, Replica, TimerName, View, ns
-from consensus_bench.protocols.quorums import majority
-from consensus_bench.protocols.sessions import Sessions
+from consensus_bench.protocols.common.quorums import majority
+from consensus_bench.protocols.common.sessions import Sessions
 
 PRIMARY = 0
 BATCH = 64

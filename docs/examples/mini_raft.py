@@ -1,8 +1,8 @@
 """A minimal Raft with leader election and log replication (docs/adding-a-protocol.md)."""
 
 from consensus_bench.contract import NOOP, Command, Entry, Message, Replica, View, ns
-from consensus_bench.protocols.quorums import majority
-from consensus_bench.protocols.sessions import Sessions
+from consensus_bench.protocols.common.quorums import majority
+from consensus_bench.protocols.common.sessions import Sessions
 
 
 class RequestVote(Message, frozen=True):

@@ -32,11 +32,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Command, Context, Message, interferes
+from consensus_bench.protocols.common.flow_control import chunk_bytes, command_bytes
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, contains, including, union
 from consensus_bench.protocols.epaxos.fences import Fences
 from consensus_bench.protocols.epaxos.messages import INITIAL, PREACCEPTED, Recovery
 from consensus_bench.protocols.epaxos.snapshots import Undecided
-from consensus_bench.protocols.flow_control import chunk_bytes, command_bytes
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.epaxos import EPaxos

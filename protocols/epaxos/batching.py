@@ -19,12 +19,12 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State, ns
-from consensus_bench.protocols.batching import BATCH_BYTES, full_batch
+from consensus_bench.protocols.common.batching import BATCH_BYTES, full_batch
+from consensus_bench.protocols.common.fifo import Fifo
+from consensus_bench.protocols.common.flow_control import count_fitting
 from consensus_bench.protocols.epaxos.attributes import Attributes, Dependencies, InstanceId, including
 from consensus_bench.protocols.epaxos.messages import Accept, AcceptOk, Commit, Leading, PreAccept, pre_accepted
 from consensus_bench.protocols.epaxos.payloads import AcceptShort, CommitShort, split
-from consensus_bench.protocols.fifo import Fifo
-from consensus_bench.protocols.flow_control import count_fitting
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.epaxos import EPaxos

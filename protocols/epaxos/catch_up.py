@@ -3,7 +3,7 @@
 The papers assume reliable links, but here a Commit can be lost. Each heartbeat (``Executed``) therefore reports how far
 its sender has executed each *row*, the sequence of instances that one replica leads. A replica checks these reports on
 every tick (heartbeat interval). If it is behind, it fetches one size-limited chunk per row at a time
-(protocols/flow_control.py), preferably from the row's leader. It keeps receiving new commands as usual, so they do not
+(protocols/common/flow_control.py), preferably from the row's leader. It keeps receiving new commands as usual, so they do not
 add to its backlog. Catch-up transfers only decisions and cannot affect safety.
 """
 
@@ -13,9 +13,15 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, State
+from consensus_bench.protocols.common.flow_control import (
+    CHUNK_BYTES,
+    HEADER_BYTES,
+    chunk_bytes,
+    command_bytes,
+    count_fitting,
+)
 from consensus_bench.protocols.epaxos.messages import Committed, Fetch
 from consensus_bench.protocols.epaxos.recovery_queue import largest_recent_bytes
-from consensus_bench.protocols.flow_control import CHUNK_BYTES, HEADER_BYTES, chunk_bytes, command_bytes, count_fitting
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.core import EPaxosCore

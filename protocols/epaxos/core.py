@@ -70,6 +70,8 @@ from consensus_bench.contract import (
     View,
     ns,
 )
+from consensus_bench.protocols.common.quorums import majority
+from consensus_bench.protocols.common.sessions import Sessions
 from consensus_bench.protocols.epaxos.attributes import Attributes, ConflictIndex, Dependencies, InstanceId, union
 from consensus_bench.protocols.epaxos.catch_up import CatchUp
 from consensus_bench.protocols.epaxos.graph import DependencyGraph
@@ -98,8 +100,6 @@ from consensus_bench.protocols.epaxos.messages import (
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules, Validate, ValidateOk, Waiting
 from consensus_bench.protocols.epaxos.recovery_queue import RecoveryQueue
 from consensus_bench.protocols.epaxos.retransmission import Retransmission
-from consensus_bench.protocols.quorums import majority
-from consensus_bench.protocols.sessions import Sessions
 
 TIMEOUT_SWEEPS: Final = 2
 """The number of sweeps after which a silent peer is suspected, and the instances that it leads are recovered. A sweep

@@ -1,4 +1,4 @@
-"""The health rule (protocols/health.py) for EPaxos: a replica whose commands hold up the others stops proposing.
+"""The health rule (protocols/common/health.py) for EPaxos: a replica whose commands hold up the others stops proposing.
 
 Conflicting commands wait for a slow replica's instances, at every site. A replica therefore *stands aside* if a peer is
 clearly faster for at least two replicas. One is not enough, because either end of a single bad link could be at fault.
@@ -18,8 +18,8 @@ from math import ceil
 from typing import TYPE_CHECKING, ClassVar, Final
 
 from consensus_bench.contract import Cluster, Command, Context, Load, Message, Options, ns
-from consensus_bench.protocols.health import ROUNDS, Health, Measure, Report
-from consensus_bench.protocols.round_trips import UNREACHED, expected_round_trip_ns
+from consensus_bench.protocols.common.health import ROUNDS, Health, Measure, Report
+from consensus_bench.protocols.common.round_trips import UNREACHED, expected_round_trip_ns
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.epaxos import EPaxos

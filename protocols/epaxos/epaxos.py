@@ -24,6 +24,9 @@ from typing import Any, ClassVar, Literal
 
 from consensus_bench.contract import Ballot, Cluster, Command, ConfigError, Context, Message, Snapshot, TimerName
 from consensus_bench.contract.state import slots
+from consensus_bench.protocols.common.health import Measure, Report
+from consensus_bench.protocols.common.peers import PeerRanking, Probe, ProbeReply
+from consensus_bench.protocols.common.round_trips import Ping, Pong
 from consensus_bench.protocols.epaxos.abstention import KnownCommand, LostInstances, Restored
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, union
 from consensus_bench.protocols.epaxos.batching import (
@@ -54,9 +57,6 @@ from consensus_bench.protocols.epaxos.quorum_reads import QuorumReads, ReadQuery
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules, ValidateOk
 from consensus_bench.protocols.epaxos.repair import Repair
 from consensus_bench.protocols.epaxos.snapshots import Install, RepairFetch, Snapshots, Undecided
-from consensus_bench.protocols.health import Measure, Report
-from consensus_bench.protocols.peers import PeerRanking, Probe, ProbeReply
-from consensus_bench.protocols.round_trips import Ping, Pong
 
 
 class EPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -18,10 +18,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, ClassVar, Final
 
 from consensus_bench.contract import Cluster, Context, State
+from consensus_bench.protocols.common.quorums import majority
 from consensus_bench.protocols.epaxos.attributes import InstanceId
 from consensus_bench.protocols.epaxos.core import EPaxosCore
 from consensus_bench.protocols.epaxos.messages import Leading
-from consensus_bench.protocols.quorums import majority
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.epaxos import EPaxos, EPaxosOptions

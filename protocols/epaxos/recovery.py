@@ -22,6 +22,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from consensus_bench.contract import NOOP, Ballot, Command, Context, Message, State, interferes
+from consensus_bench.protocols.common.quorums import fast_quorum
 from consensus_bench.protocols.epaxos.attributes import Attributes, Dependencies, InstanceId, contains
 from consensus_bench.protocols.epaxos.messages import (
     ACCEPTED,
@@ -34,7 +35,6 @@ from consensus_bench.protocols.epaxos.messages import (
     RecoverOk,
     Recovery,
 )
-from consensus_bench.protocols.quorums import fast_quorum
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.core import EPaxosCore

@@ -1,6 +1,6 @@
 """Limits the EPaxos recoveries that a replica runs concurrently.
 
-Recovery messages carry the command's payload, so the limit is in bytes (see protocols/flow_control.py).
+Recovery messages carry the command's payload, so the limit is in bytes (see protocols/common/flow_control.py).
 """
 
 from __future__ import annotations
@@ -8,9 +8,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, State
+from consensus_bench.protocols.common.flow_control import CHUNK_BYTES, command_bytes, urgent_chunk_bytes
 from consensus_bench.protocols.epaxos.attributes import InstanceId
 from consensus_bench.protocols.epaxos.messages import Instance
-from consensus_bench.protocols.flow_control import CHUNK_BYTES, command_bytes, urgent_chunk_bytes
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.core import EPaxosCore

@@ -1,6 +1,6 @@
 """Retransmits unacknowledged EPaxos proposals and recovery messages.
 
-Retransmission runs once per tick (heartbeat interval), within a byte budget (see protocols/flow_control.py).
+Retransmission runs once per tick (heartbeat interval), within a byte budget (see protocols/common/flow_control.py).
 """
 
 from __future__ import annotations
@@ -9,9 +9,9 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import NOOP, Command, Context, State, ns
+from consensus_bench.protocols.common.flow_control import CHUNK_BYTES, PROBE_BYTES, command_bytes, resend_bytes
 from consensus_bench.protocols.epaxos.attributes import InstanceId
 from consensus_bench.protocols.epaxos.messages import Leading, Recovery
-from consensus_bench.protocols.flow_control import CHUNK_BYTES, PROBE_BYTES, command_bytes, resend_bytes
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.core import EPaxosCore

@@ -18,11 +18,11 @@ from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, Message, Snapshot, State
+from consensus_bench.protocols.common.sessions import SessionsImage
 from consensus_bench.protocols.epaxos.attributes import Dependencies, IndexImage, InstanceId, contains, including, union
 from consensus_bench.protocols.epaxos.catch_up import first_missing
 from consensus_bench.protocols.epaxos.messages import Executed, Fetch
 from consensus_bench.protocols.epaxos.numbering import Numbering
-from consensus_bench.protocols.sessions import SessionsImage
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.epaxos import EPaxos

@@ -23,8 +23,8 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, State
+from consensus_bench.protocols.common.slots import CHOSEN
 from consensus_bench.protocols.multi_paxos.core import PartialPromise, Promise
-from consensus_bench.protocols.slots import CHOSEN
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos

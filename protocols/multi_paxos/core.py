@@ -29,7 +29,7 @@ The papers leave the following choices open.
   ``max_behind``). This is safe because an acceptor may ignore any Prepare (PMS section 2.2).
 - *Learning.* Accept and Heartbeat carry the leader's ``slot_out`` in the field ``committed``. A follower fetches
   missing values (Fetch, Chosen) at one chunk per round trip. A chunk is a fixed number of bytes
-  (protocols/flow_control.py).
+  (protocols/common/flow_control.py).
 - *Retransmission.* Links are FIFO, so a proposal is considered lost when a later one is chosen first. It is also
   considered lost if it stays in flight for a whole retry interval in which no slot is executed. Lost proposals are
   retransmitted at one chunk per round trip.
@@ -61,17 +61,17 @@ from consensus_bench.contract import (
     View,
     ns,
 )
-from consensus_bench.protocols.fifo import Fifo
-from consensus_bench.protocols.flow_control import (
+from consensus_bench.protocols.common.fifo import Fifo
+from consensus_bench.protocols.common.flow_control import (
     CHUNK_BYTES,
     chunk_bytes,
     command_bytes,
     count_fitting,
     urgent_chunk_bytes,
 )
-from consensus_bench.protocols.quorums import majority
-from consensus_bench.protocols.sessions import Sessions
-from consensus_bench.protocols.slots import CHOSEN, FIRST_SLOT, Slots
+from consensus_bench.protocols.common.quorums import majority
+from consensus_bench.protocols.common.sessions import Sessions
+from consensus_bench.protocols.common.slots import CHOSEN, FIRST_SLOT, Slots
 
 FOLLOWER: Final = "follower"
 CANDIDATE: Final = "candidate"
@@ -231,7 +231,7 @@ class MultiPaxosCore(Replica):
         # Acceptor state.
         self.promised: Ballot = (0, 0)
         self.log = Slots()
-        """The ballot and command of each slot (protocols/slots.py). The special ballot ``CHOSEN`` marks a chosen
+        """The ballot and command of each slot (protocols/common/slots.py). The special ballot ``CHOSEN`` marks a chosen
         command. It exceeds all other ballots, so the slot cannot be overwritten."""
         # Learner state.
         self.slot_out = FIRST_SLOT

@@ -23,7 +23,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, ClassVar
 
 from consensus_bench.contract import Ballot, Context, Message, State
-from consensus_bench.protocols.fifo import Fifo
+from consensus_bench.protocols.common.fifo import Fifo
 from consensus_bench.protocols.multi_paxos.core import LEADER, Forward
 
 if TYPE_CHECKING:

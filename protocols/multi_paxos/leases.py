@@ -20,10 +20,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, ClassVar, Final
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State, ns
-from consensus_bench.protocols.forwarded_reads import ForwardedReads
-from consensus_bench.protocols.leadership import NEVER, NO_LEASE
+from consensus_bench.protocols.common.forwarded_reads import ForwardedReads
+from consensus_bench.protocols.common.leadership import NEVER, NO_LEASE
+from consensus_bench.protocols.common.slots import FIRST_SLOT
 from consensus_bench.protocols.multi_paxos.core import LEADER
-from consensus_bench.protocols.slots import FIRST_SLOT
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos, MultiPaxosOptions

@@ -4,7 +4,7 @@ The replica extends the core protocol (core.py) and holds one component per exte
 
     elections.py      PreVote
     leases.py         lease reads on the leader (Paxos Made Live, section 5.2)
-    read_index.py     ReadIndex, also for reads at followers (protocols/follower_reads.py)
+    read_index.py     ReadIndex, also for reads at followers (protocols/common/follower_reads.py)
     quorum_reads.py   quorum reads on any replica (Charapko et al., 2019)
     thrifty.py        Accept messages to a quorum only
     snapshots.py      log compaction (Paxos Made Live, section 5.5)
@@ -13,9 +13,9 @@ The replica extends the core protocol (core.py) and holds one component per exte
     abstention.py     phase 1 with unreadable slots
     epochs.py         rejection of requests made to an earlier leader (Paxos Made Live, section 5.3)
 
-protocols/roles.py and protocols/succession.py add witnesses, learners and preferred leaders. A learner is no acceptor:
+protocols/common/roles.py and protocols/common/succession.py add witnesses, learners and preferred leaders. A learner is no acceptor:
 it is sent heartbeats and chosen values, but no request whose reply would count toward a quorum. A witness never
-campaigns, because phase 1 gives any candidate the values that only the witness has. protocols/health.py replaces a slow
+campaigns, because phase 1 gives any candidate the values that only the witness has. protocols/common/health.py replaces a slow
 leader.
 
 This module calls the components and implements batching. Where it calls several components, correctness can depend on
@@ -39,12 +39,19 @@ from consensus_bench.contract import (
     TimerName,
     ns,
 )
-from consensus_bench.protocols.batching import BATCH_BYTES, ForwardBatch, Forwarder, full_batch
-from consensus_bench.protocols.flow_control import count_fitting
-from consensus_bench.protocols.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
-from consensus_bench.protocols.forwarded_reads import ReadsAnswered
-from consensus_bench.protocols.health import LeaderHealth, Measure, Report
-from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.common.batching import BATCH_BYTES, ForwardBatch, Forwarder, full_batch
+from consensus_bench.protocols.common.flow_control import count_fitting
+from consensus_bench.protocols.common.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
+from consensus_bench.protocols.common.forwarded_reads import ReadsAnswered
+from consensus_bench.protocols.common.health import LeaderHealth, Measure, Report
+from consensus_bench.protocols.common.leadership import NEVER
+from consensus_bench.protocols.common.peers import Probe, ProbeReply
+from consensus_bench.protocols.common.quorums import majority, require_intersection
+from consensus_bench.protocols.common.roles import Roles, validate_roles
+from consensus_bench.protocols.common.round_trips import Ping, Pong
+from consensus_bench.protocols.common.slots import CHOSEN
+from consensus_bench.protocols.common.succession import Attempted, Poll, Reach, Reached, Ready, Succession
+from consensus_bench.protocols.common.ticks import rounded_timeout, ticked_range, validate_ticks
 from consensus_bench.protocols.multi_paxos.abstention import Abstention
 from consensus_bench.protocols.multi_paxos.core import (
     FOLLOWER,
@@ -69,13 +76,6 @@ from consensus_bench.protocols.multi_paxos.repair import Repair, RepairQuery, Re
 from consensus_bench.protocols.multi_paxos.snapshots import Install, Snapshots
 from consensus_bench.protocols.multi_paxos.thrifty import Commit, Thrifty
 from consensus_bench.protocols.multi_paxos.transfer import Alive, Declined, Durable, Resigned, TakeOver, Transfer
-from consensus_bench.protocols.peers import Probe, ProbeReply
-from consensus_bench.protocols.quorums import majority, require_intersection
-from consensus_bench.protocols.roles import Roles, validate_roles
-from consensus_bench.protocols.round_trips import Ping, Pong
-from consensus_bench.protocols.slots import CHOSEN
-from consensus_bench.protocols.succession import Attempted, Poll, Reach, Reached, Ready, Succession
-from consensus_bench.protocols.ticks import rounded_timeout, ticked_range, validate_ticks
 
 
 class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=True):

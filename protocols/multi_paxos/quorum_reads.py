@@ -15,7 +15,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import NOOP, Command, Context, Message, State
-from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.multi_paxos.core import LEADER, MAX_COMMANDS
 
 if TYPE_CHECKING:

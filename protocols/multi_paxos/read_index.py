@@ -1,6 +1,6 @@
 """ReadIndex for Multi-Paxos (option ``reads = "index"``; after the Raft thesis, section 6.4).
 
-The leader serves a read, or gives another replica a read index (protocols/follower_reads.py), once both of these hold:
+The leader serves a read, or gives another replica a read index (protocols/common/follower_reads.py), once both of these hold:
 
 - N - Q1 + 1 acceptors have confirmed, in a round that started after the request arrived, that they have promised no
   higher ballot. They intersect every phase-1 quorum, so no later leader had been elected when the request arrived. A
@@ -15,8 +15,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State
-from consensus_bench.protocols.follower_reads import ReadIndexReply, ReadIndexRequest
-from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.common.follower_reads import ReadIndexReply, ReadIndexRequest
+from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.multi_paxos.core import LEADER
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ only to block all earlier ones, and at which it never proposes. It then persists
 highest-ballot value of each slot, and rejoins as an acceptor. A replica with only unreadable slots knows its promise b,
 so it needs only the proposals of the leader of b, which may be itself.
 
-A learner (protocols/roles.py) has neither ballots nor votes, so it is not queried. If its own disk is damaged, it drops
+A learner (protocols/common/roles.py) has neither ballots nor votes, so it is not queried. If its own disk is damaged, it drops
 the unreadable records and fetches the chosen values again.
 
 Disks can fail in sequence, and old messages can arrive at any time. Two invariants hold for every ballot e at which a
@@ -59,10 +59,10 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.contract import CORRUPT, LOST, Ballot, Command, Context, Message, State
-from consensus_bench.protocols.flow_control import chunk_bytes
-from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.common.flow_control import chunk_bytes
+from consensus_bench.protocols.common.leadership import NEVER
+from consensus_bench.protocols.common.slots import CHOSEN, FIRST_SLOT
 from consensus_bench.protocols.multi_paxos.core import LEADER
-from consensus_bench.protocols.slots import CHOSEN, FIRST_SLOT
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos

@@ -14,10 +14,10 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from consensus_bench.contract import Ballot, Context, Message, Snapshot, State
-from consensus_bench.protocols.flow_control import Retention
-from consensus_bench.protocols.leadership import NEVER
-from consensus_bench.protocols.sessions import SessionsImage
-from consensus_bench.protocols.slots import FIRST_SLOT
+from consensus_bench.protocols.common.flow_control import Retention
+from consensus_bench.protocols.common.leadership import NEVER
+from consensus_bench.protocols.common.sessions import SessionsImage
+from consensus_bench.protocols.common.slots import FIRST_SLOT
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos

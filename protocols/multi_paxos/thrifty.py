@@ -10,9 +10,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State
-from consensus_bench.protocols.flow_control import command_bytes, urgent_chunk
+from consensus_bench.protocols.common.flow_control import command_bytes, urgent_chunk
+from consensus_bench.protocols.common.peers import Rotation
 from consensus_bench.protocols.multi_paxos.core import Accept
-from consensus_bench.protocols.peers import Rotation
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos
@@ -40,7 +40,7 @@ class Thrifty(State):
         self.choose(paxos)
 
     def choose(self, paxos: MultiPaxos) -> None:
-        """Select the fastest followers (protocols/peers.py)."""
+        """Select the fastest followers (protocols/common/peers.py)."""
         self.quorum = tuple([r for r in self.rotation.ranked() if r in paxos.acceptors][: paxos.phase2_quorum - 1])
         self.rotation.use(self.quorum)
 

@@ -24,7 +24,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import NOOP, Context, Message, State
-from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.raft.core import LEADER
 from consensus_bench.protocols.raft.log import LogEntry
 

@@ -47,11 +47,11 @@ from consensus_bench.contract import (
     View,
     ns,
 )
-from consensus_bench.protocols.flow_control import CHUNK_BYTES, PROBE_BYTES, chunk_bytes, urgent_chunk_bytes
-from consensus_bench.protocols.quorums import majority
+from consensus_bench.protocols.common.flow_control import CHUNK_BYTES, PROBE_BYTES, chunk_bytes, urgent_chunk_bytes
+from consensus_bench.protocols.common.quorums import majority
+from consensus_bench.protocols.common.sessions import Sessions
 from consensus_bench.protocols.raft.former_keywords import FormerKeywords
 from consensus_bench.protocols.raft.log import Log, LogEntry
-from consensus_bench.protocols.sessions import Sessions
 
 FOLLOWER: Final = "follower"
 CANDIDATE: Final = "candidate"
@@ -166,7 +166,7 @@ class Progress(State):
     - PAUSED: a flow control limit has been reached, and the entries from ``next_index`` on are held back.
 
     A lagging follower catches up in chunks: it is sent a limited number of bytes of its backlog per round trip
-    (protocols/flow_control.py).
+    (protocols/common/flow_control.py).
     """
 
     __slots__ = ("chunk_end", "credit", "next_index", "state")

@@ -24,7 +24,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, Message, State
-from consensus_bench.protocols.peers import Probe
+from consensus_bench.protocols.common.peers import Probe
 from consensus_bench.protocols.raft.core import LEADER
 
 if TYPE_CHECKING:

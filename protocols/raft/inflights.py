@@ -15,7 +15,7 @@ from bisect import bisect_right
 from typing import TYPE_CHECKING, ClassVar
 
 from consensus_bench.contract import Context, Message, State
-from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.raft.core import PAUSED, REPLICATE, AppendEntries
 
 if TYPE_CHECKING:

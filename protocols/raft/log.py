@@ -6,7 +6,7 @@ from bisect import bisect_right
 from operator import attrgetter
 
 from consensus_bench.contract import Command, Message, State
-from consensus_bench.protocols.flow_control import command_bytes, count_fitting
+from consensus_bench.protocols.common.flow_control import command_bytes, count_fitting
 
 
 class LogEntry(Message, frozen=True, gc=False):

@@ -17,7 +17,7 @@ committed or to a later one. A server that is being removed can therefore be ele
 Servers handle RequestVote and AppendEntries from any sender, because their own configuration may be stale (section 6).
 PreVote and CheckQuorum keep a removed server from disrupting the cluster (thesis section 4.2.3).
 
-A change does not alter roles (protocols/roles.py). It can add or remove a witness, but must keep a responsive full
+A change does not alter roles (protocols/common/roles.py). It can add or remove a witness, but must keep a responsive full
 voter, and it cannot add a server that the option ``learners`` lists.
 
 Only one change runs at a time. A leader starts one only after it has committed an entry of its own term, which also
@@ -35,11 +35,11 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, ClassVar, Final, TypeAlias
 
 from consensus_bench.contract import OPERATOR, ChangeMembers, Command, Context, State
-from consensus_bench.protocols.leadership import NO_LEASE
-from consensus_bench.protocols.quorums import majority
+from consensus_bench.protocols.common.leadership import NO_LEASE
+from consensus_bench.protocols.common.quorums import majority
+from consensus_bench.protocols.common.roles import mask_of
 from consensus_bench.protocols.raft.core import LEADER
 from consensus_bench.protocols.raft.log import LogEntry
-from consensus_bench.protocols.roles import mask_of
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.raft import Raft

@@ -3,7 +3,7 @@
 The server extends the core protocol (core.py) and holds one component per extension:
 
     elections.py     PreVote, and when a follower suspects its leader
-    reads.py         ReadIndex and lease reads, also at followers (protocols/follower_reads.py)
+    reads.py         ReadIndex and lease reads, also at followers (protocols/common/follower_reads.py)
     transfer.py      leadership transfer and CheckQuorum
     membership.py    membership changes by joint consensus
     thrifty.py       acknowledgements from a quorum only
@@ -14,7 +14,7 @@ The server extends the core protocol (core.py) and holds one component per exten
     survey.py        release from lost entries that cannot be committed, without a leader
     barrier.py       repair without the servers that a membership change removed
 
-protocols/roles.py and protocols/succession.py add witnesses, learners and preferred leaders, and protocols/health.py
+protocols/common/roles.py and protocols/common/succession.py add witnesses, learners and preferred leaders, and protocols/common/health.py
 replaces a slow leader.
 
 This module calls the components and implements batching. Where it calls several components, correctness can depend on
@@ -41,13 +41,17 @@ from consensus_bench.contract import (
     View,
     ns,
 )
-from consensus_bench.protocols.batching import BATCH_BYTES, ForwardBatch, Forwarder, full_batch
-from consensus_bench.protocols.flow_control import count_fitting
-from consensus_bench.protocols.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
-from consensus_bench.protocols.forwarded_reads import ReadsAnswered
-from consensus_bench.protocols.health import LeaderHealth, Measure, Report
-from consensus_bench.protocols.leadership import NEVER
-from consensus_bench.protocols.peers import Probe, ProbeReply
+from consensus_bench.protocols.common.batching import BATCH_BYTES, ForwardBatch, Forwarder, full_batch
+from consensus_bench.protocols.common.flow_control import count_fitting
+from consensus_bench.protocols.common.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
+from consensus_bench.protocols.common.forwarded_reads import ReadsAnswered
+from consensus_bench.protocols.common.health import LeaderHealth, Measure, Report
+from consensus_bench.protocols.common.leadership import NEVER
+from consensus_bench.protocols.common.peers import Probe, ProbeReply
+from consensus_bench.protocols.common.roles import Roles, mask_of, validate_roles
+from consensus_bench.protocols.common.round_trips import Ping, Pong
+from consensus_bench.protocols.common.succession import Attempted, Poll, Reach, Reached, Ready, Succession
+from consensus_bench.protocols.common.ticks import rounded_timeout, ticked_range, validate_ticks
 from consensus_bench.protocols.raft.barrier import AskBarrier, Barrier, BarrierCommitted
 from consensus_bench.protocols.raft.core import (
     FOLLOWER,
@@ -75,10 +79,6 @@ from consensus_bench.protocols.raft.snapshots import InstallSnapshot, Snapshots
 from consensus_bench.protocols.raft.survey import AskLog, LogReport, Survey
 from consensus_bench.protocols.raft.thrifty import AppendNoAck, Thrifty
 from consensus_bench.protocols.raft.transfer import Declined, Durable, Resigned, TimeoutNow, Transfer
-from consensus_bench.protocols.roles import Roles, mask_of, validate_roles
-from consensus_bench.protocols.round_trips import Ping, Pong
-from consensus_bench.protocols.succession import Attempted, Poll, Reach, Reached, Ready, Succession
-from consensus_bench.protocols.ticks import rounded_timeout, ticked_range, validate_ticks
 
 
 class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -26,10 +26,10 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from consensus_bench.contract import CORRUPT, Context, Message, Snapshot, State
-from consensus_bench.protocols.flow_control import chunk_bytes, count_fitting
+from consensus_bench.protocols.common.flow_control import chunk_bytes, count_fitting
+from consensus_bench.protocols.common.sessions import SessionsImage
 from consensus_bench.protocols.raft.log import LogEntry
 from consensus_bench.protocols.raft.membership import Members
-from consensus_bench.protocols.sessions import SessionsImage
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.raft import Raft

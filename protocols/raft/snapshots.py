@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from consensus_bench.contract import CORRUPT, LOST, Context, Message, Snapshot, State
 from consensus_bench.contract.values import wire_bytes
-from consensus_bench.protocols.flow_control import PROBE_BYTES, Retention
-from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.common.flow_control import PROBE_BYTES, Retention
+from consensus_bench.protocols.common.leadership import NEVER
+from consensus_bench.protocols.common.sessions import SessionsImage
 from consensus_bench.protocols.raft.core import Appended
 from consensus_bench.protocols.raft.membership import Members
-from consensus_bench.protocols.sessions import SessionsImage
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.raft import Raft

@@ -34,8 +34,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from consensus_bench.contract import CORRUPT, Context, Message, State
-from consensus_bench.protocols.leadership import NEVER
-from consensus_bench.protocols.quorums import majority
+from consensus_bench.protocols.common.leadership import NEVER
+from consensus_bench.protocols.common.quorums import majority
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.raft import Raft

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, Message, State
-from consensus_bench.protocols.peers import Rotation
+from consensus_bench.protocols.common.peers import Rotation
 from consensus_bench.protocols.raft.core import PROBE, AppendEntries
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ class Thrifty(State):
         self.choose(raft)
 
     def choose(self, raft: Raft) -> None:
-        """Select the fastest members that form a quorum (protocols/peers.py), avoiding those that are catching up."""
+        """Select the fastest members that form a quorum (protocols/common/peers.py), avoiding those that are catching up."""
         servers, quorum = 1 << raft.me, []
         for follower in sorted(self.rotation.ranked(), key=lambda server: server not in raft.replicating):
             if raft.membership.includes(follower) and not raft._is_quorum(servers):

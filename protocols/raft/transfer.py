@@ -9,7 +9,7 @@ to a non-member or an unresponsive server is rejected immediately.
 would remain leader forever. It therefore steps down if a majority or its own disk has not responded for the minimum
 election timeout. By default it checks at every heartbeat and, on stepping down, asks the most up-to-date active
 follower to campaign, so that the cluster does not also have to wait for an election timeout.
-It also steps down in favour of a follower that would do clearly better (protocols/health.py).
+It also steps down in favour of a follower that would do clearly better (protocols/common/health.py).
 
 While the leader's disk is stalled, the followers can commit its entries, but its client responses wait for the disk.
 The leader therefore tells its successor which responses are outstanding. The old leader cannot be re-elected during the
@@ -22,13 +22,13 @@ import math
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Context, HandOver, Message
-from consensus_bench.protocols.flow_control import chunk_bytes
-from consensus_bench.protocols.health import Report
-from consensus_bench.protocols.leadership import NEVER, Leadership, gives_way
-from consensus_bench.protocols.quorums import majority
+from consensus_bench.protocols.common.flow_control import chunk_bytes
+from consensus_bench.protocols.common.health import Report
+from consensus_bench.protocols.common.leadership import NEVER, Leadership, gives_way
+from consensus_bench.protocols.common.quorums import majority
+from consensus_bench.protocols.common.roles import cannot_lead, mask_of
+from consensus_bench.protocols.common.succession import Ready
 from consensus_bench.protocols.raft.core import LEADER, PAUSED, PROBE, AppendEntries
-from consensus_bench.protocols.roles import cannot_lead, mask_of
-from consensus_bench.protocols.succession import Ready
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.raft import Raft
@@ -96,7 +96,7 @@ class Transfer(Leadership):
         return self.best_transferee(members, log_ends)
 
     def on_ready(self, raft: Raft, ctx: Context, source: int, message: Ready) -> None:
-        """Start a transfer if the sender should lead (protocols/succession.py). Only a witness does so during a
+        """Start a transfer if the sender should lead (protocols/common/succession.py). Only a witness does so during a
         membership change, which a new leader might abort."""
         if raft.role != LEADER or self.transferee is not None or not raft.membership.will_be_member(source):
             return
@@ -203,7 +203,7 @@ class Transfer(Leadership):
             if entry.command.kind != "noop":
                 ctx.answer(entry.command)
 
-    # --- health (protocols/health.py) ---------------------------------------------------------------------------------
+    # --- health (protocols/common/health.py) ---------------------------------------------------------------------------------
 
     def check_health(self, raft: Raft, ctx: Context) -> None:
         """Time the replication of entries, and check possible successors if it is late. Called at each heartbeat."""

@@ -189,7 +189,7 @@ def test_top_level_protocols_without_a_clone(own, tmp_path):
     (tmp_path / "consensus_bench").symlink_to(Path(consensus_bench.__file__).parent)
     unpack("e1476ae", "examples", tmp_path)
     script = "from e1476ae.examples.fixed_primary import Sessions; print(Sessions.__module__)"
-    expected = ["consensus_bench.protocols.sessions"]
+    expected = ["consensus_bench.protocols.common.sessions"]
     if own != "nothing":
         (tmp_path / "protocols").mkdir()
         (tmp_path / "protocols/raft.py").write_text("print('mine')")

@@ -17,7 +17,10 @@ import msgspec
 from consensus_bench.checking.attacks.rules import multi_paxos as rules
 from consensus_bench.checking.attacks.rules import with_part
 from consensus_bench.contract import LOST, Ballot, Cluster, Command, Context, HandOver, Snapshot
-from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.common.leadership import NEVER
+from consensus_bench.protocols.common.sessions import SessionsImage
+from consensus_bench.protocols.common.slots import CHOSEN, FIRST_SLOT
+from consensus_bench.protocols.common.succession import Ready, Succession
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
 from consensus_bench.protocols.multi_paxos.abstention import Abstention
 from consensus_bench.protocols.multi_paxos.core import LEADER, Accept, Accepted, Chosen, Forward, Promise
@@ -29,9 +32,6 @@ from consensus_bench.protocols.multi_paxos.read_index import Confirm, Confirmed,
 from consensus_bench.protocols.multi_paxos.repair import Repair, RepairReply
 from consensus_bench.protocols.multi_paxos.snapshots import Install, Snapshots
 from consensus_bench.protocols.multi_paxos.transfer import Resigned, Transfer
-from consensus_bench.protocols.sessions import SessionsImage
-from consensus_bench.protocols.slots import CHOSEN, FIRST_SLOT
-from consensus_bench.protocols.succession import Ready, Succession
 
 SCRIPTED: Final = "tests/protocols/test_multi_paxos.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 SNAPSHOTS: Final = (

@@ -17,9 +17,11 @@ import msgspec
 from consensus_bench.checking.attacks.rules import raft as rules
 from consensus_bench.checking.attacks.rules import with_part
 from consensus_bench.contract import CORRUPT, Command, Context, Snapshot
-from consensus_bench.protocols.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
-from consensus_bench.protocols.leadership import NEVER, NO_LEASE
-from consensus_bench.protocols.quorums import majority
+from consensus_bench.protocols.common.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
+from consensus_bench.protocols.common.leadership import NEVER, NO_LEASE
+from consensus_bench.protocols.common.quorums import majority
+from consensus_bench.protocols.common.sessions import SessionsImage
+from consensus_bench.protocols.common.succession import Ready, Succession
 from consensus_bench.protocols.raft import Raft
 from consensus_bench.protocols.raft.core import (
     LEADER,
@@ -39,8 +41,6 @@ from consensus_bench.protocols.raft.salvage import GapSnapshot, Salvage
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot, Snapshots
 from consensus_bench.protocols.raft.survey import AskLog, LogReport, Survey
 from consensus_bench.protocols.raft.transfer import TimeoutNow, Transfer
-from consensus_bench.protocols.sessions import SessionsImage
-from consensus_bench.protocols.succession import Ready, Succession
 
 TEST: Final = "test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 SCRIPTED: Final = f"tests/protocols/test_raft.py::{TEST}"

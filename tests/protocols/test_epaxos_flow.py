@@ -10,12 +10,12 @@ from worlds import MS, geography
 
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.protocols.common.flow_control import CHUNK_BYTES
+from consensus_bench.protocols.common.quorums import fast_quorum
 from consensus_bench.protocols.epaxos.messages import Accept, Committed, Fetch, PreAccept, PreAcceptOk, Recover
 from consensus_bench.protocols.epaxos.payloads import AcceptShort, CommitShort
 from consensus_bench.protocols.epaxos.recovery_queue import RECOVERY_BYTES
 from consensus_bench.protocols.epaxos.snapshots import Install
-from consensus_bench.protocols.flow_control import CHUNK_BYTES
-from consensus_bench.protocols.quorums import fast_quorum
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology.closed_forms import epaxos_fast_quorum
 

@@ -6,7 +6,7 @@ from random import Random
 
 from paxos_network import put
 
-from consensus_bench.protocols.fifo import SHORT, Fifo
+from consensus_bench.protocols.common.fifo import SHORT, Fifo
 
 
 def test_first_in_first_out() -> None:

@@ -14,8 +14,14 @@ from consensus_bench.contract import LOST, Command
 from consensus_bench.contract.values import wire_bytes
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.measure import run_and_check
-from consensus_bench.protocols.flow_control import CHUNK_BYTES, HEADER_BYTES, PROBE_BYTES, URGENT_BYTES, count_fitting
-from consensus_bench.protocols.leadership import ACTIVE_HEARTBEATS
+from consensus_bench.protocols.common.flow_control import (
+    CHUNK_BYTES,
+    HEADER_BYTES,
+    PROBE_BYTES,
+    URGENT_BYTES,
+    count_fitting,
+)
+from consensus_bench.protocols.common.leadership import ACTIVE_HEARTBEATS
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.multi_paxos.core import Accept, Chosen
 from consensus_bench.protocols.raft import Raft

@@ -12,7 +12,7 @@ from paxos_network import PLAIN, put, violated
 from raft_network import MS, RaftNetwork
 
 from consensus_bench.contract import LOST, OPERATOR, ChangeMembers, Command, HandOver, PropertyViolated
-from consensus_bench.protocols.follower_reads import ReadIndexReply, ReadIndexRequest
+from consensus_bench.protocols.common.follower_reads import ReadIndexReply, ReadIndexRequest
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.multi_paxos.core import Accept
 from consensus_bench.protocols.raft import Raft

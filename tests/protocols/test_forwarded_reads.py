@@ -8,7 +8,7 @@ import pytest
 from raft_network import MS, RaftNetwork
 
 from consensus_bench.contract import Command
-from consensus_bench.protocols.forwarded_reads import ReadsAnswered
+from consensus_bench.protocols.common.forwarded_reads import ReadsAnswered
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.raft import Raft
 

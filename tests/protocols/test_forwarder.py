@@ -8,7 +8,7 @@ from worlds import MS
 
 from consensus_bench.checking.soak.scenarios import Fixed, draw
 from consensus_bench.contract import Context
-from consensus_bench.protocols.batching import Forwarder
+from consensus_bench.protocols.common.batching import Forwarder
 
 
 def observe(forwarder, ctx, count, duration_ms):

@@ -12,7 +12,7 @@ from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.measure import run_and_check
-from consensus_bench.protocols.health import LeaderHealth, Report
+from consensus_bench.protocols.common.health import LeaderHealth, Report
 from consensus_bench.simulation.recorder import Recorder
 from consensus_bench.simulation.world import World
 

@@ -10,7 +10,7 @@ from test_flow_control import with_leader, writes
 from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.explorer.campaign import explore
 from consensus_bench.checking.random_runs import Load, run_seeds
-from consensus_bench.protocols.batching import BATCH_BYTES, BUSY_STREAK, ForwardBatch
+from consensus_bench.protocols.common.batching import BATCH_BYTES, BUSY_STREAK, ForwardBatch
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.raft import Raft
 from consensus_bench.simulation.workload import Workload

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from refusal_causes import Cause, cause_of
 
-from consensus_bench.protocols.leadership import ACTIVE_HEARTBEATS, Leadership
+from consensus_bench.protocols.common.leadership import ACTIVE_HEARTBEATS, Leadership
 
 
 def elected_by(*voters: int) -> Leadership:

@@ -22,6 +22,7 @@ from consensus_bench.contract.context import (
 )
 from consensus_bench.contract.registry import make_options
 from consensus_bench.contract.steps import Deliver, Recover, Request, Start, Timer, step
+from consensus_bench.protocols.common.slots import CHOSEN
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions, core
 from consensus_bench.protocols.multi_paxos.core import (
     MAX_BEHIND,
@@ -35,7 +36,6 @@ from consensus_bench.protocols.multi_paxos.core import (
     Prepare,
     Promise,
 )
-from consensus_bench.protocols.slots import CHOSEN
 
 A, B, C, D = (put(1, client=client) for client in range(1, 5))
 OLD_BALLOT = (1, 2)

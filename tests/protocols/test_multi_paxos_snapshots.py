@@ -14,11 +14,11 @@ from consensus_bench.contract import CORRUPT, Cluster, ConfigError, Replica, Sna
 from consensus_bench.contract.context import FORGET, INSTALL, PERSIST, TAKE_SNAPSHOT
 from consensus_bench.contract.registry import make_options
 from consensus_bench.contract.steps import Deliver, Recover, step
+from consensus_bench.protocols.common.sessions import Sessions
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
 from consensus_bench.protocols.multi_paxos.core import Accept, Chosen, Fetch, Heartbeat, Prepare, Promise
 from consensus_bench.protocols.multi_paxos.repair import RepairQuery
 from consensus_bench.protocols.multi_paxos.snapshots import Install
-from consensus_bench.protocols.sessions import Sessions
 
 OPTIONS = MultiPaxosOptions(snapshot_every=3)
 COMMANDS = [put(sequence) for sequence in range(1, 20)]

@@ -12,8 +12,8 @@ from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.measure import run_and_check
-from consensus_bench.protocols.flow_control import CHUNK_BYTES
-from consensus_bench.protocols.peers import Probe
+from consensus_bench.protocols.common.flow_control import CHUNK_BYTES
+from consensus_bench.protocols.common.peers import Probe
 from consensus_bench.protocols.raft import Raft
 from consensus_bench.protocols.raft.core import Appended, AppendEntries, Conflict
 from consensus_bench.protocols.raft.elections import PreVote

@@ -18,7 +18,7 @@ from consensus_bench.checking.random_runs import Faults, Scheduler
 from consensus_bench.contract import LOST, OPERATOR, ChangeMembers, ConfigError, HandOver, PropertyViolated, Snapshot
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.experiments.runs.measure import run_and_check
-from consensus_bench.protocols.leadership import NO_LEASE
+from consensus_bench.protocols.common.leadership import NO_LEASE
 from consensus_bench.protocols.raft import Raft
 from consensus_bench.protocols.raft.core import Appended, AppendEntries
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot

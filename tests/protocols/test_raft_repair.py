@@ -13,7 +13,7 @@ from raft_network import MS, PLAIN, A, B, C, RaftNetwork, disk, entries, violate
 from consensus_bench.contract import CORRUPT, LOST, Cluster, Effect, PropertyViolated, Snapshot
 from consensus_bench.contract.context import FORGET, NOTE, PERSIST, SET_TIMER
 from consensus_bench.contract.steps import Deliver, Recover, Timer, step
-from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.raft import Raft, RaftOptions
 from consensus_bench.protocols.raft.core import Appended, AppendEntries, Conflict, Refused, RequestVote, Vote
 from consensus_bench.protocols.raft.elections import PreVote, PreVoteReply

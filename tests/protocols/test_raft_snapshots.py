@@ -20,10 +20,10 @@ from consensus_bench.contract.context import FORGET, INSTALL, PERSIST, TAKE_SNAP
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.contract.steps import Deliver, Recover, Request, Start, step
 from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.protocols.common.sessions import Sessions
 from consensus_bench.protocols.raft import Raft, RaftOptions
 from consensus_bench.protocols.raft.core import Appended, AppendEntries, Conflict, Vote
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot
-from consensus_bench.protocols.sessions import Sessions
 
 ALL = (0b111,)
 """The configuration in which all three servers are members, as a bit mask."""

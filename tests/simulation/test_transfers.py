@@ -12,7 +12,7 @@ from worlds import MS, geography
 from consensus_bench.contract import Context, Message, Snapshot
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.measure import run_and_check
-from consensus_bench.protocols.flow_control import Retention
+from consensus_bench.protocols.common.flow_control import Retention
 from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.simulation.transfers import Transfers
 from consensus_bench.simulation.workload import Workload

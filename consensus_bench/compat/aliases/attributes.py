@@ -165,7 +165,7 @@ ATTRIBUTES: Final = {
             "takings": "pending",
         }
     },
-    "protocols.leadership": {
+    "protocols.common.leadership": {
         "Leadership": {
             "answered": "responded_upto",
             "beat": "tick",

@@ -303,10 +303,10 @@ NAMES: Final = {
     "protocols.epaxos.messages": {"begun": "pre_accepted", "GivenUp": "api.former:GivenUp"},
     "protocols.epaxos.recovery": {"MOST_ATTEMPTS": "protocols.epaxos.core:MAX_ATTEMPTS"},
     "protocols.epaxos.repair": {**_REPAIR_MESSAGES, "Forgotten": "LostInstances", "Refetch": "RepairFetch"},
-    "protocols.leadership": {"MAX_SILENCE": "ACTIVE_HEARTBEATS"},
+    "protocols.common.leadership": {"MAX_SILENCE": "ACTIVE_HEARTBEATS"},
     "protocols.multi_paxos.core": {
         "MAX_TAUGHT": "MAX_CHOSEN",
-        "NEVER": "protocols.leadership:NEVER",
+        "NEVER": "protocols.common.leadership:NEVER",
         "PART": "MAX_CHOSEN",
     },
     "protocols.multi_paxos.leases": {"NOBODY": "NO_HOLDER"},

@@ -25,10 +25,10 @@ from consensus_bench.checking.report.repetition import repetition_figure
 from consensus_bench.checking.report.spacetime import space_time, write_space_time
 from consensus_bench.checking.soak.run import Recording, Verdict
 from consensus_bench.contract import Command
+from consensus_bench.protocols.common.leadership import NEVER
+from consensus_bench.protocols.common.slots import CHOSEN
 from consensus_bench.protocols.epaxos.repair import FENCE_STRIDE
-from consensus_bench.protocols.leadership import NEVER
 from consensus_bench.protocols.raft.repair import UNKNOWN
-from consensus_bench.protocols.slots import CHOSEN
 from consensus_bench.simulation.recorder import Recorded
 
 FIVE, SEVEN = Command(1, 1, "put", "x", 5), Command(2, 1, "put", "x", 7)

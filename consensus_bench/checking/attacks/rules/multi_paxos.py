@@ -8,13 +8,13 @@ from typing import Any
 from consensus_bench.checking.attacks.rules import with_part
 from consensus_bench.checking.attacks.rules.retries import NoSessions
 from consensus_bench.contract import CORRUPT, NOOP, Ballot, Cluster, Command, Context
-from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.common.leadership import NEVER
+from consensus_bench.protocols.common.slots import CHOSEN
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
 from consensus_bench.protocols.multi_paxos.core import CANDIDATE, Accept, Forward
 from consensus_bench.protocols.multi_paxos.epochs import Epochs
 from consensus_bench.protocols.multi_paxos.leases import Leases
 from consensus_bench.protocols.multi_paxos.repair import Repair
-from consensus_bench.protocols.slots import CHOSEN
 
 
 class UnsafeNoPhase1(MultiPaxos):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from consensus_bench.contract import Command
-from consensus_bench.protocols.sessions import Sessions
+from consensus_bench.protocols.common.sessions import Sessions
 
 
 class NoSessions(Sessions):

@@ -25,8 +25,8 @@ from __future__ import annotations
 from typing import Any, ClassVar, Final
 
 from consensus_bench.contract import Cluster, Context, HandOver, Message, State
-from consensus_bench.protocols.leadership import ACTIVE_HEARTBEATS, NEVER
-from consensus_bench.protocols.roles import Roles
+from consensus_bench.protocols.common.leadership import ACTIVE_HEARTBEATS, NEVER
+from consensus_bench.protocols.common.roles import Roles
 
 _PROBATION_TIMEOUTS: Final = 3
 """The first probation, in minimum election timeouts."""

@@ -25,7 +25,7 @@ from collections.abc import Sequence
 from typing import ClassVar, Final
 
 from consensus_bench.contract import Cluster, Context, Load, Message, State, ns
-from consensus_bench.protocols.round_trips import UNREACHED, RoundTrips, expected_round_trip_ns
+from consensus_bench.protocols.common.round_trips import UNREACHED, RoundTrips, expected_round_trip_ns
 
 _NOISE_NS: Final = ns(20)
 """Differences are ignored up to this time plus a quarter of the expected round trip."""

@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import ClassVar, Final
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State, ns
-from consensus_bench.protocols.flow_control import command_bytes
+from consensus_bench.protocols.common.flow_control import command_bytes
 
 BATCH_BYTES: Final = 256 << 10
 """Maximum size of a batch with more than one command: 2 ms on a 1 Gb/s link."""

@@ -24,7 +24,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State
-from consensus_bench.protocols.leadership import NEVER
+from consensus_bench.protocols.common.leadership import NEVER
 
 
 class ReadIndexRequest(Message, frozen=True, gc=False):
