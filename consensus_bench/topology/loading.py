@@ -23,7 +23,11 @@ import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.tabular import read_bytes, read_text
-from consensus_bench.topology.assembly import assemble
+from consensus_bench.topology._readers.assembly import assemble
+from consensus_bench.topology._readers.notices import log_parsing
+from consensus_bench.topology._readers.pairs import Table
+from consensus_bench.topology._readers.pings import read_pings
+from consensus_bench.topology._readers.tables import parse_table
 from consensus_bench.topology.matrix import (
     ZONE_RTT_MS,
     Location,
@@ -33,11 +37,7 @@ from consensus_bench.topology.matrix import (
     place_words,
     split_zone,
 )
-from consensus_bench.topology.notices import log_parsing
-from consensus_bench.topology.pairs import Table
-from consensus_bench.topology.pings import read_pings
 from consensus_bench.topology.table_format import TableFormat
-from consensus_bench.topology.tables import parse_table
 
 SITES_FILE: Final = "sites.csv"
 NOT_STATED: Final = "not stated"

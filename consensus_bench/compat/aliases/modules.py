@@ -112,6 +112,8 @@ MODULES: Final = {
     "simulation.calendar": "simulation.clock",
     "simulation.faults.gate": "simulation.faults.faulty_link",
     "simulation.faults.strikes": "simulation.faults.replicas",
+    **_grouped("topology._readers", "assembly", "endpoints", "headers", "layouts", "mtr", "notices", "pairs", "pings"),
+    **_grouped("topology._readers", "plausibility", "scale", "shapes", "tables"),
     "verification.accusation": "verification.history_checker",
     "verification.edn": "verification.parsing.edn",
     "verification.events": "verification.parsing.events,fields,recorded",

@@ -16,7 +16,7 @@ from consensus_bench.experiments.config.disks.members import MEMBER
 from consensus_bench.experiments.notices import warn_once
 from consensus_bench.simulation.percentiles import Percentiles
 from consensus_bench.tabular.files import normalized
-from consensus_bench.topology.notices import log_parsing
+from consensus_bench.topology._readers.notices import log_parsing
 
 PERCENTILES_KEY: Final = "fsync_percentiles_ms"
 _NAMES: Final = {"min": 0.0, "median": 50.0, "max": 100.0}

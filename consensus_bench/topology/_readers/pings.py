@@ -10,9 +10,9 @@ from statistics import fmean, pstdev
 from typing import Final, NamedTuple
 
 from consensus_bench.contract import ConfigError, did_you_mean
-from consensus_bench.topology.mtr import is_mtr_output, last_hops
-from consensus_bench.topology.pairs import Pair, Table, to_ms
-from consensus_bench.topology.plausibility import first_with_count
+from consensus_bench.topology._readers.mtr import is_mtr_output, last_hops
+from consensus_bench.topology._readers.pairs import Pair, Table, to_ms
+from consensus_bench.topology._readers.plausibility import first_with_count
 
 PING_COLUMNS: Final = ("min", "mean", "max", "mdev")
 HIGH_LOSS_PERCENT: Final = 5

@@ -13,7 +13,7 @@ from itertools import dropwhile
 from typing import Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology.headers import (
+from consensus_bench.topology._readers.headers import (
     ENDPOINT_WORDS,
     LATENCY_WORDS,
     OTHER_QUANTITIES,

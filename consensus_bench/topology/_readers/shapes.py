@@ -7,7 +7,7 @@ from typing import Any
 
 from consensus_bench.tabular.nested import Tables, records
 from consensus_bench.tabular.numbers import is_number
-from consensus_bench.topology.headers import ENDPOINT_WORDS, OTHER_QUANTITIES, SOURCE_WORDS, statistic, words
+from consensus_bench.topology._readers.headers import ENDPOINT_WORDS, OTHER_QUANTITIES, SOURCE_WORDS, statistic, words
 from consensus_bench.topology.matrix import MAX_DENSE_SITES
 
 

@@ -14,8 +14,8 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.tabular import Row, Sheet
 from consensus_bench.tabular.numbers import is_missing, is_number
 from consensus_bench.tabular.text import MAX_TITLE_ROWS, SAMPLE_LINES
-from consensus_bench.topology.endpoints import find_endpoints
-from consensus_bench.topology.headers import (
+from consensus_bench.topology._readers.endpoints import find_endpoints
+from consensus_bench.topology._readers.headers import (
     DESTINATION_WORDS,
     ENDPOINT_WORDS,
     OTHER_QUANTITIES,

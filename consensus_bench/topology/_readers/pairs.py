@@ -13,11 +13,11 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.tabular import Sheet
 from consensus_bench.tabular.numbers import decimal_mark, is_missing, split_number, to_float
-from consensus_bench.topology.headers import LATENCY_WORDS, SAMPLE_WORDS, UNITS, statistic, words
-from consensus_bench.topology.layouts import Entry, Layout
+from consensus_bench.topology._readers.headers import LATENCY_WORDS, SAMPLE_WORDS, UNITS, statistic, words
+from consensus_bench.topology._readers.layouts import Entry, Layout
+from consensus_bench.topology._readers.plausibility import SAME_PLACE_MS
+from consensus_bench.topology._readers.scale import MS_PER_UNIT, PLAUSIBLE_MS, latency_kind, text_unit, title_unit
 from consensus_bench.topology.matrix import BASE_STATISTICS, site_key
-from consensus_bench.topology.plausibility import SAME_PLACE_MS
-from consensus_bench.topology.scale import MS_PER_UNIT, PLAUSIBLE_MS, latency_kind, text_unit, title_unit
 from consensus_bench.topology.table_format import TableFormat
 
 MAX_RTT_MS: Final = 600_000

@@ -10,11 +10,11 @@ from typing import Final
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.tabular import Sheet, parse_sheets, read_bytes
 from consensus_bench.tabular import read_text as read_text
-from consensus_bench.topology.headers import OTHER_QUANTITIES, latency_columns, statistic, words
-from consensus_bench.topology.layouts import Layout, Quantity, find_layout
-from consensus_bench.topology.pairs import Table, round_trips
-from consensus_bench.topology.pings import is_ping_output
-from consensus_bench.topology.shapes import pair_tables
+from consensus_bench.topology._readers.headers import OTHER_QUANTITIES, latency_columns, statistic, words
+from consensus_bench.topology._readers.layouts import Layout, Quantity, find_layout
+from consensus_bench.topology._readers.pairs import Table, round_trips
+from consensus_bench.topology._readers.pings import is_ping_output
+from consensus_bench.topology._readers.shapes import pair_tables
 from consensus_bench.topology.table_format import TableFormat
 
 EXAMPLES: Final = (

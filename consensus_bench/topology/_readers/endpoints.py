@@ -8,7 +8,13 @@ from typing import Final, NamedTuple
 
 from consensus_bench.tabular import Row
 from consensus_bench.tabular.numbers import is_number
-from consensus_bench.topology.headers import DESTINATION_WORDS, ENDPOINT_WORDS, SAMPLE_WORDS, SOURCE_WORDS, words
+from consensus_bench.topology._readers.headers import (
+    DESTINATION_WORDS,
+    ENDPOINT_WORDS,
+    SAMPLE_WORDS,
+    SOURCE_WORDS,
+    words,
+)
 
 _NON_ENDPOINT_WORDS: Final = {*SAMPLE_WORDS, "unit", "units", "loss"}
 _PROVIDER: Final = {"provider", "cloud", "vendor"}

@@ -12,9 +12,14 @@ from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.topology._readers.pairs import Pair, Table
+from consensus_bench.topology._readers.plausibility import (
+    first_with_count,
+    implausible,
+    implausible_zeros,
+    not_milliseconds,
+)
 from consensus_bench.topology.matrix import BASE_STATISTICS, MAX_DENSE_SITES, Location, SparseRow, site_key
-from consensus_bench.topology.pairs import Pair, Table
-from consensus_bench.topology.plausibility import first_with_count, implausible, implausible_zeros, not_milliseconds
 
 MAX_SITES: Final = 20_000
 
