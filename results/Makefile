@@ -3,7 +3,7 @@ ifndef STAMP
 $(error run make in the top-level folder)
 endif
 
-GENERATE := $(BIN)/python -m benchmarks.reports
+GENERATE := $(BIN)/python -m tools.results
 COMPRESS := $(GENERATE).compress
 RESULTS := reference break-even notebook plan reproduce live failover reads groups protection break liveness speed \
 	soak track-record explored state-counts libraries hashicorp sensitivity

@@ -92,7 +92,7 @@ def test_nothing_refers_to_a_stub() -> None:
         for page in PAGES
         for target, _ in LINK.findall(page.read_text(encoding="utf-8"))
     ]
-    for folder in ("consensus_bench", "protocols", "benchmarks"):
+    for folder in ("consensus_bench", "protocols", "benchmarks", "tools"):
         for source in (path for suffix in ("py", "j2", "js") for path in (ROOT / folder).rglob(f"*.{suffix}")):
             names = re.findall(r"docs/[\w-]+\.md", source.read_text(encoding="utf-8"))
             references += [(source, ROOT / name) for name in names]

@@ -7,8 +7,8 @@ import shutil
 import pandas as pd
 import pytest
 
-from benchmarks.reports import groups
-from benchmarks.reports.pages import RESULTS
+from tools.results import groups
+from tools.results.pages import RESULTS
 
 
 @pytest.mark.slow

@@ -29,8 +29,8 @@ def page(name):
 @pytest.mark.skipif(consensus_bench.IS_COMPILED, reason="compiled classes have no docstrings")
 @pytest.mark.parametrize("name", ["cli.md", "api.md", "scenarios.md"])
 def test_page_is_current(name):
-    render = runpy.run_path(str(DOCS / "generate.py"))["render"]
-    assert page(name).splitlines() == render(name).splitlines(), "run `python docs/generate.py`"
+    render = runpy.run_path(str(DOCS.parent / "tools/reference_pages.py"))["render"]
+    assert page(name).splitlines() == render(name).splitlines(), "run `python tools/reference_pages.py`"
 
 
 def test_every_export_is_documented():
@@ -90,5 +90,5 @@ def test_the_example_limits_pass(command, tmp_path, monkeypatch):
 
 
 def test_the_keyword_types_are_current():
-    generator = runpy.run_path(str(DOCS / "generate.py"))
+    generator = runpy.run_path(str(DOCS.parent / "tools/reference_pages.py"))
     assert generator["KEYWORD_TYPES"].read_text(encoding="utf-8") == generator["keyword_types"](), "run `make docs`"

@@ -1,4 +1,4 @@
-"""The generators in benchmarks/reports produce correct tables, and results/ stays small."""
+"""The generators in tools/results produce correct tables, and results/ stays small."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ import pandas as pd
 import pytest
 from PIL import Image
 
-from benchmarks.reports import (
+from consensus_bench.contract.output import check_output, writing
+from consensus_bench.experiments.runs import runner
+from consensus_bench.report import load
+from tools.results import (
     explored,
     failover,
     live,
@@ -25,11 +28,8 @@ from benchmarks.reports import (
     track_record,
     validation,
 )
-from benchmarks.reports.compress import compress
-from benchmarks.reports.pages import RESULTS, ROOT, replace_block
-from consensus_bench.contract.output import check_output, writing
-from consensus_bench.experiments.runs import runner
-from consensus_bench.report import load
+from tools.results.compress import compress
+from tools.results.pages import RESULTS, ROOT, replace_block
 
 
 @pytest.fixture(autouse=True)
@@ -58,7 +58,7 @@ def test_committed_results_are_small_and_every_figure_is_linked() -> None:
 def test_every_make_target_has_help_and_every_generator_exists() -> None:
     makefile = "".join((ROOT / name).read_text(encoding="utf-8") for name in ("Makefile", "results/Makefile"))
     assert re.findall(r"^([a-z-]+):(?!.*## )", makefile, re.MULTILINE) == []
-    modules = {path.stem for path in ROOT.glob("benchmarks/reports/*.py")}
+    modules = {path.stem for path in ROOT.glob("tools/results/*.py")}
     assert {"reads"} < set(re.findall(r"\$\(GENERATE\)\.(\w+)", makefile)) <= modules
 
 

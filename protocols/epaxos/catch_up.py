@@ -3,7 +3,7 @@
 The papers assume reliable links, but here a Commit can be lost. Each heartbeat (``Executed``) therefore reports how far
 its sender has executed each *row*, the sequence of instances that one replica leads. A replica checks these reports on
 every tick (heartbeat interval). If it is behind, it fetches one size-limited chunk per row at a time
-(protocols/common/flow_control.py), preferably from the row's leader. It keeps receiving new commands as usual, so they do not
+(common/flow_control.py), preferably from the row's leader. It keeps receiving new commands as usual, so they do not
 add to its backlog. Catch-up transfers only decisions and cannot affect safety.
 """
 

@@ -1,4 +1,4 @@
-"""The health rule (protocols/common/health.py) for EPaxos: a replica whose commands hold up the others stops proposing.
+"""The health rule (common/health.py) for EPaxos: a replica whose commands hold up the others stops proposing.
 
 Conflicting commands wait for a slow replica's instances, at every site. A replica therefore *stands aside* if a peer is
 clearly faster for at least two replicas. One is not enough, because either end of a single bad link could be at fault.

@@ -1,6 +1,6 @@
 """Limits the EPaxos recoveries that a replica runs concurrently.
 
-Recovery messages carry the command's payload, so the limit is in bytes (see protocols/common/flow_control.py).
+Recovery messages carry the command's payload, so the limit is in bytes (see common/flow_control.py).
 """
 
 from __future__ import annotations

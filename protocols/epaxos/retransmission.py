@@ -1,6 +1,6 @@
 """Retransmits unacknowledged EPaxos proposals and recovery messages.
 
-Retransmission runs once per tick (heartbeat interval), within a byte budget (see protocols/common/flow_control.py).
+Retransmission runs once per tick (heartbeat interval), within a byte budget (see common/flow_control.py).
 """
 
 from __future__ import annotations

@@ -29,7 +29,7 @@ The papers leave the following choices open.
   ``max_behind``). This is safe because an acceptor may ignore any Prepare (PMS section 2.2).
 - *Learning.* Accept and Heartbeat carry the leader's ``slot_out`` in the field ``committed``. A follower fetches
   missing values (Fetch, Chosen) at one chunk per round trip. A chunk is a fixed number of bytes
-  (protocols/common/flow_control.py).
+  (common/flow_control.py).
 - *Retransmission.* Links are FIFO, so a proposal is considered lost when a later one is chosen first. It is also
   considered lost if it stays in flight for a whole retry interval in which no slot is executed. Lost proposals are
   retransmitted at one chunk per round trip.
@@ -231,7 +231,7 @@ class MultiPaxosCore(Replica):
         # Acceptor state.
         self.promised: Ballot = (0, 0)
         self.log = Slots()
-        """The ballot and command of each slot (protocols/common/slots.py). The special ballot ``CHOSEN`` marks a chosen
+        """The ballot and command of each slot (common/slots.py). The special ballot ``CHOSEN`` marks a chosen
         command. It exceeds all other ballots, so the slot cannot be overwritten."""
         # Learner state.
         self.slot_out = FIRST_SLOT

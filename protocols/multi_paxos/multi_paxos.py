@@ -4,7 +4,7 @@ The replica extends the core protocol (core.py) and holds one component per exte
 
     elections.py      PreVote
     leases.py         lease reads on the leader (Paxos Made Live, section 5.2)
-    read_index.py     ReadIndex, also for reads at followers (protocols/common/follower_reads.py)
+    read_index.py     ReadIndex, also for reads at followers (common/follower_reads.py)
     quorum_reads.py   quorum reads on any replica (Charapko et al., 2019)
     thrifty.py        Accept messages to a quorum only
     snapshots.py      log compaction (Paxos Made Live, section 5.5)
@@ -13,9 +13,9 @@ The replica extends the core protocol (core.py) and holds one component per exte
     abstention.py     phase 1 with unreadable slots
     epochs.py         rejection of requests made to an earlier leader (Paxos Made Live, section 5.3)
 
-protocols/common/roles.py and protocols/common/succession.py add witnesses, learners and preferred leaders. A learner is no acceptor:
+common/roles.py and common/succession.py add witnesses, learners and preferred leaders. A learner is no acceptor:
 it is sent heartbeats and chosen values, but no request whose reply would count toward a quorum. A witness never
-campaigns, because phase 1 gives any candidate the values that only the witness has. protocols/common/health.py replaces a slow
+campaigns, because phase 1 gives any candidate the values that only the witness has. common/health.py replaces a slow
 leader.
 
 This module calls the components and implements batching. Where it calls several components, correctness can depend on

@@ -1,6 +1,6 @@
 """ReadIndex for Multi-Paxos (option ``reads = "index"``; after the Raft thesis, section 6.4).
 
-The leader serves a read, or gives another replica a read index (protocols/common/follower_reads.py), once both of these hold:
+The leader serves a read, or gives another replica a read index (common/follower_reads.py), once both of these hold:
 
 - N - Q1 + 1 acceptors have confirmed, in a round that started after the request arrived, that they have promised no
   higher ballot. They intersect every phase-1 quorum, so no later leader had been elected when the request arrived. A

@@ -16,7 +16,7 @@ only to block all earlier ones, and at which it never proposes. It then persists
 highest-ballot value of each slot, and rejoins as an acceptor. A replica with only unreadable slots knows its promise b,
 so it needs only the proposals of the leader of b, which may be itself.
 
-A learner (protocols/common/roles.py) has neither ballots nor votes, so it is not queried. If its own disk is damaged, it drops
+A learner (common/roles.py) has neither ballots nor votes, so it is not queried. If its own disk is damaged, it drops
 the unreadable records and fetches the chosen values again.
 
 Disks can fail in sequence, and old messages can arrive at any time. Two invariants hold for every ballot e at which a

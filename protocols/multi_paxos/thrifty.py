@@ -40,7 +40,7 @@ class Thrifty(State):
         self.choose(paxos)
 
     def choose(self, paxos: MultiPaxos) -> None:
-        """Select the fastest followers (protocols/common/peers.py)."""
+        """Select the fastest followers (common/peers.py)."""
         self.quorum = tuple([r for r in self.rotation.ranked() if r in paxos.acceptors][: paxos.phase2_quorum - 1])
         self.rotation.use(self.quorum)
 

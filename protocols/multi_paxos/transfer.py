@@ -14,7 +14,7 @@ been re-elected in the meantime.
 would remain leader forever. It therefore steps down if a phase-2 quorum or its own disk has not responded for the
 minimum election timeout. With the default options, it checks at every heartbeat and, on stepping down, asks another
 replica to campaign. The cluster then does not also have to wait for an election timeout. It also steps down in favour
-of a follower that would do clearly better (protocols/common/health.py).
+of a follower that would do clearly better (common/health.py).
 
 While the leader's disk is stalled, the other acceptors can choose its proposals, but its client responses wait for the
 disk. The leader therefore tells its successor which responses are outstanding. The old leader cannot be re-elected
@@ -106,7 +106,7 @@ class Transfer(Leadership):
             self.start(paxos, ctx, to)
 
     def on_ready(self, paxos: MultiPaxos, ctx: Context, source: int, message: Ready) -> None:
-        """Start a transfer if the sender should lead (protocols/common/succession.py)."""
+        """Start a transfer if the sender should lead (common/succession.py)."""
         if paxos.role != LEADER or self.transferee is not None:
             return
         if paxos.succession.is_due(ctx, source, message) and paxos.health.approves(source):
@@ -247,7 +247,7 @@ class Transfer(Leadership):
             if command.kind != "noop":
                 ctx.answer(command)
 
-    # --- health (protocols/common/health.py) ---------------------------------------------------------------------------------
+    # --- health (common/health.py) ---------------------------------------------------------------------------------
 
     def check_health(self, paxos: MultiPaxos, ctx: Context) -> None:
         """Time the proposals, and check possible successors if they are late. Called at each heartbeat."""

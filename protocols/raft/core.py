@@ -166,7 +166,7 @@ class Progress(State):
     - PAUSED: a flow control limit has been reached, and the entries from ``next_index`` on are held back.
 
     A lagging follower catches up in chunks: it is sent a limited number of bytes of its backlog per round trip
-    (protocols/common/flow_control.py).
+    (common/flow_control.py).
     """
 
     __slots__ = ("chunk_end", "credit", "next_index", "state")

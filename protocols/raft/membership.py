@@ -17,7 +17,7 @@ committed or to a later one. A server that is being removed can therefore be ele
 Servers handle RequestVote and AppendEntries from any sender, because their own configuration may be stale (section 6).
 PreVote and CheckQuorum keep a removed server from disrupting the cluster (thesis section 4.2.3).
 
-A change does not alter roles (protocols/common/roles.py). It can add or remove a witness, but must keep a responsive full
+A change does not alter roles (common/roles.py). It can add or remove a witness, but must keep a responsive full
 voter, and it cannot add a server that the option ``learners`` lists.
 
 Only one change runs at a time. A leader starts one only after it has committed an entry of its own term, which also

@@ -3,7 +3,7 @@
 The server extends the core protocol (core.py) and holds one component per extension:
 
     elections.py     PreVote, and when a follower suspects its leader
-    reads.py         ReadIndex and lease reads, also at followers (protocols/common/follower_reads.py)
+    reads.py         ReadIndex and lease reads, also at followers (common/follower_reads.py)
     transfer.py      leadership transfer and CheckQuorum
     membership.py    membership changes by joint consensus
     thrifty.py       acknowledgements from a quorum only
@@ -14,7 +14,7 @@ The server extends the core protocol (core.py) and holds one component per exten
     survey.py        release from lost entries that cannot be committed, without a leader
     barrier.py       repair without the servers that a membership change removed
 
-protocols/common/roles.py and protocols/common/succession.py add witnesses, learners and preferred leaders, and protocols/common/health.py
+common/roles.py and common/succession.py add witnesses, learners and preferred leaders, and common/health.py
 replaces a slow leader.
 
 This module calls the components and implements batching. Where it calls several components, correctness can depend on

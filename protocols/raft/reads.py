@@ -11,7 +11,7 @@ A leader can serve a read from its state machine if it knows that it is still th
 
 In both modes the leader must first commit an entry of its own term, or its commit index may be stale. Committed entries
 are applied immediately, so the state machine never lags behind the commit index. With ``follower_reads``, the leader
-sends its commit index under the same conditions, and the contacted server reads (protocols/common/follower_reads.py).
+sends its commit index under the same conditions, and the contacted server reads (common/follower_reads.py).
 
 A restarted follower has forgotten its promise, so it grants no votes until the minimum election timeout has passed
 since the restart. In a leadership transfer (transfer.py), followers vote despite their promises, and the TimeoutNow

@@ -21,7 +21,7 @@ damaged server v voted for candidate c in term t.
   time, and those with intact disks must form a majority. If c was elected, one of them voted for c and reports at least
   t. If a majority of the disks are damaged, committed entries may be lost, and no server rejoins automatically.
 
-A learner (protocols/common/roles.py) is never a candidate, so it is not asked. It casts no votes either. For its own repair
+A learner (common/roles.py) is never a candidate, so it is not asked. It casts no votes either. For its own repair
 it only needs the term of the latest leader, which may remember its lost entries, and an intact majority reports that.
 
 After a membership change some replies may never arrive; barrier.py handles that situation.

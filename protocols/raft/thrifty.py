@@ -41,7 +41,7 @@ class Thrifty(State):
         self.choose(raft)
 
     def choose(self, raft: Raft) -> None:
-        """Select the fastest members that form a quorum (protocols/common/peers.py), avoiding those that are catching up."""
+        """Select the fastest members that form a quorum (common/peers.py), avoiding those that are catching up."""
         servers, quorum = 1 << raft.me, []
         for follower in sorted(self.rotation.ranked(), key=lambda server: server not in raft.replicating):
             if raft.membership.includes(follower) and not raft._is_quorum(servers):

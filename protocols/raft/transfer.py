@@ -9,7 +9,7 @@ to a non-member or an unresponsive server is rejected immediately.
 would remain leader forever. It therefore steps down if a majority or its own disk has not responded for the minimum
 election timeout. By default it checks at every heartbeat and, on stepping down, asks the most up-to-date active
 follower to campaign, so that the cluster does not also have to wait for an election timeout.
-It also steps down in favour of a follower that would do clearly better (protocols/common/health.py).
+It also steps down in favour of a follower that would do clearly better (common/health.py).
 
 While the leader's disk is stalled, the followers can commit its entries, but its client responses wait for the disk.
 The leader therefore tells its successor which responses are outstanding. The old leader cannot be re-elected during the
@@ -96,7 +96,7 @@ class Transfer(Leadership):
         return self.best_transferee(members, log_ends)
 
     def on_ready(self, raft: Raft, ctx: Context, source: int, message: Ready) -> None:
-        """Start a transfer if the sender should lead (protocols/common/succession.py). Only a witness does so during a
+        """Start a transfer if the sender should lead (common/succession.py). Only a witness does so during a
         membership change, which a new leader might abort."""
         if raft.role != LEADER or self.transferee is not None or not raft.membership.will_be_member(source):
             return
@@ -203,7 +203,7 @@ class Transfer(Leadership):
             if entry.command.kind != "noop":
                 ctx.answer(entry.command)
 
-    # --- health (protocols/common/health.py) ---------------------------------------------------------------------------------
+    # --- health (common/health.py) ---------------------------------------------------------------------------------
 
     def check_health(self, raft: Raft, ctx: Context) -> None:
         """Time the replication of entries, and check possible successors if it is late. Called at each heartbeat."""

@@ -13,7 +13,6 @@ from click.testing import CliRunner
 from rich.console import Console
 from text_checks import in_order, mentions
 
-from benchmarks.reports import hashicorp
 from consensus_bench.cli.compare import command as compare
 from consensus_bench.cli.plan import command
 from consensus_bench.contract import ConfigError
@@ -24,6 +23,7 @@ from consensus_bench.report.compare.scorecard import first_paragraph
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.load import load
 from consensus_bench.topology import load_topology, summarise
+from tools.results import hashicorp
 
 USERS = "Frankfurt,Virginia,São Paulo,Tokyo,Mumbai"
 

@@ -11,9 +11,9 @@ import click
 import pytest
 from released import invoke
 
-from benchmarks.reports import readme
 from consensus_bench.cli import group
 from consensus_bench.experiments.runs import runner
+from tools.results import readme
 
 ROOT = Path(__file__).parents[2]
 QUICK = ("topology", "break")

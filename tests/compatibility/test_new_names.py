@@ -10,7 +10,7 @@ from released import HERE, RELEASES
 
 ROOT = HERE.parents[1]
 SOURCES = ("consensus_bench", "protocols")
-USERS = (*SOURCES, "benchmarks", "docs", "tests")
+USERS = (*SOURCES, "benchmarks", "docs", "tests", "tools")
 TEXT = (".py", ".md", ".j2", ".toml", ".ipynb")
 
 

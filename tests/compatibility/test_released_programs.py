@@ -25,7 +25,7 @@ import consensus_bench
 for file in map(pathlib.Path, sys.argv[1:]):
     print(file, flush=True)
     sys.path.insert(0, str(file.parent))
-    if file.parts[0] == "benchmarks":
+    if file.parts[0] in ("benchmarks", "tools"):
         importlib.import_module(".".join(file.with_suffix("").parts))
     else:
         runpy.run_path(str(file.resolve()))

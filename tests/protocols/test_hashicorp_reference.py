@@ -2,8 +2,8 @@
 
 import pytest
 
-from benchmarks.reports.hashicorp import CASES, errors, read, simulated, tables
-from benchmarks.reports.pages import RESULTS
+from tools.results.hashicorp import CASES, errors, read, simulated, tables
+from tools.results.pages import RESULTS
 
 BY_NAME = {case.name: case for case in CASES}
 

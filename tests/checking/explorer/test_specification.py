@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from checking_helpers import ROOT
 
-FILE = ROOT / "docs" / "spec" / "check.py"
+FILE = ROOT / "tools" / "tlc.py"
 COMPLETE = (
     "Model checking completed. No error has been found.\n"
     "23563 states generated, 3921 distinct states found, 0 states left on queue.\n"

@@ -7,10 +7,10 @@ from pathlib import Path
 
 from rich.console import Console
 
-from benchmarks.reports.accuracy import accuracy_table
-from benchmarks.reports.findings import findings
-from benchmarks.reports.pages import RESULTS, ROOT, replace_block
 from consensus_bench.report import print_summary
+from tools.results.accuracy import accuracy_table
+from tools.results.findings import findings
+from tools.results.pages import RESULTS, ROOT, replace_block
 
 
 def _scorecard() -> str:

@@ -16,8 +16,6 @@ from typing import Any, Final
 
 import msgspec
 
-from benchmarks.reports.mutants import MUTANTS, bug_description, mutants_of, print_progress, selection, spec_of
-from benchmarks.reports.pages import RESULTS, ROOT, table
 from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.explorer.campaign import Report, explore
 from consensus_bench.checking.explorer.prefix import own_at_once, prefix_of
@@ -29,6 +27,8 @@ from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.provenance import package_hash
 from consensus_bench.experiments.runs.runner import execute, load_results
 from consensus_bench.experiments.runs.tables import read_csv, write_csv
+from tools.results.mutants import MUTANTS, bug_description, mutants_of, print_progress, selection, spec_of
+from tools.results.pages import RESULTS, ROOT, table
 
 FOLDER: Final = RESULTS / "explored"
 PROTOCOLS: Final = ("basic_paxos", "multi_paxos", "raft", "epaxos")

@@ -22,8 +22,6 @@ from typing import Any, Final
 
 import msgspec
 
-from benchmarks.reports.mutants import MUTANTS, bug_description, mutants_of, print_progress, selection, spec_of
-from benchmarks.reports.pages import RESULTS, ROOT, table
 from consensus_bench.checking.random_runs import ScheduleViolated
 from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed, draw
@@ -35,6 +33,8 @@ from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.provenance import code_hash
 from consensus_bench.experiments.runs.runner import execute, load_results
 from consensus_bench.experiments.runs.tables import read_csv, write_csv
+from tools.results.mutants import MUTANTS, bug_description, mutants_of, print_progress, selection, spec_of
+from tools.results.pages import RESULTS, ROOT, table
 
 FOLDER: Final = RESULTS / "soak"
 PROTOCOLS: Final = ("multi_paxos", "raft", "epaxos")

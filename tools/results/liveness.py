@@ -7,8 +7,6 @@ from itertools import combinations
 from pathlib import Path
 from typing import Any, Final
 
-from benchmarks.reports.pages import RESULTS, replace_block, run_parts, table
-from benchmarks.reports.runs import comparison
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.elections.backoff import (
     PROTOCOL,
@@ -25,6 +23,8 @@ from consensus_bench.experiments.runs.tables import read_csv, write_csv
 from consensus_bench.report.backoff import MAX_BALLOTS, draw_backoff
 from consensus_bench.simulation.network import parse_jitter
 from consensus_bench.topology import load_topology
+from tools.results.pages import RESULTS, replace_block, run_parts, table
+from tools.results.runs import comparison
 
 SITES: Final = ("us-east-1", "us-west-2", "eu-west-1", "ap-northeast-1", "ap-southeast-1")
 DUELS: Final = {"two proposers": (0, 1), "three proposers": (0, 1, 2), "five proposers": (0, 1, 2, 3, 4)}

@@ -10,7 +10,7 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Any, Final
 
-from benchmarks.reports.pages import ROOT
+from tools.results.pages import ROOT
 
 MUTANTS: Final = Path("tests/mutants")
 

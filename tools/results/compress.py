@@ -9,8 +9,8 @@ from typing import Final
 
 from PIL import Image
 
-from benchmarks.reports.pages import RESULTS
 from consensus_bench.contract.output import CHECKSUMS, writing
+from tools.results.pages import RESULTS
 
 COLORS: Final = 128
 DIAGRAMS: Final = (

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from benchmarks.reports.pages import RESULTS, ROOT, table
-from benchmarks.reports.runs import capacities, comparison, failover
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES
 from consensus_bench.experiments.runs.tables import write_csv
+from tools.results.pages import RESULTS, ROOT, table
+from tools.results.runs import capacities, comparison, failover
 
 UNSAFE_SOURCES: Final = ROOT / "consensus_bench/checking/attacks/rules"
 

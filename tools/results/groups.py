@@ -11,8 +11,6 @@ import msgspec
 import pandas as pd
 
 import consensus_bench
-from benchmarks.reports.pages import RESULTS, ROOT, replace_block, run_parts, table
-from benchmarks.reports.runs import checked, failover
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.runs.measure import measure
@@ -20,6 +18,8 @@ from consensus_bench.experiments.runs.tables import write_csv
 from consensus_bench.experiments.throughput.tasks import Findings, scorecard_searches
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.style import drawing, save
+from tools.results.pages import RESULTS, ROOT, replace_block, run_parts, table
+from tools.results.runs import checked, failover
 
 PAGE: Final = ROOT / "docs/groups.md"
 NAMES: Final = {"epaxos": "EPaxos", "raft": "Raft", "groups": "Groups of 5", "small": "Groups of 3"}

@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from benchmarks.reports.pages import RESULTS, replace_block, table
+from tools.results.pages import RESULTS, replace_block, table
 
 COLUMNS: Final = ("Protocol", "Configuration", "`consensus-bench explore ...`", "Result", "States", "Depth")
 BASIC: Final = "--set pre_vote=false --set check_quorum=false"

@@ -3,7 +3,7 @@
 The search of ``consensus-bench throughput`` is compared with an independent bisection over open-loop rates. The cheaper
 estimate of ``consensus-bench compare`` is compared with that search.
 
-    python -m benchmarks.capacity [--slowdown 10] [CASE ...]
+    python -m tools.results.capacity [--slowdown 10] [CASE ...]
 
 Prints a row per case, and updates it in docs/throughput.md.
 Exit status 1 if a search is off by more than 5 % or an estimate by more than 10 %.
@@ -20,7 +20,6 @@ from typing import Any, Final
 import click
 from msgspec.structs import replace
 
-from benchmarks.reports.pages import ROOT, replace_block, table
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import two_digits
 from consensus_bench.experiments.metrics.latency import NS_PER_S, Metric, column, latencies_ns
@@ -30,6 +29,7 @@ from consensus_bench.experiments.throughput.run import make_throughput, searches
 from consensus_bench.experiments.throughput.tasks import BATCH_SIZE, BATCHED_WINDOW, Findings, Search
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.world import World
+from tools.results.pages import ROOT, replace_block, table
 
 CASES: Final[dict[str, tuple[str, dict[str, Any], dict[str, Any]]]] = {
     "multi-paxos": ("multi-paxos", {}, {}),

@@ -11,9 +11,9 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from benchmarks.reports.pages import RESULTS, table
 from consensus_bench.checking.soak.campaign import Soak, run_soak
 from consensus_bench.experiments.runs.tables import read_csv
+from tools.results.pages import RESULTS, table
 
 PROTOCOLS: Final = ("multi-paxos", "raft", "epaxos")
 LABELS: Final = {

@@ -1,6 +1,6 @@
 """Generate results/hashicorp: ``raft-hashicorp`` against hashicorp/raft.
 
-The library runs in the Go program in benchmarks/hashicorp. Only ``measure`` needs Go.
+The library runs in the Go program in tools/hashicorp. Only ``measure`` needs Go.
 """
 
 from __future__ import annotations
@@ -17,7 +17,6 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from benchmarks.reports.pages import RESULTS, ROOT, replace_block, table
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
@@ -26,9 +25,10 @@ from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import run_trial, trials
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, column, latencies_ns, measured, throughput
 from consensus_bench.experiments.runs.measure import measure, window_of
+from tools.results.pages import RESULTS, ROOT, replace_block, table
 
 FOLDER: Final = RESULTS / "hashicorp"
-PROGRAM: Final = ROOT / "benchmarks" / "hashicorp"
+PROGRAM: Final = ROOT / "tools" / "hashicorp"
 TRIAL_RATE: Final = 5.0
 LIBRARY_TRIALS: Final = 600
 SIMULATED_TRIALS: Final = 300

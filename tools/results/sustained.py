@@ -1,4 +1,4 @@
-"""Check the batched throughput estimates of a comparison at full scale: python -m benchmarks.sustained [FOLDER].
+"""Check the batched throughput estimates of a comparison at full scale: python -m tools.results.sustained [FOLDER].
 
 Each configuration in ``capacity.csv`` must sustain 90 % of its estimate for 8 s, but not 115 %. This updates the table
 in docs/throughput.md, and needs about 2 GB of memory. Use the compiled engine.
@@ -13,7 +13,6 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from benchmarks.reports.pages import RESULTS, ROOT, replace_block, table
 from consensus_bench.experiments.config.resolve import Setup, prepare
 from consensus_bench.experiments.config.run_list import run_settings, two_digits
 from consensus_bench.experiments.config.scenario import load_scenario
@@ -23,6 +22,7 @@ from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.frames import Row, records
 from consensus_bench.report.load import load
 from consensus_bench.simulation.world import World
+from tools.results.pages import RESULTS, ROOT, replace_block, table
 
 _SHARES: Final = (0.9, 1.15)
 _SECONDS: Final = 8

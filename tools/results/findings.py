@@ -6,12 +6,12 @@ from typing import Final
 
 import pandas as pd
 
-from benchmarks.reports import groups
-from benchmarks.reports.pages import RESULTS
 from consensus_bench.report.compare.best import latency_leaders, throughput_leaders
 from consensus_bench.report.compare.lead_limits import lead_limits
 from consensus_bench.report.compare.rows import score_rows
 from consensus_bench.report.load import Run, load
+from tools.results import groups
+from tools.results.pages import RESULTS
 
 _COMPARE: Final = "consensus-bench compare"
 

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from benchmarks.reports.pages import RESULTS, table
-from benchmarks.reports.runs import capacities, comparison
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES
 from consensus_bench.experiments.runs.tables import write_csv
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.style import drawing, save
+from tools.results.pages import RESULTS, table
+from tools.results.runs import capacities, comparison
 
 
 class Mode(NamedTuple):

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from pathlib import Path
 
-from benchmarks.reports.pages import RESULTS, ROOT, replace_block, table
 from consensus_bench.reproduce.report import Reproduction
+from tools.results.pages import RESULTS, ROOT, replace_block, table
 
 
 def render(page: Path) -> None:

@@ -38,7 +38,7 @@ func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Mi
 
 func TestMeasure(t *testing.T) {
 	if *out == "" {
-		t.Skip("run by benchmarks/reports/hashicorp.py")
+		t.Skip("run by tools/results/hashicorp.py")
 	}
 	var asked request
 	var found result

@@ -12,8 +12,6 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from benchmarks.reports.pages import RESULTS, ROOT, replace_block, table
-from benchmarks.reports.runs import checked
 from consensus_bench.experiments.comparison.run import compare
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.compare.best import latency_leaders
@@ -22,6 +20,8 @@ from consensus_bench.report.compare.lead_limits import LeadLimits, lead_limits
 from consensus_bench.report.compare.recovery import longer_tails
 from consensus_bench.report.compare.rows import score_rows
 from consensus_bench.report.load import Run, load
+from tools.results.pages import RESULTS, ROOT, replace_block, table
+from tools.results.runs import checked
 
 _CHANGES: Final[Mapping[str, Mapping[str, Any]]] = {
     "Default": {},

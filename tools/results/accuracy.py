@@ -8,10 +8,10 @@ from typing import Final
 
 import pandas as pd
 
-from benchmarks.reports import hashicorp
-from benchmarks.reports.pages import RESULTS, table
 from consensus_bench.reproduce.experiment import MEASURED
 from consensus_bench.reproduce.report import Reproduction
+from tools.results import hashicorp
+from tools.results.pages import RESULTS, table
 
 _PUBLISHED: Final = {
     "etcd": ("etcd-performance", "etcd-zones"),

@@ -15,10 +15,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from benchmarks.reports.pages import RESULTS, ROOT, replace_block, run_parts, table
 from consensus_bench.experiments.runs.tables import ALL, read_csv
 from consensus_bench.report.common.page import MISSING
 from consensus_bench.report.live import DEVIATION_FILE, median_text
+from tools.results.pages import RESULTS, ROOT, replace_block, run_parts, table
 
 PAGE: Final = RESULTS / "live/live.md"
 MANUAL: Final = ROOT / "docs/validation.md"

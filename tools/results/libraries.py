@@ -14,8 +14,6 @@ from collections import defaultdict
 from pathlib import Path
 from typing import Final
 
-from benchmarks.reports.pages import RESULTS, replace_block, run_parts, table
-from benchmarks.reports.runs import checked
 from consensus_bench import IS_COMPILED
 from consensus_bench.checking.soak.campaign import Soak, run_soak
 from consensus_bench.checking.soak.failures import Failure
@@ -28,6 +26,8 @@ from consensus_bench.experiments.runs.tables import write_csv
 from consensus_bench.report.compare.scorecard import scorecard
 from consensus_bench.report.load import load
 from consensus_bench.simulation.world import World
+from tools.results.pages import RESULTS, replace_block, run_parts, table
+from tools.results.runs import checked
 
 PAGE: Final = RESULTS / "libraries/libraries.md"
 WORK: Final = RESULTS / "runs" / "libraries"

@@ -10,8 +10,6 @@ from typing import Any, Final
 
 import pandas as pd
 
-from benchmarks.reports.pages import RESULTS, run_parts, table
-from benchmarks.reports.runs import checked, failover
 from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.metrics.intervals import quantile
@@ -21,6 +19,8 @@ from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.style import drawing, save
 from consensus_bench.report.failover.sections import write_failover_report
 from consensus_bench.report.failover.tables import rows_of
+from tools.results.pages import RESULTS, run_parts, table
+from tools.results.runs import checked, failover
 
 TRIALS: Final = 20
 TIMING: Final = {"at": 3.0, "duration": 13.0}

@@ -11,8 +11,8 @@ import jupytext
 import nbformat
 from nbclient import NotebookClient
 
-from benchmarks.reports.compress import palette_png
-from benchmarks.reports.pages import RESULTS
+from tools.results.compress import palette_png
+from tools.results.pages import RESULTS
 
 
 def _without_player(html: str) -> str:

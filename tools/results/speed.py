@@ -18,13 +18,13 @@ import matplotlib.pyplot as plt
 import pandas as pd
 
 from benchmarks.cases import Case, world_of
-from benchmarks.reports.pages import RESULTS, ROOT, replace_block, run_parts, table
 from consensus_bench import IS_COMPILED
 from consensus_bench.experiments.runs.tables import read_csv, write_csv
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.style import RC, save
 from consensus_bench.simulation.world import World
+from tools.results.pages import RESULTS, ROOT, replace_block, run_parts, table
 
 PROTOCOLS: Final = ("multi-paxos", "raft", "epaxos")
 POINTS: Final = ((1, 5), (10, 5), (100, 5), (1000, 5), (10, 3), (10, 9), (10, 25))
@@ -73,7 +73,7 @@ def _machine() -> str:
 def simulator(folder: Path) -> None:
     """Measure each available engine in a process of its own, and write costs.csv, its table and its figure."""
     engines = ("1", "") if IS_COMPILED else ("1",)
-    lines = "".join(_output("benchmarks.reports.speed", "--worker", pure=pure) for pure in engines).splitlines()
+    lines = "".join(_output("tools.results.speed", "--worker", pure=pure) for pure in engines).splitlines()
     write_csv(folder / "costs.csv", COLUMNS, map(str.split, lines))
     costs = pd.read_csv(folder / "costs.csv").pivot_table(
         "us_per_commit", ["engine", "replicas", "clients_per_site"], "protocol", sort=False
