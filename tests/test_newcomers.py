@@ -17,12 +17,14 @@ from fault_worlds import loaded
 from released import invoke
 
 import consensus_bench
+from consensus_bench import cli
 from consensus_bench.checking.soak.faults import kinds_for
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.metrics.availability import SITE_METRICS, SiteMetric, mean
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs import tables
 from consensus_bench.report.compare.sections import sections
+from consensus_bench.report.failover.fault_names import describe_fault
 from consensus_bench.simulation.faults import Nemesis, parsing
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT
 from consensus_bench.simulation.faults.kinds import KINDS, MachineFault
@@ -101,6 +103,9 @@ class NoisyNeighbour(MachineFault, frozen=True, kw_only=True, tag="noisy-neighbo
 
     share: float = 0.5
 
+    def caption(self, target):
+        return f"another tenant uses {self.share:.0%} of the CPU of {target}"
+
 
 @pytest.fixture
 def noisy_neighbour(monkeypatch):
@@ -118,6 +123,18 @@ def test_a_registered_fault_is_parsed_and_injected(noisy_neighbour):
     world = loaded("raft", ["noisy-neighbour:leader@1+0.5,share=0.9"], duration_s=2.0)
     world.run()
     assert [(fault.kind, fault.outcome) for fault in world.fault_log] == [("noisy-neighbour", TOOK_EFFECT)]
+
+
+def test_a_registered_fault_has_its_own_caption(noisy_neighbour):
+    assert describe_fault("noisy-neighbour:leader,share=0.9") == "another tenant uses 90% of the CPU of the leader"
+
+
+def test_the_table_of_commands_is_complete_and_its_paths_exist():
+    section = (ROOT / "docs/architecture.md").read_text(encoding="utf-8").split("## Commands")[1].split("\n## ")[0]
+    rows = [re.findall(r"`(.+?)`", line) for line in section.splitlines() if line.startswith("| `")]
+    assert [command for command, *_ in rows] == list(cli.COMMANDS)
+    assert all(paths for _, *paths in rows)
+    assert [path for _, *paths in rows for path in paths if not (ROOT / "consensus_bench" / path).exists()] == []
 
 
 def test_the_nemesis_draws_a_registered_fault_only_if_asked(noisy_neighbour):

@@ -5,9 +5,10 @@ from __future__ import annotations
 import math
 import re
 import textwrap
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Final
 
+from consensus_bench.contract._text import joined as joined
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.topology.matrix import names_in, split_zone
@@ -27,12 +28,6 @@ _NO_BREAK: Final = "\0"
 def display_name(protocol: str) -> str:
     """Return a built-in protocol's name as its paper spells it, such as "EPaxos". Other labels are unchanged."""
     return NAMES.get(protocol, protocol)
-
-
-def joined(names: Iterable[str], word: str = "and") -> str:
-    """Join names as in "a, b and c"."""
-    *first, last = names
-    return f"{', '.join(first)} {word} {last}" if first else last
 
 
 def under_each(texts: Mapping[str, str]) -> str:

@@ -1,7 +1,7 @@
 """The kinds of fault, as immutable values with a target, a trigger and a duration.
 
-This module validates their parameters and defines the ranges for random faults (nemesis.py). Their effects are in
-replicas.py and links.py. A new kind needs an entry here, in one of those files and in docs/faults.md.
+Each class validates its parameters and has its caption, and ``SEVERITY`` has the ranges for random faults. The effects
+are in replicas.py and links.py. A new kind needs an entry here, in one of those files and in docs/faults.md.
 
 Times are strings such as "10 s". A fault begins at the time ``at``. If ``when`` names an event, it begins at that event
 instead, delayed by ``after``, and events before ``at`` are ignored. A fault can repeat with the period ``every``, or at
@@ -18,6 +18,8 @@ from typing import Annotated, Any, ClassVar, Final, Literal, NamedTuple, TypeAli
 import msgspec
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract._text import joined
+from consensus_bench.simulation.faults.targets import parse_selector
 from consensus_bench.simulation.faults.times import parse_ns
 
 Time: TypeAlias = Annotated[str, msgspec.Meta(description="a time, as in 500 ms")]
@@ -68,6 +70,10 @@ class Fault(
         if hasattr(self, "factor") and factor == 1 and not self.time_ns("delay"):
             raise ConfigError("has no effect: give a factor above 1 or a delay")
 
+    def caption(self, target: str) -> str:
+        """Describe the fault for reports. ``target`` is "the leader", say, or for links "between a and b"."""
+        return ""
+
 
 class ProcessFault(Fault, frozen=True, kw_only=True):
     """A fault that stops a replica's process."""
@@ -111,6 +117,16 @@ class Crash(ProcessFault, frozen=True, kw_only=True, tag="crash"):
         if self.disk == "lose" and not self.duration:
             raise ConfigError("disk = lose: only affects a replica that restarts; give a duration")
 
+    def caption(self, target: str) -> str:
+        selector = parse_selector(self.target)
+        if self.clients and selector.role == "sites" and self.disk != "lose":
+            fails = "fails with its" if len(selector.sites) == 1 else "fail with their"
+            return f"{joined(selector.sites)} {fails} clients"
+        lost = " and loses its disk" if self.disk == "lose" else ""
+        closed = " and its connections close" if self.connections == "close" else ""
+        clients = ", with the clients at its site" if self.clients else ""
+        return f"{target} crashes{lost}{closed}{clients}"
+
 
 class TornCrash(ProcessFault, frozen=True, kw_only=True, tag="torn-crash"):
     """The process crashes during the current or next fsync. Some unacknowledged records reach the disk, one is torn,
@@ -119,15 +135,24 @@ class TornCrash(ProcessFault, frozen=True, kw_only=True, tag="torn-crash"):
 
     connections: _Connections = "silent"
 
+    def caption(self, target: str) -> str:
+        return f"{target} crashes during a write"
+
 
 class Pause(ProcessFault, frozen=True, kw_only=True, tag="pause"):
     """The process is suspended, as by SIGSTOP, a garbage collection pause or a VM migration. It keeps its state; timers
     and incoming and outgoing messages wait until it resumes.
     """
 
+    def caption(self, target: str) -> str:
+        return f"{target} is paused"
+
 
 class Partition(LinkFault, frozen=True, kw_only=True, tag="partition"):
     """The links drop all messages. This includes those in flight when the partition begins."""
+
+    def caption(self, target: str) -> str:
+        return f"traffic is blocked {target}"
 
 
 class Flapping(LinkFault, frozen=True, kw_only=True, tag="flapping"):
@@ -139,11 +164,17 @@ class Flapping(LinkFault, frozen=True, kw_only=True, tag="flapping"):
         if self.time_ns("period") < _SHORTEST_NS:
             raise ConfigError(f"period = {self.period}: must be at least 1 ms")
 
+    def caption(self, target: str) -> str:
+        return f"traffic is blocked {target} for half of every {'second' if self.period == '1 s' else self.period}"
+
 
 class Swizzle(LinkFault, frozen=True, kw_only=True, tag="swizzle"):
     """Links are cut one by one in the first half of the fault and restored in a different order in the second
     (FoundationDB's swizzle-clogging).
     """
+
+    def caption(self, target: str) -> str:
+        return f"the links {target} are cut one by one, and restored"
 
 
 class SlowLink(LinkFault, frozen=True, kw_only=True, tag="slow-link"):
@@ -151,6 +182,9 @@ class SlowLink(LinkFault, frozen=True, kw_only=True, tag="slow-link"):
 
     delay: Time = "100 ms"
     factor: float = 1.0
+
+    def caption(self, target: str) -> str:
+        return f"messages {target} take {_longer(self)}"
 
 
 class LossyLink(LinkFault, frozen=True, kw_only=True, tag="lossy-link"):
@@ -161,11 +195,17 @@ class LossyLink(LinkFault, frozen=True, kw_only=True, tag="lossy-link"):
     survivable: ClassVar[bool] = False
     rate: float = 0.01
 
+    def caption(self, target: str) -> str:
+        return f"{self.rate * 100:g}% of the packets {target} are lost and retransmitted"
+
 
 class DroppingLink(LinkFault, frozen=True, kw_only=True, tag="dropping-link"):
     """Each message is dropped with probability ``rate``, without retransmission by the transport."""
 
     rate: float = 0.1
+
+    def caption(self, target: str) -> str:
+        return f"{self.rate * 100:g}% of the messages {target} are lost"
 
 
 class DuplicatingLink(LinkFault, frozen=True, kw_only=True, tag="duplicating-link"):
@@ -174,12 +214,18 @@ class DuplicatingLink(LinkFault, frozen=True, kw_only=True, tag="duplicating-lin
     rate: float = 0.1
     delay: Time = "100 ms"
 
+    def caption(self, target: str) -> str:
+        return f"{self.rate * 100:g}% of the messages {target} arrive twice, up to {self.delay} apart"
+
 
 class ReorderingLink(LinkFault, frozen=True, kw_only=True, tag="reordering-link"):
     """With probability ``rate`` a message is delayed by up to ``delay``, and others may overtake it."""
 
     rate: float = 0.1
     delay: Time = "100 ms"
+
+    def caption(self, target: str) -> str:
+        return f"{self.rate * 100:g}% of the messages {target} are reordered by a delay of up to {self.delay}"
 
 
 class SlowCpu(MachineFault, frozen=True, kw_only=True, tag="slow-cpu"):
@@ -188,9 +234,15 @@ class SlowCpu(MachineFault, frozen=True, kw_only=True, tag="slow-cpu"):
     factor: float = 10.0
     delay: Time = "0 s"
 
+    def caption(self, target: str) -> str:
+        return f"the CPU of {target} takes {_longer(self)}"
+
 
 class StallingDisk(MachineFault, frozen=True, kw_only=True, tag="stalling-disk"):
     """No new fsync starts until the fault ends. Those already scheduled complete normally."""
+
+    def caption(self, target: str) -> str:
+        return f"the disk of {target} stalls"
 
 
 class SlowFsync(MachineFault, frozen=True, kw_only=True, tag="slow-fsync"):
@@ -198,6 +250,9 @@ class SlowFsync(MachineFault, frozen=True, kw_only=True, tag="slow-fsync"):
 
     factor: float = 10.0
     delay: Time = "0 s"
+
+    def caption(self, target: str) -> str:
+        return f"the disk of {target} takes {_longer(self)}"
 
 
 class FailingFsync(MachineFault, frozen=True, kw_only=True, tag="failing-fsync"):
@@ -207,11 +262,17 @@ class FailingFsync(MachineFault, frozen=True, kw_only=True, tag="failing-fsync")
 
     stops: ClassVar[bool] = True
 
+    def caption(self, target: str) -> str:
+        return f"a write to the disk of {target} fails"
+
 
 class LyingFsync(MachineFault, frozen=True, kw_only=True, tag="lying-fsync"):
     """Fsyncs report success without writing, so a crash during the fault loses acknowledged data."""
 
     survivable: ClassVar[bool] = False
+
+    def caption(self, target: str) -> str:
+        return f"the disk of {target} acknowledges writes without persisting them"
 
 
 class ClockSkew(MachineFault, frozen=True, kw_only=True, tag="clock-skew"):
@@ -225,6 +286,9 @@ class ClockSkew(MachineFault, frozen=True, kw_only=True, tag="clock-skew"):
         if not self.time_ns("offset"):
             raise ConfigError("offset = 0: has no effect")
 
+    def caption(self, target: str) -> str:
+        return f"the clock of {target} is {self.offset.lstrip('-')} {'behind' if '-' in self.offset else 'ahead'}"
+
 
 class ClockDrift(MachineFault, frozen=True, kw_only=True, tag="clock-drift"):
     """The replica's clock and timers run fast by ``ppm`` parts per million (slow if negative). The clock is corrected
@@ -237,6 +301,9 @@ class ClockDrift(MachineFault, frozen=True, kw_only=True, tag="clock-drift"):
         if not 0 < abs(self.ppm) <= 500_000:
             raise ConfigError(f"ppm = {self.ppm:g}: must lie between -500000 and 500000, and not be 0")
 
+    def caption(self, target: str) -> str:
+        return f"the clock of {target} runs {abs(self.ppm) / 1e4:g}% {'slow' if self.ppm < 0 else 'fast'}"
+
 
 class CorruptRecord(DiskFault, frozen=True, kw_only=True, tag="corrupt-record"):
     """Durable records fail their checksums at the next restart. ``which`` selects the newest records or random ones."""
@@ -248,6 +315,13 @@ class CorruptRecord(DiskFault, frozen=True, kw_only=True, tag="corrupt-record"):
         if not 1 <= self.records <= 1_000_000:
             raise ConfigError(f"records = {self.records}: must lie between 1 and 1000000")
 
+    def caption(self, target: str) -> str:
+        if self.records > 1:
+            which = "newest records" if self.which == "newest" else "records"
+            return f"{self.records:,} {which} on the disk of {target} are corrupted"
+        which = "the newest record" if self.which == "newest" else "a record"
+        return f"{which} on the disk of {target} is corrupted"
+
 
 class MisdirectedWrite(DiskFault, frozen=True, kw_only=True, tag="misdirected-write"):
     """The next record overwrites and corrupts another one. If ``detected``, its intended location reads as corrupt too;
@@ -255,6 +329,9 @@ class MisdirectedWrite(DiskFault, frozen=True, kw_only=True, tag="misdirected-wr
     """
 
     detected: bool = True
+
+    def caption(self, target: str) -> str:
+        return f"the disk of {target} misdirects a write" + ("" if self.detected else ", undetected")
 
 
 class AdminCommand(InstantaneousFault, frozen=True, kw_only=True):
@@ -269,6 +346,9 @@ class HandOver(AdminCommand, frozen=True, kw_only=True, tag="hand-over"):
 
     to: str = ""
 
+    def caption(self, target: str) -> str:
+        return f"{target} transfers leadership" + (f" to {self.to}" if self.to else "")
+
 
 class ChangeMembers(AdminCommand, frozen=True, kw_only=True, tag="change-members"):
     """The leader is asked to change the membership to the sites in ``members``, joined by ``+``."""
@@ -278,6 +358,15 @@ class ChangeMembers(AdminCommand, frozen=True, kw_only=True, tag="change-members
     def sites(self) -> tuple[str, ...]:
         """Return the sites of the new members."""
         return tuple(site.strip() for site in self.members.split("+") if site.strip())
+
+    def caption(self, target: str) -> str:
+        return f"the membership changes to {joined(self.sites())}"
+
+
+def _longer(fault: SlowLink | SlowCpu | SlowFsync) -> str:
+    factor = f"{fault.factor:g} times as long" if fault.factor > 1 else ""
+    delay = f"{fault.delay} longer" if fault.time_ns("delay") else ""
+    return " and ".join(filter(None, (factor, delay)))
 
 
 AnyFault: TypeAlias = (
