@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib
 import re
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import cache
 from importlib.metadata import EntryPoint, entry_points
 from pathlib import Path
@@ -20,6 +20,8 @@ from consensus_bench.contract.errors import ConfigError, did_you_mean
 from consensus_bench.contract.replica import Options, Replica
 
 GROUP = "consensus_bench.protocols"
+_ADAPTERS = "consensus_bench.adapters"
+"""The entry points by which higher layers register the functions that turn a host or many groups into a protocol."""
 _HOSTED = "consensus_bench.hosted"
 GROUPED = "+groups"
 """The suffix of a spec that runs many groups of a protocol (docs/groups.md)."""
@@ -32,6 +34,14 @@ _unannounced: dict[str, Path] = {}
 def _registered() -> dict[str, EntryPoint]:
     """Return the entry points by name. The lookup takes about 10 ms, so it is cached."""
     return {point.name: point for point in reversed(tuple(entry_points(group=GROUP)))}
+
+
+@cache
+def _adapter(name: str) -> Callable[[Any], type[Replica]]:
+    for point in entry_points(group=_ADAPTERS, name=name):
+        adapter: Callable[[Any], type[Replica]] = point.load()
+        return adapter
+    raise ConfigError(f"the installation has no entry point '{name}', so it is outdated; reinstall consensus-bench")
 
 
 def protocol_names() -> list[str]:
@@ -87,8 +97,7 @@ def find_protocol(spec: str) -> type[Replica]:
         return _find_grouped(spec)
     if is_hosted(spec):
         _announce_host(spec)
-        hosted: type[Replica] = importlib.import_module(f"{_HOSTED}.protocol").find_hosted(spec)
-        return hosted
+        return _adapter("hosts")(spec)
     if ":" in spec:
         return _load(spec)
     if spec in _registered():
@@ -104,9 +113,7 @@ def _find_grouped(spec: str) -> type[Replica]:
     member = spec.removesuffix(GROUPED)
     if is_hosted(member):
         raise ConfigError(f"protocol '{spec}': a protocol in a host program cannot have groups")
-    grouped = importlib.import_module("consensus_bench.simulation.groups.protocol").grouped
-    found: type[Replica] = grouped(find_protocol(member))
-    return found
+    return _adapter("groups")(find_protocol(member))
 
 
 def named_in(path: Path, entries: object) -> None:

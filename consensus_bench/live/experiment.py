@@ -7,7 +7,6 @@ import shlex
 import tomllib
 from collections.abc import Callable
 from functools import partial
-from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final
 
@@ -24,19 +23,19 @@ from consensus_bench.experiments.failover.run import run_failover, run_trials
 from consensus_bench.experiments.failover.scenario import KIND, Failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, cost
 from consensus_bench.experiments.metrics.intervals import more_seeds
+from consensus_bench.experiments.runs._hashed_code import LIVE, hash_modules
 from consensus_bench.experiments.runs.checkpoints import Checkpoints, write_atomically
 from consensus_bench.experiments.runs.job import run_tasks
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, ComparisonResult, manifest_of, result_in
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.provenance import code_hash, code_state_of
-from consensus_bench.experiments.runs.run_folder import FAILOVER_FILES, Done, Interrupted, run_in_folder
+from consensus_bench.experiments.runs.run_folder import DEVIATION_FILE, FAILOVER_FILES, Done, Interrupted, run_in_folder
 from consensus_bench.experiments.runs.runner import Progress, cores, load_results, silent
 from consensus_bench.experiments.runs.tables import write_csv, write_tables
 from consensus_bench.live.deviation import COLUMNS, deviations
 from consensus_bench.live.etcd.binary import Binary
 from consensus_bench.live.run import LiveRun
 from consensus_bench.live.scenario import CLIENTS, LiveSetup
-from consensus_bench.report.live import DEVIATION_FILE
 from consensus_bench.simulation.workload import Workload
 
 SIMULATED: Final = "simulated"
@@ -67,7 +66,7 @@ def run_live(live: LiveSetup, progress: Progress = silent) -> ComparisonResult:
     scenario = live.simulated.scenario
     identity = {**scenario.identity(), "protocols": list(live.protocols), "live": True}
     programs = f"{code_hash(live.simulated)} {_etcd_version(live)} {live.etcd_path}"
-    code = code_state_of(sha256(programs.encode()).hexdigest())
+    code = code_state_of(hash_modules(LIVE, programs))
     kind, files = (TrialResult, FAILOVER_FILES) if isinstance(scenario, Failover) else (Result, comparison.FILES)
     outputs = [*files, DEVIATION_FILE, *(f"{SIMULATED}/{name}" for name in (*files, "manifest.json"))]
     run_all = partial(_run_all, live, progress)

@@ -7,12 +7,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from consensus_bench.experiments.runs.run_folder import DEVIATION_FILE
 from consensus_bench.experiments.runs.tables import ALL, read_csv
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest, RecordedLive
 from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import MISSING, Section, Table, number
 
-DEVIATION_FILE: Final = "deviation.csv"
 MIN_TRIALS: Final = 20
 _QUANTITIES: Final = {"detect": "time to detect", "elect": "time to first commit", "unavailable": "downtime"}
 

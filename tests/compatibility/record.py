@@ -185,10 +185,9 @@ def main(sources, name):
         info = Path(site, f"consensus_bench-{project['version']}.dist-info")
         info.mkdir()
         (info / "METADATA").write_text(f"Name: {project['name']}\nVersion: {project['version']}\n", encoding="utf-8")
-        ((group, points),) = project["entry-points"].items()
-        (info / "entry_points.txt").write_text(
-            "\n".join([f"[{group}]", *map("=".join, points.items())]), encoding="utf-8"
-        )
+        with (info / "entry_points.txt").open("w", encoding="utf-8") as file:
+            for group, points in project["entry-points"].items():
+                print(f"[{group}]", *map("=".join, points.items()), sep="\n", file=file)
         sys.path[:0] = [str(sources), site]
         os.environ["PYTHONPATH"] = os.pathsep.join(sys.path[:2])
         os.environ["CONSENSUS_BENCH_PURE"] = "1"

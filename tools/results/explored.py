@@ -23,6 +23,7 @@ from consensus_bench.checking.harness.replay import rerun
 from consensus_bench.checking.harness.trace import Trace, read_trace
 from consensus_bench.contract import ChangeMembers, ConfigError, HandOver, Message
 from consensus_bench.contract.registry import find_protocol
+from consensus_bench.experiments.runs._hashed_code import CHECKERS, hash_modules
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.provenance import package_hash
 from consensus_bench.experiments.runs.runner import execute, load_results
@@ -309,7 +310,7 @@ def _result_cells(row: Mapping[str, str]) -> list[str]:
 
 def update(tasks: Sequence[Task]) -> None:
     """Run ``tasks`` and replace their rows in mutants.csv."""
-    code = sha256(f"{CONFIGURATIONS!r}{package_hash()}".encode())
+    code = sha256(f"{CONFIGURATIONS!r}{hash_modules(CHECKERS, package_hash())}".encode())
     for file in sorted([*(ROOT / MUTANTS).glob("[!t]*_mutants.py"), *(ROOT / MUTANTS).glob("executions/*.json")]):
         code.update(file.read_bytes())
     identity = {"kind": "explored mutants", "states": STATES, "near": PREFIX_STATES}

@@ -29,6 +29,7 @@ from consensus_bench.checking.soak.schedules import campaign
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.registry import make_options
 from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.runs._hashed_code import CHECKERS, hash_modules
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.provenance import code_hash
 from consensus_bench.experiments.runs.runner import execute, load_results
@@ -248,7 +249,7 @@ def update(tasks: list[Task]) -> bool:
     rows = {f"{row['protocol']}-{row['mutant']}": row for row in read_csv(path)}
     killed = {key for key, row in rows.items() if row["runs_needed"]}  # these go first: survivors take longest
     tasks = [msgspec.structs.replace(task, urgent=task.key in killed) for task in tasks]
-    code = sha256(code_hash(prepare(draw("raft", 1))).encode())
+    code = sha256(hash_modules(CHECKERS, code_hash(prepare(draw("raft", 1)))).encode())
     for file in sorted((ROOT / MUTANTS).glob("*_mutants.py")):
         code.update(file.read_bytes())
     identity = {"kind": "mutation score", "runs": RUNS}

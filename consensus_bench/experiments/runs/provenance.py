@@ -9,18 +9,16 @@ from collections.abc import Iterable, Mapping
 from functools import cache
 from hashlib import sha256
 from importlib.metadata import version
-from importlib.util import find_spec
-from pathlib import Path
 from typing import Any
 
 import msgspec
 
-import consensus_bench
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.registry import find_protocol, registered_name, user_digest
 from consensus_bench.contract.user_code import FILE_MODULE, Snapshot, snapshots
 from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.fast.loader import engine_name
+from consensus_bench.experiments.runs._hashed_code import EVERY_RUN, hash_modules
+from consensus_bench.fast.loader import PACKAGE, engine_name
 from consensus_bench.simulation.processes import find_process
 
 _LIBRARIES = ("simpy", "numpy", "msgspec", "pyarrow")
@@ -56,7 +54,7 @@ def trace_manifest(setup: Setup) -> dict[str, Any]:
 
 
 def sources_hash(protocols: Iterable[str | type[Replica]]) -> str:
-    """SHA-256 over the sources of this package, of ``protocols`` and of the user's modules that they import."""
+    """SHA-256 over ``package_hash``, and the sources of ``protocols`` and of the user's modules that they import."""
     if _package_on_disk() != package_hash():
         raise ConfigError("consensus-bench or a shipped protocol was edited after its import; restart Python")
     digests = sorted({user_digest(_spec(protocol)) for protocol in protocols} - {""})
@@ -74,22 +72,12 @@ def _spec(protocol: str | type[Replica]) -> str:
 
 @cache
 def package_hash() -> str:
-    """SHA-256 over this package and the shipped protocols, as this process first read them."""
+    """SHA-256 over the code that determines every run, shipped protocols included, as this process first read it."""
     return _package_on_disk()
 
 
 def _package_on_disk() -> str:
-    shipped = find_spec("consensus_bench.protocols")
-    assert shipped is not None and shipped.submodule_search_locations
-    folders = {"": Path(consensus_bench.__file__).parent, "protocols/": Path(shipped.submodule_search_locations[0])}
-    files = {
-        prefix + path.relative_to(folder).as_posix(): path
-        for prefix, folder in folders.items()
-        for path in folder.rglob("*.py")
-        if not {"_topologies", "_manual"} & {*path.parts}  # only in wheels, which must hash like a checkout
-    }
-    lines = (f"{name}\0{sha256(files[name].read_bytes()).hexdigest()}\n" for name in sorted(files))
-    return sha256("".join(lines).encode()).hexdigest()
+    return hash_modules(EVERY_RUN)
 
 
 def code_state(setup: Setup) -> dict[str, Any]:
@@ -111,10 +99,8 @@ def code_state_of(sha256: str) -> dict[str, Any]:
 
 
 def _git() -> tuple[str | None, bool | None]:
-    package = Path(consensus_bench.__file__).parent
-
     def git(*arguments: str) -> str:
-        command = ["git", "-C", str(package), *arguments]
+        command = ["git", "-C", str(PACKAGE), *arguments]
         return subprocess.run(command, capture_output=True, text=True, check=True, timeout=10).stdout.strip()
 
     try:

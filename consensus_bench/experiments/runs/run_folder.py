@@ -49,6 +49,7 @@ FAILOVER_FILES: Final = (
 STUDY_FILES: Final = (
     *REPORT, "combinations.csv", *images("figures/study-[0-9]", "figures/study-1[0-9]", "figures/winner-[12]"),
 )  # fmt: skip
+DEVIATION_FILE: Final = "deviation.csv"
 ELECTION_FILES: Final = (*REPORT, "elections.csv", "quantiles.csv", *images("figures/elections"))
 SOAK_FILES: Final = (
     "runs.csv", "summary.csv", "summary.md",
