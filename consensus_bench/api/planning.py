@@ -33,6 +33,7 @@ from consensus_bench.experiments.placement.system_downtime import system_downtim
 from consensus_bench.experiments.placement.timeouts import max_rtt_for, timeouts_for
 from consensus_bench.experiments.placement.traffic import traffic_of
 from consensus_bench.experiments.runs.limits import Limit, LimitVerdict
+from consensus_bench.experiments.runs.pool import reusing_workers
 from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.report.common.page import section_html
 from consensus_bench.report.common.style import displayable
@@ -207,7 +208,7 @@ def plan(
         effects = list(role_effects(placement, best, None if given.no_proof else given.size))
         ranked = msgspec.structs.replace(ranked, role_effects=effects)
     if not given.no_proof:
-        with progress_or_default(progress) as on_progress:
+        with reusing_workers(), progress_or_default(progress) as on_progress:
             ranked = _with_steady_state(_simulated(ranked, demand, on_progress, given.jobs), placement, limits)
             if leader_based is not None:
                 downtimes = system_downtimes(matrix, leader_based, ranked.settings, on_progress, given.jobs)

@@ -15,6 +15,7 @@ from consensus_bench.experiments.runs.checkpoints import read_manifest, write_ma
 from consensus_bench.experiments.runs.job import Notify
 from consensus_bench.experiments.runs.limits import Limit, metrics_of, parse_limits, verdicts
 from consensus_bench.experiments.runs.manifest import ComparisonResult
+from consensus_bench.experiments.runs.pool import reusing_workers
 from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.experiments.study.store import unfinished_runs
 from consensus_bench.report.readers import kind_of
@@ -22,6 +23,7 @@ from consensus_bench.report.readers import kind_of
 _R = TypeVar("_R", bound=BenchmarkResult)
 
 
+@reusing_workers()
 def run_experiment(
     kind: str | None,
     scenario: ScenarioLike,

@@ -12,8 +12,10 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from concurrent.futures import Future, ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import contextmanager, nullcontext
+from contextvars import ContextVar
+from functools import lru_cache
 from types import ModuleType
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.user_code import Snapshot, pinned, pinned_snapshots
@@ -25,30 +27,83 @@ class WorkerDied(ConfigError):
     """A worker process exited or was killed during a run."""
 
 
+class _Pool:
+    """Up to ``size`` workers, which start on demand. Each gets ``program``, a pickled function and user code, once."""
+
+    def __init__(self, size: int, program: bytes) -> None:
+        # Spawn instead of fork: a forked child would inherit held locks and the random state.
+        context = multiprocessing.get_context("spawn")
+        self.size, self.program, self.stop = size, program, context.Event()
+        self.executor = ProcessPoolExecutor(size, context, initializer=_init_worker, initargs=(self.stop, program))
+
+    def suits(self, jobs: int, tasks: int) -> bool:
+        """Whether it runs as many of ``tasks`` at once as a pool of size ``jobs`` would."""
+        return min(self.size, tasks) == min(jobs, tasks)
+
+    def close(self) -> None:
+        self.stop.set()
+        self.executor.shutdown(wait=True, cancel_futures=True)
+
+
+_idle_pools: Final[ContextVar[list[_Pool] | None]] = ContextVar("idle_pools", default=None)
+"""Inside ``reusing_workers``, a list of at most one pool."""
+
+
+@contextmanager
+def reusing_workers() -> Iterator[None]:
+    """Within the block, workers that have finished their tasks wait for the next call of ``submitted``."""
+    idle: list[_Pool] = []
+    token = _idle_pools.set(idle)
+    try:
+        yield
+    finally:
+        _idle_pools.reset(token)
+        for pool in idle:
+            pool.close()
+
+
+def _take_idle_pool(jobs: int, tasks: int) -> _Pool | None:
+    if not (idle := _idle_pools.get()):
+        return None
+    pool = idle.pop()
+    if pool.suits(jobs, tasks):
+        return pool
+    pool.close()
+    return None
+
+
 @contextmanager
 def submitted(
     function: Callable[..., T], work: Iterable[tuple[Any, ...]], jobs: int
 ) -> Iterator[tuple[list[Future[T]], Callable[[], None]]]:
     """Start ``function(*task)`` for each task. Yield the futures, and a function that makes ``cancelled`` true.
 
-    ``function`` is sent to each worker once. Leaving the block cancels the remaining tasks and waits for the workers.
+    Leaving the block cancels the remaining tasks and waits for those that have started.
     """
-    # Spawn instead of fork: a forked child would inherit held locks and the random state.
-    context = multiprocessing.get_context("spawn")
-    stop, tasks = context.Event(), list(work)
-    pool = ProcessPoolExecutor(jobs, context, initializer=_init_worker, initargs=(stop, function, pinned_snapshots()))
+    tasks, program = list(work), pickle.dumps((function, pinned_snapshots()))
     needs_script = any(b"__main__" in pickle.dumps(each) for each in (function, *tasks))
+    pool = (None if needs_script else _take_idle_pool(jobs, len(tasks))) or _Pool(jobs, program)
+    other_program = None if program == pool.program else program
+    is_reusable = False
     try:
         with _sigint_deferred(), nullcontext() if needs_script else _main_module_hidden():
-            futures = [pool.submit(_call, *task) for task in tasks]
-        yield futures, stop.set
+            futures = [pool.executor.submit(_call, other_program, *task) for task in tasks]
+        yield list(futures), pool.stop.set
+        is_reusable = not pool.stop.is_set() and all(map(_has_succeeded, futures))
     except BrokenProcessPool as error:
         raise WorkerDied(
             "a worker process ended abruptly, perhaps for lack of memory: use fewer jobs (jobs=1 starts no worker)"
         ) from error
     finally:
-        stop.set()
-        pool.shutdown(wait=True, cancel_futures=True)
+        idle = _idle_pools.get()
+        if is_reusable and idle == []:
+            idle.append(pool)
+        else:
+            pool.close()
+
+
+def _has_succeeded(future: Future[Any]) -> bool:
+    return future.done() and not future.cancelled() and future.exception() is None
 
 
 def in_order(function: Callable[..., T], work: Iterable[tuple[Any, ...]], jobs: int) -> Generator[T, None, None]:
@@ -129,15 +184,22 @@ def _exit_with_parent() -> None:
     os._exit(1)
 
 
-def _init_worker(stop: Any, function: Callable[..., Any], code: dict[str, Snapshot]) -> None:
+def _init_worker(stop: Any, program: bytes) -> None:
     threading.Thread(target=_exit_with_parent, daemon=True).start()
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    _worker.update(stop=stop, function=function, code=code)
+    _worker.update(stop=stop, program=program)
 
 
-def _call(*task: Any) -> Any:
-    with pinned(_worker["code"]):
-        return _worker["function"](*task)
+@lru_cache(maxsize=1)
+def _unpickled(program: bytes) -> tuple[Callable[..., Any], dict[str, Snapshot]]:
+    function, code = pickle.loads(program)
+    return function, code
+
+
+def _call(other_program: bytes | None, *task: Any) -> Any:
+    function, code = _unpickled(other_program or _worker["program"])
+    with pinned(code):
+        return function(*task)
 
 
 def cancelled() -> bool:

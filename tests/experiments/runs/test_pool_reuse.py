@@ -1,0 +1,49 @@
+"""A command starts its workers once, unless one of them may be in a bad state."""
+
+import multiprocessing
+import os
+
+import pytest
+
+from consensus_bench.experiments.runs import pool
+from consensus_bench.experiments.runs.pool import WorkerDied, cancelled, in_order, reusing_workers, submitted
+
+
+def call(function, *arguments):
+    (result,) = in_order(function, [arguments], 1)
+    return result
+
+
+def test_batches_of_different_functions_share_a_worker_that_ends_with_the_block():
+    with reusing_workers():
+        worker = call(os.getpid)
+        assert (call(abs, -3), call(os.getpid), call(cancelled)) == (3, worker, False)
+    assert worker not in {os.getpid(), *(child.pid for child in multiprocessing.active_children())}
+
+
+@pytest.mark.parametrize(
+    ("size", "jobs", "tasks", "suits"),
+    [(2, 2, 9, True), (4, 1, 1, True), (4, 3, 3, True), (4, 1, 2, False), (1, 2, 2, False)],
+)
+def test_a_pool_is_reused_only_if_it_runs_as_many_tasks_at_once(size, jobs, tasks, suits):
+    unused = pool._Pool(size, b"")
+    unused.close()
+    assert unused.suits(jobs, tasks) is suits
+
+
+@pytest.mark.slow
+def test_a_worker_is_replaced_after_a_stop_an_error_or_its_death():
+    with reusing_workers():
+        workers = [call(os.getpid)]
+        with submitted(os.getpid, [()], 1) as ((future,), stop):
+            future.result()
+            stop()
+        assert call(cancelled) is False
+        workers.append(call(os.getpid))
+        with pytest.raises(ValueError):
+            call(int, "no number")
+        workers.append(call(os.getpid))
+        with pytest.raises(WorkerDied):
+            call(os._exit, 1)
+        workers.append(call(os.getpid))
+    assert len(set(workers)) == 4
