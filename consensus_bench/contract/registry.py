@@ -6,7 +6,7 @@ import importlib
 import re
 import sys
 from collections.abc import Callable, Iterable, Mapping
-from functools import cache
+from functools import cache, lru_cache
 from importlib.metadata import EntryPoint, entry_points
 from pathlib import Path
 from types import ModuleType
@@ -212,11 +212,16 @@ def parse_options(protocol: type[Replica], settings: dict[str, Any]) -> Options:
         if name not in known:
             raise ConfigError(f"option '{protocol.name}.{name}' is unknown{did_you_mean(name, sorted(known))}")
     try:
-        lists = {field.name for field in msgspec.structs.fields(protocol.options_type) if field.default == ()}
+        lists = _list_options(protocol.options_type)
         values = {name: _parsed(value, name in lists) for name, value in settings.items()}
         return msgspec.convert(values, protocol.options_type, strict=False)
     except msgspec.ValidationError as error:
         raise ConfigError(f"option of {protocol.name}: {error}") from error
+
+
+@lru_cache(maxsize=32)
+def _list_options(options_type: type[Options]) -> frozenset[str]:
+    return frozenset(field.name for field in msgspec.structs.fields(options_type) if field.default == ())
 
 
 def make_options(protocol: type[Replica], settings: dict[str, Any], size: int) -> Options:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Callable
+from functools import partial
 from random import Random
 from typing import Final
 
@@ -15,7 +16,7 @@ from consensus_bench.simulation.clock import ProcessGenerator
 from consensus_bench.simulation.disk import Disk
 from consensus_bench.simulation.events import Delivery, Incarnation
 from consensus_bench.simulation.machine import Machine
-from consensus_bench.simulation.network import Link
+from consensus_bench.simulation.network import lazy_link
 from consensus_bench.simulation.percentiles import percentiles_ns
 from consensus_bench.simulation.randomness import lognormal_ns, plain_stream, stream
 from consensus_bench.simulation.world_state import SECOND_NS, Settings, WorldState
@@ -120,15 +121,15 @@ class FaultFreeWorld(WorldState):
         g, jitter, seed = self.settings.geography, self.settings.jitter, self.seed
         for a, machine in enumerate(self.machines):
             for b, other in enumerate(self.machines):
-                across = jitter.delays(g, g.replicas[a], g.replicas[b], seed, f"replica {a} to {b}")
+                across = partial(jitter.delays, g, g.replicas[a], g.replicas[b], seed, f"replica {a} to {b}")
                 callback = machine.own_callback if a == b else other.deliver_callback
-                machine.links.append(Link(self.env, across, callback))
+                machine.links.append(lazy_link(self.env, across, callback))
             to_clients = []
             for i, site in enumerate(self.sites):
-                up = jitter.delays(g, g.clients[i], g.replicas[a], seed, f"client {i} to {a}")
-                site.links.append(Link(self.env, up, machine.request_callback))
-                down = jitter.delays(g, g.replicas[a], g.clients[i], seed, f"replica {a} to client {i}")
-                to_clients.append(Link(self.env, down, site.response_callback))
+                up = partial(jitter.delays, g, g.clients[i], g.replicas[a], seed, f"client {i} to {a}")
+                site.links.append(lazy_link(self.env, up, machine.request_callback))
+                down = partial(jitter.delays, g, g.replicas[a], g.clients[i], seed, f"replica {a} to client {i}")
+                to_clients.append(lazy_link(self.env, down, site.response_callback))
             machine.response_links += [to_clients[client.site.index] for client in self.population.clients]
 
     # Queries from machines and clients.

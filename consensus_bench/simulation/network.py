@@ -267,6 +267,32 @@ class Link:
         return max(self.foreground_ns, self._foreground_window.open_ns)
 
 
+class _UndrawnDelays:
+    """Stands in for a link's delays until their first use. Most links of clients never carry a message."""
+
+    __slots__ = ("_draw", "_drawn", "link")
+
+    def __init__(self, draw: Callable[[], Delays]) -> None:
+        self._draw = draw
+        self._drawn: Delays | None = None
+        self.link: Link | None = None
+
+    def __getitem__(self, tick: int) -> int:
+        if self._drawn is None:
+            self._drawn = self._draw()
+            if self.link is not None and self.link.delays is self:  # unless a fault has replaced them
+                self.link.delays = self._drawn
+        return self._drawn[tick]
+
+
+def lazy_link(clock: Clock, draw: Callable[[], Delays], callback: Callable[[Any], None]) -> Link:
+    """Return a link that calls ``draw`` when it first needs a delay. ``draw`` must have its own random stream."""
+    delays = _UndrawnDelays(draw)
+    link = Link(clock, delays, callback)
+    delays.link = link
+    return link
+
+
 def constant_delay(delay_ns: int) -> Delays:
     """Return the delays of a link without jitter."""
     return [delay_ns] * TICKS

@@ -50,7 +50,7 @@ def test_delays_are_identical_across_protocols_and_loads() -> None:
         links = [link for machine in world.machines for link in machine.links]
         links += [link for site in world.sites for link in site.links]
         links += [m.response_links[world.workload.clients * site] for m in world.machines for site in range(3)]
-        return [link.delays for link in links]
+        return [[link.delays[tick] for tick in range(TICKS)] for link in links]
 
     jitter = Jitter("lognormal", 0.1)
     first = delays(run("raft", 1, jitter))
