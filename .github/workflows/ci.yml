@@ -10,10 +10,36 @@ permissions:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [lint, hosts, compiled, fast, slow]
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 40
     steps:
       - uses: actions/checkout@v4
       # The script installs Debian packages only when it runs as root.
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-server python3-dev python3-venv
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.part }}
+
+  wheel:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - run: make wheel
+      - name: Run the wheel outside the checkout
+        working-directory: ${{ runner.temp }}
+        run: |
+          python -m venv installed
+          installed/bin/pip install "$GITHUB_WORKSPACE"/dist/*.whl
+          installed/bin/consensus-bench --version | grep compiled
+          installed/bin/consensus-bench compare --no-sweeps
+          installed/bin/consensus-bench soak raft --runs 2
+      - uses: actions/upload-artifact@v4
+        with:
+          name: wheel
+          path: dist/*.whl
