@@ -6,6 +6,8 @@ STAMP := $(VENV)/.installed
 ESLINT := $(VENV)/node/node_modules/.bin/eslint
 ESLINT_PACKAGES := eslint@10.16.0 @eslint/js@10.0.1 globals@17.14.0
 UV = $$(command -v uv || echo $(BIN)/uv)
+COMPILE = $(UV) pip install --quiet --python $(BIN)/python setuptools==84.2.1 && \
+	CONSENSUS_BENCH_PURE=1 $(BIN)/consensus-bench compile --optimize $(or $(OPTIMIZE),2)
 
 # Container images often set this. Without cached bytecode, every worker process compiles pandas and matplotlib again.
 unexport PYTHONDONTWRITEBYTECODE
@@ -17,7 +19,7 @@ HOSTS := consensus_bench/hosted/hosts
 NEEDS = command -v $(1) >/dev/null || { echo "SKIPPED: there is no $(1) to check its hosts"; exit 0; }
 EACH_CRATE = set -e; for crate in $(wildcard $(HOSTS)/*/Cargo.toml); do echo "cargo: $$crate"; (cd $$(dirname $$crate) && $(1)); done
 
-.PHONY: compare help test test-slow readme lint lint-hosts test-hosts format docs bench game fast tlc lock clean
+.PHONY: compare help test test-slow readme lint lint-hosts test-hosts format docs bench game fast wheel tlc lock clean
 
 ##@ Use and develop
 
@@ -74,8 +76,11 @@ game: $(STAMP) ## Build the game as a static folder, build/game (needs npm)
 	$(BIN)/python -m consensus_bench.checking.game.static build/game
 
 fast: $(STAMP) ## Compile the simulator and the protocols with mypyc (needs a C compiler)
-	@$(UV) pip install --quiet --python $(BIN)/python setuptools==84.2.1
-	@$(BIN)/consensus-bench compile --optimize $(or $(OPTIMIZE),2)
+	@$(COMPILE)
+
+wheel: $(STAMP) ## Build a wheel for this platform and Python that contains the compiled engine, in dist/
+	@$(COMPILE) --out build/engine
+	CONSENSUS_BENCH_ENGINE=build/engine/consensus_bench_fast $(BIN)/python -m hatchling build -t wheel
 
 # Install the locked dependencies, then the project in editable mode. hatchling is locked, so the build needs no
 # isolation. uv is much faster than pip; if it is not on the PATH, pip installs it into .venv.

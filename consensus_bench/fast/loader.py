@@ -34,15 +34,20 @@ class _Loader(ExtensionFileLoader):
 
 
 class _Finder:
-    """Finds the modules of a build, whose files are named after their full module names."""
+    """Finds the modules of a build, whose files are named after their full module names.
+
+    It ignores files that the manifest lacks, because pip installs a wheel over what an earlier build left.
+    """
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
+        self.files = frozenset(_recorded_sizes(folder))
 
     def find_spec(self, name: str, _path: object = None, _target: object = None, /) -> ModuleSpec | None:
         if name.startswith("consensus_bench"):
             for suffix in (*EXTENSION_SUFFIXES, ".py"):
-                if (file := self._folder / (name + suffix)).exists():
+                if name + suffix in self.files:
+                    file = self._folder / (name + suffix)
                     loader = None if suffix == ".py" else _Loader(name, str(file))
                     return spec_from_file_location(name, file, loader=loader)
         return None
@@ -71,8 +76,7 @@ def activate() -> bool:
 
 def _damage(folder: Path) -> str:
     """Name a missing or truncated file of the build. Loading a truncated library would kill the process."""
-    found = _sizes(folder)
-    expected = dict(json.loads((folder / MANIFEST).read_bytes()).get("sizes", {}))
+    found, expected = _sizes(folder), _recorded_sizes(folder)
     return next((f"{name} is missing or damaged" for name, size in expected.items() if found.get(name) != size), "")
 
 
@@ -85,8 +89,9 @@ def _load(folder: Path) -> str:
     sys.meta_path.insert(0, finder)
     compat.install()  # its finder must come first
     try:
-        for file in sorted(folder.glob(f"consensus_bench.*{EXTENSION_SUFFIXES[0]}")):
-            import_module(file.name.removesuffix(EXTENSION_SUFFIXES[0]))
+        for file in sorted(finder.files):
+            if file.startswith("consensus_bench.") and file.endswith(EXTENSION_SUFFIXES[0]):
+                import_module(file.removesuffix(EXTENSION_SUFFIXES[0]))
     except Exception as error:
         sys.meta_path.remove(finder)
         for name in sys.modules.keys() - before:
@@ -114,6 +119,10 @@ def record_sizes(folder: Path) -> None:
     """Add the sizes of a finished build's files to its manifest."""
     manifest = json.loads((folder / MANIFEST).read_bytes()) | {"sizes": _sizes(folder)}
     (folder / MANIFEST).write_text(json.dumps(manifest, indent=1), encoding="utf-8")
+
+
+def _recorded_sizes(folder: Path) -> dict[str, int]:
+    return dict(json.loads((folder / MANIFEST).read_bytes()).get("sizes", {}))
 
 
 def _sizes(folder: Path) -> dict[str, int]:

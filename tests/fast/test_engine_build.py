@@ -72,6 +72,15 @@ def test_a_broken_build_falls_back_to_simpy_with_one_note(folder, damage):
     assert {"missing import": "absent_module", "error": "RuntimeError"}.get(damage, library.name) in note
 
 
+def test_files_of_an_earlier_build_are_ignored(folder):
+    (folder / "consensus_bench.current.py").touch()
+    loader.record_sizes(folder)
+    (folder / "consensus_bench.earlier.py").touch()
+    finder = loader._Finder(folder)
+    assert finder.find_spec("consensus_bench.current").origin == str(folder / "consensus_bench.current.py")
+    assert finder.find_spec("consensus_bench.earlier") is None
+
+
 def test_dependencies_cover_c_files_and_inlined_constants():
     assert {"fast/queue.h", "contract/control.py", *map(loader.source_of, build.MODULES)} <= {*build.dependencies()}
 
