@@ -145,6 +145,8 @@ class Batching(State):
             epaxos.leading[instance_id] = Leading(proposal, 1 << epaxos.me)
             epaxos._record_command(ctx, instance_id, proposal.command, proposal.seq)
         ctx.broadcast(ctx.keeping_up(epaxos.targets, batch), batch)
+        if epaxos.options.thrifty:
+            epaxos._add_recipients(first, len(commands), epaxos.targets)
 
     def extend(self, epaxos: EPaxos, attributes: Attributes, commands: Sequence[Command]) -> Attributes:
         """Return ``attributes`` extended by the known conflicts of all ``commands``."""
@@ -184,15 +186,14 @@ class Batching(State):
             if count == 1:
                 epaxos._send_accept(ctx, accept)
             else:
-                merged = AcceptBatch(accept.instance, accept.ballot, count, accept.deps, accept.seq)
-                ctx.broadcast(ctx.keeping_up(epaxos._acceptors(), merged), merged)
+                _send_accepts(epaxos, ctx, accepts[start : start + count])
         for start, count in _runs(commits):
             commit = commits[start]
             if count == 1:
                 epaxos._send_commit(ctx, commit, synced)
             else:
                 broadcast = ctx.broadcast if synced else ctx.broadcast_unsynced
-                have_payload, others = split(epaxos, epaxos.others)
+                have_payload, others = split(epaxos, epaxos.others, commit.instance, count)
                 short = CommitBatch(commit.instance, count, commit.deps, commit.seq)
                 broadcast(ctx.keeping_up(have_payload, short), short)
                 if others:
@@ -260,6 +261,27 @@ class Batching(State):
                 epaxos.on_commit(ctx, source, Commit(instance_id, message.commands[offset], deps, seq))
             else:
                 epaxos.on_commit_short(ctx, source, CommitShort(instance_id, deps, seq))
+
+
+def _send_accepts(epaxos: EPaxos, ctx: Context, accepts: Sequence[Accept]) -> None:
+    """Send one message for a run of Accepts. An acceptor that lacks their commands gets each Accept in full."""
+    head, count = accepts[0], len(accepts)
+    have_payload, others = split(epaxos, epaxos._acceptors(), head.instance, count)
+    if others:
+        have_payload, others = split(epaxos, _prefer_recipients(epaxos, head.instance, count), head.instance, count)
+    merged = AcceptBatch(head.instance, head.ballot, count, head.deps, head.seq)
+    ctx.broadcast(ctx.keeping_up(have_payload, merged), merged)
+    if others:
+        epaxos._add_recipients(head.instance, count, others)
+        for accept in accepts:
+            ctx.broadcast(ctx.keeping_up(others, accept), accept)
+
+
+def _prefer_recipients(epaxos: EPaxos, first: InstanceId, count: int) -> list[int]:
+    """Return the acceptors of a batch after a change of the thrifty quorum: its recipients, unless they have failed."""
+    usable = epaxos._recipients(first, count) & ~(epaxos.suspected | epaxos.overdue)
+    usable_first = sorted(epaxos._nearest()[1:], key=lambda peer: not usable >> peer & 1)
+    return usable_first[: epaxos.majority - 1]
 
 
 def _proposals(batch: PreAcceptBatch) -> list[PreAccept]:

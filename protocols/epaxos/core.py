@@ -71,6 +71,7 @@ from consensus_bench.contract import (
     ns,
 )
 from consensus_bench.protocols.common.quorums import majority
+from consensus_bench.protocols.common.roles import mask_of
 from consensus_bench.protocols.common.sessions import Sessions
 from consensus_bench.protocols.epaxos.attributes import Attributes, ConflictIndex, Dependencies, InstanceId, union
 from consensus_bench.protocols.epaxos.catch_up import CatchUp
@@ -135,6 +136,7 @@ class EPaxosCore(Replica):
     """An EPaxos replica in its three roles: command leader, acceptor and recoverer."""
 
     __slots__ = (
+        "_sent_to",
         "catch_up",
         "cautious_sweeps",
         "fast",
@@ -200,6 +202,9 @@ class EPaxosCore(Replica):
         crash."""
         self.leading: dict[InstanceId, Leading] = {}
         """The proposals that this replica has in phase 1 or 2, as command leader or recoverer."""
+        self._sent_to: dict[InstanceId, int] = {}
+        """With ``thrifty``: the bit mask of the peers that were sent the command of each of this replica's instances.
+        The quorum can change while an instance is in flight."""
         self.recovering: dict[InstanceId, Recovery] = {}
         """This replica's recoveries that have not yet chosen a value to propose."""
         # Execution.
@@ -332,6 +337,27 @@ class EPaxosCore(Replica):
 
     def _send_pre_accept(self, ctx: Context, proposal: PreAccept) -> None:
         ctx.broadcast(ctx.keeping_up(self.targets, proposal), proposal)
+        if self.options.thrifty:
+            self._add_recipients(proposal.instance, 1, self.targets)
+
+    def _add_recipients(self, first: InstanceId, count: int, peers: Sequence[int]) -> None:
+        """Remember that a thrifty leader has sent ``peers`` the commands of ``count`` consecutive instances."""
+        row, start = first
+        added = mask_of(peers)
+        for number in range(start, start + count):
+            self._sent_to[row, number] = self._sent_to.get((row, number), 0) | added
+
+    def _recipients(self, first: InstanceId, count: int = 1) -> int:
+        """Return the bit mask of the peers that were sent the commands of all ``count`` consecutive instances.
+
+        Retransmissions do not count. A thrifty leader knows of no recipient from before its last restart.
+        """
+        row, start = first
+        recipients = (1 << self.cluster.size) - 1 - (1 << self.me)
+        if self.options.thrifty:
+            for number in range(start, start + count):
+                recipients &= self._sent_to.get((row, number), 0)
+        return recipients
 
     def can_commit_with(self, peers: int) -> bool:
         """The slow path needs only a majority."""
@@ -820,6 +846,7 @@ class EPaxosCore(Replica):
 
     def _retry(self, ctx: Context) -> None:
         self.retransmission.tick(self, ctx)
+        self._sent_to = {instance_id: peers for instance_id, peers in self._sent_to.items() if instance_id in self.live}
 
     def _detect_failures(self) -> None:
         for r in self.others:

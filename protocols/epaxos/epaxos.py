@@ -365,7 +365,9 @@ class EPaxos(EPaxosCore):
             return
         targets = self._acceptors()
         if self._omits_payload(proposal.instance, proposal.command):
-            have_payload, targets = split(self, targets)
+            have_payload, targets = split(self, targets, proposal.instance)
+            if targets:
+                self._add_recipients(proposal.instance, 1, targets)
             short = AcceptShort(proposal.instance, proposal.ballot, proposal.deps, proposal.seq)
             ctx.broadcast(ctx.keeping_up(have_payload, short), short)
         ctx.broadcast(ctx.keeping_up(targets, proposal), proposal)
@@ -379,7 +381,7 @@ class EPaxos(EPaxosCore):
             batching.synced = batching.synced or synced
         elif self._omits_payload(decision.instance, decision.command):
             broadcast = ctx.broadcast if synced else ctx.broadcast_unsynced
-            have_payload, others = split(self, self.others)
+            have_payload, others = split(self, self.others, decision.instance)
             short = CommitShort(decision.instance, decision.deps, decision.seq)
             broadcast(ctx.keeping_up(have_payload, short), short)
             broadcast(ctx.keeping_up(others, decision), decision)

@@ -114,7 +114,8 @@ class LateVotes(State):
             self.misses = 0
         if not leading.quorum or leading.voters >> common & 1 or self.misses >= _MAX_MISSES:
             return False
-        if epaxos.overdue >> common & 1 or epaxos.missed_sweeps[common] or common not in epaxos.targets:
+        was_asked = epaxos._recipients(leading.proposal.instance) >> common & 1
+        if epaxos.overdue >> common & 1 or epaxos.missed_sweeps[common] or not was_asked:
             return False
         if late:
             epaxos.overdue |= 1 << common  # stop waiting for it, even if its heartbeats still arrive

@@ -3,6 +3,9 @@
 A replica that was sent the PreAccept gets Accept and Commit without the command, and fills it in from its own state.
 This is safe because an instance only ever holds the command that its leader proposed, or a no-op, and no-ops are
 always sent in full. A replica that lacks the command treats the short message as lost and asks for the full one.
+
+That request costs two messages per command, which a saturated replica cannot afford. A thrifty leader therefore goes by
+the recipients of each instance, not by its present quorum.
 """
 
 from __future__ import annotations
@@ -11,6 +14,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, Command, Context, Message
+from consensus_bench.protocols.common.roles import mask_of
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId
 from consensus_bench.protocols.epaxos.messages import Accept, Commit
 
@@ -41,10 +45,13 @@ class PayloadMissing(Message, frozen=True):
     instance: InstanceId
 
 
-def split(epaxos: EPaxosCore, targets: Sequence[int]) -> tuple[tuple[int, ...], tuple[int, ...]]:
-    """Split ``targets`` into the replicas that receive this leader's PreAccepts and the rest."""
-    recipients = epaxos.targets
-    return tuple(r for r in targets if r in recipients), tuple(r for r in targets if r not in recipients)
+def split(
+    epaxos: EPaxosCore, targets: Sequence[int], first: InstanceId | None = None, count: int = 1
+) -> tuple[tuple[int, ...], tuple[int, ...]]:
+    """Split ``targets`` into the replicas that were sent the commands of ``count`` instances from ``first`` on, and the
+    rest. Without ``first``, split them for a new instance."""
+    recipients = mask_of(epaxos.targets) if first is None else epaxos._recipients(first, count)
+    return tuple(r for r in targets if recipients >> r & 1), tuple(r for r in targets if not recipients >> r & 1)
 
 
 def on_accept_short(epaxos: EPaxosCore, ctx: Context, source: int, message: AcceptShort) -> None:

@@ -58,7 +58,7 @@ class Retransmission(State):
             if not leading.accepting:
                 epaxos._leave_fast_path(ctx, leading, late=True)
                 if leading.voters.bit_count() >= epaxos.majority:
-                    epaxos.overdue |= sum(1 << r for r in epaxos.targets) & ~leading.voters
+                    epaxos.overdue |= epaxos._recipients(instance_id) & ~leading.voters
             probably_queued = instance_id[0] == epaxos.me and instance_id[1] > last_committed
             if epaxos.leading.get(instance_id) is not leading or (probably_queued and queued >= MAX_REPEATED):
                 continue
