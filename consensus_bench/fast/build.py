@@ -26,7 +26,9 @@ MODULES: Final = tuple(
             " numbering payloads quorum_reads recovery recovery_queue repair retransmission snapshots"
         ),
         "protocols.multi_paxos": "core elections epochs leases multi_paxos read_index thrifty transfer",
-        "protocols.raft": "core elections inflights log membership raft reads snapshots thrifty transfer",
+        "protocols.raft": (
+            "_pre_vote core elections extended health inflights log membership raft reads snapshots thrifty transfer"
+        ),
         "simulation": (
             "arrivals clients clock contents disk durable_verifier events fault_free_world hardware hot_path machine"
             " network operations read_results routes send_queues workload world_state"

@@ -37,6 +37,12 @@ def ticked_range(election_ns: tuple[int, int], heartbeat_ns: int, whole_ticks: b
     return low - tick, high - tick
 
 
+def ticked_timeouts(election_ns: tuple[int, int], heartbeat_ns: int, whole_ticks: bool) -> tuple[tuple[int, int], int]:
+    """Return ``ticked_range``, and the time for which a leader stays without a quorum."""
+    quorum_timeout_ns = rounded_timeout(election_ns[0], heartbeat_ns) if whole_ticks else election_ns[0]
+    return ticked_range(election_ns, heartbeat_ns, whole_ticks), quorum_timeout_ns
+
+
 def validate_ticks(options: Options) -> None:
     """Raise ``ConfigError`` if the shortened election timeout could expire between two heartbeats."""
     low, high = options.election_timeout_ms

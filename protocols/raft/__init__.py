@@ -1,4 +1,25 @@
-"""Raft. ``core.py`` implements the paper's protocol and runs on its own; ``raft.py`` adds the extensions."""
+"""Raft, in three tiers. Each is a class that extends the one before; read them in this order.
 
+1. ``core.py`` (``RaftCore``, with ``log.py``) is the paper's protocol, and runs on its own.
+2. ``extended.py`` (``ExtendedRaft``) adds the extensions, most of them from Ongaro's thesis. It calls:
+
+       _pre_vote.py     PreVote; a follower refuses candidates while it hears its leader
+       reads.py         ReadIndex and leases; with common/follower_reads.py, reads at followers
+       transfer.py      leadership transfer and CheckQuorum; with common/succession.py, preferred leaders
+       health.py        a slow leader gives way to a faster follower
+       membership.py    membership changes by joint consensus; common/roles.py has witnesses and learners
+       snapshots.py     log compaction
+       thrifty.py       acknowledgements from a quorum only
+       repair/          recovery from a corrupt or lost disk
+
+3. ``raft.py`` (``Raft``, the protocol ``raft``) adds the options that imitate etcd and hashicorp/raft. It calls:
+
+       elections.py     hashicorp/raft's election timers, which poll the leader, and its connections
+       common/ticks.py  etcd's election timers, which count ticks
+       inflights.py     both libraries' limit on messages in flight, and hashicorp/raft's commit timer
+
+``options.py`` has the options of tiers 2 and 3. The presets ``etcd.py`` and ``hashicorp.py`` only set their values.
+"""
+
+from consensus_bench.protocols.raft.options import RaftOptions as RaftOptions
 from consensus_bench.protocols.raft.raft import Raft as Raft
-from consensus_bench.protocols.raft.raft import RaftOptions as RaftOptions

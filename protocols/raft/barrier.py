@@ -29,7 +29,7 @@ from consensus_bench.protocols.raft.core import LEADER
 from consensus_bench.protocols.raft.log import LogEntry
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.raft.raft import Raft
+    from consensus_bench.protocols.raft.extended import ExtendedRaft
 
 
 class AskBarrier(Message, frozen=True, gc=False):
@@ -56,7 +56,7 @@ class Barrier(State):
         """The leader's term and last log index from its TermReply. The index is not updated within a term, so that a
         growing log cannot postpone the barrier forever."""
 
-    def ask(self, raft: Raft, ctx: Context, leader: int, term: int) -> None:
+    def ask(self, raft: ExtendedRaft, ctx: Context, leader: int, term: int) -> None:
         """Request a barrier from ``leader``, once it and all members of its configuration have replied to AskTerm."""
         replies = {server: reply for (_, server), reply in sorted(raft.repair.replies.items())}
         reply = replies.get(leader)
@@ -69,7 +69,7 @@ class Barrier(State):
             self.awaited = (term, reply.leader_index)
         ctx.send_unsynced(leader, AskBarrier(*self.awaited))
 
-    def on_ask_barrier(self, raft: Raft, ctx: Context, source: int, message: AskBarrier) -> None:
+    def on_ask_barrier(self, raft: ExtendedRaft, ctx: Context, source: int, message: AskBarrier) -> None:
         """Reply if an entry after the requested index is committed.
 
         If no such entry exists yet, append a no-op to serve as the barrier, except during a leadership transfer.
@@ -81,7 +81,7 @@ class Barrier(State):
         elif raft.log.last_index == message.index and raft.transfer.transferee is None:
             raft._append(ctx, (LogEntry(raft.current_term, NOOP),))
 
-    def on_barrier_committed(self, raft: Raft, ctx: Context, message: BarrierCommitted) -> None:
+    def on_barrier_committed(self, raft: ExtendedRaft, ctx: Context, message: BarrierCommitted) -> None:
         """Accept only the awaited barrier, because no other is known to postdate the restart."""
         if self.awaited == (message.term, message.index):
             raft.repair.restore_vote(raft, ctx, message.term, message.index)

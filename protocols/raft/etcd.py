@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Literal
 
-from consensus_bench.protocols.raft.raft import Raft, RaftOptions
+from consensus_bench.protocols.raft.options import RaftOptions
+from consensus_bench.protocols.raft.raft import Raft
 
 
 class EtcdOptions(RaftOptions, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -42,7 +42,7 @@ from consensus_bench.protocols.raft.core import LEADER
 from consensus_bench.protocols.raft.log import LogEntry
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.raft.raft import Raft
+    from consensus_bench.protocols.raft.extended import ExtendedRaft
 
 Members: TypeAlias = tuple[int, ...]
 """A configuration: one bit mask of servers, or for C_old,new the old and the new mask."""
@@ -83,14 +83,14 @@ class Membership(State):
 
     # --- the latest configuration in the log --------------------------------------------------------------------------
 
-    def use_latest(self, raft: Raft) -> None:
+    def use_latest(self, raft: ExtendedRaft) -> None:
         """Put the latest configuration into effect."""
         self.members = self.configurations[-1][1]
         self.all_are_voters = self.members == self.everyone
         raft.majority = max(majority(mask.bit_count()) for mask in self.members)  # a lower bound on the quorum size
         raft._plan_wake()
 
-    def learn(self, raft: Raft, first: int, entries: Iterable[LogEntry]) -> None:
+    def learn(self, raft: ExtendedRaft, first: int, entries: Iterable[LogEntry]) -> None:
         """Apply the new configurations among ``entries``, which start at index ``first``."""
         for index, entry in enumerate(entries, first):
             command = entry.command
@@ -99,7 +99,7 @@ class Membership(State):
                 self.configurations.append((index, members_of(command)))
         self.use_latest(raft)
 
-    def roll_back(self, raft: Raft, first: int) -> None:
+    def roll_back(self, raft: ExtendedRaft, first: int) -> None:
         """Roll back the configurations from index ``first`` on."""
         while self.configurations[-1][0] >= first:
             self.configurations.pop()
@@ -114,7 +114,7 @@ class Membership(State):
         while len(self.configurations) > 1 and self.configurations[1][0] <= base_index:
             del self.configurations[0]
 
-    def restore(self, raft: Raft, index: int, members: Members) -> None:
+    def restore(self, raft: ExtendedRaft, index: int, members: Members) -> None:
         """Apply the configuration of a snapshot at ``index``, keeping later ones that are still in the log."""
         later = [(at, found) for at, found in self.configurations if index < at <= raft.log.last_index]
         self.configurations = [(index, members), *later]
@@ -130,11 +130,11 @@ class Membership(State):
         """Return whether ``server`` is a member once the change in progress completes."""
         return bool(self.members[-1] >> server & 1)
 
-    def is_changing(self, raft: Raft) -> bool:
+    def is_changing(self, raft: ExtendedRaft) -> bool:
         """Return whether the leader has a membership change in progress."""
         return self.catching_up is not None or len(self.members) > 1 or self.configurations[-1][0] > raft.commit_index
 
-    def may_campaign(self, raft: Raft) -> bool:
+    def may_campaign(self, raft: ExtendedRaft) -> bool:
         """Return whether this server is in the last configuration known to be committed or in a later one."""
         committed = max(at for at, _ in self.configurations if at <= raft.commit_index)
         current = [members for at, members in self.configurations if at >= committed]
@@ -142,7 +142,7 @@ class Membership(State):
 
     # --- membership changes -------------------------------------------------------------------------------------------
 
-    def on_change_members(self, raft: Raft, ctx: Context, message: ChangeMembers) -> None:
+    def on_change_members(self, raft: ExtendedRaft, ctx: Context, message: ChangeMembers) -> None:
         """Start the requested change, or record why it is rejected."""
         wanted = sum(1 << server for server in range(raft.cluster.size) if server in message.members)
         valid = wanted.bit_count() == len(message.members) > 0
@@ -158,7 +158,7 @@ class Membership(State):
         self.catching_up = (wanted, now + MAX_TIMEOUTS * raft.election_ns[0], raft.log.last_index, now)
         self.catch_up(raft, ctx)
 
-    def rejection_reason(self, raft: Raft, wanted: int) -> str:
+    def rejection_reason(self, raft: ExtendedRaft, wanted: int) -> str:
         """Return the reason to reject a change to the bit mask ``wanted``, or "" if it can start."""
         if raft.role != LEADER:
             return "the replica is not the leader"
@@ -186,7 +186,7 @@ class Membership(State):
             return "of the requested members, only witnesses are responding"
         return ""
 
-    def catch_up(self, raft: Raft, ctx: Context) -> None:
+    def catch_up(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Append C_old,new if the new servers have caught up, or abort at the deadline. Called at each heartbeat."""
         if self.catching_up is None or raft.transfer.transferee is not None:
             return
@@ -204,7 +204,7 @@ class Membership(State):
         if now > deadline_ns:
             self.abort_change(raft, ctx, "timed out waiting for the new members to catch up")
 
-    def abort_change(self, raft: Raft, ctx: Context, why: str) -> None:
+    def abort_change(self, raft: ExtendedRaft, ctx: Context, why: str) -> None:
         """Abort a change that is still in its catch-up phase."""
         if self.catching_up is not None:
             wanted = self.catching_up[0]
@@ -212,13 +212,13 @@ class Membership(State):
             ctx.note(f"refused: {why}", ChangeMembers(members))
             self.catching_up = None
 
-    def append(self, raft: Raft, ctx: Context, members: Members) -> None:
+    def append(self, raft: ExtendedRaft, ctx: Context, members: Members) -> None:
         """Append a configuration on the leader. It takes effect immediately."""
         entries = (LogEntry(raft.current_term, command_of(members)),)
         raft._append(ctx, entries)
         self.learn(raft, raft.log.last_index, entries)
 
-    def on_commit_advanced(self, raft: Raft, ctx: Context, before: int) -> None:
+    def on_commit_advanced(self, raft: ExtendedRaft, ctx: Context, before: int) -> None:
         """Continue a membership change after the leader's commit index has advanced from ``before``.
 
         This does nothing until the latest configuration and an entry of the current term are both committed. It then
@@ -232,14 +232,14 @@ class Membership(State):
         if raft.transfer.transferee is None:
             self.continue_change(raft, ctx)
 
-    def continue_change(self, raft: Raft, ctx: Context) -> None:
+    def continue_change(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Take the next step after the latest configuration has committed."""
         if len(self.members) == 2:
             self.append(raft, ctx, self.members[1:])
         elif not self.includes(raft.me):
             self.leave(raft, ctx)
 
-    def leave(self, raft: Raft, ctx: Context) -> None:
+    def leave(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Transfer leadership from a removed leader to a member, preferring active, then up-to-date ones."""
         to = raft.transfer.next_leader(raft)
         if to is not None:

@@ -1,334 +1,52 @@
 """Raft with its extensions.
 
-The server extends the core protocol (core.py) and holds one component per extension:
-
-    elections.py     PreVote, and when a follower suspects its leader
-    reads.py         ReadIndex and lease reads, also at followers (common/follower_reads.py)
-    transfer.py      leadership transfer and CheckQuorum
-    membership.py    membership changes by joint consensus
-    thrifty.py       acknowledgements from a quorum only
-    inflights.py     a limit on the messages in flight
-    snapshots.py     log compaction
-    repair.py        recovery from a corrupt or lost disk
-    salvage.py       repair of unreadable entries without a leader
-    survey.py        release from lost entries that cannot be committed, without a leader
-    barrier.py       repair without the servers that a membership change removed
-
-common/roles.py and common/succession.py add witnesses, learners and preferred leaders, and common/health.py
-replaces a slow leader.
-
-This module calls the components and implements batching. Where it calls several components, correctness can depend on
-the order of the calls. Sections refer to the paper and the thesis cited in core.py.
+This is the third tier: the *library options*, which imitate etcd and hashicorp/raft. Each method overrides one step of
+extended.py or core.py, and changes nothing while its options have their defaults. etcd.py and hashicorp.py set them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any, ClassVar, Literal
+from typing import ClassVar
 
-import msgspec
-
-from consensus_bench.contract import (
-    ChangeMembers,
-    Cluster,
-    Command,
-    ConfigError,
-    Context,
-    HandOver,
-    Message,
-    Snapshot,
-    TimerName,
-    View,
-    ns,
-)
-from consensus_bench.protocols.common.batching import BATCH_BYTES, ForwardBatch, Forwarder, full_batch
-from consensus_bench.protocols.common.flow_control import count_fitting
-from consensus_bench.protocols.common.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
-from consensus_bench.protocols.common.forwarded_reads import ReadsAnswered
-from consensus_bench.protocols.common.health import LeaderHealth, Measure, Report
-from consensus_bench.protocols.common.leadership import NEVER
-from consensus_bench.protocols.common.peers import Probe, ProbeReply
-from consensus_bench.protocols.common.roles import Roles, mask_of, validate_roles
-from consensus_bench.protocols.common.round_trips import Ping, Pong
-from consensus_bench.protocols.common.succession import Attempted, Poll, Reach, Reached, Ready, Succession
-from consensus_bench.protocols.common.ticks import rounded_timeout, ticked_range, validate_ticks
-from consensus_bench.protocols.raft.barrier import AskBarrier, Barrier, BarrierCommitted
-from consensus_bench.protocols.raft.core import (
-    FOLLOWER,
-    LEADER,
-    PAUSED,
-    PROBE,
-    Appended,
-    AppendEntries,
-    Conflict,
-    CoreOptions,
-    Forward,
-    RaftCore,
-    Refused,
-    RequestVote,
-    Vote,
-)
-from consensus_bench.protocols.raft.elections import Elections, PreVote, PreVoteReply
+from consensus_bench.contract import Cluster, Command, Context, Message, TimerName, ns
+from consensus_bench.protocols.common.leadership import NEVER, gives_way
+from consensus_bench.protocols.common.peers import ProbeReply
+from consensus_bench.protocols.common.ticks import ticked_timeouts
+from consensus_bench.protocols.raft.core import PROBE, Appended, AppendEntries
+from consensus_bench.protocols.raft.elections import Elections
+from consensus_bench.protocols.raft.extended import ExtendedRaft
 from consensus_bench.protocols.raft.inflights import CommitNotice, Inflights, Noticed
-from consensus_bench.protocols.raft.log import LogEntry
-from consensus_bench.protocols.raft.membership import Membership
-from consensus_bench.protocols.raft.reads import Confirm, Confirmed, Reads
-from consensus_bench.protocols.raft.repair import AskTerm, Repair, TermReply
-from consensus_bench.protocols.raft.salvage import FetchGap, GapEntries, GapSnapshot, Salvage
-from consensus_bench.protocols.raft.snapshots import InstallSnapshot, Snapshots
-from consensus_bench.protocols.raft.survey import AskLog, LogReport, Survey
-from consensus_bench.protocols.raft.thrifty import AppendNoAck, Thrifty
-from consensus_bench.protocols.raft.transfer import Declined, Durable, Resigned, TimeoutNow, Transfer
+from consensus_bench.protocols.raft.options import RaftOptions
+from consensus_bench.protocols.raft.thrifty import AppendNoAck
 
 
-class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Options of Raft.
+class Raft(ExtendedRaft):
+    """A Raft server with all extensions and the library options."""
 
-    PreVote and CheckQuorum are extensions that belong together. Without PreVote, a server that returns from a partition
-    deposes a healthy leader. Without CheckQuorum, a leader that has lost its majority can keep its remaining followers
-    from electing another.
-    """
-
-    pre_vote: bool = True
-    """Check that a majority would grant its vote before incrementing the term (thesis section 9.6). Adds one round trip
-    to each election except that of the first leader."""
-    check_quorum: bool = True
-    """A leader steps down if a majority or its own disk has not responded for the minimum election timeout (thesis
-    section 6.2). A server that has heard from a leader within that time ignores RequestVote (thesis section 4.2.3)."""
-    periodic_quorum_check: bool = False
-    """Run the quorum check once per minimum election timeout, as etcd does, instead of at every heartbeat."""
-    quorum_timeout_share: float = 1.0
-    """The share of the minimum election timeout after which the quorum check fails; 0.5 in hashicorp/raft."""
-    heartbeats_skip_disk: bool = False
-    """The quorum check ignores disks, as in hashicorp/raft: a follower also answers each heartbeat at once, and a
-    leader whose own disk has stalled stays."""
-    transfer_on_step_down: bool = True
-    """A leader that fails the quorum check asks a follower to campaign at once, and so does one that is clearly slower
-    than a follower would be. Otherwise the followers wait for their election timeouts and a slow leader stays, as in
-    etcd."""
-    tick_timeouts: bool = False
-    """Count election timeouts in heartbeat intervals, as etcd does. This shifts the range of timeouts down by up to one
-    interval."""
-    whole_ticks: bool = False
-    """With ``tick_timeouts``, first round the minimum election timeout down to whole heartbeat intervals, as etcd does.
-    The maximum shrinks in proportion."""
-    polled_timeouts: bool = False
-    """Messages from the leader do not reset a follower's timer. Whenever it expires, the follower checks whether the
-    leader has been silent for the minimum election timeout, as in hashicorp/raft."""
-    sticky_leader: bool = False
-    """A follower refuses other candidates until its own timeout has expired, as in hashicorp/raft, instead of for the
-    minimum election timeout. An election then waits for a majority of the timers, not for the first."""
-    dial_peers: bool = False
-    """A server's first PreVote to each peer waits one round trip for a connection. In hashicorp/raft, followers have no
-    connections to each other."""
-    noop_first: bool = False
-    """A new leader sends its no-op alone. Queued writes follow once it is acknowledged, one round trip later."""
-    resubmit_requests: bool = True
-    """After a leader change, send the unexecuted requests of the old leader to the new one. Otherwise those missing
-    from the new leader's log wait for a client retry, as in etcd. In Multi-Paxos, ``epochs = true`` disables
-    resubmission."""
-    max_inflight: int = 0
-    """Maximum number of unacknowledged AppendEntries messages per follower; 0 means no limit. Ignored with ``thrifty``,
-    where some followers do not acknowledge each message."""
-    max_append_entries: int = 0
-    """Maximum number of entries in one AppendEntries; 0 means 256, or a whole batch if that is larger."""
-    commit_notice_ms: float = 0.0
-    """Send the commit index to a follower that has been sent nothing for one to two times this long, in a message that
-    counts toward ``max_inflight``; 0 disables this. Ignored with ``thrifty``."""
-    write_before_send: bool = False
-    """The leader sends entries only once they are on its own disk, instead of in parallel (thesis section 10.2.1).
-    Ignored with ``thrifty``."""
-    broadcast_commit: bool = False
-    """Send each new commit index to the followers at once, as etcd does. They acknowledge it, so this doubles the
-    messages per write. Otherwise they learn it from the next entry or heartbeat."""
-    batch_size: int = 1
-    """Maximum number of commands in one batch. A value of 1 disables batching."""
-    batch_ms: float = 0.0
-    """Maximum time that a command waits for its batch to fill. With 0 it waits only while the CPU is busy."""
-    thrifty: bool = False
-    """Only the nearest responsive majority acknowledges each entry; the other followers do so once per heartbeat."""
-    reads: Literal["log", "index", "lease", "local"] = "log"
-    """How reads are served. "log": as log entries. "index": by the leader, after a majority has confirmed its
-    leadership (ReadIndex, thesis section 6.4). "lease": by the leader, without a round trip while the last confirmation
-    is more recent than the minimum election timeout. "local": by the contacted replica at once, possibly stale."""
-    follower_reads: bool = False
-    """With ``reads`` set to "index" or "lease", the contacted replica serves a read itself, once it has executed the
-    log up to an index that it gets from the leader. Otherwise it forwards the read."""
-    one_read_batch: bool = False
-    """With ``follower_reads``, each replica has one request for a read index in flight, as in etcd. Reads that arrive
-    meanwhile share the next one, which saves messages and can double their latency."""
-    clock_drift_bound: float = 0.01
-    """Maximum relative difference between clock rates that leases tolerate (0.01 is 1 %). Reads can be stale if it is
-    exceeded, or if a clock steps forward or back."""
-    first_members: int = 0
-    """Number of initial members, counted from the first replica; 0 means all. The other replicas only receive the log
-    until a membership change adds them (section 6)."""
-    snapshot_every: int = 0
-    """Number of entries between snapshots (section 7); 0 disables them. Compaction keeps this many entries before the
-    snapshot index, so that slow followers can catch up from the log."""
-    witnesses: tuple[int, ...] = ()
-    """Replicas, by number, that vote and store the log, but serve no clients and do not keep the leadership."""
-    learners: tuple[int, ...] = ()
-    """Replicas that store the log and serve reads as with ``follower_reads``, but never vote or lead."""
-    preferred_leaders: tuple[int, ...] = ()
-    """Leadership moves to the first of these replicas that has been healthy for three election timeouts."""
-
-    def validate(self, size: int) -> None:
-        """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""
-        super().validate(size)
-        if self.tick_timeouts:
-            validate_ticks(self)
-        if self.batch_size < 1:
-            raise ConfigError(f"batch_size = {self.batch_size}: must be at least 1 (1 turns batching off)")
-        if self.batch_ms < 0:
-            raise ConfigError(f"batch_ms = {self.batch_ms}: must not be negative")
-        if self.max_inflight < 0:
-            raise ConfigError(f"max_inflight = {self.max_inflight}: must not be negative (0: no limit)")
-        for name in ("max_append_entries", "commit_notice_ms"):
-            if not 0 <= getattr(self, name) < NEVER:
-                raise ConfigError(f"{name} = {getattr(self, name)}: must be finite and not negative")
-        if not 0 < self.quorum_timeout_share <= 1:
-            raise ConfigError(f"quorum_timeout_share = {self.quorum_timeout_share}: must be above 0 and at most 1")
-        if self.snapshot_every < 0:
-            raise ConfigError(f"snapshot_every = {self.snapshot_every}: must not be negative (0: no snapshots)")
-        if self.first_members < 0 or self.first_members > size:
-            raise ConfigError(f"first_members = {self.first_members}: there are {size} replicas (0: all are members)")
-        validate_roles(self, size, self.first_members)
-        if self.reads == "lease" and not self.check_quorum:
-            raise ConfigError('reads = "lease": needs check_quorum = true, so that followers withhold their votes')
-        if not 0 <= self.clock_drift_bound < 1:
-            raise ConfigError(f"clock_drift_bound = {self.clock_drift_bound}: must be at least 0 and below 1")
-
-
-class Raft(RaftCore):
-    """A Raft server with all extensions."""
-
-    __slots__ = (
-        "barrier", "batch_ns", "batches", "broadcasts_commit", "elections", "follower_reads", "forwarder", "health",
-        "inflights", "membership", "notice_ns", "omits_ack", "polls", "queues", "reads", "repair", "roles", "salvage",
-        "snapshots", "succession", "survey", "term_start", "thrifty", "transfer", "wake_at", "writes_first",
-    )  # fmt: skip
-    constants: ClassVar[tuple[str, ...]] = (
-        "batch_ns", "batches", "broadcasts_commit", "notice_ns", "polls", "queues", "roles", "wake_at", "writes_first",
-    )  # fmt: skip
+    __slots__ = ("broadcasts_commit", "inflights", "notice_ns", "polls", "writes_first")
+    constants: ClassVar[tuple[str, ...]] = ("broadcasts_commit", "notice_ns", "polls", "writes_first")
     name = "raft"
-    options_type = RaftOptions
-    repairs_disks = True
-    executes_only_chosen = True  # every vote, including the leader's own, is counted only once it is durable
-    messages: ClassVar[tuple[type[Message], ...]] = (
-        Forward, PreVote, PreVoteReply, RequestVote, Vote, AppendEntries, Appended, Conflict, Refused,
-        Confirm, Confirmed, TimeoutNow, Declined, Durable, Resigned, HandOver, ChangeMembers, AskTerm, TermReply,
-        Snapshot, InstallSnapshot, ReadsAnswered, FetchGap, GapEntries, AskBarrier, BarrierCommitted, ForwardBatch,
-        AppendNoAck, Probe, ProbeReply, ReadIndexRequest, ReadIndexReply, Poll, Reach, Reached, Ready, Attempted,
-        GapSnapshot, AskLog, LogReport, Measure, Report, Ping, Pong, CommitNotice, Noticed,
-    )  # fmt: skip
-
+    messages: ClassVar[tuple[type[Message], ...]] = (*ExtendedRaft.messages, CommitNotice, Noticed)
     elections_type: ClassVar[type[Elections]] = Elections
-    reads_type: ClassVar[type[Reads]] = Reads
-    follower_reads_type: ClassVar[type[FollowerReads]] = FollowerReads
-    transfer_type: ClassVar[type[Transfer]] = Transfer
-    membership_type: ClassVar[type[Membership]] = Membership
-    snapshots_type: ClassVar[type[Snapshots]] = Snapshots
-    repair_type: ClassVar[type[Repair]] = Repair
-    salvage_type: ClassVar[type[Salvage]] = Salvage
-    survey_type: ClassVar[type[Survey]] = Survey
-    barrier_type: ClassVar[type[Barrier]] = Barrier
-    succession_type: ClassVar[type[Succession]] = Succession
+    elections: Elections
 
     def __init__(self, me: int, cluster: Cluster, options: RaftOptions) -> None:
         super().__init__(me, cluster, options)
-        quorum_timeout_ns = self.election_ns[0]
-        if options.tick_timeouts:
-            self.election_ns = ticked_range(self.election_ns, self.heartbeat_ns, options.whole_ticks)
-            if options.whole_ticks:
-                quorum_timeout_ns = rounded_timeout(quorum_timeout_ns, self.heartbeat_ns)
-        self.max_entries = options.max_append_entries or max(self.max_entries, options.batch_size)
-        self.batches = options.batch_size > 1
-        self.roles = Roles(me, cluster, options)
-        self.queues = self.batches or self.roles.is_witness
-        """Whether this server, as leader, queues each request. A witness keeps its queue for its successor."""
-        self.batch_ns = ns(options.batch_ms) if self.batches else 0
-        self.forwarder = Forwarder(cluster.size, options.batch_size, self.batch_ns, self.heartbeat_ns)
+        self.max_entries = options.max_append_entries or self.max_entries
         self.broadcasts_commit = options.broadcast_commit
         self.polls = options.polled_timeouts
         self.notice_ns = ns(options.commit_notice_ms)
         self.writes_first = options.write_before_send and not options.thrifty
-        self.term_start = 0
-        """On a leader, the index of the first entry of its term."""
-        self.wake_at = NEVER
-        """The lowest commit index that a component waits for. ``_wake`` is called when it is reached."""
-        self.thrifty: Thrifty | None = None
-        """Set on a leader with the ``thrifty`` option."""
         self.inflights: Inflights | None = None
         """Set on a leader with the option ``max_inflight`` or ``commit_notice_ms``."""
-        self.omits_ack = False
-        """True while an ``AppendNoAck`` is handled."""
-        self.elections = self.elections_type()
-        self.reads = self.reads_type(cluster.size, options, self.election_ns[0])
-        self.follower_reads = self.follower_reads_type(options.one_read_batch, self.retry_ns)
-        self.transfer = self.transfer_type(cluster.size, quorum_timeout_ns, self.heartbeat_ns)
-        self.membership = self.membership_type(cluster.size, options.first_members, mask_of(options.learners))
-        self.snapshots = self.snapshots_type(options.snapshot_every)
-        self.repair = self.repair_type()
-        self.salvage = self.salvage_type()
-        self.survey = self.survey_type()
-        self.barrier = self.barrier_type()
-        self.health = LeaderHealth(me, cluster, self.transfer.election_timeout_heartbeats, self.heartbeat_ns)
-        self.succession = self.succession_type(
-            me, cluster, options, self.roles, self.transfer.election_timeout_heartbeats, self.heartbeat_ns
-        )
-        self.membership.use_latest(self)
-
-    # --- startup and timers -------------------------------------------------------------------------------------------
-
-    def on_start(self, ctx: Context) -> None:
-        """Start as a follower, or campaign at once if this server is the configured first leader. That campaign skips
-        PreVote, as there is no leader to disrupt."""
-        self.elections.heard_ns = ctx.clock_ns - self.election_ns[0]  # no leader has been heard recently
-        if self.membership.includes(self.me) and not self.roles.is_witness:
-            super().on_start(ctx)
-        else:
-            ctx.set_timer("election", *self.election_ns)
-
-    def recover(self, ctx: Context, disk: Mapping[Any, Any]) -> None:
-        """Restore the readable part of the persistent state."""
-        self.snapshots.read_disk(self, ctx, disk)
-        self.survey.read_disk(self, ctx, disk)
-        self.reads.recover(self)
-        self.follower_reads.recover(ctx)
-        self.elections.heard_ns = ctx.clock_ns  # a lease granted before the crash may still be valid (reads.py)
-        ctx.set_timer("election", *self.election_ns)
+        if options.one_read_batch:
+            self.follower_reads = self.follower_reads_type(True, self.retry_ns)
 
     def on_timer(self, ctx: Context, name: TimerName) -> None:
-        """Dispatch a timer. Components use the heartbeat timer to retransmit their messages."""
-        if name == "heartbeat":
-            self._send_heartbeats(ctx)
-            if self.thrifty is not None:
-                self.thrifty.on_heartbeat(self, ctx)
-            self.reads.on_heartbeat(self, ctx)
-            self.reads.report_answered(ctx)
-            self.membership.catch_up(self, ctx)
-            self._poll_successors(ctx)
-            if self.health.is_measured:
-                self.transfer.check_health(self, ctx)
-            if self.transfer.transferee is not None:
-                self.transfer.maybe_send_timeout_now(self, ctx, self.transfer.transferee)
-            ctx.set_timer("heartbeat", self.heartbeat_ns)
-            if self.options.check_quorum:
-                self.transfer.check_quorum(self, ctx)
-        elif name == "ask":
-            self.repair.send_queries(self, ctx)
-        elif name == "quorum":
+        """Dispatch the timers of ``periodic_quorum_check``, ``polled_timeouts`` and ``commit_notice_ms``."""
+        if name == "quorum":
             ctx.set_timer("quorum", self._quorum_period_ns())
             self.transfer.require_quorum(self, ctx, self.transfer.quorum_heartbeats(self) - 1)
-        elif name == "transfer":
-            self.transfer.fail(self, ctx, "the leadership transfer timed out")
-        elif name == "read":
-            self.follower_reads.retry(ctx, self.leader)
-        elif name == "forward":
-            self.forwarder.flush(ctx)
-        elif name == "batch":
-            self._append_queue(ctx)
         elif name == "poll":
             self.elections.poll(self, ctx)
         elif isinstance(name, tuple) and name[0] == "notice":
@@ -337,130 +55,85 @@ class Raft(RaftCore):
         else:
             super().on_timer(ctx, name)
 
-    # --- elections ----------------------------------------------------------------------------------------------------
+    # --- elections: tick_timeouts, whole_ticks, polled_timeouts, sticky_leader, dial_peers ----------------------------
+
+    def _timeouts_ns(self) -> tuple[tuple[int, int], int]:
+        if self.options.tick_timeouts:
+            return ticked_timeouts(self.election_ns, self.heartbeat_ns, self.options.whole_ticks)
+        return super()._timeouts_ns()
+
+    def _follow(self, ctx: Context, term: int, leader: int) -> None:
+        super()._follow(ctx, term, leader)
+        if self.polls:
+            self.elections.start_polling(self, ctx)
+
+    def _mark_leader_heard(self, ctx: Context) -> None:
+        ExtendedRaft._mark_leader_heard(self, ctx)  # faster than super(), here and on the other hot paths
+        if self.polls:
+            self.elections.end_silence(self, ctx)
 
     def _on_election_timeout(self, ctx: Context) -> None:
-        """Start a pre-vote or an election if this server is eligible."""
-        if self.polls and self.elections.awaits_poll(self, ctx):
-            return
-        if self.roles.is_witness and self.elections.defer(self, ctx):
-            return
-        self.leader = None
-        if not self._may_campaign():
-            ctx.set_timer("election", *self.election_ns)
-            self.survey.ask(self, ctx)
-        elif self.options.pre_vote:
-            ctx.note("suspected")
-            self.elections.become_pre_candidate(self, ctx)
-        else:
+        if not (self.polls and self.elections.awaits_poll(self, ctx)):
             super()._on_election_timeout(ctx)
 
-    def _may_campaign(self) -> bool:
-        """Return whether this server's disk is intact and its configuration allows it to campaign."""
-        return not self.repair.is_damaged() and self.membership.may_campaign(self)
-
-    def _campaign(self, ctx: Context, transfer: bool = False) -> None:
-        """Start an election. ``transfer`` is set if the leader requested it."""
-        self.become_candidate(ctx)
-        last_index, last_term, incarnation = self.log.last_index, self.log.last_term, self.repair.incarnation
-        self._request_votes(ctx, RequestVote(self.current_term, last_index, last_term, transfer, incarnation))
-
-    def on_request_vote(self, ctx: Context, source: int, message: RequestVote) -> None:
-        """Handle RequestVote as the core does, with three exceptions.
-
-        Ignore it if this server is a learner or has lost its persisted vote (repair.py). With CheckQuorum, also ignore
-        it if a leader was heard recently. Reject it while a lease that this server granted may be valid (reads.py).
-        Only the first exception applies to a leadership transfer.
-        """
-        if not self._may_vote():
-            return
-        if not message.transfer:
-            if self.options.check_quorum and message.term > self.current_term and self._keeps_leader(ctx, source):
-                return
-            if self.reads.has_promised(self, ctx):
-                ctx.send(source, Vote(self.current_term, False, message.incarnation))
-                return
-        super().on_request_vote(ctx, source, message)
-
-    def _may_vote(self) -> bool:
-        return not (self.repair.vote_lost or self.roles.is_learner)
-
     def _keeps_leader(self, ctx: Context, candidate: int) -> bool:
-        """Return whether this server refuses ``candidate`` in favour of its leader. A sticky follower does not refuse
-        the leader itself, which has evidently stepped down or restarted."""
+        """A sticky follower refuses every candidate but its leader, which has evidently stepped down or restarted."""
         if self.options.sticky_leader:
             return self.reads.has_promised(self, ctx) or (self.leader is not None and self.leader != candidate)
-        return self._has_active_leader(ctx)
+        return super()._keeps_leader(ctx, candidate)
 
-    def _has_active_leader(self, ctx: Context) -> bool:
-        """Return whether an election would disrupt a leader that appears healthy."""
-        return self.reads.has_promised(self, ctx) or self.elections.has_active_leader(self, ctx)
+    def on_probe_reply(self, ctx: Context, source: int, message: ProbeReply) -> None:
+        super().on_probe_reply(ctx, source, message)
+        if self.options.dial_peers:
+            self.elections.on_dialled(self, ctx, source)
 
-    def _is_up_to_date(self, candidate: Any) -> bool:
-        """Also compare the candidate's log with the entries that this server may have lost."""
-        return self.repair.allows_vote(candidate.last_log_term, candidate.last_log_index) and super()._is_up_to_date(
-            candidate
-        )
+    # --- CheckQuorum: periodic_quorum_check, quorum_timeout_share, heartbeats_skip_disk, transfer_on_step_down --------
 
-    def on_vote(self, ctx: Context, source: int, message: Vote) -> None:
-        """Ignore votes that this server requested before it lost its persisted state (repair.py)."""
-        if message.incarnation == self.repair.incarnation or message.term > self.current_term:
-            super().on_vote(ctx, source, message)
+    def _start_quorum_check(self, ctx: Context, voters: list[int]) -> None:
+        super()._start_quorum_check(ctx, voters)
+        if self.options.periodic_quorum_check:
+            # Start at a random offset, so that a fault at a fixed time does not always hit the same point of a period.
+            ctx.set_timer("quorum", self._quorum_period_ns(), 2 * self._quorum_period_ns())
 
-    def _is_quorum(self, servers: int) -> bool:
-        """Require a majority of the members, and during joint consensus a majority of each configuration."""
-        return self.membership.is_quorum(servers)
+    def _quorum_period_ns(self) -> int:
+        return self.transfer.quorum_heartbeats(self) * self.heartbeat_ns
 
-    def _quorum_index(self, reached: Sequence[int]) -> int:
-        """Return the highest index that a quorum of the current configuration has reached."""
-        if self.membership.all_are_voters:
-            return sorted(reached)[-self.majority]
-        return self.membership.quorum_index(reached)
+    def _check_quorum_at_heartbeat(self, ctx: Context) -> None:
+        if not self.options.periodic_quorum_check:
+            super()._check_quorum_at_heartbeat(ctx)
 
-    # --- role changes -------------------------------------------------------------------------------------------------
+    def _quorum_timeout_share(self) -> float:
+        return float(self.options.quorum_timeout_share)
 
-    def _update_term(self, ctx: Context, term: int) -> None:
-        """Adopt a higher term, unless the persisted term and vote are lost (repair.py).
+    def _check_own_disk(self, ctx: Context) -> None:
+        if self.options.heartbeats_skip_disk:
+            self.transfer.heartbeats_since_response[self.me] = 0
+        super()._check_own_disk(ctx)
 
-        Overwriting the damaged record would make the disk appear intact after the next restart.
-        """
-        if not self.repair.vote_lost:
-            super()._update_term(ctx, term)
+    def _acknowledge(self, ctx: Context, leader: int, message: AppendEntries) -> None:
+        ExtendedRaft._acknowledge(self, ctx, leader, message)
+        if not message.entries and not self.omits_ack and self.options.heartbeats_skip_disk:
+            ctx.send_unsynced(leader, Appended(self.current_term, 0))  # vouches for no entry, so it need not wait
+
+    def _gives_way(self) -> bool:
+        return gives_way(self.options)
+
+    def _ask_to_campaign(self, ctx: Context, successor: int) -> None:
+        if self.options.transfer_on_step_down:
+            super()._ask_to_campaign(ctx, successor)
+
+    def _stop_leading(self, ctx: Context) -> None:
+        super()._stop_leading(ctx)
+        self.inflights = None
+        if self.options.periodic_quorum_check:
+            ctx.cancel_timer("quorum")
+
+    # --- requests: noop_first, resubmit_requests, one_read_batch ------------------------------------------------------
 
     def become_leader(self, ctx: Context) -> None:
-        """Become leader and initialize the components' leader state.
-
-        Queued reads that bypass the log are handled only after the first AppendEntries messages have been sent.
-        """
-        voters = [server for server in range(self.cluster.size) if self.votes >> server & 1]
+        """With ``noop_first``, handle the queued writes only after the no-op has been sent."""
         writes = self._take_queued_writes() if self.options.noop_first else []
-        self.term_start = self.log.last_index + 1
-        self._reclaim_requests()
-        reads = self.reads.take_waiting(self)
-        withheld: list[Command] = []
-        if self.roles.is_witness:
-            withheld, self.pending, self.queue = [*self.pending.values(), *self.queue], {}, []
         super().become_leader(ctx)
-        for command in withheld:
-            self.on_request(ctx, command)
-        if self.options.thrifty:
-            self.thrifty = Thrifty(self, voters)
-        elif self.options.max_inflight or self.notice_ns:
-            self.inflights = Inflights(self.cluster.size, self.options.max_inflight or NEVER)
-        self._plan_wake()
-        self.health.begin(ctx)
-        if self.options.check_quorum:
-            self.transfer.begin(voters, self.commit_index)
-            if self.options.periodic_quorum_check:
-                # Start at a random offset, so that a fault at a fixed time does not always hit the same point of the
-                # period.
-                ctx.set_timer("quorum", self._quorum_period_ns(), 2 * self._quorum_period_ns())
-        for command in reads:
-            self.reads.serve(self, ctx, command)
-        self.reads.on_heartbeat(self, ctx)
-        self.follower_reads.retry(ctx, self.me)
-        self.transfer.respond_for_previous_leader(self, ctx)
-        self._poll_successors(ctx)
         for command in writes:
             self.on_request(ctx, command)
 
@@ -470,124 +143,28 @@ class Raft(RaftCore):
         self.queue = [command for command in self.queue if command.kind == "get"]
         return writes
 
-    def _poll_successors(self, ctx: Context) -> None:
-        self.succession.poll(ctx, max(self.commit_index, self.term_start))
-
     def _reclaim_requests(self) -> None:
-        """Prepare the requests that the previous leader did not complete for resubmission to the new leader.
-
-        Reads that bypass the log are always resubmitted; other requests only with ``resubmit_requests``.
-        """
-        self.reads.requeue_forwarded(self)
+        """Without ``resubmit_requests``, only the reads that bypass the log are resubmitted."""
+        super()._reclaim_requests()
         if not self.options.resubmit_requests:
             self.pending = {}
 
-    def _quorum_period_ns(self) -> int:
-        return self.transfer.quorum_heartbeats(self) * self.heartbeat_ns
+    def _requests_read_index(self) -> bool:
+        """With ``one_read_batch``, the leader's own reads also wait for the request in flight."""
+        return self.options.one_read_batch or super()._requests_read_index()
 
-    def _stop_leading(self, ctx: Context) -> None:
-        """Reset the components' leader state, and queue unconfirmed reads for the next leader."""
-        super()._stop_leading(ctx)
-        self.thrifty, self.inflights = None, None
-        for follower in self.others:
-            ctx.cancel_snapshot(follower)  # its term is stale
-        if self.options.periodic_quorum_check:
-            ctx.cancel_timer("quorum")
-        self.term_start = 0
-        ctx.cancel_timer("batch")
-        self.membership.abort_change(self, ctx, "leadership has changed")
-        if self.transfer.transferee is not None:
-            ctx.cancel_timer("transfer")
-        self.transfer.reset_leader_state()
-        self.succession.reset_leader_state()
-        self.queue += [command for _, command in self.reads.unconfirmed]
-        self.reads.reset_leader_state(self.cluster.size)
-        self.follower_reads.unconfirmed.clear()  # their senders repeat them
+    # --- replication: write_before_send, max_inflight, max_append_entries, commit_notice_ms ---------------------------
 
-    def _accepts_leader(self, ctx: Context, source: int, term: int) -> bool:
-        """While the persisted vote is lost, do not follow the leader, but ask it for a barrier (barrier.py)."""
-        if self.repair.vote_lost:
-            self.barrier.ask(self, ctx, source, term)
-            return False
-        return super()._accepts_leader(ctx, source, term)
-
-    def _follow(self, ctx: Context, term: int, leader: int) -> None:
-        """Also forward the reads that an earlier leader has not answered."""
-        self.transfer.respond_from = NEVER
-        self.elections.has_deferred = False
-        self._reclaim_requests()
-        super()._follow(ctx, term, leader)
-        self.follower_reads.retry(ctx, leader)
-        if self.polls:
-            self.elections.start_polling(self, ctx)
-
-    # --- requests -----------------------------------------------------------------------------------------------------
-
-    def on_request(self, ctx: Context, command: Command) -> None:
-        """Serve reads without a log entry if the ``reads`` option allows it. A leader queues other requests while
-        batching or transferring leadership."""
-        if self.reads.bypass_log and command.kind == "get" and (self.leader is not None or self.options.follower_reads):
-            self.reads.on_read(self, ctx, command)
-        elif self.reads.local and command.kind == "get" and self.reads.may_read_locally(self):
-            ctx.read_local(command)
-        elif self.role == LEADER and (self.queues or self.transfer.transferee is not None):
-            if self._is_new(ctx, command):
-                self._enqueue(ctx, command)
-        else:
-            RaftCore.on_request(self, ctx, command)  # faster than super(), here and in on_appended
-
-    def on_forward(self, ctx: Context, source: int, message: Forward) -> None:
-        """Track forwarded reads, which the sender retains until the leader reports them as answered."""
-        if self.reads.bypass_log and message.command.kind == "get" and self.role == LEADER:
-            self.reads.forwarded.receive(source, message.command)
-        self.on_request(ctx, message.command)
-
-    def _forward(self, ctx: Context, leader: int, command: Command) -> None:
-        if not (self.batches and self.forwarder.try_batch(ctx, leader, command)):
-            RaftCore._forward(self, ctx, leader, command)
-
-    def on_forward_batch(self, ctx: Context, source: int, message: ForwardBatch) -> None:
-        for command in message.commands:
-            self.on_forward(ctx, source, Forward(command))
-
-    def _enqueue(self, ctx: Context, command: Command) -> None:
-        """Queue a request until its batch is full or times out, or until a leadership transfer ends."""
-        self.queue.append(command)
-        if self.transfer.transferee is None and not self.roles.is_witness:
-            if len(self.queue) >= full_batch(self.options.batch_size, command):
-                ctx.cancel_timer("batch")
-                self._append_queue(ctx)
-            elif len(self.queue) == 1:
-                ctx.set_timer("batch", self.batch_ns)
-
-    def _append_queue(self, ctx: Context) -> None:
-        """Append all queued requests, split into batches that respect the limits on count and size."""
-        queue, start = self.queue, 0
-        self.queue = []
-        limit = min(self.options.batch_size, self.max_entries) if self.batches else self.max_entries
-        while start < len(queue):
-            end = start + count_fitting(queue[start : start + limit], BATCH_BYTES)
-            self._append(ctx, tuple([LogEntry(self.current_term, command) for command in queue[start:end]]))
-            start = end
-
-    def _resume(self, ctx: Context) -> None:
-        """Resume deferred work after a failed leadership transfer, or step down if this server has been removed."""
-        if not self._may_campaign():
-            self.become_follower(ctx)
-        elif self.membership.configurations[-1][0] <= self.commit_index:
-            self.membership.continue_change(self, ctx)
-        if self.role == LEADER and not self.roles.is_witness:
-            self._append_queue(ctx)
-
-    # --- log replication ----------------------------------------------------------------------------------------------
+    def _start_replication(self, voters: list[int]) -> None:
+        super()._start_replication(voters)
+        if not self.options.thrifty and (self.options.max_inflight or self.notice_ns):
+            self.inflights = Inflights(self.cluster.size, self.options.max_inflight or NEVER)
 
     def _replicate(self, ctx: Context, message: AppendEntries) -> None:
         if self.writes_first:
             ctx.broadcast(self.replicating, message)
-        elif self.thrifty is None:
-            ctx.broadcast_unsynced(self.replicating, message)
         else:
-            self.thrifty.replicate(self, ctx, message)
+            ExtendedRaft._replicate(self, ctx, message)
         if self.inflights is not None and message.entries:
             for follower in self.replicating:
                 self.inflights.record(self, follower)
@@ -601,6 +178,15 @@ class Raft(RaftCore):
         else:
             ctx.send_unsynced(to, message)
 
+    def _send_after_entries(self, ctx: Context, followers: tuple[int, ...], message: Message) -> None:
+        if self.writes_first:
+            ctx.broadcast(followers, message)
+        else:
+            super()._send_after_entries(ctx, followers, message)
+
+    def _is_log_on_its_way(self, follower: int) -> bool:
+        return not self.writes_first and super()._is_log_on_its_way(follower)
+
     def _last_sendable(self, follower: int, next_index: int) -> int:
         """With ``max_append_entries``, each message counts toward ``max_inflight``."""
         last = super()._last_sendable(follower, next_index)
@@ -608,25 +194,16 @@ class Raft(RaftCore):
             return min(last, next_index + self.inflights.room(self, follower) * self.max_entries - 1)
         return last
 
-    def _fill_pipeline(self, ctx: Context, follower: int, inflights: Inflights) -> None:
-        """Send unsent entries until none is left or a limit is reached."""
+    def _fill_pipeline(self, ctx: Context, follower: int) -> None:
+        inflights = self.inflights
+        if inflights is None:
+            ExtendedRaft._fill_pipeline(self, ctx, follower)
+            return
         if not inflights.is_full(self, follower):
             first = max(self.progress[follower].next_index, self.match_index[follower] + 1)
-            super()._send_missing(ctx, follower)
+            ExtendedRaft._fill_pipeline(self, ctx, follower)
             inflights.record(self, follower, first)
         inflights.restart_idle_timer(self, ctx, follower)
-
-    def _send_missing(self, ctx: Context, follower: int) -> None:
-        was_probed = self.progress[follower].state == PROBE
-        if self.inflights is None:
-            super()._send_missing(ctx, follower)
-        else:
-            self._fill_pipeline(ctx, follower, self.inflights)
-        if self.match_index[follower] == self.log.last_index:  # no entry is left to carry a commit index that it missed
-            if self.broadcasts_commit:
-                self._send_entries(ctx, follower, self.log.last_index + 1, 0)
-            elif was_probed and self.reads.local and follower in self.options.learners:
-                ctx.send_unsynced(follower, self._commit_notice(self.log.last_index))
 
     def _set_progress(self, follower: int, state: str, next_index: int) -> None:
         super()._set_progress(follower, state, next_index)
@@ -634,10 +211,7 @@ class Raft(RaftCore):
             self.inflights.reset(follower)
 
     def _retry(self, ctx: Context) -> None:
-        """In thrifty mode, also request outstanding acknowledgements, so that healthy followers are not probed."""
         super()._retry(ctx)
-        if self.thrifty is not None:
-            self.thrifty.collect(self, ctx)
         if self.inflights is not None:
             self.inflights.release_lost(self, ctx)
 
@@ -649,285 +223,17 @@ class Raft(RaftCore):
         if message.term == self.current_term and self.inflights is not None:
             self.inflights.release(self, ctx, source, message.number)
 
-    def on_append_no_ack(self, ctx: Context, source: int, message: AppendNoAck) -> None:
-        self.omits_ack = True
-        self.on_append_entries(ctx, source, message.append)
-        self.omits_ack = False
+    # --- the commit index: broadcast_commit ---------------------------------------------------------------------------
 
-    def on_appended(self, ctx: Context, source: int, message: Appended) -> None:
-        """Mark the sender as active, and continue a leadership transfer if the transferee has caught up."""
-        transfer, before = self.transfer, self.match_index[source]
-        if message.term == self.current_term:
-            transfer.heartbeats_since_response[source] = 0
-        RaftCore.on_appended(self, ctx, source, message)
-        if transfer.transferee is not None and self.match_index[source] > before:
-            transfer.maybe_send_timeout_now(self, ctx, source)
+    def _announce_commit(self, ctx: Context, before: int) -> None:
+        if not self.broadcasts_commit:
+            ExtendedRaft._announce_commit(self, ctx, before)
+        elif self.replicating:
+            log = self.log
+            self._replicate(ctx, AppendEntries(self.current_term, log.last_index, log.last_term, (), self.commit_index))
 
-    def on_conflict(self, ctx: Context, source: int, message: Conflict) -> None:
-        """Mark the sender as active."""
-        if message.term == self.current_term:
-            self.transfer.heartbeats_since_response[source] = 0
-        super().on_conflict(ctx, source, message)
-
-    def _commit(self, ctx: Context, index: int) -> None:
-        """Commit, then notify the components that wait for this index."""
-        before = self.commit_index
-        RaftCore._commit(self, ctx, index)
-        if self.broadcasts_commit and self.replicating:
-            self._replicate(ctx, AppendEntries(self.current_term, self.log.last_index, self.log.last_term, (), index))
-        elif self.reads.local and self.role == LEADER and not self.broadcasts_commit:
-            self._tell_learners(ctx, before)
-        if index >= self.wake_at:
-            self._wake(ctx, before)
-
-    def _tell_learners(self, ctx: Context, before: int) -> None:
-        """Send the commit index to the learners at once, so that their local reads are as fresh as in Multi-Paxos.
-
-        A paused learner is told only if it was sent an entry after ``before``, the previous commit index. Flow control
-        therefore also limits these messages.
-        """
-        learners = tuple([server for server in self.options.learners if server in self.replicating])
-        if learners:
-            self._send_after_entries(ctx, learners, self._commit_notice(self.log.last_index))
-        for learner in self.options.learners:
-            progress = self.progress[learner]
-            if progress.state == PAUSED and progress.next_index - 1 > before:
-                self._send_after_entries(ctx, (learner,), self._commit_notice(progress.next_index - 1))
-
-    def _send_after_entries(self, ctx: Context, followers: tuple[int, ...], message: Message) -> None:
-        """Send a message that must not overtake the entries sent so far, which may be waiting for the disk."""
-        if self.writes_first:
-            ctx.broadcast(followers, message)
+    def _send_missed_commit(self, ctx: Context, follower: int, was_probed: bool) -> None:
+        if self.broadcasts_commit:
+            self._send_entries(ctx, follower, self.log.last_index + 1, 0)
         else:
-            ctx.broadcast_unsynced(followers, message)
-
-    def _commit_notice(self, last_sent: int) -> AppendNoAck:
-        """Return a heartbeat that needs no reply, for a follower that was sent the log up to ``last_sent``."""
-        return AppendNoAck(AppendEntries(self.current_term, last_sent, self.log.term(last_sent), (), self.commit_index))
-
-    def _plan_wake(self) -> None:
-        """Set ``wake_at`` to the next commit index that a component waits for.
-
-        Normally this is the index of the next snapshot, or a read index. A leader wakes at every commit while it has
-        unconfirmed reads, or while its first entry or the latest configuration is uncommitted. ``wake_at`` is derived
-        state, so it is listed in ``constants`` and excluded from state comparisons.
-        """
-        awaited = max(self.term_start, self.membership.configurations[-1][0])
-        waiting = self.role == LEADER and (self.commit_index < awaited or self.reads.unconfirmed)
-        due = min(self.snapshots.next_at, self.follower_reads.awaited_index())
-        self.wake_at = self.commit_index + 1 if waiting else due
-
-    def _wake(self, ctx: Context, before: int) -> None:
-        """Notify the components that the commit index has advanced from ``before``."""
-        if self.commit_index >= self.snapshots.next_at:
-            self.snapshots.take(self, ctx)
-        if self.role == LEADER:
-            self.membership.on_commit_advanced(self, ctx, before)
-            self.reads.serve_confirmed(self, ctx)
-        self._serve_follower_reads(ctx)
-
-    def _serve_follower_reads(self, ctx: Context) -> None:
-        """Serve the reads whose read index is committed, and plan the wake-up for the others."""
-        self.follower_reads.serve(ctx, self.leader, self.commit_index)
-        self._plan_wake()
-
-    def _has_committed_in_term(self) -> bool:
-        """Return whether the leader has committed an entry of its term. Until then its commit index may be stale.
-
-        A witness never gets past this stage, so reads wait for its successor.
-        """
-        return self.commit_index >= self.term_start and not self.roles.is_witness
-
-    def _send_entries(self, ctx: Context, to: int, first: int, count: int) -> int:
-        """Send the snapshot instead if entry ``first`` is compacted. Return the number of entries covered."""
-        if first > self.log.base_index:
-            return super()._send_entries(ctx, to, first, count)
-        if count > 0:
-            return self.snapshots.send(self, ctx, to) + 1 - first
-        ctx.send_unsynced(to, AppendEntries(self.current_term, 0, 0, (), self.commit_index))  # a heartbeat
-        return 0
-
-    def _probe_unresponsive(self, ctx: Context, follower: int, next_index: int) -> None:
-        """Probe a follower that may be down, but send it a large snapshot only once it responds to heartbeats."""
-        if next_index > self.log.base_index or self.transfer.is_active(follower) or self.snapshots.fits_probe():
-            super()._probe_unresponsive(ctx, follower, next_index)
-        else:
-            self._set_progress(follower, PROBE, next_index)
-
-    def _record_leader_contact(self, ctx: Context) -> None:
-        """Record a message from the leader and reset the election timer."""
-        ctx.set_timer("election", *self.election_ns)
-        self._mark_leader_heard(ctx)
-
-    def _mark_leader_heard(self, ctx: Context) -> None:
-        self.elections.heard_ns = ctx.clock_ns
-        if self.polls:
-            self.elections.end_silence(self, ctx)
-
-    def _acknowledge(self, ctx: Context, leader: int, message: AppendEntries) -> None:
-        """Record leader contact, apply configuration entries and check repair progress before acknowledging."""
-        self._mark_leader_heard(ctx)
-        if self.batches and message.entries:
-            self.forwarder.observe(ctx, len(message.entries), message.entries[0].command)
-        for entry in message.entries:
-            if entry.command.kind == "noop":
-                self.membership.learn(self, message.prev_log_index + 1, message.entries)
-                break
-        match_index = message.prev_log_index + len(message.entries)
-        if self.repair.goal is not None:
-            self.repair.finish_if_matched(self, ctx, match_index)
-        if not self.omits_ack:
-            ctx.send(leader, Appended(self.current_term, match_index))
-            if not message.entries and self.options.heartbeats_skip_disk:
-                ctx.send_unsynced(leader, Appended(self.current_term, 0))  # vouches for no entry, so it need not wait
-
-    def _report_conflict(self, ctx: Context, leader: int, message: AppendEntries) -> None:
-        """Record contact with the leader, even though its AppendEntries is rejected."""
-        self._mark_leader_heard(ctx)
-        super()._report_conflict(ctx, leader, message)
-
-    def _truncate(self, ctx: Context, first: int) -> None:
-        """Also roll back the configurations among the removed entries."""
-        super()._truncate(ctx, first)
-        self.membership.roll_back(self, first)
-
-    # --- message dispatch ---------------------------------------------------------------------------------------------
-
-    def on_pre_vote(self, ctx: Context, source: int, message: PreVote) -> None:
-        self.elections.on_pre_vote(self, ctx, source, message)
-
-    def on_pre_vote_reply(self, ctx: Context, source: int, message: PreVoteReply) -> None:
-        self.elections.on_pre_vote_reply(self, ctx, source, message)
-
-    def on_confirm(self, ctx: Context, source: int, message: Confirm) -> None:
-        self.reads.on_confirm(self, ctx, source, message)
-
-    def on_confirmed(self, ctx: Context, source: int, message: Confirmed) -> None:
-        self.reads.on_confirmed(self, ctx, source, message)
-
-    def on_read_index_request(self, ctx: Context, source: int, message: ReadIndexRequest) -> None:
-        self.reads.on_index_request(self, ctx, source, message)
-
-    def on_read_index_reply(self, ctx: Context, source: int, message: ReadIndexReply) -> None:
-        self.reads.on_index_reply(self, ctx, message)
-
-    def on_reads_answered(self, ctx: Context, source: int, message: ReadsAnswered) -> None:
-        self.reads.forwarded.on_reads_answered(message)
-
-    def on_probe(self, ctx: Context, source: int, message: Probe) -> None:
-        if not self.repair.vote_lost:
-            ctx.send(source, ProbeReply(message.sent_ns))
-
-    def on_probe_reply(self, ctx: Context, source: int, message: ProbeReply) -> None:
-        if self.thrifty is not None:
-            self.thrifty.rotation.on_reply(ctx, source, message)
-        if self.options.dial_peers:
-            self.elections.on_dialled(self, ctx, source)
-
-    def on_hand_over(self, ctx: Context, source: int, message: HandOver) -> None:
-        self.succession.on_hand_over(ctx, message)
-        self.transfer.on_hand_over(self, ctx, message)
-
-    def on_poll(self, ctx: Context, source: int, message: Poll) -> None:
-        if source == self.leader and self._may_campaign() and self.log.holds(message.committed, self.current_term):
-            self.succession.on_poll(ctx, source, message)
-
-    def on_reach(self, ctx: Context, source: int, message: Reach) -> None:
-        if self._may_vote():
-            ctx.send(source, Reached(message.sent_ns))
-
-    def on_reached(self, ctx: Context, source: int, message: Reached) -> None:
-        if self._is_quorum(self.succession.count(source, message)):
-            self.succession.report(ctx, self.leader, message)
-
-    def on_ready(self, ctx: Context, source: int, message: Ready) -> None:
-        self.transfer.on_ready(self, ctx, source, message)
-
-    def on_measure(self, ctx: Context, source: int, message: Measure) -> None:
-        if source == self.leader and self._may_campaign():
-            self.health.on_measure(ctx, source)
-
-    def on_report(self, ctx: Context, source: int, message: Report) -> None:
-        self.transfer.on_report(self, ctx, source, message)
-
-    def on_ping(self, ctx: Context, source: int, message: Ping) -> None:
-        if not self.repair.vote_lost:
-            self.health.round_trips.on_ping(ctx, source, message)
-
-    def on_pong(self, ctx: Context, source: int, message: Pong) -> None:
-        self.health.round_trips.on_pong(ctx, source, message)
-
-    def on_attempted(self, ctx: Context, source: int, message: Attempted) -> None:
-        self.succession.on_attempted(ctx, message)
-
-    def on_timeout_now(self, ctx: Context, source: int, message: TimeoutNow) -> None:
-        self.transfer.on_timeout_now(self, ctx, source, message)
-
-    def on_declined(self, ctx: Context, source: int, message: Declined) -> None:
-        self.transfer.on_declined(self, ctx, source, message)
-
-    def on_resigned(self, ctx: Context, source: int, message: Resigned) -> None:
-        self.transfer.on_resigned(self, ctx, source, message)
-
-    def on_durable(self, ctx: Context, source: int, message: Durable) -> None:
-        self.transfer.on_durable(self, message)
-
-    def on_change_members(self, ctx: Context, source: int, message: ChangeMembers) -> None:
-        self.membership.on_change_members(self, ctx, message)
-
-    def on_ask_term(self, ctx: Context, source: int, message: AskTerm) -> None:
-        self.repair.on_ask_term(self, ctx, source, message)
-
-    def on_term_reply(self, ctx: Context, source: int, message: TermReply) -> None:
-        self.repair.on_term_reply(self, ctx, source, message)
-
-    def on_fetch_gap(self, ctx: Context, source: int, message: FetchGap) -> None:
-        self.salvage.on_fetch_gap(self, ctx, source, message)
-
-    def on_gap_entries(self, ctx: Context, source: int, message: GapEntries) -> None:
-        self.salvage.on_gap_entries(self, ctx, message)
-
-    def on_gap_snapshot(self, ctx: Context, source: int, message: GapSnapshot) -> None:
-        self.salvage.on_gap_snapshot(self, ctx, message)
-        self._serve_follower_reads(ctx)
-
-    def on_ask_log(self, ctx: Context, source: int, message: AskLog) -> None:
-        self.survey.on_ask_log(self, ctx, source, message)
-
-    def on_log_report(self, ctx: Context, source: int, message: LogReport) -> None:
-        self.survey.on_log_report(self, ctx, source, message)
-
-    def on_ask_barrier(self, ctx: Context, source: int, message: AskBarrier) -> None:
-        self.barrier.on_ask_barrier(self, ctx, source, message)
-
-    def on_barrier_committed(self, ctx: Context, source: int, message: BarrierCommitted) -> None:
-        self.barrier.on_barrier_committed(self, ctx, message)
-
-    def on_snapshot(self, ctx: Context, source: int, message: Snapshot) -> None:
-        self.snapshots.on_snapshot(self, ctx, message)
-
-    def on_install_snapshot(self, ctx: Context, source: int, message: InstallSnapshot) -> None:
-        self.snapshots.on_install_snapshot(self, ctx, source, message)
-        self._serve_follower_reads(ctx)
-
-    def view(self) -> View:
-        """Add the current configuration to the core's view."""
-        return msgspec.structs.replace(super().view(), members=self.membership.members)
-
-    def check(self) -> None:
-        """Assert the local invariants. Those of the core do not apply while the term and vote are lost."""
-        active, (latest, members) = self.membership.members, self.membership.configurations[-1]
-        assert latest <= self.log.last_index and members == active, (
-            f"active configuration {active}, latest {members} at index {latest}, last log index {self.log.last_index}"
-        )
-        assert not self.roles.is_learner or self.role == FOLLOWER, f"a learner is a {self.role}"
-        to = self.transfer.transferee
-        assert to is None or to in self.roles.successors, f"leadership is transferred to {to}, which must not lead"
-        if not self.repair.vote_lost:
-            super().check()
-
-    def _check_commit_index(self) -> None:
-        """Run the core's check only if all servers are voters and the latest configuration is committed. During a
-        membership change, the quorum can change between acknowledgements."""
-        if self.membership.all_are_voters and self.membership.configurations[-1][0] <= self.commit_index:
-            super()._check_commit_index()
+            super()._send_missed_commit(ctx, follower, was_probed)

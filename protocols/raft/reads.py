@@ -30,7 +30,8 @@ from consensus_bench.protocols.common.leadership import NO_LEASE
 from consensus_bench.protocols.raft.core import LEADER
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.raft.raft import Raft, RaftOptions
+    from consensus_bench.protocols.raft.extended import ExtendedRaft
+    from consensus_bench.protocols.raft.options import RaftOptions
 
 
 class Confirm(Message, frozen=True, gc=False):
@@ -81,21 +82,21 @@ class Reads(State):
         self.may_lease = self.lease_ns > 0
         self.forwarded.received.clear()
 
-    def recover(self, raft: Raft) -> None:
+    def recover(self, raft: ExtendedRaft) -> None:
         """Note how far this server may have executed before it crashed. The commit index is not on disk."""
         if self.local:
             self.restart_index = raft.log.last_index
 
-    def may_read_locally(self, raft: Raft) -> bool:
+    def may_read_locally(self, raft: ExtendedRaft) -> bool:
         """Return whether the state machine has been rebuilt after a restart. Until then it may lack the oldest keys.
         A witness serves no reads."""
         if raft.commit_index >= min(self.restart_index, raft.log.last_index):
             self.restart_index = 0
         return not (self.restart_index or raft.repair.is_damaged() or raft.roles.is_witness)
 
-    def on_read(self, raft: Raft, ctx: Context, command: Command) -> None:
+    def on_read(self, raft: ExtendedRaft, ctx: Context, command: Command) -> None:
         """Serve a read, request a read index for it, or forward it to the leader."""
-        if raft.roles.serves_reads and (raft.role != LEADER or raft.options.one_read_batch):
+        if raft.roles.serves_reads and raft._requests_read_index():
             raft.follower_reads.on_read(ctx, raft.leader, command, raft.options.queue_limit)
         elif raft.role == LEADER:
             self.serve(raft, ctx, command)
@@ -107,7 +108,7 @@ class Reads(State):
 
     # --- the leader ---------------------------------------------------------------------------------------------------
 
-    def serve(self, raft: Raft, ctx: Context, command: Command) -> None:
+    def serve(self, raft: ExtendedRaft, ctx: Context, command: Command) -> None:
         """Serve a read immediately under a valid lease, and otherwise after the next confirmation round."""
         if self.lease_end_ns > ctx.clock_ns and raft._has_committed_in_term():
             self.read(ctx, command)
@@ -116,7 +117,7 @@ class Reads(State):
             raft._plan_wake()
             self.start_round(raft, ctx)
 
-    def on_index_request(self, raft: Raft, ctx: Context, source: int, message: ReadIndexRequest) -> None:
+    def on_index_request(self, raft: ExtendedRaft, ctx: Context, source: int, message: ReadIndexRequest) -> None:
         """Send a read index immediately under a valid lease, and otherwise after the next confirmation round."""
         if raft.role != LEADER:
             return
@@ -127,7 +128,7 @@ class Reads(State):
             raft.follower_reads.hold(source, message, self.round + 1)
             self.start_round(raft, ctx)
 
-    def is_waiting(self, raft: Raft) -> bool:
+    def is_waiting(self, raft: ExtendedRaft) -> bool:
         """Whether a read or a request for a read index is pending."""
         return bool(self.unconfirmed or raft.follower_reads.unconfirmed)
 
@@ -136,7 +137,7 @@ class Reads(State):
         ctx.read(command)
         ctx.answer(command)
 
-    def start_round(self, raft: Raft, ctx: Context) -> None:
+    def start_round(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Start a confirmation round."""
         self.round += 1
         self.round_sent_ns[self.round] = ctx.clock_ns
@@ -144,13 +145,13 @@ class Reads(State):
         if raft.majority == 1:
             self.count_confirmations(raft, ctx)  # a single member is its own majority
 
-    def on_confirmed(self, raft: Raft, ctx: Context, source: int, message: Confirmed) -> None:
+    def on_confirmed(self, raft: ExtendedRaft, ctx: Context, source: int, message: Confirmed) -> None:
         """Record a follower's confirmation."""
         if message.term == raft.current_term and raft.role == LEADER and message.round > self.confirmed[source]:
             self.confirmed[source] = message.round
             self.count_confirmations(raft, ctx)
 
-    def count_confirmations(self, raft: Raft, ctx: Context) -> None:
+    def count_confirmations(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Extend the lease and serve reads if a majority has confirmed a new round.
 
         Confirming a round also confirms all earlier rounds.
@@ -165,7 +166,7 @@ class Reads(State):
             self.lease_end_ns = max(self.lease_end_ns, sent_ns + self.lease_ns)
         self.serve_confirmed(raft, ctx)
 
-    def serve_confirmed(self, raft: Raft, ctx: Context) -> None:
+    def serve_confirmed(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Serve the confirmed reads, provided that an entry of the current term is committed."""
         if self.is_waiting(raft) and raft._has_committed_in_term():
             confirmed = raft._quorum_index(self.confirmed)
@@ -177,7 +178,7 @@ class Reads(State):
                 else:
                     self.unconfirmed.append((number, command))
 
-    def on_heartbeat(self, raft: Raft, ctx: Context) -> None:
+    def on_heartbeat(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Start a round if leases are enabled or reads are pending. This renews the lease and retries lost rounds."""
         if self.lease_ns or self.is_waiting(raft):
             self.start_round(raft, ctx)
@@ -194,13 +195,13 @@ class Reads(State):
 
     # --- the followers ------------------------------------------------------------------------------------------------
 
-    def on_confirm(self, raft: Raft, ctx: Context, source: int, message: Confirm) -> None:
+    def on_confirm(self, raft: ExtendedRaft, ctx: Context, source: int, message: Confirm) -> None:
         """Confirm the current leader. With leases, this also promises not to vote."""
         if source == raft.leader and message.term == raft.current_term:
             raft._record_leader_contact(ctx)
             ctx.send_unsynced(source, Confirmed(message.term, message.round))
 
-    def on_index_reply(self, raft: Raft, ctx: Context, message: ReadIndexReply) -> None:
+    def on_index_reply(self, raft: ExtendedRaft, ctx: Context, message: ReadIndexReply) -> None:
         """Serve the reads that a read index covers.
 
         The entry at that index is committed and from the sender's term. A follower that holds it has the same log up to
@@ -212,21 +213,21 @@ class Reads(State):
         raft.follower_reads.on_reply(ctx, message)
         raft._serve_follower_reads(ctx)
 
-    def holds_committed(self, raft: Raft, index: int, term: int) -> bool:
+    def holds_committed(self, raft: ExtendedRaft, index: int, term: int) -> bool:
         """Return whether the local entry at ``index`` is the one that the leader of ``term`` has committed."""
         return raft.log.holds(index, term)
 
-    def has_promised(self, raft: Raft, ctx: Context) -> bool:
+    def has_promised(self, raft: ExtendedRaft, ctx: Context) -> bool:
         """Return whether a lease forbids this server to vote. The promise outlasts term changes and restarts."""
         return self.lease_ns > 0 and ctx.clock_ns - raft.elections.heard_ns < raft.election_ns[0]
 
     # --- leader changes -----------------------------------------------------------------------------------------------
 
-    def requeue_forwarded(self, raft: Raft) -> None:
+    def requeue_forwarded(self, raft: ExtendedRaft) -> None:
         """Requeue the reads that were forwarded to the previous leader."""
         raft.queue[:0] = self.forwarded.take()
 
-    def take_waiting(self, raft: Raft) -> list[Command]:
+    def take_waiting(self, raft: ExtendedRaft) -> list[Command]:
         """If reads bypass the log, remove and return the queued ones, so that a new leader does not append them."""
         reads = [command for command in raft.queue if self.bypass_log and command.kind == "get"]
         if reads:

@@ -60,7 +60,7 @@ from consensus_bench.protocols.common.quorums import majority
 from consensus_bench.protocols.raft.core import LEADER
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.raft.raft import Raft
+    from consensus_bench.protocols.raft.extended import ExtendedRaft
 
 UNKNOWN: Final = -1
 """The term reported by a server that has lost its own vote."""
@@ -118,7 +118,7 @@ class Repair(State):
         """Return whether a log with this last entry is at least as up-to-date as every lost entry."""
         return not self.is_damaged() or (self.goal is not None and (last_term, last_index) >= self.goal)
 
-    def read_disk(self, raft: Raft, ctx: Context, disk: Mapping[Any, Any]) -> None:
+    def read_disk(self, raft: ExtendedRaft, ctx: Context, disk: Mapping[Any, Any]) -> None:
         """Load the readable records, and start a repair if any are unreadable."""
         self.process = ctx.incarnation
         log = raft.log
@@ -156,7 +156,7 @@ class Repair(State):
         self.goal = (term, index)
         ctx.persist("repair", self.goal)
 
-    def send_queries(self, raft: Raft, ctx: Context) -> None:
+    def send_queries(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Request terms, report the loss to the leader and fetch unreadable entries. Repeats until the repair
         completes."""
         ctx.broadcast_unsynced(raft.roles.other_voters, AskTerm(self.process, raft.log.last_index, self.round))
@@ -164,7 +164,7 @@ class Repair(State):
         if self.goal is not None and raft.salvage.entries:
             raft.salvage.restore(raft, ctx)
 
-    def on_ask_term(self, raft: Raft, ctx: Context, source: int, message: AskTerm) -> None:
+    def on_ask_term(self, raft: ExtendedRaft, ctx: Context, source: int, message: AskTerm) -> None:
         """Reply with the current term once it is durable."""
         term = UNKNOWN if self.vote_lost else raft.current_term
         is_leader = raft.role == LEADER
@@ -174,14 +174,14 @@ class Repair(State):
         if is_leader:
             self.reset_follower_progress(raft, ctx, source, message.last_index)
 
-    def reset_follower_progress(self, raft: Raft, ctx: Context, follower: int, last_index: int) -> None:
+    def reset_follower_progress(self, raft: ExtendedRaft, ctx: Context, follower: int, last_index: int) -> None:
         """Reset the leader's progress for a follower that has lost the entries after ``last_index``."""
         if raft.progress[follower].chunk_end and raft.match_index[follower] <= last_index:
             return  # the follower is catching up, and a probe would duplicate the chunk in flight
         raft.match_index[follower] = raft.match_at_retry[follower] = 0
         raft._probe(ctx, follower, min(last_index, raft.log.last_index) + 1, PROBE_BYTES)
 
-    def on_term_reply(self, raft: Raft, ctx: Context, source: int, message: TermReply) -> None:
+    def on_term_reply(self, raft: ExtendedRaft, ctx: Context, source: int, message: TermReply) -> None:
         """Collect terms if the vote is lost (case 1). Otherwise, if the sender leads the goal's term, lower the goal to
         the sender's last index (case 2)."""
         if message.process != self.process:
@@ -193,7 +193,7 @@ class Repair(State):
         elif self.goal is not None and message.term == self.goal[0] and message.leader_index < self.goal[1]:
             self.begin(ctx, message.term, message.leader_index)
 
-    def has_enough_replies(self, raft: Raft) -> bool:
+    def has_enough_replies(self, raft: ExtendedRaft) -> bool:
         """Return whether all servers have replied and the intact ones are a majority of every known configuration.
 
         This server may have lost the current configuration, so it also checks each one reported in a reply. That is
@@ -208,7 +208,7 @@ class Repair(State):
         enough = all((intact & mask).bit_count() >= majority(mask.bit_count()) for mask in known)
         return enough and (raft.roles.is_learner or len(replies) == len(raft.roles.other_voters))
 
-    def adopt_highest_term(self, raft: Raft, ctx: Context) -> None:
+    def adopt_highest_term(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Treat the highest reported term as one in which this server has voted, or start a second round."""
         replies = self.replies.values()
         if self.round == 0 and any(reply.term == UNKNOWN for reply in replies):
@@ -219,7 +219,7 @@ class Repair(State):
         index = min((reply.leader_index for reply in replies if reply.term == term), default=NEVER)
         self.restore_vote(raft, ctx, term, index)
 
-    def restore_vote(self, raft: Raft, ctx: Context, term: int, index: int) -> None:
+    def restore_vote(self, raft: ExtendedRaft, ctx: Context, term: int, index: int) -> None:
         """Finish case 1 by persisting ``term`` as a term in which this server has voted, and start case 2.
 
         The caller guarantees that no lost vote elects a leader above ``term``, and that this server acknowledged no
@@ -235,7 +235,7 @@ class Repair(State):
         ctx.forget(LOST)
         ctx.set_timer("ask", raft.heartbeat_ns)  # retry soon, because the leader's probes have been ignored so far
 
-    def finish_if_matched(self, raft: Raft, ctx: Context, index: int) -> None:
+    def finish_if_matched(self, raft: ExtendedRaft, ctx: Context, index: int) -> None:
         """Finish the repair if matching the leader's log up to ``index`` meets the goal."""
         assert self.goal is not None
         term, goal = self.goal
@@ -244,12 +244,12 @@ class Repair(State):
         ):
             self.finish(raft, ctx)
 
-    def finish_if_restored(self, raft: Raft, ctx: Context) -> None:
+    def finish_if_restored(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Finish the repair if salvaged entries have brought the log up to the goal."""
         if self.goal is not None and (raft.log.last_term, raft.log.last_index) >= self.goal:
             self.finish(raft, ctx)
 
-    def finish(self, raft: Raft, ctx: Context) -> None:
+    def finish(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Mark the server as repaired."""
         self.goal = None
         ctx.forget("repair")

@@ -32,7 +32,7 @@ from consensus_bench.protocols.raft.log import LogEntry
 from consensus_bench.protocols.raft.membership import Members
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.raft.raft import Raft
+    from consensus_bench.protocols.raft.extended import ExtendedRaft
 
 
 class FetchGap(Message, frozen=True, gc=False):
@@ -87,7 +87,7 @@ class Salvage(State):
         if readable:
             ctx.persist("salvage", tuple(sorted(self.entries.items())))
 
-    def restore(self, raft: Raft, ctx: Context) -> None:
+    def restore(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Append the saved entries that extend the log. If there is no leader, request the entries in the next gap."""
         log = raft.log
         while log.last_index + 1 in self.entries:
@@ -99,7 +99,7 @@ class Salvage(State):
         if next_saved and raft.leader is None:
             ctx.broadcast_unsynced(raft.others, FetchGap(log.last_index, next_saved, self.entries[next_saved][1].term))
 
-    def extend(self, raft: Raft, ctx: Context, prev_log_term: int, entries: tuple[LogEntry, ...]) -> bool:
+    def extend(self, raft: ExtendedRaft, ctx: Context, prev_log_term: int, entries: tuple[LogEntry, ...]) -> bool:
         """Append ``entries`` if the log's last term is ``prev_log_term`` and none of them has a term above the current
         one. Return whether they were appended."""
         if prev_log_term != raft.log.last_term or entries[-1].term > raft.current_term:
@@ -109,7 +109,7 @@ class Salvage(State):
         raft.membership.learn(raft, first, entries)
         return True
 
-    def on_fetch_gap(self, raft: Raft, ctx: Context, source: int, message: FetchGap) -> None:
+    def on_fetch_gap(self, raft: ExtendedRaft, ctx: Context, source: int, message: FetchGap) -> None:
         """Send one chunk of the requested entries, as far as the local log is known to match the requester's."""
         log, previous = raft.log, message.last_index
         end = self._last_shared(raft, message)
@@ -123,7 +123,7 @@ class Salvage(State):
             count = count_fitting([entry.command for entry in saved], chunk_bytes(ctx))
             ctx.send_unsynced(source, GapEntries(previous, self.entries[previous + 1][0], tuple(saved[:count])))
 
-    def _last_shared(self, raft: Raft, message: FetchGap) -> int:
+    def _last_shared(self, raft: ExtendedRaft, message: FetchGap) -> int:
         """Return the highest index up to ``next_index`` at which both logs come from the leader of ``next_term``, or
         0. They are identical up to there."""
         log = raft.log
@@ -142,14 +142,14 @@ class Salvage(State):
             found.append(self.entries[index][1])
         return found
 
-    def _send_snapshot(self, raft: Raft, ctx: Context, to: int) -> None:
+    def _send_snapshot(self, raft: ExtendedRaft, ctx: Context, to: int) -> None:
         """Send the snapshot, unless there is a leader to send its own or the term to send with it is lost."""
         snapshot = raft.snapshots.snapshot
         if snapshot is None or raft.repair.vote_lost or raft._has_active_leader(ctx) or ctx.snapshot_in_flight(to):
             return
         ctx.send_catch_up(to, GapSnapshot(raft.current_term, *snapshot))
 
-    def on_gap_snapshot(self, raft: Raft, ctx: Context, message: GapSnapshot) -> None:
+    def on_gap_snapshot(self, raft: ExtendedRaft, ctx: Context, message: GapSnapshot) -> None:
         """Replace the log by a snapshot that ends after it."""
         position = message.snapshot.position
         if raft.repair.goal is None or position <= raft.log.last_index:
@@ -161,7 +161,7 @@ class Salvage(State):
         raft.snapshots.save(raft, ctx, gone)
         self.restore(raft, ctx)
 
-    def on_gap_entries(self, raft: Raft, ctx: Context, message: GapEntries) -> None:
+    def on_gap_entries(self, raft: ExtendedRaft, ctx: Context, message: GapEntries) -> None:
         """Extend the log with the first matching reply."""
         awaited = raft.repair.goal is not None and message.prev_log_index == raft.log.last_index
         if awaited and self.extend(raft, ctx, message.prev_log_term, message.entries):

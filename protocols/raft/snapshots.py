@@ -20,7 +20,7 @@ from consensus_bench.protocols.raft.core import Appended
 from consensus_bench.protocols.raft.membership import Members
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.raft.raft import Raft
+    from consensus_bench.protocols.raft.extended import ExtendedRaft
 
 
 class InstallSnapshot(Message, frozen=True, gc=False):
@@ -52,13 +52,13 @@ class Snapshots(State):
         """Set ``next_at``, the commit index at which the next snapshot is taken."""
         self.next_at = commit_index + self.every if self.every else NEVER
 
-    def take(self, raft: Raft, ctx: Context) -> None:
+    def take(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Request a snapshot of the state machine. It arrives later as a message, in ``on_snapshot``."""
         self.taking = (raft.commit_index, raft.sessions.image())
         self.plan(raft.commit_index)
         ctx.take_snapshot(raft.commit_index)
 
-    def on_snapshot(self, raft: Raft, ctx: Context, message: Snapshot) -> None:
+    def on_snapshot(self, raft: ExtendedRaft, ctx: Context, message: Snapshot) -> None:
         """Store the most recently requested snapshot, and compact the log except for the last ``every`` entries that it
         covers and those that the recipient of an earlier snapshot needs."""
         position = message.position
@@ -73,14 +73,14 @@ class Snapshots(State):
         raft.membership.discard(raft.log.base_index)
         self.save(raft, ctx, gone)
 
-    def save(self, raft: Raft, ctx: Context, gone: Iterable[int]) -> None:
+    def save(self, raft: ExtendedRaft, ctx: Context, gone: Iterable[int]) -> None:
         """Persist the snapshot and delete the entries at the indexes ``gone``."""
         assert self.snapshot is not None
         ctx.persist("snapshot", (*self.snapshot, raft.log.base_index, raft.log.base_term))
         for index in gone:
             ctx.forget(index)
 
-    def read_disk(self, raft: Raft, ctx: Context, disk: Mapping[Any, Any]) -> None:
+    def read_disk(self, raft: ExtendedRaft, ctx: Context, disk: Mapping[Any, Any]) -> None:
         """Restore the snapshot and the log after it. If the snapshot is corrupt, the whole log is lost and its length
         is unknown."""
         saved = disk.get("snapshot")
@@ -105,7 +105,13 @@ class Snapshots(State):
         raft.repair.read_disk(raft, ctx, disk)
 
     def adopt(
-        self, raft: Raft, ctx: Context, snapshot: Snapshot, sessions: SessionsImage, last_term: int, members: Members
+        self,
+        raft: ExtendedRaft,
+        ctx: Context,
+        snapshot: Snapshot,
+        sessions: SessionsImage,
+        last_term: int,
+        members: Members,
     ) -> None:
         """Restore the state machine, sessions, configuration and commit index from a snapshot."""
         ctx.install(snapshot)
@@ -122,7 +128,7 @@ class Snapshots(State):
         """Whether the snapshot is small enough to send to a follower that may be down."""
         return self.snapshot is None or wire_bytes(InstallSnapshot(0, *self.snapshot)) <= PROBE_BYTES
 
-    def send(self, raft: Raft, ctx: Context, to: int) -> int:
+    def send(self, raft: ExtendedRaft, ctx: Context, to: int) -> int:
         """Send the snapshot to a follower and return its last included index."""
         assert self.snapshot is not None, "the log is compacted but there is no snapshot"
         if not ctx.snapshot_in_flight(to):
@@ -130,7 +136,7 @@ class Snapshots(State):
         self.retention.begin(ctx, to, raft.log.base_index + 1)
         return self.snapshot[0].position
 
-    def on_install_snapshot(self, raft: Raft, ctx: Context, source: int, message: InstallSnapshot) -> None:
+    def on_install_snapshot(self, raft: ExtendedRaft, ctx: Context, source: int, message: InstallSnapshot) -> None:
         """Install a snapshot that is ahead of the commit index. Later entries are kept only if the log matches the
         snapshot's last entry (section 7)."""
         if not raft._accepts_leader(ctx, source, message.term):

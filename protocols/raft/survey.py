@@ -38,7 +38,7 @@ from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.common.quorums import majority
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.raft.raft import Raft
+    from consensus_bench.protocols.raft.extended import ExtendedRaft
 
 _Spans: TypeAlias = tuple[tuple[int, int, int], ...]
 """The first index, the last index and the highest possible term of each span of entries."""
@@ -78,7 +78,7 @@ class Survey(State):
         """The term in which this process first surveyed its peers."""
         self.reports: dict[int, LogReport] = {}
 
-    def read_disk(self, raft: Raft, ctx: Context, disk: Mapping[Any, Any]) -> None:
+    def read_disk(self, raft: ExtendedRaft, ctx: Context, disk: Mapping[Any, Any]) -> None:
         """If a repair is in progress, record the entries on ``disk`` that are no longer in the log."""
         if not raft.repair.is_damaged():
             return
@@ -94,7 +94,7 @@ class Survey(State):
         self.truncated = (*saved, *_spans(first, terms))
         self.save(ctx)
 
-    def highest_term(self, raft: Raft, record: Any) -> int:
+    def highest_term(self, raft: ExtendedRaft, record: Any) -> int:
         """Return the highest term that the entry in a log record can have."""
         return raft.current_term if record is CORRUPT else int(record.term)
 
@@ -107,7 +107,7 @@ class Survey(State):
         self.truncated, self.fence, self.reports = (), None, {}
         ctx.forget("survey")
 
-    def ask(self, raft: Raft, ctx: Context) -> None:
+    def ask(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Start a round of the survey, if this server is a voter that has lost entries."""
         if raft.repair.goal is None or raft.roles.is_learner:
             return
@@ -116,7 +116,7 @@ class Survey(State):
         self.reports = {}
         ctx.broadcast(raft.roles.other_voters, AskLog(raft.repair.process, raft.current_term))
 
-    def on_ask_log(self, raft: Raft, ctx: Context, source: int, message: AskLog) -> None:
+    def on_ask_log(self, raft: ExtendedRaft, ctx: Context, source: int, message: AskLog) -> None:
         """Report once the term is durable, unless the term is lost or there is a leader to repair the sender."""
         if raft.repair.vote_lost or raft._has_active_leader(ctx):
             return
@@ -124,12 +124,12 @@ class Survey(State):
             raft._update_term(ctx, message.term)
         ctx.send(source, self.report(raft, message))
 
-    def report(self, raft: Raft, request: AskLog) -> LogReport:
+    def report(self, raft: ExtendedRaft, request: AskLog) -> LogReport:
         """Describe this server's log."""
         last = (raft.log.last_term, raft.log.last_index)
         return LogReport(request.process, request.term, last, raft.membership.members, self.truncated)
 
-    def on_log_report(self, raft: Raft, ctx: Context, source: int, message: LogReport) -> None:
+    def on_log_report(self, raft: ExtendedRaft, ctx: Context, source: int, message: LogReport) -> None:
         """If a sufficient log ends below the goal, lower the goal, or first repeat the survey in a higher term."""
         goal, request = raft.repair.goal, AskLog(raft.repair.process, raft.current_term)
         if goal is None or self.fence is None or message.process != request.process or message.term != request.term:
@@ -147,7 +147,7 @@ class Survey(State):
             raft._update_term(ctx, raft.current_term + 1)
             self.ask(raft, ctx)
 
-    def is_fenced(self, raft: Raft) -> bool:
+    def is_fenced(self, raft: ExtendedRaft) -> bool:
         """Return whether the senders of the current reports have left every term of a lost acknowledgement."""
         return self.fence is not None and raft.current_term > self.fence
 

@@ -16,7 +16,7 @@ from consensus_bench.protocols.common.peers import Rotation
 from consensus_bench.protocols.raft.core import PROBE, AppendEntries
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.raft.raft import Raft
+    from consensus_bench.protocols.raft.extended import ExtendedRaft
 
 ACKS_PER_WINDOW: Final = 8
 """Every follower is asked to acknowledge about this many times per ``window`` entries, so that flow control does not
@@ -34,13 +34,13 @@ class Thrifty(State):
 
     __slots__ = ("quorum", "rotation")
 
-    def __init__(self, raft: Raft, voters: Iterable[int]) -> None:
+    def __init__(self, raft: ExtendedRaft, voters: Iterable[int]) -> None:
         self.rotation = Rotation(raft.me, raft.cluster, voters)
         self.quorum: tuple[int, ...] = ()
         """The followers that form a quorum with the leader."""
         self.choose(raft)
 
-    def choose(self, raft: Raft) -> None:
+    def choose(self, raft: ExtendedRaft) -> None:
         """Select the fastest members that form a quorum (common/peers.py), avoiding those that are catching up."""
         servers, quorum = 1 << raft.me, []
         for follower in sorted(self.rotation.ranked(), key=lambda server: server not in raft.replicating):
@@ -50,7 +50,7 @@ class Thrifty(State):
         self.quorum = tuple(quorum)
         self.rotation.use(self.quorum)
 
-    def replicate(self, raft: Raft, ctx: Context, message: AppendEntries) -> None:
+    def replicate(self, raft: ExtendedRaft, ctx: Context, message: AppendEntries) -> None:
         """Send new entries, to the quorum first. The other followers are asked to acknowledge them only periodically
         (``ACKS_PER_WINDOW``), or while a member of the quorum is behind."""
         stride = max(1, raft.options.window // ACKS_PER_WINDOW)
@@ -61,7 +61,7 @@ class Thrifty(State):
             ctx.broadcast_unsynced(self.quorum, message)
             ctx.broadcast_unsynced(tuple([f for f in raft.replicating if f not in self.quorum]), AppendNoAck(message))
 
-    def on_heartbeat(self, raft: Raft, ctx: Context) -> None:
+    def on_heartbeat(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Request the outstanding acknowledgements, measure round-trip times and choose the next quorum.
 
         If a member of the quorum is slow, these acknowledgements let the leader commit without it.
@@ -70,7 +70,7 @@ class Thrifty(State):
         self.rotation.ranking.probe(ctx)
         self.choose(raft)
 
-    def collect(self, raft: Raft, ctx: Context) -> None:
+    def collect(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Request the outstanding acknowledgements with an empty AppendEntries."""
         for follower, progress in raft.progress.items():
             next_index = progress.next_index or raft.log.last_index + 1

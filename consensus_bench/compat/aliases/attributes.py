@@ -236,6 +236,9 @@ ATTRIBUTES: Final = {
             "answer_for_predecessor": "respond_for_previous_leader",
         }
     },
+    "protocols.raft._pre_vote": {
+        "PreVoting": {"hears_leader": "has_active_leader", "ask_pre_votes": "become_pre_candidate"}
+    },
     "protocols.raft.core": {
         "RaftCore": {
             "_lead": "become_leader",
@@ -255,8 +258,13 @@ ATTRIBUTES: Final = {
         "AppendEntries": {"previous_index": "prev_log_index", "previous_term": "prev_log_term"},
         "Conflict": {"previous_index": "prev_log_index"},
     },
-    "protocols.raft.elections": {
-        "Elections": {"hears_leader": "has_active_leader", "ask_pre_votes": "become_pre_candidate"}
+    "protocols.raft.extended": {
+        "ExtendedRaft": {
+            "_knows_all_committed": "_has_committed_in_term",
+            "_in_lease": "_has_active_leader",
+            "_hears_leader": "_has_active_leader",
+            "_hear_leader": "_record_leader_contact",
+        }
     },
     "protocols.raft.membership": {
         "Membership": {
@@ -269,14 +277,6 @@ ATTRIBUTES: Final = {
             "committed": "on_commit_advanced",
             "everyone_counts": "all_are_voters",
             "why_not": "rejection_reason",
-        }
-    },
-    "protocols.raft.raft": {
-        "Raft": {
-            "_knows_all_committed": "_has_committed_in_term",
-            "_in_lease": "_has_active_leader",
-            "_hears_leader": "_has_active_leader",
-            "_hear_leader": "_record_leader_contact",
         }
     },
     "protocols.raft.reads": {

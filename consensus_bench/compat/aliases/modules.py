@@ -98,7 +98,7 @@ MODULES: Final = {
         for m in ("epochs", "repair", "snapshots", "transfer")
     },
     "protocols.raft_election": "protocols.raft.elections,core,membership",
-    "protocols.raft_messages": "protocols.raft.core,raft,elections,reads,repair,snapshots,transfer",
+    "protocols.raft_messages": "protocols.raft.core,raft,extended,elections,reads,repair,snapshots,transfer",
     "protocols.raft_replication": "protocols.raft.core",
     **{
         f"protocols.raft_{m}": f"protocols.raft.{m}"

@@ -14,6 +14,7 @@ from consensus_bench.checking.attacks.rules.retries import NoSessions
 from consensus_bench.contract import CORRUPT, Command, Context
 from consensus_bench.protocols.raft import Raft
 from consensus_bench.protocols.raft.core import LEADER, Appended, AppendEntries
+from consensus_bench.protocols.raft.extended import ExtendedRaft
 from consensus_bench.protocols.raft.membership import Members, Membership
 from consensus_bench.protocols.raft.reads import Reads
 
@@ -97,7 +98,7 @@ class UnsafeUnaskedReads(Reads):
 
     __slots__ = ()
 
-    def serve(self, raft: Raft, ctx: Context, command: Command) -> None:
+    def serve(self, raft: ExtendedRaft, ctx: Context, command: Command) -> None:
         """Serve the read without confirmation."""
         self.read(ctx, command)
 
@@ -117,7 +118,7 @@ class SingleServerChange(Raft):
 
         __slots__ = ()
 
-        def append(self, raft: Raft, ctx: Context, members: Members) -> None:
+        def append(self, raft: ExtendedRaft, ctx: Context, members: Members) -> None:
             """Append C_new directly."""
             super().append(raft, ctx, members[-1:])
 
@@ -134,7 +135,7 @@ class UnsafeSingleServerChange(SingleServerChange):
 
         __slots__ = ()
 
-        def rejection_reason(self, raft: Raft, wanted: int) -> str:
+        def rejection_reason(self, raft: ExtendedRaft, wanted: int) -> str:
             """Allow a change even if the leader has not yet committed an entry of its own term."""
             settled = raft.role == LEADER and self.configurations[-1][0] <= raft.commit_index
             return "" if settled and self.members != (wanted,) else "a membership change cannot start"
