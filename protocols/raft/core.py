@@ -95,7 +95,7 @@ class Forward(Message, frozen=True, gc=False):
 class RequestVote(Message, frozen=True, gc=False):
     """A candidate's request for a vote in ``term`` (section 5.2).
 
-    The core ignores ``transfer`` (see transfer.py) and only echoes ``incarnation`` in Vote (see repair.py).
+    The core ignores ``transfer`` (see transfer.py) and only echoes ``incarnation`` in Vote (see repair/).
     """
 
     term: int

@@ -35,7 +35,6 @@ from consensus_bench.protocols.common.roles import Roles, mask_of
 from consensus_bench.protocols.common.round_trips import Ping, Pong
 from consensus_bench.protocols.common.succession import Attempted, Poll, Reach, Reached, Ready, Succession
 from consensus_bench.protocols.raft._pre_vote import PreVote, PreVoteReply, PreVoting
-from consensus_bench.protocols.raft.barrier import AskBarrier, Barrier, BarrierCommitted
 from consensus_bench.protocols.raft.core import (
     FOLLOWER,
     LEADER,
@@ -54,10 +53,11 @@ from consensus_bench.protocols.raft.log import LogEntry
 from consensus_bench.protocols.raft.membership import Membership
 from consensus_bench.protocols.raft.options import RaftOptions
 from consensus_bench.protocols.raft.reads import Confirm, Confirmed, Reads
-from consensus_bench.protocols.raft.repair import AskTerm, Repair, TermReply
-from consensus_bench.protocols.raft.salvage import FetchGap, GapEntries, GapSnapshot, Salvage
+from consensus_bench.protocols.raft.repair.barrier import AskBarrier, Barrier, BarrierCommitted
+from consensus_bench.protocols.raft.repair.repair import AskTerm, Repair, TermReply
+from consensus_bench.protocols.raft.repair.salvage import FetchGap, GapEntries, GapSnapshot, Salvage
+from consensus_bench.protocols.raft.repair.survey import AskLog, LogReport, Survey
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot, Snapshots
-from consensus_bench.protocols.raft.survey import AskLog, LogReport, Survey
 from consensus_bench.protocols.raft.thrifty import AppendNoAck, Thrifty
 from consensus_bench.protocols.raft.transfer import Declined, Durable, Resigned, TimeoutNow, Transfer
 
@@ -212,7 +212,7 @@ class ExtendedRaft(RaftCore):
     def on_request_vote(self, ctx: Context, source: int, message: RequestVote) -> None:
         """Handle RequestVote as the core does, with three exceptions.
 
-        Ignore it if this server is a learner or has lost its persisted vote (repair.py). With CheckQuorum, also ignore
+        Ignore it if this server is a learner or has lost its persisted vote (repair/). With CheckQuorum, also ignore
         it if a leader was heard recently. Reject it while a lease that this server granted may be valid (reads.py).
         Only the first exception applies to a leadership transfer.
         """
@@ -244,7 +244,7 @@ class ExtendedRaft(RaftCore):
         )
 
     def on_vote(self, ctx: Context, source: int, message: Vote) -> None:
-        """Ignore votes that this server requested before it lost its persisted state (repair.py)."""
+        """Ignore votes that this server requested before it lost its persisted state (repair/)."""
         if message.incarnation == self.repair.incarnation or message.term > self.current_term:
             super().on_vote(ctx, source, message)
 
@@ -261,7 +261,7 @@ class ExtendedRaft(RaftCore):
     # --- role changes -------------------------------------------------------------------------------------------------
 
     def _update_term(self, ctx: Context, term: int) -> None:
-        """Adopt a higher term, unless the persisted term and vote are lost (repair.py).
+        """Adopt a higher term, unless the persisted term and vote are lost (repair/).
 
         Overwriting the damaged record would make the disk appear intact after the next restart.
         """
@@ -325,7 +325,7 @@ class ExtendedRaft(RaftCore):
         self.follower_reads.unconfirmed.clear()  # their senders repeat them
 
     def _accepts_leader(self, ctx: Context, source: int, term: int) -> bool:
-        """While the persisted vote is lost, do not follow the leader, but ask it for a barrier (barrier.py)."""
+        """While the persisted vote is lost, do not follow the leader, but ask it for a barrier (repair/barrier.py)."""
         if self.repair.vote_lost:
             self.barrier.ask(self, ctx, source, term)
             return False

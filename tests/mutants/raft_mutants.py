@@ -36,10 +36,10 @@ from consensus_bench.protocols.raft.elections import Elections, PreVote
 from consensus_bench.protocols.raft.log import LogEntry
 from consensus_bench.protocols.raft.membership import Members, Membership
 from consensus_bench.protocols.raft.reads import Confirm, Confirmed, Reads
-from consensus_bench.protocols.raft.repair import AskTerm, Repair, TermReply
-from consensus_bench.protocols.raft.salvage import GapSnapshot, Salvage
+from consensus_bench.protocols.raft.repair.repair import AskTerm, Repair, TermReply
+from consensus_bench.protocols.raft.repair.salvage import GapSnapshot, Salvage
+from consensus_bench.protocols.raft.repair.survey import AskLog, LogReport, Survey
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot, Snapshots
-from consensus_bench.protocols.raft.survey import AskLog, LogReport, Survey
 from consensus_bench.protocols.raft.transfer import TimeoutNow, Transfer
 
 TEST: Final = "test_a_schedule_breaks_the_mutant_and_not_the_protocol"

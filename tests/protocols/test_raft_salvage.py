@@ -12,9 +12,9 @@ from consensus_bench.checking.attacks.rules import with_part
 from consensus_bench.contract import CORRUPT, LOST, OPERATOR, ChangeMembers, Context
 from consensus_bench.contract.steps import Deliver, step
 from consensus_bench.protocols.raft import Raft
-from consensus_bench.protocols.raft.barrier import AskBarrier, Barrier, BarrierCommitted
 from consensus_bench.protocols.raft.core import AppendEntries, RequestVote, Vote
-from consensus_bench.protocols.raft.salvage import GapEntries
+from consensus_bench.protocols.raft.repair.barrier import AskBarrier, Barrier, BarrierCommitted
+from consensus_bench.protocols.raft.repair.salvage import GapEntries
 
 
 def run_repair(network: RaftNetwork, among: tuple[int, ...]) -> None:

@@ -29,7 +29,7 @@ from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.multi_paxos.core import Accept, Heartbeat
 from consensus_bench.protocols.raft import Raft, RaftOptions
 from consensus_bench.protocols.raft.core import Appended, AppendEntries
-from consensus_bench.protocols.raft.salvage import GapSnapshot
+from consensus_bench.protocols.raft.repair.salvage import GapSnapshot
 
 LAST = put(1, client=9)
 PROTOCOLS = [Raft, MultiPaxos]

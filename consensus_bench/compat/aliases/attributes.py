@@ -290,7 +290,7 @@ ATTRIBUTES: Final = {
             "ask": "start_round",
         }
     },
-    "protocols.raft.repair": {
+    "protocols.raft.repair.repair": {
         "Repair": {
             "asking": "vote_lost",
             "have_asked_enough": "has_enough_replies",

@@ -100,10 +100,9 @@ MODULES: Final = {
     "protocols.raft_election": "protocols.raft.elections,core,membership",
     "protocols.raft_messages": "protocols.raft.core,raft,extended,elections,reads,repair,snapshots,transfer",
     "protocols.raft_replication": "protocols.raft.core",
-    **{
-        f"protocols.raft_{m}": f"protocols.raft.{m}"
-        for m in ("log", "membership", "reads", "repair", "snapshots", "transfer")
-    },
+    "protocols.raft_repair": "protocols.raft.repair.repair",
+    **{f"protocols.raft_{m}": f"protocols.raft.{m}" for m in ("log", "membership", "reads", "snapshots", "transfer")},
+    **_grouped("protocols.raft.repair", "barrier", "salvage", "survey"),
     **{
         f"report.{m}": f"checking.report.{m}" for m in ("attacks", "repetition", "soak", "spacetime", "spacetime_words")
     },
@@ -127,6 +126,7 @@ PACKAGES: Final = {
     "experiments.elections": "run",
     "experiments.failover": "trial",
     "experiments.study": "spec",
+    "protocols.raft.repair": "repair",
     "report.failover": "sections",
 }
 """Maps each module that became a package to the submodule that has its former contents."""

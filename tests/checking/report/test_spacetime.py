@@ -28,7 +28,7 @@ from consensus_bench.contract import Command
 from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.common.slots import CHOSEN
 from consensus_bench.protocols.epaxos.repair import FENCE_STRIDE
-from consensus_bench.protocols.raft.repair import UNKNOWN
+from consensus_bench.protocols.raft.repair.repair import UNKNOWN
 from consensus_bench.simulation.recorder import Recorded
 
 FIVE, SEVEN = Command(1, 1, "put", "x", 5), Command(2, 1, "put", "x", 7)

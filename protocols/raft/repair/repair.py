@@ -1,9 +1,4 @@
-"""Recovery of a Raft server from a corrupt or lost disk.
-
-The server may have lost votes and entries that others rely on (contract/storage.py; Alagappan et al., "Protocol-Aware
-Recovery for Consensus-Based Storage", FAST 2018). Until it is repaired it does not campaign, votes only as case 2
-allows, and acknowledges only entries that are on its disk. Several disks can fail, together or in sequence, and old
-messages can arrive at any time.
+"""The two cases of Raft's disk repair, and their safety argument. ``__init__.py`` has the overview.
 
 *Case 1: the persisted term and vote are lost.* The server requests the term of every other server and does nothing else
 until all have replied. It then treats the highest term as one in which it has voted. This preserves an invariant: once
