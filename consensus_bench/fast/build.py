@@ -25,7 +25,7 @@ MODULES: Final = tuple(
             "abstention attributes batching catch_up core delegation epaxos fences graph isolation late_votes messages"
             " numbering payloads quorum_reads recovery recovery_queue repair retransmission snapshots"
         ),
-        "protocols.multi_paxos": "core elections epochs leases multi_paxos read_index thrifty transfer",
+        "protocols.multi_paxos": "core elections epochs extended health leases multi_paxos read_index thrifty transfer",
         "protocols.raft": (
             "_pre_vote core elections extended health inflights log membership raft reads snapshots thrifty transfer"
         ),

@@ -27,7 +27,7 @@ from consensus_bench.protocols.common.slots import CHOSEN
 from consensus_bench.protocols.multi_paxos.core import PartialPromise, Promise
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos
+    from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
 
 
 class Abstention(State):
@@ -35,14 +35,14 @@ class Abstention(State):
 
     __slots__ = ()
 
-    def mark_unreadable(self, paxos: MultiPaxos, promise: Promise, first: int) -> Promise:
+    def mark_unreadable(self, paxos: ExtendedMultiPaxos, promise: Promise, first: int) -> Promise:
         """Return ``promise``, with the unreadable slots from ``first`` on if there are any."""
         if not paxos.repair.has_holes_from(paxos, first):
             return promise
         unreadable = paxos.repair.holes_from(paxos, first)
         return PartialPromise(promise.ballot, promise.accepted, promise.incarnation, unreadable)
 
-    def knows_every_slot(self, paxos: MultiPaxos) -> bool:
+    def knows_every_slot(self, paxos: ExtendedMultiPaxos) -> bool:
         """Return whether the candidate's promises determine a safe value for each slot, despite the abstentions."""
         abstentions: Counter[int] = Counter()
         for promise in paxos.promises.values():
@@ -59,15 +59,15 @@ class Abstention(State):
                     ballots[slot].append(ballot)
         return all(self.is_chosen(paxos, reported) for reported in ballots.values())
 
-    def suffice(self, paxos: MultiPaxos, readers: int) -> bool:
+    def suffice(self, paxos: ExtendedMultiPaxos, readers: int) -> bool:
         """Return whether any ``readers`` acceptors intersect every phase-2 quorum."""
         return readers + paxos.phase2_quorum > len(paxos.everyone)
 
-    def may_adopt(self, paxos: MultiPaxos, ballot: Ballot, leaders_ballot: Ballot) -> bool:
+    def may_adopt(self, paxos: ExtendedMultiPaxos, ballot: Ballot, leaders_ballot: Ballot) -> bool:
         """Return whether a repair under a leader may adopt a value of ``ballot``. Earlier ballots are harmless if
         phase-2 quorums intersect each other, because the second condition then implies the first."""
         return ballot >= leaders_ballot or self.suffice(paxos, paxos.phase2_quorum)
 
-    def is_chosen(self, paxos: MultiPaxos, ballots: list[Ballot]) -> bool:
+    def is_chosen(self, paxos: ExtendedMultiPaxos, ballots: list[Ballot]) -> bool:
         """Return whether the ballots reported for a slot prove that its value is chosen."""
         return CHOSEN in ballots or any(votes >= paxos.phase2_quorum for votes in Counter(ballots).values())

@@ -13,7 +13,7 @@ from consensus_bench.contract import Ballot, Context, Message, State
 from consensus_bench.protocols.multi_paxos.core import LEADER
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos
+    from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
 
 
 class PreVote(Message, frozen=True, gc=False):
@@ -37,7 +37,7 @@ class Elections(State):
         self.pre_votes = 0
         """Bit mask of the granted pre-votes, or 0 if no pre-vote is in progress."""
 
-    def request_pre_votes(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def request_pre_votes(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Step down and request pre-votes from the other acceptors."""
         paxos.become_follower(ctx)
         paxos.leader = None
@@ -45,20 +45,20 @@ class Elections(State):
         ctx.set_timer("election", *paxos.election_ns)
         ctx.broadcast_unsynced(paxos.acceptors, PreVote())
 
-    def on_pre_vote(self, paxos: MultiPaxos, ctx: Context, source: int) -> None:
+    def on_pre_vote(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int) -> None:
         """Grant the pre-vote if no leader is active, or if the request comes from the leader itself, which must have
         stepped down. Otherwise, or if this replica has lost its state (repair.py), do not reply."""
         if paxos._may_vote() and (source == paxos.leader or not self.has_active_leader(paxos, ctx)):
             ctx.send_unsynced(source, PreVoteReply(paxos.promised))
 
-    def has_active_leader(self, paxos: MultiPaxos, ctx: Context) -> bool:
+    def has_active_leader(self, paxos: ExtendedMultiPaxos, ctx: Context) -> bool:
         """Return whether this replica is the leader or has heard from the leader within the minimum election
         timeout."""
         if paxos.leader is None:
             return False
         return paxos.role == LEADER or ctx.clock_ns - self.heard_ns < paxos.election_ns[0]
 
-    def on_pre_vote_reply(self, paxos: MultiPaxos, ctx: Context, source: int, message: PreVoteReply) -> None:
+    def on_pre_vote_reply(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: PreVoteReply) -> None:
         """Campaign once a quorum has granted pre-votes, with a ballot above every ballot in the replies."""
         if not self.pre_votes:
             return

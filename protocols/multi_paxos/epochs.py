@@ -27,7 +27,7 @@ from consensus_bench.protocols.common.fifo import Fifo
 from consensus_bench.protocols.multi_paxos.core import LEADER, Forward
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos
+    from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
 
 
 class Outdated(Message, frozen=True, gc=False):
@@ -47,7 +47,7 @@ class Epochs(State):
     def __init__(self, on: bool) -> None:
         self.on = on
 
-    def reject_if_outdated(self, paxos: MultiPaxos, ctx: Context, source: int, message: Forward) -> bool:
+    def reject_if_outdated(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: Forward) -> bool:
         """Reject a request from another epoch, and return whether it was rejected."""
         if not self.on or self.is_current(paxos, message):
             return False
@@ -55,21 +55,21 @@ class Epochs(State):
         ctx.send_unsynced(source, Outdated(message.command.client, message.command.sequence, message.ballot))
         return True
 
-    def is_current(self, paxos: MultiPaxos, message: Forward) -> bool:
+    def is_current(self, paxos: ExtendedMultiPaxos, message: Forward) -> bool:
         """Return whether this replica is the leader of the request's epoch."""
         return paxos.role == LEADER and message.ballot == paxos.promised
 
-    def on_outdated(self, paxos: MultiPaxos, message: Outdated) -> None:
+    def on_outdated(self, paxos: ExtendedMultiPaxos, message: Outdated) -> None:
         """Drop the rejected request; its client will retry."""
         if message.ballot == paxos.promised:
             paxos.forwarded.pop((message.client, message.sequence), None)
 
-    def forget_forwarded(self, paxos: MultiPaxos) -> None:
+    def forget_forwarded(self, paxos: ExtendedMultiPaxos) -> None:
         """Drop the forwarded requests when a new epoch starts."""
         if self.on:
             paxos.forwarded.clear()
 
-    def forget_queue(self, paxos: MultiPaxos) -> None:
+    def forget_queue(self, paxos: ExtendedMultiPaxos) -> None:
         """Drop the queue of a leader that has stepped down."""
         if self.on:
             paxos.queue = Fifo()

@@ -26,7 +26,8 @@ from consensus_bench.protocols.common.slots import FIRST_SLOT
 from consensus_bench.protocols.multi_paxos.core import LEADER
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos, MultiPaxosOptions
+    from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
+    from consensus_bench.protocols.multi_paxos.options import MultiPaxosOptions
 
 NO_HOLDER: Final = -1
 
@@ -106,7 +107,7 @@ class Leases(State):
 
     # --- reads --------------------------------------------------------------------------------------------------------
 
-    def on_read(self, paxos: MultiPaxos, ctx: Context, command: Command) -> None:
+    def on_read(self, paxos: ExtendedMultiPaxos, ctx: Context, command: Command) -> None:
         """Serve the read on the leader. Other replicas forward it and keep a copy in case the leader fails."""
         if paxos.leader == paxos.me:
             self.serve(paxos, ctx, command)
@@ -115,7 +116,7 @@ class Leases(State):
             if paxos.leader is not None:
                 paxos._forward(ctx, paxos.leader, command)
 
-    def serve(self, paxos: MultiPaxos, ctx: Context, command: Command) -> None:
+    def serve(self, paxos: ExtendedMultiPaxos, ctx: Context, command: Command) -> None:
         """Serve a read once the lease is valid and the recovered slots are executed. After the lease has been revoked,
         reads go through the log. With ``reads = "index"``, a confirmation round replaces the lease."""
         if not self.promise_ns:
@@ -131,7 +132,7 @@ class Leases(State):
             ctx.read(command)
             ctx.answer(command)
 
-    def has_recovered(self, paxos: MultiPaxos) -> bool:
+    def has_recovered(self, paxos: ExtendedMultiPaxos) -> bool:
         """Return whether all slots chosen under earlier leaders are executed."""
         return paxos.slot_out >= self.recovered
 
@@ -140,14 +141,14 @@ class Leases(State):
         ``awaiting_recovery`` can be served, or NEVER if there are no such reads."""
         return self.recovered if self.awaiting_recovery else NEVER
 
-    def serve_recovered(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def serve_recovered(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Serve the waiting reads once the recovered slots are executed."""
         if self.awaiting_recovery and paxos.slot_out >= self.recovered:
             reads, self.awaiting_recovery = self.awaiting_recovery, []
             for command in reads:
                 self.on_read(paxos, ctx, command)
 
-    def report_answered(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def report_answered(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Tell the followers at each heartbeat which of their forwarded reads are answered."""
         if self.forwarded.received:
             reads = [*self.awaiting_lease, *self.awaiting_recovery, *[read for _, read in paxos.read_index.unconfirmed]]
@@ -156,12 +157,12 @@ class Leases(State):
 
     # --- the leader ---------------------------------------------------------------------------------------------------
 
-    def begin(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def begin(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Request the first lease, after the new leader has re-proposed the values from phase 1."""
         self.recovered = paxos.next_slot
         self.extend(paxos, ctx)
 
-    def extend(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def extend(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Grant the lease locally and request it from the other acceptors."""
         if self.may_lease:
             self.round += 1
@@ -170,14 +171,14 @@ class Leases(State):
             ctx.broadcast_unsynced(paxos.acceptors, Extend(paxos.promised, self.round))
             self.count_grants(paxos, ctx)
 
-    def on_extended(self, paxos: MultiPaxos, ctx: Context, source: int, message: Extended) -> None:
+    def on_extended(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: Extended) -> None:
         """Record a grant. It also counts for all earlier rounds."""
         current = self.may_lease and paxos.role == LEADER and message.ballot == paxos.promised
         if current and message.round > self.confirmed[source]:
             self.confirmed[source] = message.round
             self.count_grants(paxos, ctx)
 
-    def count_grants(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def count_grants(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Extend the lease from the send time of the latest request that a quorum has granted."""
         self.confirmed[paxos.me] = self.round
         granted_round = sorted(self.confirmed)[-self.quorum]
@@ -192,19 +193,19 @@ class Leases(State):
         """Return the expiry time of a lease requested at ``sent_ns``."""
         return sent_ns + self.lease_ns
 
-    def serve_waiting(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def serve_waiting(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Retry the reads that wait for a lease."""
         reads, self.awaiting_lease = self.awaiting_lease, []
         for command in reads:
             self.serve(paxos, ctx, command)
 
-    def revoke(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def revoke(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Revoke the lease for the rest of this ballot."""
         self.may_lease = False
         self.lease_end_ns = NO_LEASE
         self.serve_waiting(paxos, ctx)
 
-    def end(self, paxos: MultiPaxos) -> None:
+    def end(self, paxos: ExtendedMultiPaxos) -> None:
         """Keep the pending reads for the next leader after stepping down."""
         for command in (*self.awaiting_lease, *self.awaiting_recovery):
             self.forwarded.keep(command, paxos.options.queue_limit)
@@ -213,13 +214,13 @@ class Leases(State):
 
     # --- the grantor --------------------------------------------------------------------------------------------------
 
-    def on_extend(self, paxos: MultiPaxos, ctx: Context, source: int, message: Extend) -> None:
+    def on_extend(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: Extend) -> None:
         """Grant a lease to the current leader."""
         if source == paxos.leader and message.ballot == paxos.promised:
             self.grant(paxos, ctx, source)
             ctx.send_unsynced(source, Extended(message.ballot, message.round))
 
-    def grant(self, paxos: MultiPaxos, ctx: Context, holder: int) -> None:
+    def grant(self, paxos: ExtendedMultiPaxos, ctx: Context, holder: int) -> None:
         """Block promises to replicas other than ``holder`` for ``promise_ns``."""
         self.holder = holder
         self.granted_ballot = paxos.promised

@@ -19,7 +19,7 @@ from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.multi_paxos.core import LEADER, MAX_COMMANDS
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos
+    from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
 
 
 class ReadQuery(Message, frozen=True, gc=False):
@@ -56,7 +56,7 @@ class QuorumReads(State):
         self.waiting: list[tuple[int, Command]] = []
         """(slot, read) pairs. Each read waits until all slots below ``slot`` are executed."""
 
-    def on_read(self, paxos: MultiPaxos, ctx: Context, command: Command) -> None:
+    def on_read(self, paxos: ExtendedMultiPaxos, ctx: Context, command: Command) -> None:
         """Query all acceptors, unless this read is already pending."""
         pending = {read for read, _, _ in self.queries.values()} | {read for _, read in self.waiting}
         if command not in pending:
@@ -67,7 +67,7 @@ class QuorumReads(State):
             if not paxos.roles.is_learner:
                 self.on_read_query(paxos, ctx, paxos.me, query)
 
-    def on_read_query(self, paxos: MultiPaxos, ctx: Context, source: int, message: ReadQuery) -> None:
+    def on_read_query(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: ReadQuery) -> None:
         """Report the end of the log, unless this replica has lost its state."""
         if paxos.repair.lost_state:
             return
@@ -77,11 +77,11 @@ class QuorumReads(State):
         else:
             ctx.send_unsynced(source, reply)
 
-    def _end_of_log(self, paxos: MultiPaxos) -> int:
+    def _end_of_log(self, paxos: ExtendedMultiPaxos) -> int:
         """Return the slot after the last accepted one, which may be unreadable."""
         return max(paxos.repair.holes_from(paxos, paxos.log.end), default=paxos.log.end - 1) + 1
 
-    def on_read_reply(self, paxos: MultiPaxos, ctx: Context, source: int, message: ReadReply) -> None:
+    def on_read_reply(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: ReadReply) -> None:
         """Count a reply. With a quorum, the read waits for the highest reported slot."""
         query = self.queries.get(message.round)
         if query is None or message.process != paxos.repair.process:
@@ -110,7 +110,7 @@ class QuorumReads(State):
         """Return the lowest slot that a read waits for."""
         return min((slot for slot, _ in self.waiting), default=NEVER)
 
-    def serve_ready(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def serve_ready(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Serve the reads whose slots have been executed."""
         ready = [command for slot, command in self.waiting if slot <= paxos.slot_out]
         self.waiting = [(slot, command) for slot, command in self.waiting if slot > paxos.slot_out]
@@ -118,7 +118,7 @@ class QuorumReads(State):
             ctx.read(command)
             ctx.answer(command)
 
-    def retry(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def retry(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Retransmit unanswered queries, and ask the leader to fill the slots that reads wait for."""
         if self.waiting and paxos.leader is not None:
             fill = Fill(max(slot for slot, _ in self.waiting))
@@ -130,7 +130,7 @@ class QuorumReads(State):
             missing = tuple(r for r in paxos.acceptors if not replied >> r & 1)
             ctx.broadcast_unsynced(missing, ReadQuery(paxos.repair.process, number))
 
-    def on_fill(self, paxos: MultiPaxos, ctx: Context, message: Fill) -> None:
+    def on_fill(self, paxos: ExtendedMultiPaxos, ctx: Context, message: Fill) -> None:
         """Propose no-ops up to the requested slot, except during a leadership transfer. This is safe because the values
         from phase 1 are already proposed."""
         if paxos.role == LEADER and paxos.window:

@@ -20,7 +20,7 @@ from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.multi_paxos.core import LEADER
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos
+    from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
 
 
 class Confirm(Message, frozen=True, gc=False):
@@ -52,12 +52,12 @@ class ReadIndex(State):
 
     # --- the leader ---------------------------------------------------------------------------------------------------
 
-    def serve(self, paxos: MultiPaxos, ctx: Context, command: Command) -> None:
+    def serve(self, paxos: ExtendedMultiPaxos, ctx: Context, command: Command) -> None:
         """Serve a read after the next confirmation round."""
         self.unconfirmed.append((self.round + 1, command))
         self.start_round(paxos, ctx)
 
-    def on_request(self, paxos: MultiPaxos, ctx: Context, source: int, message: ReadIndexRequest) -> None:
+    def on_request(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: ReadIndexRequest) -> None:
         """Send a read index immediately under a valid lease, and otherwise after the next confirmation round."""
         if paxos.role != LEADER:
             return
@@ -67,11 +67,11 @@ class ReadIndex(State):
             paxos.follower_reads.hold(source, message, self.round + 1)
             self.start_round(paxos, ctx)
 
-    def is_waiting(self, paxos: MultiPaxos) -> bool:
+    def is_waiting(self, paxos: ExtendedMultiPaxos) -> bool:
         """Whether a read or a request for a read index is pending."""
         return bool(self.unconfirmed or paxos.follower_reads.unconfirmed)
 
-    def start_round(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def start_round(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Start a confirmation round, and confirm it locally."""
         self.round += 1
         self.confirmed[paxos.me] = self.round
@@ -80,21 +80,21 @@ class ReadIndex(State):
         if paxos.phase1_quorum == len(paxos.everyone):
             self.serve_confirmed(paxos, ctx)  # every phase-1 quorum includes the leader
 
-    def on_confirmed(self, paxos: MultiPaxos, ctx: Context, source: int, message: Confirmed) -> None:
+    def on_confirmed(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: Confirmed) -> None:
         """Record a confirmation. It also counts for all earlier rounds."""
         if paxos.role == LEADER and message.ballot == paxos.promised and message.round > self.confirmed[source]:
             self.confirmed[source] = message.round
             self.serve_confirmed(paxos, ctx)
 
-    def confirmed_round(self, paxos: MultiPaxos) -> int:
+    def confirmed_round(self, paxos: ExtendedMultiPaxos) -> int:
         """Return the latest round whose confirmations intersect every phase-1 quorum."""
         return sorted(self.confirmed)[-paxos.leases.quorum]
 
-    def awaited_slot(self, paxos: MultiPaxos) -> int:
+    def awaited_slot(self, paxos: ExtendedMultiPaxos) -> int:
         """Return the end of the recovered slots if requests wait for their execution, and otherwise NEVER."""
         return paxos.leases.recovered if self.is_waiting(paxos) and not paxos.leases.has_recovered(paxos) else NEVER
 
-    def serve_confirmed(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def serve_confirmed(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Answer the confirmed requests, provided that the recovered slots are executed."""
         if self.is_waiting(paxos) and paxos.leases.has_recovered(paxos):
             confirmed = self.confirmed_round(paxos)
@@ -107,12 +107,12 @@ class ReadIndex(State):
                 else:
                     self.unconfirmed.append((number, command))
 
-    def on_heartbeat(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def on_heartbeat(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Start another round while requests are pending, in case the last one was lost."""
         if self.is_waiting(paxos):
             self.start_round(paxos, ctx)
 
-    def end(self, paxos: MultiPaxos) -> None:
+    def end(self, paxos: ExtendedMultiPaxos) -> None:
         """Keep the pending reads for the next leader after stepping down. Other replicas repeat their requests."""
         for _, command in self.unconfirmed:
             paxos.leases.forwarded.keep(command, paxos.options.queue_limit)
@@ -121,12 +121,12 @@ class ReadIndex(State):
 
     # --- the followers ------------------------------------------------------------------------------------------------
 
-    def on_confirm(self, paxos: MultiPaxos, ctx: Context, source: int, message: Confirm) -> None:
+    def on_confirm(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: Confirm) -> None:
         """Confirm the ballot if it is the promised one."""
         if message.ballot == paxos.promised:
             ctx.send_unsynced(source, Confirmed(message.ballot, message.round))
 
-    def on_reply(self, paxos: MultiPaxos, ctx: Context, source: int, message: ReadIndexReply) -> None:
+    def on_reply(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: ReadIndexReply) -> None:
         """Serve the reads that a read index covers. Like a heartbeat, the reply shows which slots are chosen."""
         if source == paxos.leader and message.ballot == paxos.promised and message.index > paxos.slot_out:
             paxos._learn_committed(ctx, source, message.ballot, message.index)

@@ -65,7 +65,7 @@ from consensus_bench.protocols.common.slots import CHOSEN, FIRST_SLOT
 from consensus_bench.protocols.multi_paxos.core import LEADER
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos
+    from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
 
 MAX_REPORTED: Final = 16_384
 """Maximum number of chosen slots in one RepairReply."""
@@ -147,7 +147,7 @@ class Repair(State):
             readable[slot] = (CHOSEN, readable[slot][1])
         return {**readable, "committed": executed}
 
-    def begin(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def begin(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Start a repair after a restart, if one is needed."""
         self.process = ctx.incarnation
         if paxos.roles.is_learner and (self.lost_state or self.damaged):
@@ -164,20 +164,20 @@ class Repair(State):
         """Return whether disk damage may have left the state machine without even the oldest keys."""
         return self.lost_state or bool(self.damaged) or self.is_relearning
 
-    def is_damaged_from(self, paxos: MultiPaxos, first: int) -> bool:
+    def is_damaged_from(self, paxos: ExtendedMultiPaxos, first: int) -> bool:
         """Return whether an accepted value from slot ``first`` on may be missing."""
         return self.lost_state or self.has_holes_from(paxos, first)
 
-    def has_holes_from(self, paxos: MultiPaxos, first: int) -> bool:
+    def has_holes_from(self, paxos: ExtendedMultiPaxos, first: int) -> bool:
         """Return whether a damaged slot from ``first`` on is still empty."""
         return bool(self.holes_from(paxos, first))
 
-    def holes_from(self, paxos: MultiPaxos, first: int) -> tuple[int, ...]:
+    def holes_from(self, paxos: ExtendedMultiPaxos, first: int) -> tuple[int, ...]:
         """Return the damaged slots from ``first`` on that are still empty."""
         first = max(first, paxos.slot_out)
         return tuple(slot for slot in self.damaged if slot >= first and paxos.log.ballot(slot) is None)
 
-    def follow(self, paxos: MultiPaxos, ctx: Context, ballot: Ballot, leader: int | None) -> None:
+    def follow(self, paxos: ExtendedMultiPaxos, ctx: Context, ballot: Ballot, leader: int | None) -> None:
         """Track the leader and the highest ballot without making a promise, while this replica's state is lost.
 
         The leader is needed to forward requests. The ballot is needed because the replica must rejoin with a promise at
@@ -192,7 +192,7 @@ class Repair(State):
 
     # --- querying the other replicas ----------------------------------------------------------------------------------
 
-    def send_queries(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def send_queries(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Query the replicas that have not replied with the highest ballot, or finish if no damage remains."""
         if not self.is_damaged_from(paxos, paxos.slot_out):
             if self.damaged:
@@ -204,7 +204,7 @@ class Repair(State):
             missing = tuple(r for r in paxos.acceptors if r not in self.replies or self.replies[r].ballot < ballot)
             ctx.broadcast_unsynced(missing, RepairQuery(self.process, ballot, paxos.slot_out))
 
-    def retry(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def retry(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Repeat the query. If catch-up has stalled, also query the replicas whose replies omitted slots."""
         if paxos.slot_out == self.queried_from:
             self.replies = {r: reply for r, reply in self.replies.items() if reply.omitted_below <= paxos.slot_out}
@@ -213,17 +213,17 @@ class Repair(State):
         self.recheck_replies(paxos, ctx)
         self.send_queries(paxos, ctx)
 
-    def recheck_replies(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def recheck_replies(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Re-evaluate the replies, whose omitted slots may have been learned by now."""
         if any(reply.omitted_below for reply in self.replies.values()):
             self.evaluate_replies(paxos, ctx, is_new=False)
 
-    def query_if_advanced(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def query_if_advanced(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Query again only if ``slot_out`` has advanced, so that identical Chosen messages trigger a single query."""
         if (self.lost_state or self.damaged) and paxos.slot_out > self.queried_from:
             self.send_queries(paxos, ctx)
 
-    def on_repair_query(self, paxos: MultiPaxos, ctx: Context, source: int, message: RepairQuery) -> None:
+    def on_repair_query(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: RepairQuery) -> None:
         """Promise and report as in phase 1b. A replica that is far behind, or has damaged slots in the requested range,
         sends only its chosen values. One that has lost its state sends nothing."""
         first, committed = message.first, paxos.slot_out
@@ -241,7 +241,7 @@ class Repair(State):
         reply = RepairReply(message.process, paxos.promised, leads, paxos._report(first), omitted_below)
         ctx.send_catch_up(source, reply, synced=True)
 
-    def on_repair_reply(self, paxos: MultiPaxos, ctx: Context, source: int, message: RepairReply) -> None:
+    def on_repair_reply(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: RepairReply) -> None:
         """Record a reply and learn the chosen values in it."""
         previous = self.replies.get(source)
         if message.process != self.process or not (self.lost_state or self.damaged):
@@ -258,7 +258,7 @@ class Repair(State):
         self.highest_promised = max(self.highest_promised, message.ballot)
         self.evaluate_replies(paxos, ctx, is_new)
 
-    def evaluate_replies(self, paxos: MultiPaxos, ctx: Context, is_new: bool) -> None:
+    def evaluate_replies(self, paxos: ExtendedMultiPaxos, ctx: Context, is_new: bool) -> None:
         """Rejoin if the replies allow it. Otherwise query again if the state is lost and all replicas have replied.
 
         ``is_new`` is set if the latest reply was the first from its sender or raised ``highest_promised``.
@@ -279,25 +279,25 @@ class Repair(State):
             self.highest_promised = self.fence = (self.highest_promised[0] + 1, paxos.me)
             self.send_queries(paxos, ctx)
 
-    def _knows_proposals_of_leader(self, paxos: MultiPaxos) -> bool:
+    def _knows_proposals_of_leader(self, paxos: ExtendedMultiPaxos) -> bool:
         """Return whether this replica is the leader, or has its reply and the slots that the reply omits."""
         reply = self._leaders_reply(paxos)
         return paxos.role == LEADER or (reply is not None and reply.omitted_below <= paxos.slot_out)
 
-    def _leaders_reply(self, paxos: MultiPaxos) -> RepairReply | None:
+    def _leaders_reply(self, paxos: ExtendedMultiPaxos) -> RepairReply | None:
         """Return the reply from the leader of the highest ballot that this replica knows, if there is one."""
         ballot = max(self.highest_promised, paxos.promised)
         return next((reply for reply in self.replies.values() if reply.leads and reply.ballot == ballot), None)
 
-    def have_all_replied(self, paxos: MultiPaxos) -> bool:
+    def have_all_replied(self, paxos: ExtendedMultiPaxos) -> bool:
         """Return whether every other replica has replied. A majority is not enough (invariant 1)."""
         return len(self.replies) == len(paxos.acceptors)
 
-    def has_learned_omitted_slots(self, paxos: MultiPaxos) -> bool:
+    def has_learned_omitted_slots(self, paxos: ExtendedMultiPaxos) -> bool:
         """Whether all slots that the replies leave out have been learned."""
         return all(reply.omitted_below <= paxos.slot_out for reply in self.replies.values())
 
-    def is_settled(self, paxos: MultiPaxos) -> bool:
+    def is_settled(self, paxos: ExtendedMultiPaxos) -> bool:
         """Return whether the highest ballot is this replica's fence or has an active leader. If so, the replies cover
         every value that a lost vote of this replica can help choose (invariant 2)."""
         ballot = self.highest_promised
@@ -305,7 +305,7 @@ class Repair(State):
             return ballot == self.fence
         return ballot[1] in self.replies and self.replies[ballot[1]].leads  # ballot (0, 0) may name a learner
 
-    def rejoin(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def rejoin(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Persist the merged replies and resume acting as an acceptor."""
         log, committed = paxos.log, paxos.slot_out
         for slot, (ballot, command) in sorted(self.reported(paxos).items()):
@@ -326,14 +326,14 @@ class Repair(State):
         _report_repair(ctx)
         paxos.snapshots.save_after_rejoining(paxos, ctx)
 
-    def _drop_unreadable(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def _drop_unreadable(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Delete the records that are still corrupt: a snapshot covers their slots, or no replica reported a value."""
         for slot in self.damaged:
             if slot < paxos.log.first or paxos.log.ballot(slot) is None:
                 ctx.forget(slot)
         self.damaged = ()
 
-    def reported(self, paxos: MultiPaxos) -> dict[int, tuple[Ballot, Command]]:
+    def reported(self, paxos: ExtendedMultiPaxos) -> dict[int, tuple[Ballot, Command]]:
         """Return the highest-ballot value reported for each slot, if it may be adopted."""
         highest = paxos._highest([self.replies[source].accepted for source in sorted(self.replies)])
         ballot = max(self.highest_promised, paxos.promised)

@@ -20,7 +20,7 @@ from consensus_bench.protocols.common.sessions import SessionsImage
 from consensus_bench.protocols.common.slots import FIRST_SLOT
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos
+    from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
 
 
 class Install(Message, frozen=True, gc=False):
@@ -48,20 +48,20 @@ class Snapshots(State):
         """The value of ``slot_out`` at which the next snapshot is taken."""
         self.retention = Retention()
 
-    def plan(self, paxos: MultiPaxos) -> None:
+    def plan(self, paxos: ExtendedMultiPaxos) -> None:
         """Schedule the next snapshot ``every`` slots from now."""
         self.due = paxos.slot_out + self.every if self.every else NEVER
         paxos._plan_wake()
 
     # --- taking snapshots ---------------------------------------------------------------------------------------------
 
-    def take(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def take(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Request a snapshot of the state machine. It arrives later as a message, in ``on_snapshot``."""
         self.taking = (paxos.slot_out - 1, paxos.sessions.image())
         self.plan(paxos)
         ctx.take_snapshot(paxos.slot_out - 1)
 
-    def on_snapshot(self, paxos: MultiPaxos, ctx: Context, message: Snapshot) -> None:
+    def on_snapshot(self, paxos: ExtendedMultiPaxos, ctx: Context, message: Snapshot) -> None:
         """Store the most recently requested snapshot, and compact the log except for the last ``every`` slots that it
         covers and those that the recipient of an earlier snapshot needs."""
         if self.taking is None or message.position != self.taking[0] or paxos.repair.lost_state:
@@ -71,7 +71,7 @@ class Snapshots(State):
         limit = paxos.window + len(message.items)
         self.save(paxos, ctx, self.retention.first_kept(ctx, message.position + 1 - self.every, limit))
 
-    def save(self, paxos: MultiPaxos, ctx: Context, first: int) -> None:
+    def save(self, paxos: ExtendedMultiPaxos, ctx: Context, first: int) -> None:
         """Persist the snapshot and delete the slots below ``first``."""
         ctx.persist("snapshot", self.newest)
         for slot in paxos.log.discard(first):
@@ -79,7 +79,7 @@ class Snapshots(State):
 
     # --- restoring snapshots ------------------------------------------------------------------------------------------
 
-    def restore(self, paxos: MultiPaxos, ctx: Context, disk: Mapping[Any, Any]) -> Mapping[Any, Any]:
+    def restore(self, paxos: ExtendedMultiPaxos, ctx: Context, disk: Mapping[Any, Any]) -> Mapping[Any, Any]:
         """Restore the snapshot on disk, if any, and return the records that it does not cover."""
         if "snapshot" not in disk:
             return disk
@@ -92,7 +92,7 @@ class Snapshots(State):
         rest = {key: disk[key] for key in disk if not isinstance(key, int) or key >= first}
         return {**rest, "committed": max(first, disk.get("committed", FIRST_SLOT))}
 
-    def adopt(self, paxos: MultiPaxos, ctx: Context, snapshot: Snapshot, sessions: SessionsImage) -> None:
+    def adopt(self, paxos: ExtendedMultiPaxos, ctx: Context, snapshot: Snapshot, sessions: SessionsImage) -> None:
         """Restore the state machine, the sessions and ``slot_out`` from a snapshot."""
         ctx.install(snapshot)
         self.newest = (snapshot, sessions)
@@ -104,13 +104,13 @@ class Snapshots(State):
 
     # --- transferring snapshots ---------------------------------------------------------------------------------------
 
-    def send(self, paxos: MultiPaxos, ctx: Context, to: int) -> None:
+    def send(self, paxos: ExtendedMultiPaxos, ctx: Context, to: int) -> None:
         """Send the snapshot in place of compacted slots."""
         if self.newest is not None and not ctx.snapshot_in_flight(to):
             ctx.send_catch_up(to, Install(paxos.promised, *self.newest, paxos.slot_out))
         self.retention.begin(ctx, to, paxos.log.first)
 
-    def on_install(self, paxos: MultiPaxos, ctx: Context, source: int, message: Install) -> None:
+    def on_install(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: Install) -> None:
         """Install a snapshot that is ahead of this replica, and then fetch any later chosen slots."""
         if message.ballot > paxos.promised:
             paxos._follow(ctx, message.ballot, None)
@@ -123,13 +123,13 @@ class Snapshots(State):
             paxos._advance(ctx)
         paxos._continue_catch_up(ctx, source, message.committed)
 
-    def is_ahead(self, paxos: MultiPaxos, snapshot: Snapshot) -> bool:
+    def is_ahead(self, paxos: ExtendedMultiPaxos, snapshot: Snapshot) -> bool:
         """Return whether the snapshot covers a slot that is not yet executed locally."""
         return snapshot.position >= paxos.slot_out
 
     # --- with a damaged disk (repair.py) ------------------------------------------------------------------------------
 
-    def drop_replaced(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def drop_replaced(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Delete the slots that an installed snapshot covers, without persisting the snapshot.
 
         A replica that has lost its state must not write a snapshot before it rejoins, or its disk would appear intact.
@@ -141,7 +141,7 @@ class Snapshots(State):
                 ctx.forget(slot)
         paxos.log.discard(paxos.slot_out)
 
-    def save_after_rejoining(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def save_after_rejoining(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Persist the snapshot installed during the repair, or, if there is none, delete any corrupt snapshot
         record."""
         if self.newest is not None:

@@ -15,7 +15,7 @@ from consensus_bench.protocols.common.peers import Rotation
 from consensus_bench.protocols.multi_paxos.core import Accept
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos
+    from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
 
 
 class Commit(Message, frozen=True, gc=False):
@@ -31,7 +31,7 @@ class Thrifty(State):
 
     __slots__ = ("quorum", "recipients", "rotation")
 
-    def __init__(self, paxos: MultiPaxos) -> None:
+    def __init__(self, paxos: ExtendedMultiPaxos) -> None:
         self.rotation = Rotation(paxos.me, paxos.cluster, paxos.promises)
         self.quorum: tuple[int, ...] = ()
         """The followers that form a phase-2 quorum with the leader."""
@@ -39,7 +39,7 @@ class Thrifty(State):
         """The recipients of each proposal in flight, by first slot."""
         self.choose(paxos)
 
-    def choose(self, paxos: MultiPaxos) -> None:
+    def choose(self, paxos: ExtendedMultiPaxos) -> None:
         """Select the fastest followers (common/peers.py)."""
         self.quorum = tuple([r for r in self.rotation.ranked() if r in paxos.acceptors][: paxos.phase2_quorum - 1])
         self.rotation.use(self.quorum)
@@ -49,14 +49,14 @@ class Thrifty(State):
         self.recipients[accept.slot] = self.quorum
         ctx.broadcast_unsynced(ctx.keeping_up(self.quorum, accept), accept)
 
-    def announce(self, paxos: MultiPaxos, ctx: Context, accept: Accept) -> None:
+    def announce(self, paxos: ExtendedMultiPaxos, ctx: Context, accept: Accept) -> None:
         """Send a chosen proposal to the replicas that did not receive its Accept."""
         recipients = self.recipients.pop(accept.slot, ())
         learners = tuple([r for r in paxos.others if r not in recipients])
         commit = Commit(accept.ballot, accept.slot, accept.commands)
         ctx.broadcast_unsynced(ctx.keeping_up(learners, commit), commit)
 
-    def on_heartbeat(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def on_heartbeat(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Measure round-trip times and choose the next quorum.
 
         If a proposal still waits for a follower that is slower than every member of the new quorum, it is also sent to

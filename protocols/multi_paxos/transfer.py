@@ -12,9 +12,8 @@ been re-elected in the meantime.
 
 *CheckQuorum.* Heartbeats show only that a leader can send. A leader that cannot receive, or whose disk has stalled,
 would remain leader forever. It therefore steps down if a phase-2 quorum or its own disk has not responded for the
-minimum election timeout. With the default options, it checks at every heartbeat and, on stepping down, asks another
-replica to campaign. The cluster then does not also have to wait for an election timeout. It also steps down in favour
-of a follower that would do clearly better (common/health.py).
+minimum election timeout. It checks at every heartbeat and, on stepping down, asks another replica to campaign. The
+cluster then does not also have to wait for an election timeout.
 
 While the leader's disk is stalled, the other acceptors can choose its proposals, but its client responses wait for the
 disk. The leader therefore tells its successor which responses are outstanding. The old leader cannot be re-elected
@@ -26,16 +25,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, Context, HandOver, Message
-from consensus_bench.protocols.common.health import Report
-from consensus_bench.protocols.common.leadership import NEVER, Leadership, gives_way
-from consensus_bench.protocols.common.peers import Probe, ProbeReply
-from consensus_bench.protocols.common.roles import cannot_lead, mask_of
+from consensus_bench.protocols.common.leadership import NEVER
+from consensus_bench.protocols.common.roles import cannot_lead
 from consensus_bench.protocols.common.slots import FIRST_SLOT
 from consensus_bench.protocols.common.succession import Ready
 from consensus_bench.protocols.multi_paxos.core import LEADER
+from consensus_bench.protocols.multi_paxos.health import HealthRule
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.multi_paxos.multi_paxos import MultiPaxos
+    from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
 
 
 class TakeOver(Message, frozen=True, gc=False):
@@ -74,16 +72,14 @@ class Alive(Message, frozen=True, gc=False):
     ballot: Ballot
 
 
-class Transfer(Leadership):
-    """Tracks follower activity and both sides of a leadership transfer."""
+class Transfer(HealthRule):
+    """Tracks follower activity and both sides of a leadership transfer. The health rule shares this state."""
 
-    __slots__ = ("accepted", "heartbeats_as_leader", "offer", "offered", "waives")
+    __slots__ = ("heartbeats_as_leader", "offer", "offered", "waives")
 
     def __init__(self, size: int, election_timeout_ns: int, heartbeat_ns: int) -> None:
         super().__init__(size, election_timeout_ns, heartbeat_ns)
         self.responded_upto = FIRST_SLOT
-        self.accepted = [0] * size
-        """If the leader's health is measured: the first slot of the proposal that each replica accepted last."""
         self.heartbeats_as_leader = 0
         """Heartbeats since this leader's election. This caps each follower's count of missed heartbeats, so that a new
         leader does not step down immediately."""
@@ -96,7 +92,7 @@ class Transfer(Leadership):
 
     # --- leadership transfer: the leader ------------------------------------------------------------------------------
 
-    def on_hand_over(self, paxos: MultiPaxos, ctx: Context, message: HandOver) -> None:
+    def on_hand_over(self, paxos: ExtendedMultiPaxos, ctx: Context, message: HandOver) -> None:
         """Start the requested transfer, or record why it is rejected."""
         to = self.best_transferee(paxos.succession.candidates()) if message.to is None else message.to
         reason = cannot_lead(paxos.options, to) or self.rejection_reason(paxos.role == LEADER, paxos.others, to)
@@ -105,7 +101,7 @@ class Transfer(Leadership):
         elif to is not None:
             self.start(paxos, ctx, to)
 
-    def on_ready(self, paxos: MultiPaxos, ctx: Context, source: int, message: Ready) -> None:
+    def on_ready(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: Ready) -> None:
         """Start a transfer if the sender should lead (common/succession.py)."""
         if paxos.role != LEADER or self.transferee is not None:
             return
@@ -113,7 +109,7 @@ class Transfer(Leadership):
             paxos.succession.record_attempt(ctx, source)
             self.start(paxos, ctx, source)
 
-    def start(self, paxos: MultiPaxos, ctx: Context, to: int) -> None:
+    def start(self, paxos: ExtendedMultiPaxos, ctx: Context, to: int) -> None:
         """Start a transfer. TakeOver is sent once the proposals in flight are chosen."""
         self.transferee = to
         paxos.window = 0  # queue new requests instead of proposing them
@@ -121,35 +117,35 @@ class Transfer(Leadership):
         paxos._plan_wake()
         self.offer_if_ready(paxos, ctx)
 
-    def awaited_slot(self, paxos: MultiPaxos) -> int:
+    def awaited_slot(self, paxos: ExtendedMultiPaxos) -> int:
         """Return the ``slot_out`` at which all proposals are chosen and TakeOver can be sent."""
         return paxos.next_slot if self.transferee is not None and not self.offered else NEVER
 
-    def offer_if_ready(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def offer_if_ready(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Send TakeOver if all proposals are chosen."""
         if paxos.slot_out >= self.awaited_slot(paxos):
             self.send_offer(paxos, ctx)
 
-    def send_offer(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def send_offer(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Revoke the lease and send TakeOver. The transferee can then be elected at any time."""
         assert self.transferee is not None
         self.offered = True
         paxos.leases.revoke(paxos, ctx)
         ctx.send_unsynced(self.transferee, TakeOver(paxos.promised, paxos.slot_out))
 
-    def on_declined(self, paxos: MultiPaxos, ctx: Context, source: int, message: Declined) -> None:
+    def on_declined(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: Declined) -> None:
         """Abort the transfer because the transferee is not eligible."""
         if source == self.transferee and message.ballot == paxos.promised:
             ctx.cancel_timer("transfer")
             self.fail(paxos, ctx, "the transfer target is not eligible to become leader")
 
-    def fail(self, paxos: MultiPaxos, ctx: Context, why: str) -> None:
+    def fail(self, paxos: ExtendedMultiPaxos, ctx: Context, why: str) -> None:
         """Abort the transfer and resume serving requests."""
         ctx.note(f"refused: {why}", HandOver(self.transferee))
         self.end(paxos)
         paxos._propose_queued(ctx, partial=True)
 
-    def end(self, paxos: MultiPaxos) -> None:
+    def end(self, paxos: ExtendedMultiPaxos) -> None:
         """Clear the transfer and allow new proposals again."""
         self.transferee = None
         self.offered = False
@@ -158,7 +154,7 @@ class Transfer(Leadership):
 
     # --- leadership transfer: the transferee --------------------------------------------------------------------------
 
-    def on_take_over(self, paxos: MultiPaxos, ctx: Context, source: int, message: TakeOver) -> None:
+    def on_take_over(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: TakeOver) -> None:
         """Catch up and campaign, or decline if this replica is not eligible. Ignore a stale request."""
         if source != paxos.leader:
             return
@@ -169,41 +165,40 @@ class Transfer(Leadership):
             paxos._learn_committed(ctx, source, message.ballot, message.committed)
             self.accept_if_ready(paxos, ctx)
 
-    def may_take_over(self, paxos: MultiPaxos, ctx: Context) -> bool:
+    def may_take_over(self, paxos: ExtendedMultiPaxos, ctx: Context) -> bool:
         """Return whether this replica may campaign now. A lease that it granted before a restart cannot be waived."""
         return paxos._may_campaign() and ctx.clock_ns >= paxos.leases.no_promises_until_ns
 
-    def accept_if_ready(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def accept_if_ready(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Campaign once all slots that TakeOver requires are executed."""
         offer = self.offer
         if offer is not None and offer.ballot == paxos.promised and paxos.slot_out >= offer.committed:
             paxos._campaign(ctx)
 
-    def use_offer(self, paxos: MultiPaxos) -> None:
+    def use_offer(self, paxos: ExtendedMultiPaxos) -> None:
         """Consume the pending TakeOver at the start of a campaign, and record which leases it waives."""
         offer, self.offer = self.offer, None
         self.waives = offer.ballot if offer is not None and offer.ballot == paxos.promised else (0, 0)
 
     # --- CheckQuorum --------------------------------------------------------------------------------------------------
 
-    def on_elected(self, paxos: MultiPaxos) -> None:
+    def on_elected(self, paxos: ExtendedMultiPaxos) -> None:
         """Reset activity tracking after an election."""
         self.begin(paxos.promises, paxos.slot_out)
         self.heartbeats_as_leader = 0
 
-    def check_quorum(self, paxos: MultiPaxos, ctx: Context) -> None:
-        """Record that a heartbeat interval has passed, probe the disk, and check the quorum unless a separate timer
-        does so."""
+    def check_quorum(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
+        """Record that a heartbeat interval has passed, and check the leader's disk and its quorum."""
         self.heartbeats_as_leader += 1
         self.tick()
         ctx.send(paxos.me, Durable(paxos.promised, paxos.slot_out))
-        successor = self.best_transferee(paxos.health.urgent_successors(ctx))
-        if successor is not None and gives_way(paxos.options):
+        successor = self._urgent_successor(paxos, ctx)
+        if successor is None:
+            paxos._check_quorum_at_heartbeat(ctx)
+        else:
             self._step_down(paxos, ctx, successor)
-        elif not paxos.options.periodic_quorum_check:
-            self.require_quorum(paxos, ctx, self.election_timeout_heartbeats)
 
-    def require_quorum(self, paxos: MultiPaxos, ctx: Context, max_silence: int) -> None:
+    def require_quorum(self, paxos: ExtendedMultiPaxos, ctx: Context, max_silence: int) -> None:
         """Step down unless a quorum and the leader's own disk have responded within ``max_silence`` heartbeats."""
         responsive = [
             min(missed, self.heartbeats_as_leader) <= max_silence for missed in self.heartbeats_since_response
@@ -211,74 +206,37 @@ class Transfer(Leadership):
         if not responsive[paxos.me] or sum([responsive[r] for r in paxos.everyone]) < paxos.phase2_quorum:
             self.resign(paxos, ctx)
 
-    def on_alive(self, paxos: MultiPaxos, source: int, message: Alive) -> None:
+    def on_alive(self, paxos: ExtendedMultiPaxos, source: int, message: Alive) -> None:
         """Mark the sender as active."""
         if paxos.role == LEADER and message.ballot == paxos.promised:
             self.heartbeats_since_response[source] = 0
 
-    def on_durable(self, paxos: MultiPaxos, message: Durable) -> None:
+    def on_durable(self, paxos: ExtendedMultiPaxos, message: Durable) -> None:
         """Record that the leader's own disk is responsive."""
         if paxos.role == LEADER and message.ballot == paxos.promised:
             self.heartbeats_since_response[paxos.me] = 0
             self.responded_upto = message.committed
 
-    def resign(self, paxos: MultiPaxos, ctx: Context) -> None:
-        """Step down, unless no other replica can lead. With ``transfer_on_step_down``, ask a successor to campaign."""
+    def resign(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
+        """Step down and ask a successor to campaign, unless no other replica can lead."""
         to = self.best_transferee(paxos.succession.candidates())
         if to is not None:
             self._step_down(paxos, ctx, to)
 
-    def _step_down(self, paxos: MultiPaxos, ctx: Context, successor: int) -> None:
+    def _step_down(self, paxos: ExtendedMultiPaxos, ctx: Context, successor: int) -> None:
         ctx.note("suspected")
         paxos._follow(ctx, paxos.promised, None)
-        if paxos.options.transfer_on_step_down:
-            ctx.send_unsynced(successor, Resigned(paxos.promised, self.responded_upto))
+        paxos._ask_to_campaign(ctx, successor)
 
-    def on_resigned(self, paxos: MultiPaxos, ctx: Context, source: int, message: Resigned) -> None:
+    def on_resigned(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: Resigned) -> None:
         """Campaign without catching up from the failed leader, and record its outstanding client responses."""
         if source == paxos.leader and message.ballot == paxos.promised:
             self.on_take_over(paxos, ctx, source, TakeOver(message.ballot, FIRST_SLOT))
             self.respond_from = message.answered
 
-    def respond_for_previous_leader(self, paxos: MultiPaxos, ctx: Context) -> None:
+    def respond_for_previous_leader(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Send the client responses that the previous leader reported as outstanding in Resigned."""
         first, self.respond_from = max(self.respond_from, paxos.log.first), NEVER
         for command in paxos.log.values(first, paxos.slot_out) if first < paxos.slot_out else ():
             if command.kind != "noop":
                 ctx.answer(command)
-
-    # --- health (common/health.py) ---------------------------------------------------------------------------------
-
-    def check_health(self, paxos: MultiPaxos, ctx: Context) -> None:
-        """Time the proposals, and check possible successors if they are late. Called at each heartbeat."""
-        successors: tuple[int, ...] = ()
-        if gives_way(paxos.options):
-            successors = paxos.roles.successors
-            self._time_proposals(paxos, ctx)
-            paxos.health.late |= self.silent()
-        paxos.health.check_peers(ctx, successors, list(paxos.succession.healthy))
-
-    def _time_proposals(self, paxos: MultiPaxos, ctx: Context) -> None:
-        """Time the replicas that acknowledge every proposal. The others are probed, as a thrifty leader does anyway."""
-        newest = max(next(reversed(paxos.proposed), 0), max(self.accepted))
-        for replica in paxos.learners if paxos.thrifty is None else paxos.others:
-            self.accepted[replica] = newest
-        paxos.health.time_commands(ctx, newest, self.accepted)
-        if paxos.learners and paxos.thrifty is None:
-            ctx.broadcast_unsynced(paxos.learners, Probe(ctx.clock_ns))
-
-    def on_probe_reply(self, paxos: MultiPaxos, ctx: Context, source: int, message: ProbeReply) -> None:
-        """Time a replica that does not acknowledge every proposal. A learner sends no other sign of life."""
-        if paxos.role == LEADER and paxos.health.is_measured:
-            paxos.health.record(ctx, source, ctx.clock_ns - message.sent_ns)
-            if source in paxos.learners:
-                self.heartbeats_since_response[source] = 0
-
-    def on_report(self, paxos: MultiPaxos, ctx: Context, source: int, message: Report) -> None:
-        """Step down if the sender would do clearly better."""
-        if paxos.role != LEADER:
-            return
-        quorum_ns = paxos.health.quorum_ns(message, paxos.everyone, max(paxos.phase1_quorum, paxos.phase2_quorum))
-        is_better = paxos.health.should_give_way(ctx, source, message, quorum_ns, ~mask_of(paxos.options.witnesses))
-        if is_better and gives_way(paxos.options) and self.transferee is None:
-            self._step_down(paxos, ctx, source)

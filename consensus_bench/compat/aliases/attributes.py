@@ -202,6 +202,7 @@ ATTRIBUTES: Final = {
         "Elections": {"hears_leader": "has_active_leader", "ask_pre_votes": "request_pre_votes"}
     },
     "protocols.multi_paxos.epochs": {"Epochs": {"refuses": "reject_if_outdated"}},
+    "protocols.multi_paxos.extended": {"ExtendedMultiPaxos": {"reads_apart": "reads_bypass_log"}},
     "protocols.multi_paxos.leases": {
         "Leases": {
             "give_up": "revoke",
@@ -212,7 +213,6 @@ ATTRIBUTES: Final = {
             "silent_until_ns": "no_promises_until_ns",
         }
     },
-    "protocols.multi_paxos.multi_paxos": {"MultiPaxos": {"reads_apart": "reads_bypass_log"}},
     "protocols.multi_paxos.quorum_reads": {
         "QuorumReads": {"ask_again": "retry", "needed": "required_slot"},
         "ReadQuery": {"life": "process"},

@@ -90,7 +90,7 @@ MODULES: Final = {
     "protocols.multi_paxos_election": "protocols.multi_paxos.elections",
     "protocols.multi_paxos_learner": "protocols.multi_paxos.core",
     "protocols.multi_paxos_messages": (
-        "protocols.multi_paxos.core,multi_paxos,epochs,leases,quorum_reads,repair,snapshots,transfer"
+        "protocols.multi_paxos.core,multi_paxos,extended,epochs,leases,quorum_reads,repair,snapshots,transfer"
     ),
     "protocols.multi_paxos_reads": "protocols.multi_paxos.leases,quorum_reads",
     **{

@@ -13,6 +13,7 @@ from consensus_bench.protocols.common.slots import CHOSEN
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
 from consensus_bench.protocols.multi_paxos.core import CANDIDATE, Accept, Forward
 from consensus_bench.protocols.multi_paxos.epochs import Epochs
+from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
 from consensus_bench.protocols.multi_paxos.leases import Leases
 from consensus_bench.protocols.multi_paxos.repair import Repair
 
@@ -107,7 +108,7 @@ class UnsafeUnaskedReads(Leases):
 
     __slots__ = ()
 
-    def serve(self, paxos: MultiPaxos, ctx: Context, command: Command) -> None:
+    def serve(self, paxos: ExtendedMultiPaxos, ctx: Context, command: Command) -> None:
         """Serve the read without checking the lease."""
         ctx.read(command)
         ctx.answer(command)
@@ -135,7 +136,7 @@ class UnsafeEpochsUnchecked(Epochs):
 
     __slots__ = ()
 
-    def is_current(self, paxos: MultiPaxos, message: Forward) -> bool:
+    def is_current(self, paxos: ExtendedMultiPaxos, message: Forward) -> bool:
         """Accept requests from any epoch."""
         return True
 
