@@ -99,7 +99,7 @@ class Forward(Message, frozen=True, gc=False):
 class Prepare(Message, frozen=True, gc=False):
     """Phase 1a for all slots from ``first`` on. The sender knows the chosen values of all earlier slots.
 
-    The core ignores ``waives`` (see leases.py) and only echoes ``incarnation`` in Promise (see repair.py).
+    The core ignores ``waives`` (see leases.py) and only echoes ``incarnation`` in Promise (see repair/).
     """
 
     ballot: Ballot
@@ -118,7 +118,7 @@ class Promise(Message, frozen=True, gc=False):
 
 
 class PartialPromise(Promise, frozen=True, gc=False):
-    """A Promise whose sender may have accepted any value in the slots ``unreadable`` (abstention.py)."""
+    """A Promise whose sender may have accepted any value in the slots ``unreadable`` (repair/abstention.py)."""
 
     unreadable: tuple[int, ...] = ()
 
@@ -479,7 +479,7 @@ class MultiPaxosCore(Replica):
             self._learn_committed(ctx, source, ballot, message.committed)
 
     def _may_vote(self) -> bool:
-        """Return whether this replica may act as an acceptor. Only disk repair (repair.py) restricts this."""
+        """Return whether this replica may act as an acceptor. Only disk repair (repair/) restricts this."""
         return True
 
     def _accept(self, ctx: Context, accept: Accept) -> None:

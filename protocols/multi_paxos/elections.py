@@ -47,7 +47,7 @@ class Elections(State):
 
     def on_pre_vote(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int) -> None:
         """Grant the pre-vote if no leader is active, or if the request comes from the leader itself, which must have
-        stepped down. Otherwise, or if this replica has lost its state (repair.py), do not reply."""
+        stepped down. Otherwise, or if this replica has lost its state (repair/), do not reply."""
         if paxos._may_vote() and (source == paxos.leader or not self.has_active_leader(paxos, ctx)):
             ctx.send_unsynced(source, PreVoteReply(paxos.promised))
 

@@ -36,7 +36,6 @@ from consensus_bench.protocols.common.roles import Roles
 from consensus_bench.protocols.common.round_trips import Ping, Pong
 from consensus_bench.protocols.common.slots import CHOSEN
 from consensus_bench.protocols.common.succession import Attempted, Poll, Reach, Reached, Ready, Succession
-from consensus_bench.protocols.multi_paxos.abstention import Abstention
 from consensus_bench.protocols.multi_paxos.core import (
     FOLLOWER,
     LEADER,
@@ -56,7 +55,8 @@ from consensus_bench.protocols.multi_paxos.leases import Extend, Extended, Lease
 from consensus_bench.protocols.multi_paxos.options import MultiPaxosOptions
 from consensus_bench.protocols.multi_paxos.quorum_reads import Fill, QuorumReads, ReadQuery, ReadReply
 from consensus_bench.protocols.multi_paxos.read_index import Confirm, Confirmed, ReadIndex
-from consensus_bench.protocols.multi_paxos.repair import Repair, RepairQuery, RepairReply
+from consensus_bench.protocols.multi_paxos.repair.abstention import Abstention
+from consensus_bench.protocols.multi_paxos.repair.repair import Repair, RepairQuery, RepairReply
 from consensus_bench.protocols.multi_paxos.snapshots import Install, Snapshots
 from consensus_bench.protocols.multi_paxos.thrifty import Commit, Thrifty
 from consensus_bench.protocols.multi_paxos.transfer import Alive, Declined, Durable, Resigned, TakeOver, Transfer
@@ -157,7 +157,7 @@ class ExtendedMultiPaxos(MultiPaxosCore):
             super()._on_election_timeout(ctx)
 
     def _may_campaign(self) -> bool:
-        """Return whether this replica is a full voter that has not lost its persisted state (repair.py)."""
+        """Return whether this replica is a full voter that has not lost its persisted state (repair/)."""
         return not (self.repair.lost_state or self.roles.is_witness or self.roles.is_learner)
 
     def _campaign(self, ctx: Context) -> None:
@@ -176,7 +176,7 @@ class ExtendedMultiPaxos(MultiPaxosCore):
         return Prepare(self.promised, self.slot_out, self.transfer.waives, self.repair.incarnation)
 
     def on_promise(self, ctx: Context, source: int, message: Promise) -> None:
-        """Ignore promises that this replica requested before it lost its persisted state (repair.py)."""
+        """Ignore promises that this replica requested before it lost its persisted state (repair/)."""
         if message.incarnation == self.repair.incarnation:
             super().on_promise(ctx, source, message)
 

@@ -4,7 +4,7 @@ The leader serves a read, or gives another replica a read index (common/follower
 
 - N - Q1 + 1 acceptors have confirmed, in a round that started after the request arrived, that they have promised no
   higher ballot. They intersect every phase-1 quorum, so no later leader had been elected when the request arrived. A
-  replica that has lost its promise confirms nothing until it is repaired (repair.py, invariant 1).
+  replica that has lost its promise confirms nothing until it is repaired (repair/, invariant 1).
 - The leader has executed all slots recovered in phase 1. No other replica can then have executed more than the leader.
 
 No clock is needed. With ``reads = "lease"``, a valid lease replaces the confirmation of a follower's request.

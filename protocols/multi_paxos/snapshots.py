@@ -127,7 +127,7 @@ class Snapshots(State):
         """Return whether the snapshot covers a slot that is not yet executed locally."""
         return snapshot.position >= paxos.slot_out
 
-    # --- with a damaged disk (repair.py) ------------------------------------------------------------------------------
+    # --- with a damaged disk (repair/) ------------------------------------------------------------------------------
 
     def drop_replaced(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Delete the slots that an installed snapshot covers, without persisting the snapshot.

@@ -44,7 +44,7 @@ class TakeOver(Message, frozen=True, gc=False):
 
 
 class Declined(Message, frozen=True, gc=False):
-    """Rejects TakeOver because the sender has lost its state (repair.py) or restarted less than a lease period ago."""
+    """Rejects TakeOver because the sender has lost its state (repair/) or restarted less than a lease period ago."""
 
     ballot: Ballot
 
@@ -67,7 +67,7 @@ class Durable(Message, frozen=True, gc=False):
 
 class Alive(Message, frozen=True, gc=False):
     """Acknowledges a Heartbeat for CheckQuorum. It is sent after earlier writes are durable, and not at all by a
-    replica that has lost its state (repair.py)."""
+    replica that has lost its state (repair/)."""
 
     ballot: Ballot
 

@@ -22,14 +22,14 @@ from consensus_bench.protocols.common.sessions import SessionsImage
 from consensus_bench.protocols.common.slots import CHOSEN, FIRST_SLOT
 from consensus_bench.protocols.common.succession import Ready, Succession
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
-from consensus_bench.protocols.multi_paxos.abstention import Abstention
 from consensus_bench.protocols.multi_paxos.core import LEADER, Accept, Accepted, Chosen, Forward, Promise
 from consensus_bench.protocols.multi_paxos.elections import Elections
 from consensus_bench.protocols.multi_paxos.epochs import Epochs
 from consensus_bench.protocols.multi_paxos.leases import Extend, Extended, Leases
 from consensus_bench.protocols.multi_paxos.quorum_reads import Fill, QuorumReads, ReadQuery, ReadReply
 from consensus_bench.protocols.multi_paxos.read_index import Confirm, Confirmed, ReadIndex
-from consensus_bench.protocols.multi_paxos.repair import Repair, RepairReply
+from consensus_bench.protocols.multi_paxos.repair.abstention import Abstention
+from consensus_bench.protocols.multi_paxos.repair.repair import Repair, RepairReply
 from consensus_bench.protocols.multi_paxos.snapshots import Install, Snapshots
 from consensus_bench.protocols.multi_paxos.transfer import Resigned, Transfer
 

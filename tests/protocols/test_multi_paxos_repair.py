@@ -16,7 +16,7 @@ from consensus_bench.contract.steps import Deliver, Recover, Timer, step
 from consensus_bench.protocols.common.slots import CHOSEN
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions, repair
 from consensus_bench.protocols.multi_paxos.core import Accept, Accepted, Chosen, Heartbeat, Prepare, Promise
-from consensus_bench.protocols.multi_paxos.repair import RepairQuery, RepairReply
+from consensus_bench.protocols.multi_paxos.repair.repair import RepairQuery, RepairReply
 from consensus_bench.simulation.workload import Workload
 
 A, B, C = (put(1, client=client) for client in range(1, 4))

@@ -12,7 +12,7 @@ from test_multi_paxos_repair import damage_disk
 from consensus_bench.contract import Replica
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.multi_paxos.core import Accept, Chosen, Fetch, Heartbeat
-from consensus_bench.protocols.multi_paxos.repair import RepairQuery, RepairReply
+from consensus_bench.protocols.multi_paxos.repair.repair import RepairQuery, RepairReply
 from consensus_bench.protocols.multi_paxos.snapshots import Install
 
 A, B, C, D, E = (put(1, client=client) for client in range(1, 6))

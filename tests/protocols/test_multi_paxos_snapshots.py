@@ -17,7 +17,7 @@ from consensus_bench.contract.steps import Deliver, Recover, step
 from consensus_bench.protocols.common.sessions import Sessions
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
 from consensus_bench.protocols.multi_paxos.core import Accept, Chosen, Fetch, Heartbeat, Prepare, Promise
-from consensus_bench.protocols.multi_paxos.repair import RepairQuery
+from consensus_bench.protocols.multi_paxos.repair.repair import RepairQuery
 from consensus_bench.protocols.multi_paxos.snapshots import Install
 
 OPTIONS = MultiPaxosOptions(snapshot_every=3)

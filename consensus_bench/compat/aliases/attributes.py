@@ -218,7 +218,7 @@ ATTRIBUTES: Final = {
         "ReadQuery": {"life": "process"},
         "ReadReply": {"life": "process"},
     },
-    "protocols.multi_paxos.repair": {
+    "protocols.multi_paxos.repair.repair": {
         "Repair": {
             "ask_if_news": "query_if_advanced",
             "have_all_answered": "have_all_replied",

@@ -93,10 +93,9 @@ MODULES: Final = {
         "protocols.multi_paxos.core,multi_paxos,extended,epochs,leases,quorum_reads,repair,snapshots,transfer"
     ),
     "protocols.multi_paxos_reads": "protocols.multi_paxos.leases,quorum_reads",
-    **{
-        f"protocols.multi_paxos_{m}": f"protocols.multi_paxos.{m}"
-        for m in ("epochs", "repair", "snapshots", "transfer")
-    },
+    "protocols.multi_paxos_repair": "protocols.multi_paxos.repair.repair",
+    **{f"protocols.multi_paxos_{m}": f"protocols.multi_paxos.{m}" for m in ("epochs", "snapshots", "transfer")},
+    **_grouped("protocols.multi_paxos.repair", "abstention"),
     "protocols.raft_election": "protocols.raft.elections,core,membership",
     "protocols.raft_messages": "protocols.raft.core,raft,extended,elections,reads,repair,snapshots,transfer",
     "protocols.raft_replication": "protocols.raft.core",
@@ -126,6 +125,7 @@ PACKAGES: Final = {
     "experiments.elections": "run",
     "experiments.failover": "trial",
     "experiments.study": "spec",
+    "protocols.multi_paxos.repair": "repair",
     "protocols.raft.repair": "repair",
     "report.failover": "sections",
 }

@@ -310,7 +310,7 @@ NAMES: Final = {
         "PART": "MAX_CHOSEN",
     },
     "protocols.multi_paxos.leases": {"NOBODY": "NO_HOLDER"},
-    "protocols.multi_paxos.repair": {**_REPAIR_MESSAGES, "REPORT": "MAX_REPORTED"},
+    "protocols.multi_paxos.repair.repair": {**_REPAIR_MESSAGES, "REPORT": "MAX_REPORTED"},
     "protocols.multi_paxos.transfer": {"MultiPaxosTransfer": "protocols.multi_paxos.core:MultiPaxosCore"},
     "protocols.raft.core": {"CHUNK": "MAX_ENTRIES", "RaftElection": "RaftCore"},
     "protocols.raft.log": {"RaftLog": "Log"},

@@ -22,7 +22,7 @@ from consensus_bench.cli import explore
 from consensus_bench.contract import Cluster, Command, ConfigError, Context, PropertyViolated
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.protocols.multi_paxos import MultiPaxos
-from consensus_bench.protocols.multi_paxos.repair import RepairQuery
+from consensus_bench.protocols.multi_paxos.repair.repair import RepairQuery
 
 TRACES = sorted((ROOT / "results" / "break" / "traces").glob("*.json"))
 COMMANDS = (Command(0, 1, "put", "x", 1), Command(1, 1, "swap", "x", 2), Command(2, 1, "get", "x"))

@@ -15,7 +15,7 @@ from consensus_bench.protocols.multi_paxos.core import CANDIDATE, Accept, Forwar
 from consensus_bench.protocols.multi_paxos.epochs import Epochs
 from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
 from consensus_bench.protocols.multi_paxos.leases import Leases
-from consensus_bench.protocols.multi_paxos.repair import Repair
+from consensus_bench.protocols.multi_paxos.repair.repair import Repair
 
 
 class UnsafeNoPhase1(MultiPaxos):

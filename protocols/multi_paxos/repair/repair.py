@@ -1,15 +1,6 @@
-"""Recovery of a Multi-Paxos replica from a corrupt or lost disk.
+"""The exchange that repairs a Multi-Paxos replica, and its safety argument. ``__init__.py`` has the overview.
 
-An acknowledged record must not be treated as never written (Alagappan et al., "Protocol-Aware Recovery for
-Consensus-Based Storage", FAST 2018). There are two cases:
-
-- The promised ballot, the incarnation (see invariant 1), the snapshot or the whole disk is unreadable. The replica has
-  *lost its state*: it may have promised any ballot and accepted any value. It learns and executes chosen values, but
-  does not vote, promise, campaign or serve Fetch.
-- Only log slots are unreadable. The replica runs normally and abstains from those slots in phase 1 (abstention.py).
-  It votes in phase 2, because accepting a value at or above its promised ballot overwrites the slot anyway.
-
-In both cases it sends RepairQuery to all other replicas. They report their promises and accepted values, and raise
+A damaged replica sends RepairQuery to all others. They report their promises and accepted values, and raise
 their promises to the highest one reported. A replica that has lost its state waits until *all* have promised the same
 ballot b, where b either has an active leader among them or is a *fence*: a new, higher ballot that the replica picks
 only to block all earlier ones, and at which it never proposes. It then persists a promise of b and the
