@@ -1,7 +1,7 @@
 """The byte budget for catch-up, repair and retransmission, the same in all protocols.
 
 The *backlog* is the older data that a peer is missing. A NIC transmits in order, so sending the backlog delays every
-new command queued behind it. A replica therefore sends each peer one chunk of backlog at a time, and sends the next
+new command queued behind it. A replica therefore sends each peer one *chunk* of backlog at a time, and sends the next
 after an acknowledgement or a timeout. On a slow NIC or link, chunks are smaller.
 """
 

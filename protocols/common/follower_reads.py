@@ -28,7 +28,7 @@ from consensus_bench.protocols.common.leadership import NEVER
 
 
 class ReadIndexRequest(Message, frozen=True, gc=False):
-    """Asks the leader for a read index. ``process`` and ``number`` together identify the request.
+    """Follower reads: asks the leader for a read index. ``process`` and ``number`` together identify the request.
 
     It is exempt from backpressure (``is_request``), which would make a whole batch of reads wait behind queued writes.
     """
@@ -38,7 +38,7 @@ class ReadIndexRequest(Message, frozen=True, gc=False):
 
 
 class ReadIndexReply(Message, frozen=True, gc=False):
-    """The response to ReadIndexRequest from the leader of ``ballot``, which is (term, 0) in Raft.
+    """Follower reads: the response to ReadIndexRequest from the leader of ``ballot``, which is (term, 0) in Raft.
 
     ``index`` is the leader's ``commit_index`` in Raft and its ``slot_out`` in Multi-Paxos.
     """

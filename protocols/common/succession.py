@@ -1,7 +1,7 @@
-"""Leadership transfers that no operator requests: to a preferred leader, and away from a witness (roles.py).
+"""*Succession*: the transfers that no operator requests, to a preferred leader or away from a witness (roles.py).
 
 A transfer pauses the service, and a target that campaigns but cannot win leaves the cluster without a leader. The
-leader therefore rehearses it at every heartbeat, with messages that change no protocol state:
+leader therefore *rehearses* it at every heartbeat, with messages that change no protocol state:
 
     leader --Poll--> target --Reach--> voters --Reached--> target --Ready--> leader
 
@@ -42,34 +42,35 @@ _DISK_WRITES: Final = 6
 
 
 class Poll(Message, frozen=True, gc=False):
-    """Asks whether the receiver could take over. It must hold the log up to ``committed``. The other messages of the
-    rehearsal echo ``sent_ns``, a reading of the leader's clock."""
+    """Succession: asks whether the receiver could take over. It must hold the log up to ``committed``. The other
+    messages of the rehearsal echo ``sent_ns``, a reading of the leader's clock."""
 
     committed: int
     sent_ns: int
 
 
 class Reach(Message, frozen=True, gc=False):
-    """Asks whether the receiver could vote."""
+    """Succession: asks whether the receiver could vote."""
 
     sent_ns: int
 
 
 class Reached(Message, frozen=True, gc=False):
-    """The response to Reach from a replica that could vote."""
+    """Succession: the response to Reach from a replica that could vote."""
 
     sent_ns: int
 
 
 class Ready(Message, frozen=True, gc=False):
-    """The sender has reached a quorum. ``process`` changes whenever it restarts."""
+    """Succession: the sender has reached a quorum. ``process`` changes whenever it restarts."""
 
     process: int
     sent_ns: int
 
 
 class Attempted(Message, frozen=True, gc=False):
-    """The leader has begun a transfer to the preferred replica ``to``, whose probation now has ``doublings``."""
+    """Succession: the leader has begun a transfer to the preferred replica ``to``, whose probation now has
+    ``doublings``."""
 
     to: int
     doublings: int

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 
 class Outdated(Message, frozen=True, gc=False):
-    """Rejects the request (``client``, ``sequence``) because its epoch ``ballot`` has ended."""
+    """Epochs: rejects the request (``client``, ``sequence``) because its epoch ``ballot`` has ended."""
 
     client: int
     sequence: int

@@ -33,14 +33,14 @@ NO_HOLDER: Final = -1
 
 
 class Extend(Message, frozen=True, gc=False):
-    """The leader of ``ballot`` requests a lease. ``round`` numbers the requests."""
+    """Leases: the leader of ``ballot`` requests a lease. ``round`` numbers the requests."""
 
     ballot: Ballot
     round: int
 
 
 class Extended(Message, frozen=True, gc=False):
-    """Grants the lease requested in ``round``."""
+    """Leases: grants the lease requested in ``round``."""
 
     ballot: Ballot
     round: int

@@ -23,14 +23,14 @@ if TYPE_CHECKING:
 
 
 class ReadQuery(Message, frozen=True, gc=False):
-    """Requests the end of the receiver's log. ``process`` and ``round`` together identify the query."""
+    """Quorum reads: requests the end of the receiver's log. ``process`` and ``round`` together identify the query."""
 
     process: int
     round: int
 
 
 class ReadReply(Message, frozen=True, gc=False):
-    """The response to ReadQuery. ``end`` is one past the sender's highest accepted slot."""
+    """Quorum reads: the response to ReadQuery. ``end`` is one past the sender's highest accepted slot."""
 
     process: int
     round: int
@@ -38,7 +38,7 @@ class ReadReply(Message, frozen=True, gc=False):
 
 
 class Fill(Message, frozen=True, gc=False):
-    """Asks the leader to propose no-ops in its unused slots below ``end``."""
+    """Quorum reads: asks the leader to propose no-ops in its unused slots below ``end``."""
 
     end: int
 

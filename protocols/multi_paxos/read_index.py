@@ -24,14 +24,14 @@ if TYPE_CHECKING:
 
 
 class Confirm(Message, frozen=True, gc=False):
-    """Asks the receiver to confirm that ``ballot`` is still the highest that it has promised."""
+    """ReadIndex: asks the receiver to confirm that ``ballot`` is still the highest that it has promised."""
 
     ballot: Ballot
     round: int
 
 
 class Confirmed(Message, frozen=True, gc=False):
-    """The response to Confirm from a replica that still follows the leader."""
+    """ReadIndex: the response to Confirm from a replica that still follows the leader."""
 
     ballot: Ballot
     round: int

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class Commit(Message, frozen=True, gc=False):
-    """``commands`` were chosen at ``ballot``, in consecutive slots from ``slot`` on."""
+    """Thrifty quorums and learners: ``commands`` were chosen at ``ballot``, in consecutive slots from ``slot`` on."""
 
     ballot: Ballot
     slot: int

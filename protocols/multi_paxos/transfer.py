@@ -37,29 +37,31 @@ if TYPE_CHECKING:
 
 
 class TakeOver(Message, frozen=True, gc=False):
-    """The leader of ``ballot`` asks the receiver to campaign once it has learned all slots below ``committed``."""
+    """Leadership transfer: the leader of ``ballot`` asks the receiver to campaign once it has learned all slots below
+    ``committed``."""
 
     ballot: Ballot
     committed: int
 
 
 class Declined(Message, frozen=True, gc=False):
-    """Rejects TakeOver because the sender has lost its state (repair/) or restarted less than a lease period ago."""
+    """Leadership transfer: rejects TakeOver because the sender has lost its state (repair/) or restarted less than a
+    lease period ago."""
 
     ballot: Ballot
 
 
 class Resigned(Message, frozen=True, gc=False):
-    """The leader of ``ballot`` has stepped down and asks the receiver to campaign. The next leader must respond to the
-    commands chosen from slot ``answered`` on."""
+    """CheckQuorum and the health rule: the leader of ``ballot`` has stepped down and asks the receiver to campaign. The
+    next leader must respond to the commands chosen from slot ``answered`` on."""
 
     ballot: Ballot
     answered: int
 
 
 class Durable(Message, frozen=True, gc=False):
-    """A disk probe that the leader sends to itself. Its arrival shows that all earlier writes are durable, and hence
-    that the client responses for the slots below ``committed`` have been sent."""
+    """CheckQuorum: the leader sends this to itself to check its disk. Its arrival shows that all earlier writes are
+    durable, and hence that the client responses for the slots below ``committed`` have been sent."""
 
     ballot: Ballot
     committed: int

@@ -160,8 +160,8 @@ class Refused(Message, frozen=True, gc=False):
 class Progress(State):
     """The leader's replication state for one follower, similar to etcd's Progress.
 
-    - PROBE: the last matching index is unknown. The leader sends one AppendEntries, starting at ``next_index``, and
-      waits for the response.
+    - PROBE: the last matching index is unknown. The leader *probes* the follower's log: it sends one AppendEntries,
+      starting at ``next_index``, and waits for the response. (The message Probe of common/peers.py is unrelated.)
     - REPLICATE: the whole log has been sent, and each new entry is sent immediately.
     - PAUSED: a flow control limit has been reached, and the entries from ``next_index`` on are held back.
 

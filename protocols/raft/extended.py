@@ -325,7 +325,8 @@ class ExtendedRaft(RaftCore):
         self.follower_reads.unconfirmed.clear()  # their senders repeat them
 
     def _accepts_leader(self, ctx: Context, source: int, term: int) -> bool:
-        """While the persisted vote is lost, do not follow the leader, but ask it for a barrier (repair/barrier.py)."""
+        """While the persisted vote is lost, do not follow the leader, but ask it to commit a new entry without this
+        server (a *barrier*, repair/barrier.py)."""
         if self.repair.vote_lost:
             self.barrier.ask(self, ctx, source, term)
             return False

@@ -23,14 +23,15 @@ if TYPE_CHECKING:
 
 
 class CommitNotice(Message, frozen=True, gc=False):
-    """A heartbeat that counts as a message in flight. ``number`` counts those sent to the receiver in this term."""
+    """Commit notices: a heartbeat that counts as a message in flight. ``number`` counts those sent to the receiver in
+    this term."""
 
     append: AppendEntries
     number: int
 
 
 class Noticed(Message, frozen=True, gc=False):
-    """Acknowledges the notices of ``term`` up to ``number``."""
+    """Commit notices: acknowledges the notices of ``term`` up to ``number``."""
 
     term: int
     number: int

@@ -35,14 +35,14 @@ if TYPE_CHECKING:
 
 
 class Confirm(Message, frozen=True, gc=False):
-    """Asks the receiver to confirm that the sender is still the leader of ``term``."""
+    """ReadIndex and leases: asks the receiver to confirm that the sender is still the leader of ``term``."""
 
     term: int
     round: int
 
 
 class Confirmed(Message, frozen=True, gc=False):
-    """The response to Confirm from a server that still follows the leader."""
+    """ReadIndex and leases: the response to Confirm from a server that still follows the leader."""
 
     term: int
     round: int

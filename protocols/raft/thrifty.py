@@ -24,7 +24,7 @@ pause replication to the followers outside the quorum."""
 
 
 class AppendNoAck(Message, frozen=True, gc=False):
-    """An AppendEntries to which the follower responds only if it rejects it."""
+    """Thrifty quorums and learners: an AppendEntries to which the follower responds only if it rejects it."""
 
     append: AppendEntries
 

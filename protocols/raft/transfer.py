@@ -32,28 +32,28 @@ if TYPE_CHECKING:
 
 
 class TimeoutNow(Message, frozen=True, gc=False):
-    """The leader of ``term`` asks the receiver to start an election immediately."""
+    """Leadership transfer: the leader of ``term`` asks the receiver to start an election immediately."""
 
     term: int
 
 
 class Declined(Message, frozen=True, gc=False):
-    """Rejects TimeoutNow because the sender has a damaged disk or is not a member."""
+    """Leadership transfer: rejects TimeoutNow because the sender has a damaged disk or is not a member."""
 
     term: int
 
 
 class Durable(Message, frozen=True, gc=False):
-    """A disk probe that the leader sends to itself. Its arrival shows that all earlier writes are durable, and hence
-    that the client responses up to ``commit_index`` have been sent."""
+    """CheckQuorum: the leader sends this to itself to check its disk. Its arrival shows that all earlier writes are
+    durable, and hence that the client responses up to ``commit_index`` have been sent."""
 
     term: int
     commit_index: int
 
 
 class Resigned(Message, frozen=True, gc=False):
-    """The leader of ``term`` has stepped down and asks the receiver to campaign. The next leader must respond to the
-    commands committed after index ``answered``."""
+    """CheckQuorum and the health rule: the leader of ``term`` has stepped down and asks the receiver to campaign. The
+    next leader must respond to the commands committed after index ``answered``."""
 
     term: int
     answered: int

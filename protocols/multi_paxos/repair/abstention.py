@@ -13,8 +13,9 @@ first condition if phase-2 quorums are at least majorities, and otherwise the se
 that abstain or are down may have chosen a value that nobody can read, and the candidate must wait.
 
 The second condition also counts values that a replica adopted in a disk repair (repair.py). A value adopted behind a
-fence is as good as a vote: no replica holds one of a higher ballot, and none can gain one below the fence. Under a
-leader, only the leader's own proposals are, because it may still choose another value in place of an earlier ballot's.
+*fence*, a ballot that only blocks the earlier ones, is as good as a vote: no replica holds one of a higher ballot, and
+none can gain one below the fence. Under a leader, only the leader's own proposals are, because it may still choose
+another value in place of an earlier ballot's.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
 """The exchange that repairs a Multi-Paxos replica, and its safety argument. ``__init__.py`` has the overview.
 
-A damaged replica sends RepairQuery to all others. They report their promises and accepted values, and raise
-their promises to the highest one reported. A replica that has lost its state waits until *all* have promised the same
-ballot b, where b either has an active leader among them or is a *fence*: a new, higher ballot that the replica picks
-only to block all earlier ones, and at which it never proposes. It then persists a promise of b and the
-highest-ballot value of each slot, and rejoins as an acceptor. A replica with only unreadable slots knows its promise b,
-so it needs only the proposals of the leader of b, which may be itself.
+A damaged replica sends RepairQuery to all others. They report their promises and accepted values, and raise their
+promises to the highest one reported. A replica that has lost its state waits until *all* have promised the same ballot
+b, where b either has an active leader among them or is a *fence*: a new, higher ballot that the replica picks only to
+block all earlier ones, and at which it never proposes. It then persists a promise of b and the highest-ballot value of
+each slot, and rejoins as an acceptor. A replica with only unreadable slots knows its promise b, so it needs only the
+proposals of the leader of b, which may be itself.
 
 A learner (common/roles.py) has neither ballots nor votes, so it is not queried. If its own disk is damaged, it drops
 the unreadable records and fetches the chosen values again.
@@ -66,8 +66,8 @@ slots, so after a restart nothing else may show the repair."""
 
 
 class RepairQuery(Message, frozen=True, gc=False):
-    """Asks the receiver to promise at least ``ballot`` and to report its accepted values from slot ``first`` on. The
-    reply echoes ``process``, so that replies to queries from before a restart can be ignored."""
+    """Disk repair: asks the receiver to promise at least ``ballot`` and to report its accepted values from slot
+    ``first`` on. The reply echoes ``process``, so that replies to queries from before a restart can be ignored."""
 
     process: int
     ballot: Ballot
@@ -75,8 +75,8 @@ class RepairQuery(Message, frozen=True, gc=False):
 
 
 class RepairReply(Message, frozen=True, gc=False):
-    """The response to RepairQuery: the sender's promised ``ballot``, whether it ``leads`` that ballot, and ``accepted``
-    as in Promise. Slots below ``omitted_below`` are chosen and must be fetched separately."""
+    """Disk repair: answers RepairQuery with the sender's promised ``ballot``, whether it ``leads`` that ballot, and
+    ``accepted`` as in Promise. Slots below ``omitted_below`` are chosen and must be fetched separately."""
 
     process: int
     ballot: Ballot

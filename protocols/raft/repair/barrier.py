@@ -33,14 +33,14 @@ if TYPE_CHECKING:
 
 
 class AskBarrier(Message, frozen=True, gc=False):
-    """Asks the leader of ``term`` to commit an entry after ``index``."""
+    """Barrier: asks the leader of ``term`` to commit an entry after ``index``."""
 
     term: int
     index: int
 
 
 class BarrierCommitted(Message, frozen=True, gc=False):
-    """The leader of ``term`` has committed an entry after ``index``."""
+    """Barrier: the leader of ``term`` has committed an entry after ``index``."""
 
     term: int
     index: int

@@ -62,8 +62,8 @@ UNKNOWN: Final = -1
 
 
 class AskTerm(Message, frozen=True, gc=False):
-    """Requests the receiver's term, and reports that the sender's damaged log ends at ``last_index``. The reply echoes
-    ``process`` and ``round``, so that stale replies can be recognized."""
+    """Disk repair: requests the receiver's term, and reports that the sender's damaged log ends at ``last_index``. The
+    reply echoes ``process`` and ``round``, so that stale replies can be recognized."""
 
     process: int
     last_index: int
@@ -71,7 +71,7 @@ class AskTerm(Message, frozen=True, gc=False):
 
 
 class TermReply(Message, frozen=True, gc=False):
-    """The response to AskTerm.
+    """Disk repair: the response to AskTerm.
 
     ``term`` is UNKNOWN if the sender has lost it. ``leader_index`` is the last log index of a leader, and NEVER
     (infinity) for other servers. ``members`` is the sender's configuration, as bit masks of servers, or empty if the

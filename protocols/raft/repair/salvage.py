@@ -1,4 +1,4 @@
-"""Restores unreadable Raft log entries from any peer, without a leader.
+"""*Salvage* restores unreadable Raft log entries from any peer, without a leader.
 
 Recovery truncates the log at the first unreadable entry (repair.py). The readable entries after it may be the last
 copies of committed commands, so the server saves them in a separate record. While it has no leader, it fetches the gap
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 
 class FetchGap(Message, frozen=True, gc=False):
-    """Requests the entries between ``last_index`` and the sender's next readable entry (``next_index``,
+    """Salvage: requests the entries between ``last_index`` and the sender's next readable entry (``next_index``,
     ``next_term``)."""
 
     last_index: int
@@ -45,7 +45,7 @@ class FetchGap(Message, frozen=True, gc=False):
 
 
 class GapEntries(Message, frozen=True, gc=False):
-    """The response to FetchGap: the entries that follow ``prev_log_index`` in the sender's log."""
+    """Salvage: answers FetchGap with the entries that follow ``prev_log_index`` in the sender's log."""
 
     prev_log_index: int
     prev_log_term: int
@@ -53,7 +53,7 @@ class GapEntries(Message, frozen=True, gc=False):
 
 
 class GapSnapshot(Message, frozen=True, gc=False):
-    """The response to FetchGap if the entries are compacted. The sender need not be a leader."""
+    """Salvage: the response to FetchGap if the entries are compacted. The sender need not be a leader."""
 
     term: int
     snapshot: Snapshot

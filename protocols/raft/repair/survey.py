@@ -4,7 +4,7 @@ A server with unreadable entries votes only for logs that reach its *goal* (repa
 does. The goal is too high if the lost entries were never committed, or if the last one is unreadable, so that its term
 is unknown. If a majority of the servers have such goals, nobody can be elected.
 
-At each election timeout the damaged server therefore surveys the logs of its peers. A log is *sufficient* if, at each
+At each election timeout the damaged server therefore *surveys* the logs of its peers. A log is *sufficient* if, at each
 index, the servers that may have acknowledged a later entry there, or have not replied, are no majority of any set of
 members in that log's latest configuration. The server lowers its goal to the end of the least sufficient log, which may
 be its own.
@@ -46,14 +46,14 @@ _ANY_ENTRY: Final[_Spans] = ((1, NEVER, NEVER),)
 
 
 class AskLog(Message, frozen=True, gc=False):
-    """Asks the receiver to adopt ``term`` and to describe its log."""
+    """Survey: asks the receiver to adopt ``term`` and to describe its log."""
 
     process: int
     term: int
 
 
 class LogReport(Message, frozen=True, gc=False):
-    """The response to AskLog, whose ``process`` and ``term`` it echoes.
+    """Survey: the response to AskLog, whose ``process`` and ``term`` it echoes.
 
     The sender's log is complete up to the (term, index) ``last``, and has the configuration ``members``. ``truncated``
     is as in ``Survey``.

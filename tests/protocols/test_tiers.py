@@ -1,0 +1,94 @@
+"""The library options stay in the third tier, and what was released before the tiers still takes effect."""
+
+import ast
+import json
+import re
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+
+from consensus_bench.checking.attacks.rules import with_part
+from consensus_bench.contract import Cluster, Context
+from consensus_bench.contract.registry import find_protocol
+from consensus_bench.protocols.common.health import Report
+from consensus_bench.protocols.multi_paxos import MultiPaxos
+from consensus_bench.protocols.raft import Raft
+
+ROOT = Path(__file__).parents[2]
+PROTOCOLS = ROOT / "protocols"
+THIRD_TIER = {
+    "raft": {"raft.py", "elections.py", "inflights.py", "etcd.py", "hashicorp.py"},
+    "multi_paxos": {"multi_paxos.py"},
+}
+
+
+def library_options(package):
+    """The fields under the headings of options.py that name the third tier."""
+    groups = (PROTOCOLS / package / "options.py").read_text().split("    # --- ")
+    return {name for group in groups if group.startswith("library") for name in re.findall(r"\n    (\w+): ", group)}
+
+
+def names_in(file):
+    nodes = list(ast.walk(ast.parse(file.read_text())))
+    attributes = {node.attr for node in nodes if isinstance(node, ast.Attribute)}
+    return attributes | {node.id for node in nodes if isinstance(node, ast.Name)}
+
+
+@pytest.mark.parametrize(("package", "count"), [("raft", 17), ("multi_paxos", 6)])
+def test_only_the_third_tier_tests_library_options(package, count):
+    options = library_options(package)
+    assert len(options) >= count
+    files = [file for file in (PROTOCOLS / package).rglob("*.py") if file.name != "options.py"]
+    tested = {file.name: names_in(file) & {*options, "gives_way"} for file in files}  # gives_way tests one
+    assert {name for name, found in tested.items() if found} == THIRD_TIER[package]
+    assert set().union(*tested.values()) >= options
+
+
+@pytest.mark.parametrize("package", ["raft", "raft/repair", "multi_paxos", "multi_paxos/repair"])
+def test_a_reading_guide_names_every_module_and_no_other(package):
+    folder = PROTOCOLS / package
+    named = set(re.findall(r"[\w/]+\.py", ast.get_docstring(ast.parse((folder / "__init__.py").read_text()))))
+    assert {file.name for file in folder.glob("*.py")} - named <= {"__init__.py", "former_keywords.py"}
+    places = (folder, folder.parent, ROOT / "consensus_bench")
+    assert [name for name in named if not any((place / name).exists() for place in places)] == []
+
+
+@pytest.mark.parametrize("protocol", ["raft", "raft-etcd", "multi-paxos", "epaxos"])
+def test_released_options_keep_their_order(protocol):
+    released = json.loads((ROOT / "tests/compatibility/0.4.0.json").read_text())["options"][protocol]
+    assert [name for name in find_protocol(protocol).options_type.__struct_fields__ if name in released] == [*released]
+
+
+@pytest.mark.parametrize(("package", "protocol"), [("raft", Raft), ("multi_paxos", MultiPaxos)])
+def test_the_health_rule_can_be_overridden_in_transfer(package, protocol):
+    reporters = []
+
+    @with_part(protocol)
+    class Listens(import_module(f"consensus_bench.protocols.{package}.transfer").Transfer):
+        __slots__ = ()
+
+        def on_report(self, replica, ctx, source, message):
+            reporters.append(source)
+
+    Listens(0, Cluster(3), protocol.options_type()).on_report(Context(), 2, Report((0, 0, 0), 0))
+    assert reporters == [2]
+
+
+def test_pre_vote_and_polling_can_be_overridden_in_elections():
+    calls = []
+
+    @with_part(Raft)
+    class Listens(import_module("consensus_bench.protocols.raft.elections").Elections):
+        __slots__ = ()
+
+        def ask_pre_votes(self, raft, ctx):  # a former name of become_pre_candidate
+            calls.append("pre-vote")
+
+        def poll(self, raft, ctx):
+            calls.append("poll")
+
+    replica = Listens(0, Cluster(3), Raft.options_type())
+    for timer in ("election", "poll"):
+        replica.on_timer(Context(), timer)
+    assert calls == ["pre-vote", "poll"]
