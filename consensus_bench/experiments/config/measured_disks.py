@@ -1,4 +1,4 @@
-"""Reads the fsync times of a real disk: percentiles that the user gives, fio's output, or a Prometheus histogram."""
+"""Reads the fsync times of a real disk: percentiles that the user gives, or the report of a measurement."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from itertools import pairwise
 from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.disks._postgres import read_pg_test_fsync
+from consensus_bench.experiments.config.disks._prefixes import without_prefixes
 from consensus_bench.experiments.config.disks.fio import read_fio
 from consensus_bench.experiments.config.disks.histograms import read_histogram
 from consensus_bench.experiments.config.disks.measurement import MAX_MS, MIN_MS, Disk, Measurement
@@ -90,12 +92,12 @@ def _number(given: Any) -> float:
 
 def read_measurement(text: str, member: str = "") -> Measurement | None:
     """The disks that ``text`` measures, or None if it is not a measurement. ``member`` selects one of several."""
-    text = normalized(text)  # pasted output may have colours and no-break spaces
+    text = without_prefixes(normalized(text))  # pasted output may have colours and no-break spaces
     if found := read_histogram(text, member):
         return found
     if member:
         raise ConfigError(f"#{member} selects a member, but only a Prometheus histogram has members")
-    return read_fio(text)
+    return read_fio(text) or read_pg_test_fsync(text)
 
 
 def measured_disk(text: str) -> dict[str, Any] | None:
@@ -120,6 +122,8 @@ def announce_measurement(file: str, measurement: Measurement) -> None:
     """Log how ``file`` was read, and warn of what is doubtful in it."""
     summaries = (f"{name or 'fsync'}: {disk.summary()}" for name, disk in measurement.disks.items())
     log_parsing(file, "; ".join([measurement.reading, *summaries]), ())
+    for warning in measurement.warnings:
+        warn_once(f"{file}: {warning}")
     for name, disk in measurement.disks.items():
         doubts = () if disk.percentiles else implausible_times(disk)  # percentiles are checked wherever they come from
         for warning in (*disk.warnings, *doubts):

@@ -46,7 +46,7 @@ COST_KEYS: Final = tuple(key for key in NUMBER_KEYS if key != _TIMER_KEY)
 _MACHINE_KEYS: Final = (*NUMBER_KEYS, PERCENTILES_KEY)
 _LOGNORMAL_KEYS: Final = ("fsync_ms", "fsync_cv")
 _SITES: Final = "sites."
-_EXPECTED: Final = "a profile in TOML, fio's output or a Prometheus histogram"
+_EXPECTED: Final = "a profile in TOML, the output of fio or pg_test_fsync, or a Prometheus histogram"
 _RESOLUTION: Final = 0.001
 """The smallest nonzero cost. The simulator stores times in whole nanoseconds, and per-byte costs in picoseconds."""
 _UNITS: Final = {

@@ -12,9 +12,9 @@ from itertools import accumulate
 from typing import Any, Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.disks._conditions import FIO_COMMAND, Conditions
 from consensus_bench.experiments.config.disks.measurement import MIN_MS, Disk, Measurement, fitted
 
-_COMMAND: Final = "fio --name=wal --rw=write --bs=4k --size=20m --ioengine=sync --fdatasync=1"
 _MS_PER_UNIT: Final = {"nsec": 1e-6, "usec": 1e-3, "msec": 1.0}
 _PREFIXES: Final = {"": 1, "k": 1e3, "M": 1e6}
 _NUMBER: Final = r"\d+(?:\.\d+)?"
@@ -22,6 +22,8 @@ _SIGNATURE: Final = re.compile(r"^[ \t]*(?:fio-\d|[^\s#]+: \(groupid=\d|3;fio-\d
 _WRITE_SECTION: Final = re.compile(
     rf"^[ \t]*write: IOPS=({_NUMBER})([kM]?)(.*?)(?=^[ \t]*(?:trim:|fsync/)|\Z)", re.M | re.S
 )
+_SYNCHRONOUS_ENGINE: Final = re.compile(r"p?v?sync2?|mmap")
+"""These engines ignore ``iodepth``."""
 _MINOR_SHARE: Final = 0.25
 """Writes that take less than this share of the fsync time only copy to the page cache."""
 _NO_WAIT_MS: Final = 0.01
@@ -44,8 +46,13 @@ class _Job(NamedTuple):
     sync: _Times
     write: _Times | None
     writes_per_s: float
-    writes_per_sync: float
     threads: int
+    depth: int
+    writes: int | None
+    syncs: int
+    seconds: float | None
+    block_bytes: float | None
+    error: str
 
 
 def read_fio(text: str) -> Measurement | None:
@@ -68,27 +75,34 @@ def _require_one(jobs: int) -> None:
             "for several, give each site its file with --set profile.sites.SITE=FILE"
         )
     if not jobs:
-        raise ConfigError(f"has no fsync times; measure with fio 3.5 or later: {_COMMAND}")
+        raise ConfigError(f"has no fsync times; measure with fio 3.5 or later: {FIO_COMMAND}")
+
+
+def _conditions(job: _Job) -> Conditions:
+    in_flight = job.threads * job.depth
+    per_sync = job.writes / job.syncs if job.syncs and job.writes is not None else None
+    if per_sync is None and (at_least := job.writes_per_s * job.sync.mean / 1000 / in_flight) > 4:
+        per_sync = at_least  # the syncs were not counted, but the run had no time for more of them
+    return Conditions(job.syncs or job.writes, job.seconds, per_sync, in_flight, job.block_bytes, job.error)
 
 
 def _measurement(job: _Job) -> Measurement:
-    sync, write = job.sync, job.write
+    sync, write, conditions = job.sync, job.write, _conditions(job)
+    warnings = conditions.checked()
     if write is None or write.mean < _MINOR_SHARE * sync.mean:
         used, disk = "fio's sync times", _disk(sync, 0)
     else:
         used = f"fio's write times (mean {write.mean:.3g} ms) plus its sync times (mean {sync.mean:.3g} ms)"
         disk = _disk(write, sync.mean) if write.mean > sync.mean else _disk(sync, write.mean)
-    if write and write.mean > sync.mean:
-        if write.mean * job.writes_per_s / 1000 > 1.5 * job.threads:
-            raise ConfigError(f"the write times exceed the sync times, and include queueing; measure with: {_COMMAND}")
-        if job.writes_per_sync > 1.5:
-            raise ConfigError(f"the write times exceed the sync times, but few are synced; measure with: {_COMMAND}")
+    if write and write.mean > sync.mean and write.mean * job.writes_per_s / 1000 > 1.5 * job.threads:
+        raise ConfigError(f"the write times exceed the sync times, and include queueing; measure with: {FIO_COMMAND}")
     if job.writes_per_s and (interval := 1000 * job.threads / job.writes_per_s) > 4 * disk.mean_ms:
         gap = f"a write and its sync take {disk.mean_ms:.3g} ms, which does not account for {interval:.3g} ms per write"
         if sync.mean < _NO_WAIT_MS < interval:
-            raise ConfigError(f"{gap}; measure with: {_COMMAND}")
-        disk = disk._replace(warnings=(*disk.warnings, f"{gap}; unless the job also reads or pauses, use: {_COMMAND}"))
-    return Measurement(used, {"": disk})
+            raise ConfigError(f"{gap}; measure with: {FIO_COMMAND}")
+        warnings.append(f"{gap}; unless the job also reads or pauses, use: {FIO_COMMAND}")
+    disk = disk._replace(warnings=(*disk.warnings, *warnings))
+    return Measurement("; ".join([used, *conditions.described()]), {"": disk})
 
 
 def _disk(times: _Times, added_ms: float) -> Disk:
@@ -123,18 +137,45 @@ def _text_job(text: str) -> _Job:
     sync = _text_times(text, "sync")
     assert sync is not None
     start = next(_summary("sync").finditer(text)).start()
-    before, after = text[:start].rpartition("(groupid=")[2], text[start:]  # other jobs may write without syncing
-    threads = re.match(r"\d+, jobs=(\d{1,9})\)", before)
-    issued = re.search(r"issued rwts: total=\d+,(\d{1,18}),\d+,([1-9]\d{0,17})", after)
-    if not (section := _WRITE_SECTION.search(before)):
-        return _Job(sync, None, 0, 0, 1)
+    head, _, before = text[:start].rpartition("(groupid=")  # other jobs may write without syncing
+    after = text[start:].partition("(groupid=")[0]
+    name = re.escape(head.rpartition("\n")[2].strip())
+    options = _found(rf"^[ \t]*{name} \(g=\d+\): (.*)", head)
+    section = _WRITE_SECTION.search(before)
+    times = section[3] if section else ""
+    # fio counts fsync in the last field of "total", but fdatasync in the first of "short".
+    issued = re.search(r"issued rwts: total=\d+,(\d{1,18}),\d+,(\d{1,18})(?:\s+short=(\d{1,18}))?", after)
+    writes = int(issued[1]) if issued else None
+    block_bytes = _bytes(_found(r"\(W\) [^-]+-(\w+)", options))
+    if not block_bytes and writes:
+        block_bytes = _bytes(_found(r"\(([\w.]+)/\d+msec\)", times)) / writes
+    depth = _found(r"iodepth=(\d{1,9})", options) or _found(r", depth=(\d{1,9})", after)
     return _Job(
         sync,
-        _whole_write(_text_times(section[3], "lat"), _text_times(section[3], "clat")),
-        writes_per_s=float(section[1]) * _PREFIXES[section[2]],
-        writes_per_sync=int(issued[1]) / int(issued[2]) if issued else 0,
-        threads=int(threads[1]) if threads else 1,
+        _whole_write(_text_times(times, "lat"), _text_times(times, "clat")),
+        writes_per_s=float(section[1]) * _PREFIXES[section[2]] if section else 0,
+        threads=max(1, int(_found(r"\A\d+, jobs=(\d{1,9})\)", before) or 1)),
+        depth=_depth(_found(r"ioengine=(\w+)", options), int(depth or 1)),
+        writes=writes,
+        syncs=int(issued[2]) or int(issued[3] or 0) if issued else 0,
+        seconds=int(_found(r"/(\d{1,12})msec\)", times) or 0) / 1000 or None,
+        block_bytes=block_bytes or None,
+        error=_found(r"\b(err= ?[1-9]\d*(?: \(.*\))?):", before),
     )
+
+
+def _found(pattern: str, text: str) -> str:
+    return match[1] if (match := re.search(pattern, text, re.M)) else ""
+
+
+def _bytes(size: str) -> float:
+    """Parse a size such as 4k or 20.0MiB. Anything else gives 0."""
+    match = re.match(rf"({_NUMBER})([kmgt]?)", size.lower())
+    return float(match[1]) * 1024.0 ** " kmgt".index(match[2] or " ") if match else 0
+
+
+def _depth(engine: str, iodepth: int) -> int:
+    return 1 if _SYNCHRONOUS_ENGINE.fullmatch(engine) else max(1, iodepth)
 
 
 def _text_times(text: str, name: str) -> _Times | None:
@@ -163,12 +204,21 @@ def _json_job(text: str) -> _Job:
         _require_one(len(synced))
         job, sync = synced[0]
         write, syncs = job.get("write", {}), job["sync"]["lat_ns"].get("N") or job["sync"].get("total_ios")
+        options = report.get("global options", {}) | job.get("job options", {})
+        writes, runtime_ms = write.get("total_ios"), write.get("runtime", 0)
+        grouped = round(job.get("job_runtime", 0) / runtime_ms) if runtime_ms else 1  # the jobs' times add up
+        mean_block = write.get("io_bytes", 0) / writes if writes else 0
         return _Job(
             sync,
             _whole_write(_json_times(write.get("lat_ns", {})), _json_times(write.get("clat_ns", {}))),
             writes_per_s=float(write.get("iops", 0)),
-            writes_per_sync=write.get("total_ios", 0) / syncs if syncs else 0,
-            threads=int((report.get("global options", {}) | job.get("job options", {})).get("numjobs", 1)),
+            threads=max(1, grouped, int(options.get("numjobs", 1))),
+            depth=_depth(options.get("ioengine", "psync"), int(options.get("iodepth", 1))),
+            writes=None if writes is None else int(writes),
+            syncs=int(syncs or 0),
+            seconds=runtime_ms / 1000 or None,
+            block_bytes=max(mean_block, _bytes(options.get("bs", ""))) or None,
+            error=f"err={job['error']}" if job.get("error") else "",
         )
     except ConfigError:
         raise

@@ -11,15 +11,17 @@ from itertools import accumulate, pairwise
 from typing import Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.disks._conditions import Conditions
 from consensus_bench.experiments.config.disks.measurement import MAX_MS, MIN_MS, Disk, Measurement, fitted
 from consensus_bench.experiments.config.disks.samples import Sample, is_prometheus, read_samples
 from consensus_bench.simulation.percentiles import Percentiles
 
 _FSYNC: Final = re.compile(r"f(?:data)?sync|sync_log|(?:log|wal)_sync", re.I)
-_SOUGHT: Final = (
-    "etcd_disk_wal_fsync_duration_seconds, storage_wal_fsync_latency (CockroachDB), "
-    "raft_engine_sync_log_duration_seconds (TiKV) or another with fsync in its name"
-)
+_KNOWN: Final = (
+    "etcd_disk_wal_fsync_duration_seconds", "storage_wal_fsync_latency", "raft_engine_sync_log_duration_seconds"
+)  # fmt: skip
+_SOUGHT: Final = "{}, {} (CockroachDB), {} (TiKV) or another with fsync in its name".format(*_KNOWN)
+_OTHER_FILES: Final = re.compile(r"snap|checkpoint|backend|backup|compact|manifest|sst", re.I)
 _UNITS: Final = {
     r"_(?:nano_?seconds|nanos|ns)$|storage_wal_fsync_latency$": ("ns", 1e-6),
     r"_(?:micro_?seconds|micros|us)$": ("µs", 1e-3),
@@ -30,16 +32,33 @@ _UNITS: Final = {
 _MEMBER_LABEL: Final = re.compile(r"instance|pod|node|host|member|server|replica|peer|zone|region|^copy$")
 _ALIKE: Final = 1.25
 """Members count as one disk if their means and percentiles are within this factor."""
-_FEW_SAMPLES: Final = 100
 
 
 @dataclass
 class _Series:
-    """One histogram. ``counts`` maps upper bounds to cumulative counts, and ``total`` is the sum of all times."""
+    """One histogram. ``counts`` maps upper bounds to cumulative counts, and ``total`` is the sum of all times.
+
+    It covers a span of ``seconds``, or else the process' lifetime. ``scrapes`` has its values at each known time.
+    """
 
     labels: dict[str, str]
     counts: dict[float, float] = field(default_factory=dict)
     total: float | None = None
+    seconds: float | None = None
+    scrapes: dict[float, _Series] = field(default_factory=dict)
+
+    def add(self, sample: Sample, metric: str) -> None:
+        if "le" in sample.labels:
+            self.counts[_bound(sample, metric)] = sample.value
+        elif sample.name.endswith("_sum") and 0 <= sample.value < math.inf:
+            self.total = sample.value
+
+    def continues(self, earlier: _Series) -> bool:
+        """Whether no bucket has lost a count since ``earlier``."""
+        if self.counts.keys() != earlier.counts.keys():
+            return False
+        gains = [self.counts[bound] - earlier.counts[bound] for bound in sorted(self.counts)]
+        return all(low <= high for low, high in pairwise([0, *gains]))
 
 
 def read_histogram(text: str, member: str = "") -> Measurement | None:
@@ -58,17 +77,46 @@ def read_histogram(text: str, member: str = "") -> Measurement | None:
         members = _members(series)
     disks = {name: _disk(own, metric, unit_ms) for name, own in members.items()}
     reading = f"histogram {metric} in {unit}" if metric else "a computed histogram, in s (assumed)"
+    if metric:
+        spans = {
+            "the increase between scrapes" if each.seconds else "counts since the process started" for each in series
+        }
+        reading = "; ".join([reading, *sorted(spans), *_conditions(series).described()])
+    warnings = _repeated_scrapes(series)
     if len(disks) > 1 and not _are_alike(disks.values()):
-        return Measurement(f"{reading}; {len(disks)} members", disks)
+        return Measurement(f"{reading}; {len(disks)} members", disks, warnings)
     if len(series) > 1:
         reading += f"; summed over {len(disks)} similar members" if len(disks) > 1 else f"; {len(series)} series summed"
-    return Measurement(reading, {"": _disk(series, metric, unit_ms)})
+    return Measurement(reading, {"": _disk(series, metric, unit_ms)}, warnings)
+
+
+def _conditions(series: Sequence[_Series]) -> Conditions:
+    seconds = max(each.seconds or 0 for each in series)
+    return Conditions(syncs=sum(each.counts[math.inf] for each in series), seconds=seconds or None)
+
+
+def _repeated_scrapes(series: Sequence[_Series]) -> tuple[str, ...]:
+    """Warn if the copies of a series look like one member at several times. Without times, this is not certain."""
+    copies = defaultdict(list)
+    for each in series:
+        copies[frozenset((each.labels | {"copy": ""}).items())].append(each)
+    for own in copies.values():
+        if own[0].counts != own[-1].counts and all(later.continues(earlier) for earlier, later in pairwise(own)):
+            return (
+                f"its {len(own)} copies count as members, but every bucket grows from one to the next, as in scrapes "
+                f"of one member over time; if so, add timestamps, or choose one as in FILE#{own[-1].labels['copy']}",
+            )
+    return ()
 
 
 def _metric(samples: Sequence[Sample]) -> str:
     """The name of the histogram. Of several, use that of the write-ahead log."""
     names = sorted({sample.name.removesuffix("_bucket") for sample in samples if "le" in sample.labels})
-    chosen = [name for name in names if not name or re.search("wal|log", name)] or names
+    logs = [name for name in names if not _OTHER_FILES.search(name)]
+    if names and not logs:
+        raise ConfigError(f"{names[0]} does not time the fsyncs of a log; use {_SOUGHT}")
+    chosen = [name for name in logs if name.endswith(_KNOWN)]
+    chosen = chosen or [name for name in logs if not name or re.search("wal|log", name)] or logs
     if len(chosen) > 1:
         raise ConfigError(f"has several fsync histograms ({', '.join(chosen)}); keep one")
     if not chosen:
@@ -87,7 +135,7 @@ def _unit(metric: str) -> tuple[str, float]:
 
 
 def _series(samples: Sequence[Sample], metric: str) -> list[_Series]:
-    """Group ``samples``. Of a series' values at several times, the latest counts.
+    """Group ``samples``. Of a series' values at several times, the increase counts.
 
     A series that is repeated without times comes from concatenated files, so each copy gets a number as its label.
     """
@@ -98,10 +146,9 @@ def _series(samples: Sequence[Sample], metric: str) -> list[_Series]:
         copies[identity := (sample.name, sample.time, *sorted(sample.labels.items()))] += 1
         labels["copy"] = str(copies[identity])
         series = found.setdefault(tuple(sorted(labels.items())), _Series(labels))
-        if "le" in sample.labels:
-            series.counts[_bound(sample, metric)] = sample.value
-        elif sample.name.endswith("_sum") and 0 < sample.value < math.inf:
-            series.total = sample.value
+        series.add(sample, metric)
+        if metric and sample.time is not None:
+            series.scrapes.setdefault(sample.time, _Series(labels)).add(sample, metric)
     complete = [each for each in found.values() if each.counts]
     for each in complete:
         counts = [count for _, count in sorted(each.counts.items())]
@@ -110,7 +157,22 @@ def _series(samples: Sequence[Sample], metric: str) -> list[_Series]:
             raise ConfigError(f'{metric or "histogram"}: expected cumulative counts that end with a bucket le="+Inf"')
     if not (used := [each for each in complete if each.counts[math.inf]]):
         raise ConfigError(f"{metric or 'the histogram'} has counted no fsync")
-    return used
+    return [_increase(each) for each in used]
+
+
+def _increase(series: _Series) -> _Series:
+    """What ``series`` counted between its first and last complete scrape, or else ``series``, if that is nothing."""
+    scrapes = {time: each for time, each in series.scrapes.items() if each.counts.keys() == series.counts.keys()}
+    counts, total = dict.fromkeys(series.counts, 0.0), 0.0
+    for earlier, later in pairwise(scrapes.values()):
+        start = earlier if later.continues(earlier) else _Series({})  # a restart resets the counts
+        for bound in counts:
+            counts[bound] += later.counts[bound] - start.counts.get(bound, 0)
+        total += (later.total or 0) - (start.total or 0)
+    if not counts[math.inf]:
+        return series
+    has_total = total > 0 and all(each.total is not None for each in scrapes.values())
+    return _Series(series.labels, counts, total if has_total else None, max(scrapes) - min(scrapes))
 
 
 def _bound(sample: Sample, metric: str) -> float:
@@ -161,8 +223,8 @@ def _disk(series: Sequence[_Series], metric: str, unit_ms: float) -> Disk:
         warnings.append(
             f"{above:.3g} % of the fsyncs take over {last_ms:g} ms, the last bound, so their times are guessed"
         )
-    if metric and counts[-1] < _FEW_SAMPLES:
-        warnings.append(f"{counts[-1]:g} fsyncs are too few for a p99; measure under load")
+    if metric:  # a computed histogram has rates, not counts
+        warnings += _conditions(series).checked("measure for longer, under load")
     return disk._replace(warnings=tuple(warnings))
 
 

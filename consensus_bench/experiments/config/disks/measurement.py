@@ -43,6 +43,7 @@ class Measurement(NamedTuple):
 
     reading: str
     disks: dict[str, Disk]
+    warnings: tuple[str, ...] = ()
 
 
 def fitted(points: Percentiles, mean: float | None, open_below: bool = False, open_above: bool = False) -> Disk:

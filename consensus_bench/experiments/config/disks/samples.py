@@ -16,10 +16,11 @@ _METRIC_LINE: Final = re.compile(
 _HISTOGRAM_LINE: Final = re.compile(r'([\w:]+_(?:bucket|sum)(?=[{\s])|(?=\{.*\ble="))(.*)')
 _JSON_START: Final = re.compile(r'^[ \t]*(?=\{\s*"|\[\s*\{)', re.M)
 _UNNAMED: Final = "unnamed"
+_EARLIEST_S: Final = 1e8
 
 
 class Sample(NamedTuple):
-    """A value of a series. ``name`` is empty if a query computed it, and ``time`` is None if the file gives none."""
+    """A value of a series. ``name`` is empty if a query computed it, and ``time`` is in seconds or None."""
 
     name: str
     labels: dict[str, str]
@@ -51,11 +52,13 @@ def _text_samples(text: str, wanted: re.Pattern[str]) -> Iterator[Sample]:
         if not found or (found[1] and not wanted.search(found[1])):
             continue
         without_exemplar = found[2].partition(" # ")[0]
-        rest = re.sub(r" => (\S+) @\[.*", r" \1", without_exemplar)  # as promtool prints it
+        rest = re.sub(r" => (\S+) @\[([\d.]*).*", r" \1 \2", without_exemplar)  # as promtool prints it
         try:
             [family] = text_string_to_metric_families((found[1] or _UNNAMED) + rest)
             [sample] = family.samples
             time = None if sample.timestamp is None else float(sample.timestamp)
+            if time and time < _EARLIEST_S:  # the parser assumes ms, but OpenMetrics and promtool give seconds
+                time *= 1000
             yield Sample(found[1], sample.labels, float(sample.value), time)
         except (ValueError, IndexError, OverflowError):
             raise ConfigError(f'line {number} is not a sample such as NAME_bucket{{le="0.001"}} 700') from None

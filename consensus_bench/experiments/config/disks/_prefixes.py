@@ -1,0 +1,29 @@
+"""Removes what a log collector or an email has put before each line of a report."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+_BEFORE_KNOWN_LINE: Final = re.compile(
+    r'^([^#\n]{0,200}?)(?:fsync/fdatasync/|Compare file sync|\b\w+_bucket\{|\{? ?"(?:fio version|status)" ?:)', re.M
+)
+"""Captures the text before a line that every report of some format has. A comment is not a prefix."""
+_MIN_LINES: Final = 3
+_MAX_PREFIXES: Final = 100
+
+
+def without_prefixes(text: str) -> str:
+    """Remove each prefix that several lines share. Its numbers may vary, as in a timestamp."""
+    patterns = dict.fromkeys(_pattern(prefix) for prefix in _BEFORE_KNOWN_LINE.findall(text) if prefix.strip())
+    needed = min(_MIN_LINES, len(text.strip().split("\n")))
+    for pattern in sorted(patterns, key=len, reverse=True)[:_MAX_PREFIXES]:
+        stripped, lines = re.subn(pattern, "", text, flags=re.M)
+        if lines >= needed:
+            text = stripped
+    return text
+
+
+def _pattern(prefix: str) -> str:
+    parts = re.findall(r"\d+|\S", prefix)
+    return "^" + "".join(r"[ \t]*+" + (r"\d++" if part.isdecimal() else re.escape(part)) for part in parts)
