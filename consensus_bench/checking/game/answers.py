@@ -10,7 +10,7 @@ import msgspec
 from consensus_bench.checking.game.comparison import Side, contrast_of
 from consensus_bench.checking.game.game import Game, named_stage, play_script
 from consensus_bench.checking.game.hints import find_hint
-from consensus_bench.checking.game.moves import LineError, Move, Script, parse_script
+from consensus_bench.checking.game.moves import VERSION, LineError, Move, Script, parse_script
 from consensus_bench.checking.game.primers import PRIMERS, Primer
 from consensus_bench.checking.game.stages import FIRST_STAGE, OWN_STAGE, Stage
 from consensus_bench.checking.game.tallies import Tally, tallies_of
@@ -81,6 +81,7 @@ class _Position(msgspec.Struct, kw_only=True):
     is_lost: bool
     board: _Board
     intact: _Intact | None
+    version: int = VERSION
 
 
 def answer(stages: Mapping[str, Stage], question: Question) -> bytes:

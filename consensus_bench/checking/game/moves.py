@@ -12,6 +12,8 @@ import msgspec
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.documents import read_document
 
+VERSION: Final = 1
+"""The version of the format. A text that states none has version 1."""
 MAX_MOVES: Final = 500
 """The limit on the moves of a game, also after its shortcuts are expanded. Some protocols never fall quiet."""
 MESSAGE_VERBS: Final = ("deliver", "duplicate", "drop")
@@ -21,6 +23,7 @@ _MAX_BYTES: Final = 1_000_000
 _MAX_QUOTED: Final = 60
 _LINE_END: Final = re.compile(r"\r\n|\r|\n")
 _EXAMPLES: Final = {
+    "version": f"version {VERSION}",
     "level": "level own-value",
     "protocol": "protocol raft",
     "replicas": f"replicas 5, with at most {_MAX_REPLICAS}",
@@ -81,14 +84,14 @@ def read_moves(path: Path) -> str:
 
 
 def holds_moves(path: Path) -> bool:
-    """Tell a file of moves from a trace."""
+    """Tell a file of moves from a trace, and from a scenario, which may start with ``version = 5``."""
     if not path.is_file() or path.suffix.lower() == ".json":
         return False
     try:
         first = next(_statements(read_moves(path)), None)
     except ConfigError:
         return False
-    return first is not None and first.text.split()[0].lower() in _EXAMPLES
+    return first is not None and not re.match("version ?=", first.text) and first.text.split()[0].lower() in _EXAMPLES
 
 
 def parse_script(text: str) -> Script:
@@ -125,10 +128,13 @@ class _Malformed(Exception):
 
 
 def _add(script: Script, line: Line, keyword: str, words: list[str]) -> None:
-    if keyword not in ("level", "protocol", "replicas"):
+    if keyword not in ("version", "level", "protocol", "replicas"):
         script.moves.append((line, _move(keyword, words)))
     elif len(words) != 1:
         raise _Malformed
+    elif keyword == "version":
+        if not 1 <= _number(words[0]) <= VERSION:
+            raise LineError(line, f"this release reads version {VERSION} of the format; a later one needs an upgrade")
     elif script.moves or (script.replicas if keyword == "replicas" else script.name):
         raise LineError(line, "name the level or protocol and the replicas once, before the first move")
     elif keyword != "replicas":

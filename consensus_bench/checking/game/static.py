@@ -6,10 +6,12 @@ Usage: ``python -m consensus_bench.checking.game.static FOLDER``. It downloads f
 from __future__ import annotations
 
 import argparse
+import hashlib
 import json
 import shutil
 import subprocess
 import sys
+import tarfile
 from importlib.metadata import distribution
 from importlib.resources import files
 from importlib.util import find_spec
@@ -22,24 +24,38 @@ from consensus_bench.checking.game.server import page_files
 from consensus_bench.contract import ConfigError
 
 _PYODIDE: Final = "pyodide@314.0.8"
+_PYODIDE_SHA256: Final = "9a52704e0ae5b07aaacb8e4fed9f1658e8024694a078695ea45ac79dee4cefcb"
 _RUNTIME: Final = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm", "python_stdlib.zip", "pyodide-lock.json")
 _PLATFORM: Final = ("--platform", "pyemscripten_2026_0_wasm32", "--python-version", "3.14", "--only-binary", ":all:")
-_WHEELS: Final = ("msgspec==0.23.0", "numpy==2.6.0rc1", "simpy==4.1.2", "tomli-w==1.2.0")
-"""What the game imports. PyPI has no earlier WebAssembly build of NumPy."""
+_WHEELS: Final = {
+    "msgspec==0.23.0": "1836f50ad87e7c56600b648a1b75c3bbcce62835cb1f489435fc5fee8d068831",
+    "numpy==2.6.0rc1": "e716de8a724cf127b8a0accf200d13cc1f985021dfa99894085ea60c16755da8",
+    "simpy==4.1.2": "43071f84b6512c9b4fcb33ef057f240ccb1d1f3b263f9b4f9229d072e310b372",
+    "tomli-w==1.2.0": "188306098d013b691fcadc011abd66727d3c414c571bb01b1a174ba8c983cf90",
+}
+"""What the game imports, with the SHA-256 of its wheel. PyPI has no earlier WebAssembly build of NumPy."""
 
 
 def _build(out: Path) -> None:
     npm = shutil.which("npm")
     if npm is None:
         raise ConfigError("npm is not installed; it is needed to download Pyodide")
-    out.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory() as name:
         downloads = Path(name)
-        _run(npm, "install", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix", name, _PYODIDE)
+        _run(npm, "pack", "--ignore-scripts", "--pack-destination", name, _PYODIDE)
         _run(*_pip(), "download", "--no-deps", "--dest", name, *_PLATFORM, *_WHEELS)
+        for file in downloads.iterdir():
+            if hashlib.sha256(file.read_bytes()).hexdigest() not in (_PYODIDE_SHA256, *_WHEELS.values()):
+                raise ConfigError(f"the download {file.name} does not have its pinned SHA-256 hash")
+        out.mkdir(parents=True, exist_ok=True)
         wheels = sorted(downloads.glob("*.whl"))
-        for file in [*wheels, *(downloads / "node_modules/pyodide" / each for each in _RUNTIME)]:
+        for file in wheels:
             shutil.copyfile(file, out / file.name)
+        with tarfile.open(next(downloads.glob("*.tgz"))) as archive:
+            for each in _RUNTIME:
+                member = archive.extractfile(f"package/{each}")
+                assert member is not None
+                (out / each).write_bytes(member.read())
     _write_sources(out / "sources.zip")
     _write_page(out, [wheel.name for wheel in wheels])
 

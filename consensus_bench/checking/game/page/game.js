@@ -78,7 +78,8 @@ function draw() {
   $(".primer").hidden = !position.primer;
   const text = textOf(position.moves);
   if (!position.error || !$(".record").open) $("textarea").value = text; // keep a mistyped line for correction
-  Object.assign($(".record a"), { href: `data:text/plain,${encodeURIComponent(text)}`, download: `${position.name}.txt` });
+  const file = `version ${position.version}\n${text}`;
+  Object.assign($(".record a"), { href: `data:text/plain,${encodeURIComponent(file)}`, download: `${position.name}.txt` });
   $("nav").scrollLeft = $("nav [aria-current=true]").offsetLeft - 140;
   if (hint?.isShown) $(`.replicas [data-move="${CSS.escape(hint.moves[0])}"]`)?.classList.add("hinted");
   if (!focused.isConnected) {
