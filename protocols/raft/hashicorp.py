@@ -27,7 +27,10 @@ class _HashicorpOptions(RaftOptions, frozen=True, kw_only=True, forbid_unknown_f
 
 
 class RaftHashicorp(Raft):
-    """A Raft server configured like hashicorp/raft, the library of Consul, Vault and Nomad."""
+    """A Raft server configured like hashicorp/raft, the library of Consul, Vault and Nomad.
+
+    Its default election timeout of 1 s is Nomad's. That of Consul and Vault is 5 s.
+    """
 
     __slots__ = ()
     name = "raft-hashicorp"

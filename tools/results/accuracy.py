@@ -39,7 +39,7 @@ def _hashicorp() -> list[str]:
     groups = latency, [case for case in cases if case.fault], [case for case in cases if case.clients]
     cells = [_cell(hashicorp.errors(group)) for group in groups]
     return [
-        "[hashicorp/raft](docs/validation.md#hashicorpraft) (Consul, Vault, Nomad)",
+        "[hashicorp/raft](docs/validation.md#hashicorpraft) (default timeout: Nomad 1 s, Consul and Vault 5 s)",
         "In virtual time",
         "Yes",
         *cells,

@@ -36,6 +36,9 @@ class Feature(msgspec.Struct, frozen=True):
     lines: list[str] = []
 
 
+_SYSTEM_ZONES: Final = ("RANGE meta", "RANGE liveness", "RANGE system", "DATABASE system")
+_SYSTEM_VOTERS: Final = 5
+"""CockroachDB's system zones have this many voters anywhere, or fewer in a smaller cluster."""
 _MODES: Final = {"log": "reads through the log", "index": "ReadIndex", "lease": "lease reads", "quorum": "quorum reads"}
 
 
@@ -94,15 +97,25 @@ def cockroach_features(layout: Layout) -> Iterator[Feature]:
     """Yield what CockroachDB offers for ``layout``."""
     replicas = [*layout.voters, *layout.learners]
     preferences = ", ".join(f"[{_constraint(region)}]" for region in dict.fromkeys(layout.preferred_leaders))
-    statement = [
-        "ALTER RANGE default CONFIGURE ZONE USING",
+    settings = [
         f"  num_replicas = {len(replicas)}, num_voters = {len(layout.voters)},",
         f"  constraints = '{_counted(replicas)}',",
         f"  voter_constraints = '{_counted(layout.voters)}',",
         f"  lease_preferences = '[{preferences}]';",
     ]
-    text = "Start each node with --locality=region=REGION. This SQL places the replicas and the leaseholder."
-    yield Feature("preferred leaders", True, text, statement)
+    text = (
+        "Start each node with --locality=region=REGION. This SQL places the replicas and the leaseholder. "
+        "The zone default does not cover the system ranges, and the cluster stops if one of them loses its majority. "
+    )
+    statements = ["ALTER RANGE default CONFIGURE ZONE USING", *settings]
+    for_system = [line for zone in _SYSTEM_ZONES for line in (f"ALTER {zone} CONFIGURE ZONE USING", *settings)]
+    is_large = len(layout.voters) > _SYSTEM_VOTERS
+    if is_large:
+        statements += for_system
+        text += "The other statements give them the plan's voters."
+    else:
+        text += f"They have up to {_SYSTEM_VOTERS} voters by default, which is enough for this plan."
+    yield Feature("preferred leaders", True, text, statements)
     if layout.witnesses:
         text = (
             f"None. The statement puts a full voter in {_listed(layout, layout.witnesses)}, without a lease preference."
@@ -112,7 +125,9 @@ def cockroach_features(layout: Layout) -> Iterator[Feature]:
         text = (
             f"The statement puts non-voting replicas in {_listed(layout, layout.learners)}. They serve follower reads."
         )
-        yield Feature("learners", True, text)
+        if not is_large:
+            text += " These statements keep the voters of the system ranges away from there."
+        yield Feature("learners", True, text, [] if is_large else for_system)
     if layout.read_by == "local":
         text = "Use follower reads. They return data that is at least 4.2 s old."
         yield Feature("reads", True, text, ["SELECT * FROM t AS OF SYSTEM TIME follower_read_timestamp();"])

@@ -99,6 +99,8 @@ def print_settings(system: SystemSettings, console: Console, details: bool) -> N
     print_lines([f"{system.system}, in the {system.where}:"], console, width)
     _print_code(system.lines, console)
     print_lines([downtime_sentence(system), *system.warnings, *(system.notes if details else ())], console, width)
+    if not details and any(feature.supported and feature.lines for feature in system.features):
+        print_lines(["The plan also needs the statements that --details prints."], console, width)
     for feature in system.features if details else ():
         print_lines([f"{feature.topic.capitalize()}: {feature.text}"], console, width)
         _print_code(feature.lines, console)
