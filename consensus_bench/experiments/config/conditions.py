@@ -46,6 +46,17 @@ def _has_fsyncs(setup: Setup) -> bool:
     return any(setup.profile.at(site).fsync_ms for site in setup.sites)
 
 
+def _notices_homes(setup: Setup) -> bool:
+    """Whether the home of a key can matter: it selects a group, or it separates keys that would conflict."""
+    has_quorum_reads = any(entry.options.get("reads") == "quorum" for entry in setup.entries)
+    has_conflicts = setup.workload.keys != "conflict" and (_decides(setup, "graph") or has_quorum_reads)
+    return has_conflicts or any(map(setup.has_several_groups, setup.entries))
+
+
+def _starts_at_leader(setup: Setup) -> bool:
+    return any(entry.options.get("leaders") != "home" and entry.protocol.decides == "log" for entry in setup.entries)
+
+
 def has_zones(sites: Iterable[str]) -> bool:
     """Whether two of ``sites`` lie in the same region."""
     from consensus_bench.topology.matrix import split_zone
@@ -67,6 +78,9 @@ LOCAL_CLIENTS: Final = Condition(
     lambda setup: not set(setup.client_sites).isdisjoint(setup.sites), "clients at the site of a replica"
 )
 LEADER: Final = Condition(lambda setup: _decides(setup, "log") or _has_faults(setup), "protocols with a leader")
+ONE_FIRST_LEADER: Final = Condition(
+    lambda setup: _starts_at_leader(setup) or _has_faults(setup), "protocols other than groups with --leaders home"
+)
 FORWARDING: Final = Condition(
     lambda setup: _decides(setup, "log") or (setup.scenario.route == "direct" and _has_faults(setup)),
     "protocols with a leader",
@@ -92,6 +106,10 @@ WORKLOAD_NEEDS: Final[Mapping[str, tuple[Condition, ...]]] = {
     "hot_move_every": _HOTSPOT,
     "zipf_constant": (_keys("zipf", "scrambled", "latest", presets="workloads with Zipfian keys"), _DRAWN_KEYS),
     "private_keys": (_keys("conflict", presets="workload conflict"), _DRAWN_KEYS),
+    "locality": (
+        Condition(lambda setup: len(setup.client_sites) > 1, "clients at several sites"),
+        Condition(_notices_homes, "groups with --leaders home, and to conflicts on keys that the sites share"),
+    ),
     "inserts": (
         Condition(lambda setup: setup.workload.reads < 1, "workloads with writes"),
         Condition(lambda setup: setup.workload.keys != "latest", "keys other than latest, whose writes always insert"),

@@ -11,6 +11,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import GROUPED
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.shared_settings import DEFAULT_PROTOCOLS
+from consensus_bench.experiments.notices import warn_once
 from consensus_bench.simulation.groups.layout import Layout
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.workload import OPEN_LOOP_PRIVATE_KEYS
@@ -37,6 +38,9 @@ def with_groups(scenario: Scenario, geography: Geography, grouped: Sequence[Any]
     for options in grouped:
         Layout(geography, options, None)
     workload = scenario.workload
+    if workload.locality is not msgspec.UNSET and 0 < workload.locality <= 1:
+        given, meant = f"{workload.locality:g}", f"{100 * workload.locality:g}"
+        warn_once(f"--locality is a percentage, so {given} means {given} %; for {meant} %, write --locality {meant}")
     is_pinned = workload.keys == "conflict" and workload.private_keys is msgspec.UNSET
     if is_pinned and workload.locality is msgspec.UNSET and any(options.groups > 1 for options in grouped):
         workload = msgspec.structs.replace(workload, private_keys=OPEN_LOOP_PRIVATE_KEYS)

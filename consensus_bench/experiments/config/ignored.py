@@ -5,12 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
+import msgspec
+
+from consensus_bench.contract.registry import has_groups
 from consensus_bench.experiments.config.fields import Condition, Config, Setting, as_text
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.upgrades.releases import default_values
 from consensus_bench.experiments.workloads.sources import parse_workload, source_table
+from consensus_bench.simulation.groups.layout import GROUP_OPTIONS, Layout
 from consensus_bench.simulation.profiles import find_profile, profile_names
 
 _OPTION_NEEDS: Final[Mapping[str, tuple[str, tuple[object, ...]]]] = {
@@ -37,7 +41,7 @@ def ignored_settings(setup: Setup) -> dict[str, str]:
             name = f"{table.key}.{entry}"
             if (unmet := _unmet(conditions, setup)) and _is_changed(setup, table.key, entry):
                 found[name] = _sentence(_flag_for(scenario, name), unmet)
-    return found | dict(setup.idle_options) | dict(_idle_options(setup))
+    return dict(_idle_in_groups(setup)) | found | dict(setup.idle_options) | dict(_idle_options(setup))
 
 
 def ignored_fields(config: Config, resolved: Any) -> dict[str, str]:
@@ -91,6 +95,31 @@ def _is_changed(setup: Setup, table: str, entry: str) -> bool:
     preset = parse_workload(source_table(workload))
     implied = {"clients": scenario.declared()["clients"].default, "think_ms": scenario.default_think_ms()}
     return getattr(workload, entry) not in (getattr(preset, entry), implied.get(entry))
+
+
+def _idle_in_groups(setup: Setup) -> Iterator[tuple[str, str]]:
+    size, workload = len(setup.sites), setup.workload
+    grouped = {entry.label: entry.all_options(size) for entry in setup.entries if has_groups(entry.spec)}
+    for label, options in grouped.items():
+        layout = Layout(setup.geography, options, setup.first_leader)
+        for name in ("group_size", "survive"):
+            default = msgspec.structs.replace(options, **{name: GROUP_OPTIONS[name][1]})
+            if default != options and Layout(setup.geography, default, setup.first_leader).members == layout.members:
+                reason = "its groups get the same machines without it"
+                if len(layout.members[0]) == size:
+                    reason = f"each group spans all {size} machines unless group_size is below {size}"
+                yield f"{label}.{name}", f"{name} has no effect on {label}: {reason}"
+    is_led_at_home = any(getattr(options, "leaders", None) == "home" for options in grouped.values())
+    has_locality = workload.locality is not msgspec.UNSET
+    if grouped and has_locality and not is_led_at_home:
+        labels = ", ".join(grouped)
+        yield (
+            "workload.locality",
+            f"--locality has no effect on where {labels} leads a key: only --leaders home uses it",
+        )
+    may_have_locality = len(setup.client_sites) > 1 and not (workload.from_trace or workload.inserts)
+    if is_led_at_home and may_have_locality and not has_locality:
+        yield "*.leaders", "--leaders home needs --locality: without it, each site uses the keys of all homes alike"
 
 
 def _idle_options(setup: Setup) -> Iterator[tuple[str, str]]:

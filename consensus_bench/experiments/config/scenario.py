@@ -111,7 +111,7 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     leader: Annotated[str, Setting(
         "Choose the initial leader. 'best' is the first preferred leader, or else minimizes the mean latency; 'none' "
         "starts with an election.", "SITE|best|none", "Cluster", always_saved=True,
-        needs=(conditions.LEADER,))] = "best"
+        needs=(conditions.LEADER, conditions.ONE_FIRST_LEADER))] = "best"
     route: Annotated[Route, shared.ROUTE] = DEFAULT_ROUTE
     protocols: Annotated[tuple[str, ...], Setting(
         "Run these protocols. Each is a name, FILE.py:CLASS or exec:PATH, optionally preceded by LABEL=.", "NAME,...",

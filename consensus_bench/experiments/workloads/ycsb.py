@@ -28,6 +28,16 @@ _IGNORED: Final = (
     "fieldlengthhistogram", "minscanlength", "maxscanlength", "scanlengthdistribution", "insertorder",
 )  # fmt: skip
 """Core properties that have no effect here. They are listed so that they are not mistaken for typos."""
+_VARIANTS: Final = {
+    r"(.*\.)?zipf(ian)?[._-]?(const(ant)?|theta|alpha|skew|exponent|factor|param(eter)?|s)": "zipfianconstant",
+    r"field_len_dist": "fieldlengthdistribution",
+    r"limit\.ops": "target",
+}
+"""Maps the names that YCSB-cpp and other variants of YCSB use to the supported ones."""
+_MAY_BE_SKEW: Final = re.compile(r"zipf|^[^.]*(?:theta|skew)[^.]*$", re.I)
+_USED_ONLY_BY: Final = {
+    "zipfianconstant": ("scrambled", "latest"), "hotspotdatafraction": ("hotspot",), "hotspotopnfraction": ("hotspot",)
+}  # fmt: skip
 _PROPERTY: Final = re.compile(r"((?:[\w./\[\]-]|\\.)+)(?:\s*[=:]\s*|\s+|$)(.*)")
 _ESCAPE: Final = re.compile(r"\\(u[\da-fA-F]{4}|.)")
 _CONTROL_CHARACTERS: Final = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
@@ -50,6 +60,7 @@ class _Properties:
     def __init__(self, text: str, file: str) -> None:
         self.file = file
         self.values: dict[str, str] = {}
+        self.spelled: dict[str, str] = {}
         self._lines: dict[str, int] = {}
         lines = enumerate(map(str.lstrip, text.split("\n")), 1)
         for number, line in lines:
@@ -61,7 +72,13 @@ class _Properties:
             if match is None:
                 raise ConfigError(f"{file}:{number}: expected NAME=VALUE")
             name, value = (" ".join(_ESCAPE.sub(_unescaped, part).split()) for part in match.groups())
-            self.values[name], self._lines[name] = value, number
+            self._set(name, value, number)
+
+    def _set(self, spelled: str, value: str, line: int) -> None:
+        name = next((name for pattern, name in _VARIANTS.items() if re.fullmatch(pattern, spelled, re.I)), spelled)
+        if self.spelled.get(name, spelled) != spelled and self.values[name] != value:
+            raise self.error(name, f"contradicts {spelled}={value} in line {line}; keep one of them")
+        self.values[name], self.spelled[name], self._lines[name] = value, spelled, line
 
     def set_record_count(self, records: str) -> None:
         """An ``insertcount`` that covered all records still does."""
@@ -72,7 +89,7 @@ class _Properties:
     def error(self, name: str, reason: str) -> ConfigError:
         if name not in self.values:
             return ConfigError(f"{self.file}: {name} is not set: {reason}")
-        return ConfigError(f"{self.file}:{self._lines[name]}: {name}={self.values[name]}: {reason}")
+        return ConfigError(f"{self.file}:{self._lines[name]}: {self.spelled[name]}={self.values[name]}: {reason}")
 
     def number(self, name: str, default: float, high: float = 1e9) -> float:
         try:
@@ -115,7 +132,8 @@ def parse_ycsb(text: str, file: str, records: str = "") -> tuple[Workload, list[
         **_operation_mix(properties),
         **_key_distribution(properties),
     )
-    return workload, [name for name in properties.values if name not in _SUPPORTED]
+    used = [name for name in _SUPPORTED if workload.keys in _USED_ONLY_BY.get(name, (workload.keys,))]
+    return workload, [spelled for name, spelled in properties.spelled.items() if name not in used]
 
 
 def _refuse_unsupported(properties: _Properties) -> None:
@@ -125,6 +143,8 @@ def _refuse_unsupported(properties: _Properties) -> None:
     for name in values:
         if name not in known and "." not in name and (close := get_close_matches(name.lower(), known, 1, 0.88)):
             raise properties.error(name, f"unknown property; did you mean '{close[0]}'?")
+        if name not in known and _MAY_BE_SKEW.search(name):
+            raise properties.error(name, "unknown property; did you mean 'zipfianconstant'?")
         operation = name.removesuffix("proportion")
         if operation not in (name, *_PROPORTIONS) and properties.number(name, 0):
             raise properties.error(name, f"{operation} is not supported, only {', '.join(_PROPORTIONS)}")

@@ -53,6 +53,8 @@ def _workload(manifest: Manifest) -> Iterator[str]:
     if manifest.kind != "throughput":
         yield "a replayed trace" if workload.keys == "trace" else _load(workload)
     yield f"{workload.conflict:g} % conflicts" if workload.keys == "conflict" else f"workload {workload.name}"
+    if workload.keys in ("zipf", "scrambled", "latest"):
+        yield f"Zipfian constant {workload.zipf_constant:g}"
     if workload.locality is not None:
         yield f"{workload.locality:g} % locality"
     if workload.reads:
