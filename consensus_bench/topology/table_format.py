@@ -23,6 +23,8 @@ class TableFormat(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True,
     decimal: Literal["", "point", "comma"] = ""
     delimiter: Literal["", "comma", "semicolon", "tab", "bar", "space"] = ""
     sheet: str = ""
+    where: str = ""
+    """Selects rows, as in "tier=premium,size=64"."""
 
     @classmethod
     def of(cls, given: TableFormat | Mapping[str, str] | None) -> TableFormat:

@@ -68,6 +68,7 @@ TABLE: dict[str, list[Sample]] = {
     "--table-decimal": [None, "point"],
     "--table-delimiter": [None, "comma"],
     "--table-sheet": [None],  # CSV has no sheets; the "topology" mode tests this flag with JSON
+    "--table-where": [None],  # the sample table has each pair once
 }
 SHARED: dict[str, list[Sample]] = {
     **TABLE,

@@ -19,6 +19,7 @@ from consensus_bench.contract.registry import (
     make_options,
     protocol_names,
 )
+from consensus_bench.experiments.config._contradictions import warn_of_contradictions
 from consensus_bench.experiments.config.fields import as_text
 from consensus_bench.experiments.config.groups import with_groups
 from consensus_bench.experiments.config.host_faults import check_host_faults
@@ -214,6 +215,7 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
     profile = at_replicas(find_profile(scenario.profile), selected, sites)
     for warning in ineffective_options(scenario, entries):
         warn_once(warning)
+    doubts = warn_of_contradictions(topology, sites, client_sites)
     return Setup(
         # Store the resolved values, so that repeating the scenario does not depend on defaults.
         scenario=msgspec.structs.replace(
@@ -226,7 +228,7 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
             options={c.label: own for c in entries if (own := _without_roles(c, named))},
             **{role: tuple(sites[replica] for replica in replicas) for role, replicas in named._asdict().items()},
         ),
-        topology=selected,
+        topology=msgspec.structs.replace(selected, warnings=(*selected.warnings, *doubts)),
         sites=sites,
         client_sites=client_sites,
         shares=shares,

@@ -37,7 +37,7 @@ TABLE: Final = Setting(
     "Override how the topology file is read, for example its `unit`.", has_flag=False, accepts="Mapping[str, str]",
     fixed="only controls how the latency file is read")
 TABLE_KEYS: Final = tuple(
-    Setting(text, "" if kind is not str else "NAME" if key == "sheet" else "COLUMN",
+    Setting(text, {"sheet": "NAME", "where": "COLUMN=VALUE,..."}.get(key, "COLUMN") if kind is str else "",
             "Latency table (overrides what is inferred from the file)", name=f"table_{key}", key=f"table_{key}",
             type=kind, into=f"table.{key}", fixed=TABLE.fixed)
     for key, kind, text in (
@@ -51,6 +51,7 @@ TABLE_KEYS: Final = tuple(
         ("decimal", Literal["point", "comma"], "Use this decimal mark; the other one separates thousands."),
         ("delimiter", Literal["comma", "semicolon", "tab", "bar", "space"], "Split cells at this delimiter."),
         ("sheet", str, "Select one of several tables by worksheet name, JSON key or position in the document."),
+        ("where", str, "Read only the rows with these values, as in tier=premium."),
     )
 )
 OPTIONS: Final = Setting(

@@ -9,6 +9,7 @@ import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol, make_options, refuse_hosted
+from consensus_bench.experiments.config._contradictions import warn_of_contradictions
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.elections.settings import DEFAULT_ONE_WAY, Elections
 from consensus_bench.experiments.elections.trial import Range, Trial
@@ -113,7 +114,9 @@ def _delays(e: Elections) -> tuple[tuple[str, ...], tuple[tuple[int, ...], ...],
     sites, _ = resolve_sites(topology, e.sites)
     if e.servers is not None and e.servers != len(sites):
         raise ConfigError(f"--replicas {e.servers}: {len(sites)} sites are given; omit --replicas")
-    return sites, topology.select(sites).delays_ns(), None
+    delays_ns = topology.select(sites).delays_ns()
+    warn_of_contradictions(topology, sites)
+    return sites, delays_ns, None
 
 
 def _one_way(text: str) -> Range:

@@ -165,7 +165,7 @@ def _too_short(row: Row) -> ConfigError:
 def _pairs(header: Row, body: Sequence[Row], delimiter: str, quantity: Quantity, given: TableFormat) -> Layout | None:
     """Read the rows as one site pair each. Return None if ``header`` does not fit that layout."""
     names = (given.column, given.source, given.destination)
-    chosen, source, destination = numbers = [_column_named(header, name) for name in names]
+    chosen, source, destination = numbers = [column_named(header, name) for name in names]
     if any(name and number is None for name, number in zip(names, numbers, strict=True)):
         return None
     if chosen is not None and is_number(header.cells[chosen]):
@@ -199,7 +199,7 @@ def _pairs(header: Row, body: Sequence[Row], delimiter: str, quantity: Quantity,
     )
 
 
-def _column_named(header: Row, name: str) -> int | None:
+def column_named(header: Row, name: str) -> int | None:
     """Return the index of the column that ``name`` selects, by title or by 1-based position."""
     for titles in (header.cells, range(1, len(header.cells) + 1)) if name else ():
         for number, title in enumerate(titles):

@@ -13,6 +13,7 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.tabular import Sheet
 from consensus_bench.tabular.numbers import decimal_mark, is_missing, split_number, to_float
+from consensus_bench.topology._readers.categories import mixed_categories, selected_rows
 from consensus_bench.topology._readers.headers import LATENCY_WORDS, SAMPLE_WORDS, UNITS, statistic, words
 from consensus_bench.topology._readers.layouts import Entry, Layout
 from consensus_bench.topology._readers.plausibility import SAME_PLACE_MS
@@ -54,6 +55,7 @@ class Table(NamedTuple):
     merged: str = ""
     """The names of the tables, if several were merged."""
     is_unit_assumed: bool = False
+    is_one_way: bool = False
 
 
 class _Number(NamedTuple):
@@ -66,6 +68,7 @@ class _Number(NamedTuple):
 
 def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
     """Parse the latencies in ``layout`` and convert them to RTTs in ms."""
+    layout = selected_rows(layout, given.where)
     names, titles, where = tuple(layout.titles), list(layout.titles.values()), layout.header.where
     base = next(names.index(name) for name in BASE_STATISTICS if name in names)
     entries = _without_lost_probes(layout)
@@ -93,7 +96,13 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
     samples = [
         Pair(e.row.where, e.source, e.destination, tuple(map(dict.get, values, e.cells, missing))) for e in entries
     ]
-    pairs = _medians(samples, base, given) if _has_samples(layout) else samples
+    has_samples = _has_samples(layout)
+    mixed = mixed_categories(
+        layout._replace(entries=entries), [s.values[base] for s in samples], has_samples, given.where
+    )
+    if mixed and not has_samples:
+        raise ConfigError(mixed)
+    pairs = _medians(samples, base, given) if has_samples else samples
 
     is_unit_assumed = evidence == "assumed" and not any(number.unit for number in columns[base].values())
     used = sorted({number.unit or unit for number in columns[base].values()})
@@ -102,6 +111,7 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
     reading = (
         "" if layout.is_matrix else f"column '{titles[base]}'",
         layout.description,
+        f"rows with {given.where}" if given.where else "",
         f"unit {' and '.join(used)} ({evidence}){'' if used == ['ms'] else ', converted to ms'}",
         {"one-way": "one-way latencies, doubled", "rtt": "round trips", "": "round trips (assumed)"}[kind],
         "decimal comma" if mark == "," else "",
@@ -113,7 +123,16 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
     summary = f"{'as given' if used == ['ms'] else 'converted from ' + ' and '.join(used)} ({column_names})"
     summary += {"one-way": ", twice the one-way time", "rtt": "", "": ", taken as round trips"}[kind]
     summary += ", medians of all samples" if len(pairs) < len(samples) else ""
-    return Table(names, pairs, summary, tuple(filter(None, reading)), is_unit_assumed=is_unit_assumed)
+    warnings = (f"its medians mix different rows: {mixed}",) if mixed else ()
+    return Table(
+        names,
+        pairs,
+        summary,
+        tuple(filter(None, reading)),
+        warnings,
+        is_unit_assumed=is_unit_assumed,
+        is_one_way=kind == "one-way",
+    )
 
 
 def _metric_names(layout: Layout) -> list[str]:

@@ -53,6 +53,7 @@ def parse_table(data: bytes, file: str, given: TableFormat) -> Table:
     return tables[0]._replace(
         pairs=[pair for table in tables for pair in table.pairs],
         reading=tuple(dict.fromkeys(reading)),
+        warnings=tuple(warning for table in tables for warning in table.warnings),
         merged=names * (len(found) > 1),
         is_unit_assumed=all(table.is_unit_assumed for table in tables),
     )

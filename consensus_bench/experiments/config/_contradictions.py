@@ -1,0 +1,68 @@
+"""Finds the round trips of a deployment that other rows of their table contradict."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection, Iterator, Sequence
+from itertools import permutations
+from multiprocessing import parent_process
+from typing import Final
+
+from consensus_bench.experiments.notices import warn_once
+from consensus_bench.topology.loading import has_one_way_latencies
+from consensus_bench.topology.matrix import Topology, split_zone
+
+_GROSS_FACTOR: Final = 1.5
+_GROSS_MS: Final = 10
+"""Two times contradict each other if they differ by more than both of these. The built-in matrices stay below 1.3."""
+_MAX_WARNINGS: Final = 3
+
+
+def warn_of_contradictions(topology: Topology, replicas: Sequence[str], client_sites: Sequence[str] = ()) -> list[str]:
+    """Log and return warnings on the round trips to and from ``replicas``. ``topology`` is the whole table."""
+    regions = {site: site if site in topology.sites else split_zone(site)[0] for site in (*replicas, *client_sites)}
+    topology = topology.narrowed(regions.values())
+    index = {site: topology.index(region) for site, region in regions.items()}
+    pairs = {(min(index[replica], b), max(index[replica], b)) for replica in replicas for b in index.values()}
+    used = {(a, b) for a, b in pairs if a != b}
+    found = list(dict.fromkeys([*_asymmetries(topology, used), *_detours(topology, used)]))
+    if len(found) > _MAX_WARNINGS:
+        found[_MAX_WARNINGS:] = ["further round trips in use contradict each other"]
+    command = shlex.join(["consensus-bench", "topology", topology.path or topology.name, *topology.table.flags()])
+    warnings = [f"topology {topology.name}: {finding}; see `{command}`" for finding in found]
+    for warning in warnings if parent_process() is None else ():  # a worker's parent has already logged them
+        warn_once(warning)
+    return warnings
+
+
+def _is_gross(high_ms: float, low_ms: float) -> bool:
+    return high_ms > _GROSS_FACTOR * low_ms and high_ms > low_ms + _GROSS_MS
+
+
+def _asymmetries(topology: Topology, used: Collection[tuple[int, int]]) -> Iterator[str]:
+    """Both directions of a round trip measure the same loop, unlike those of a one-way latency."""
+    rtt, sites = topology.rtt_ms, topology.sites
+    for a, b in () if has_one_way_latencies(topology) else sorted(used):
+        if _is_gross(rtt[a][b], rtt[b][a]) or _is_gross(rtt[b][a], rtt[a][b]):
+            yield f"the round trip from {sites[a]} to {sites[b]} is {rtt[a][b]:g} ms, but {rtt[b][a]:g} ms in reverse"
+
+
+def _detours(topology: Topology, used: Collection[tuple[int, int]]) -> Iterator[str]:
+    """One triangle does not show which side is wrong. So all its sides must be in use, or a second must agree."""
+    rtt, sites = topology.rtt_ms, topology.sites
+    for pair in sorted(used):
+        triangles = []
+        for third in (site for site in range(len(sites)) if site not in pair):
+            for a, via, b in permutations((*pair, third)):
+                if a < b and _is_gross(rtt[a][b], rtt[a][via] + rtt[via][b]):
+                    direct_ms = min(rtt[a][b], rtt[b][a])
+                    detour_ms = max(rtt[a][via], rtt[via][a]) + max(rtt[via][b], rtt[b][via])
+                    if _is_gross(direct_ms, detour_ms):
+                        is_used = all((min(end, third), max(end, third)) in used for end in pair)
+                        triangles.append((is_used, a, via, b, direct_ms, detour_ms))
+        if triangles and (len(triangles) > 1 or triangles[0][0]):
+            _, a, via, b, direct_ms, detour_ms = max(triangles)
+            yield (
+                f"the round trip between {sites[a]} and {sites[b]} is {direct_ms:g} ms, but only {detour_ms:g} ms "
+                f"through {sites[via]}, so one of these three pairs may be wrong"
+            )

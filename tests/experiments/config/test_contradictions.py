@@ -1,0 +1,83 @@
+"""Every command warns of the contradictory round trips that it uses, and of no others."""
+
+from itertools import combinations
+from pathlib import Path
+
+import pytest
+
+import consensus_bench
+from consensus_bench.api import planning
+from consensus_bench.experiments.config._contradictions import warn_of_contradictions
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.elections.resolve import prepare as prepare_elections
+from consensus_bench.experiments.elections.settings import Elections
+from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.notices import warn_once
+from consensus_bench.topology import load_topology, topology_names
+
+POSITIONS_MS = {"elm": 0, "fir": 2, "ash": 3, "oak": 154}
+
+
+@pytest.fixture(autouse=True)
+def _fresh(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    warn_once.cache_clear()
+
+
+def table(forward=154, reverse=60, title="rtt_ms"):
+    """Four sites on a line, with the given times from elm to oak and back."""
+    times = {(a, b): abs(POSITIONS_MS[a] - POSITIONS_MS[b]) for a, b in combinations(POSITIONS_MS, 2)}
+    times |= {(b, a): ms for (a, b), ms in times.items()} | {("elm", "oak"): forward, ("oak", "elm"): reverse}
+    Path("rtt.csv").write_text(f"from,to,{title}\n" + "".join(f"{a},{b},{ms}\n" for (a, b), ms in times.items()))
+    return "rtt.csv"
+
+
+def plan(file):
+    consensus_bench.plan({"elm": 2, "oak": 1}, topology=file, replicas=3, no_proof=True)
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        plan,
+        lambda file: prepare(make_scenario({"topology": file})),
+        lambda file: prepare_failover({"topology": file, "sites": ["elm:3"], "client_sites": ["oak"]}),
+        lambda file: prepare_elections(Elections.of(Elections.stored({"topology": file, "sites": "elm,fir,oak"}))),
+    ],
+    ids=["plan", "compare", "failover", "elections"],
+)
+def test_a_command_names_the_pair_and_both_values(command, caplog, monkeypatch):
+    monkeypatch.setattr(planning, "_write", lambda *_: None)
+    command(table())
+    [warning] = caplog.messages
+    assert all(part in warning for part in ("elm", "oak", "154 ms", "60 ms", "consensus-bench topology"))
+
+
+@pytest.mark.parametrize(
+    ("times", "replicas", "clients", "warnings"),
+    [
+        ((154, 60), ["elm", "fir", "ash"], [], 0),
+        ((154, 60), ["fir", "ash"], ["elm", "oak"], 0),
+        ((154, 120), ["elm", "fir", "oak"], [], 0),
+        ((154, 100, "one_way_ms"), ["elm", "oak"], [], 0),
+        ((154, 100), ["elm", "oak"], [], 1),
+        ((60, 60), ["elm", "oak"], [], 1),
+        ((400, 400), ["elm"], ["oak"], 1),
+        ((400, 400), ["fir", "ash", "oak"], [], 0),
+        ((60, 60), ["elm", "fir", "ash"], [], 0),
+        ((60, 60), ["elm", "fir", "oak"], [], 1),
+    ],
+)
+def test_only_gross_contradictions_in_use_count(times, replicas, clients, warnings):
+    assert len(warn_of_contradictions(load_topology(table(*times)), replicas, clients)) == warnings
+
+
+def test_a_run_records_the_warning():
+    assert len(prepare(make_scenario({"topology": table()})).topology.warnings) == 1
+
+
+@pytest.mark.parametrize("name", topology_names())
+def test_built_in_matrices_have_none(name):
+    topology = load_topology(name)
+    assert warn_of_contradictions(topology, topology.sites) == []
