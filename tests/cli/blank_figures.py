@@ -1,4 +1,4 @@
-"""Speeds up tests that write reports but never look at a figure."""
+"""Speeds up tests that write reports but never look at them, or at their figures."""
 
 import pytest
 from matplotlib.figure import Figure
@@ -10,3 +10,16 @@ def skip_rendering(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Figure, "savefig", Figure(figsize=(0.1, 0.1)).savefig)
     monkeypatch.setattr(ConstrainedLayoutEngine, "execute", lambda *_: None)
     monkeypatch.setattr("consensus_bench.report.common.style.warn_of_missing_glyphs", lambda _: None)
+
+
+def skip_panels(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Leave the charts out of a comparison's report. Its text and tables are still written."""
+    skip_rendering(monkeypatch)
+    monkeypatch.setattr("consensus_bench.report.compare.write.draw_panels", lambda *_: {})
+
+
+def skip_reports(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the commands that run an experiment name its report without writing it or rerunning its scenes."""
+    for result in ("BenchmarkResult", "Comparison"):
+        target = f"consensus_bench.api.results.{result}._write_report_with"
+        monkeypatch.setattr(target, lambda self, *_, **__: self.folder / "report.html")

@@ -15,6 +15,7 @@ from typing import Any
 
 import click
 import pytest
+from blank_figures import skip_reports
 from click.testing import CliRunner, Result
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -43,7 +44,7 @@ QUICK = [
 @pytest.fixture
 def _no_report(monkeypatch: pytest.MonkeyPatch) -> None:
     """Skip the report, which has its own tests."""
-    monkeypatch.setattr(consensus_bench.report, "write_report", lambda folder: folder / "report.html")
+    skip_reports(monkeypatch)
     monkeypatch.setattr(
         consensus_bench.report, "print_summary", lambda folder, console: console.print("the summary"), raising=False
     )

@@ -76,9 +76,9 @@ def test_a_regression_beyond_the_threshold_exits_with_1(
     before: Path, tmp_path: Path, measure: str, factors: list[float], threshold: str, status: int
 ) -> None:
     after = scaled(tmp_path, measure, factors)
-    found = diff(str(before), after, "--threshold", threshold)
+    found = diff(str(before), after, "--threshold", threshold, "--json")
     assert found[0] == status
-    parsed = json.loads(diff(str(before), after, "--threshold", threshold, "--json")[1])
+    parsed = json.loads(found[1])
     assert [(each["protocol"], each["measure"]) for each in parsed["changes"] if each["worse"]] == status * [
         ("raft", measure)
     ]
@@ -161,6 +161,7 @@ def elections(folder: Path, times: Any) -> Path:
     return folder
 
 
+@pytest.mark.slow
 def test_the_tail_of_elections_is_compared(tmp_path: Path) -> None:
     times, others = np.random.default_rng(1).uniform(150, 300, (2, 2000))
     before = elections(tmp_path / "before", times)
@@ -181,7 +182,9 @@ DECLARED: Final = {
 }
 
 
-@pytest.mark.parametrize("table", DECLARED)
+@pytest.mark.parametrize(
+    "table", [pytest.param(name, marks=() if name == "throughput" else pytest.mark.slow) for name in DECLARED]
+)
 def test_every_declared_metric_can_regress(tmp_path: Path, table: str) -> None:
     (file, declared), folders = DECLARED[table], []
     for factor in (1, 2):
@@ -222,6 +225,7 @@ def test_a_column_is_not_judged_across_its_two_definitions(tmp_path: Path) -> No
         }
 
 
+@pytest.mark.slow
 def test_downtime_and_batched_throughput_depend_on_the_method(tmp_path: Path) -> None:
     reference = REFERENCE / "reference"
     shutil.copytree(reference, tmp_path / "old", ignore=shutil.ignore_patterns("figures", "report.*", "*.parquet"))

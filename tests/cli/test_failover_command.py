@@ -8,6 +8,7 @@ import shlex
 from pathlib import Path
 
 import pytest
+from blank_figures import skip_rendering, skip_reports
 from click.testing import CliRunner
 
 from consensus_bench.cli import group
@@ -19,7 +20,7 @@ QUICK = ("--sites", "us-east-1,us-west-2,eu-west-1", "--protocols", "raft", "--c
 
 @pytest.fixture
 def no_report(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("consensus_bench.api.results.write_failover_report", Path)
+    skip_reports(monkeypatch)
 
 
 def invoke(*args: str) -> tuple[int, str]:
@@ -30,7 +31,8 @@ def invoke(*args: str) -> tuple[int, str]:
 
 
 @pytest.mark.slow
-def test_the_report_can_be_regenerated(tmp_path: Path) -> None:
+def test_the_report_can_be_regenerated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
     status, output = invoke("failover", *QUICK, "--out", str(tmp_path / "run"))
     assert status == 0
     assert len(output.splitlines()) <= 24 and "retried" not in output
@@ -46,13 +48,15 @@ def test_the_report_can_be_regenerated(tmp_path: Path) -> None:
 def test_json_and_limits(tmp_path: Path) -> None:
     found = json.loads(invoke("failover", *QUICK, "--out", str(tmp_path / "run"), "--json")[1])
     assert {row["metric"] for row in found["summary"]} == {"detect", "elect", "unavailable", "recovered"}
-    assert invoke("failover", *QUICK, "--out", str(tmp_path / "run"), "--limit", "unavailable_ms=60000")[0] == 0
+    assert (
+        invoke("failover", *QUICK, "--out", str(tmp_path / "run"), "--quiet", "--limit", "unavailable_ms=60000")[0] == 0
+    )
     assert invoke("failover", *QUICK, "--out", str(tmp_path / "run"), "--limit", "unavailable_ms=100")[0] == 1
 
 
 @pytest.mark.usefixtures("no_report")
 def test_report_names_a_missing_table(tmp_path: Path) -> None:
-    invoke("failover", *QUICK, "--out", str(tmp_path / "run"))
+    invoke("failover", *QUICK, "--quiet", "--out", str(tmp_path / "run"))
     (tmp_path / "run" / "outages.csv").unlink()
     with pytest.raises(ConfigError, match=r"outages.csv"):
         invoke("report", str(tmp_path / "run"))
@@ -64,19 +68,9 @@ ALL_FLAGS = ("--protocols", "mine=raft,epaxos", "--at", "4", "--restart-after", 
               "crash-site:eu-west-1", "--rate", "20", "--conflict", "5", "--set", "mine.heartbeat_ms=60")  # fmt: skip
 
 
-@pytest.mark.usefixtures("no_report")
-def test_the_manifest_command_repeats_the_run(tmp_path: Path) -> None:
-    """The recorded command includes every flag that is specific to failover."""
-    assert invoke("failover", *QUICK, *ALL_FLAGS, "--out", str(tmp_path / "run"))[0] == 0
-    before = json.loads((tmp_path / "run" / "manifest.json").read_bytes())
-    program, *args = shlex.split(before["command"])
-    assert program == "consensus-bench"
-    output = invoke(*args, "--jobs", "1", "--out", str(tmp_path / "run"))[1]
-    assert "nothing was run" in output, "the same settings must hit the cache"
-
-
 @pytest.mark.slow
-def test_a_site_crash_stops_all_its_replicas(tmp_path: Path) -> None:
+def test_a_site_crash_stops_all_its_replicas(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
     where = ("--sites", "Virginia:2,eu-west-1:2,us-west-2", "--leader", "Oregon", "--fault", "crash-site:Ashburn")
     assert invoke("failover", *QUICK, *where, "--out", str(tmp_path / "run"))[0] == 0
     assert '"us-east-1a,us-east-1b"' in (tmp_path / "run" / "faults.csv").read_text()
@@ -89,21 +83,32 @@ def test_a_site_crash_stops_all_its_replicas(tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("no_report")
-def test_a_scenario_file_matches_the_flags(tmp_path: Path) -> None:
-    """``failover`` and ``run`` both read the saved file, and a handwritten file needs no ``kind``."""
-    invoke("failover", *QUICK, *ALL_FLAGS, "--out", str(tmp_path / "run"))
+@pytest.mark.slow
+def test_the_manifest_command_and_the_saved_file_repeat_the_run(tmp_path: Path) -> None:
+    """Both include every flag that is specific to failover. ``failover`` and ``run`` both read the file."""
+    assert invoke("failover", *QUICK, *ALL_FLAGS, "--out", str(tmp_path / "run"))[0] == 0
+    before = json.loads((tmp_path / "run" / "manifest.json").read_bytes())
+    program, *args = shlex.split(before["command"])
+    assert program == "consensus-bench"
+    output = invoke(*args, "--jobs", "1", "--out", str(tmp_path / "run"))[1]
+    assert "nothing was run" in output, "the same settings must hit the cache"
     saved = tmp_path / "run" / "scenario.toml"
     for command in ("failover", "run"):
         assert "nothing was run" in invoke(command, str(saved), "--out", str(tmp_path / "run"))[1]
+
+
+@pytest.mark.usefixtures("no_report")
+def test_a_scenario_file_matches_the_flags(tmp_path: Path) -> None:
+    """A handwritten file needs no ``kind``."""
     mine = tmp_path / "failover.toml"
     mine.write_text(
         'sites = ["us-east-1", "us-west-2", "eu-west-1"]\nprotocols = ["raft"]\nseeds = 1\nat = 3\nduration = 9\n'
         'restart_after = 2\nelection_timeout_ms = [500, 600]\nfaults = ["crash-leader"]\n'
         '[workload]\nclients = 1\n[reroute]\nus-east-1 = "eu-west-1"\n'
     )
-    invoke("run", str(mine), "--jobs", "1", "--out", str(tmp_path / "file"))
+    invoke("run", str(mine), "--jobs", "1", "--quiet", "--out", str(tmp_path / "file"))
     flags = ("--restart-after", "2", "--election-timeout", "500,600", "--reroute", "us-east-1=eu-west-1")
-    invoke("failover", *QUICK, *flags, "--out", str(tmp_path / "flags"))
+    invoke("failover", *QUICK, *flags, "--quiet", "--out", str(tmp_path / "flags"))
     for name in ("failover.csv", "timeline.csv", "outages.csv"):
         assert (tmp_path / "file" / name).read_bytes() == (tmp_path / "flags" / name).read_bytes()
 

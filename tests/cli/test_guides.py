@@ -9,9 +9,9 @@ from pathlib import Path
 import click
 import pandas as pd
 import pytest
+from blank_figures import skip_panels, skip_reports
 from released import invoke
 
-import consensus_bench.report
 from consensus_bench.cli import group
 from consensus_bench.experiments.runs import runner
 from consensus_bench.experiments.upgrades.scenarios import VERSION
@@ -55,7 +55,8 @@ def _readers_folder(tmp_path, monkeypatch):
     (tmp_path / "docs").symlink_to(ROOT / "docs")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(runner, "cores", lambda: 1)
-    monkeypatch.setattr(consensus_bench.report, "write_report", lambda folder, **_: folder / "report.html")
+    skip_reports(monkeypatch)
+    skip_panels(monkeypatch)
 
 
 @pytest.mark.slow

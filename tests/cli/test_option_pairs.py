@@ -13,7 +13,7 @@ from random import Random
 
 import click
 import pytest
-from blank_figures import skip_rendering
+from blank_figures import skip_rendering, skip_reports
 from click.testing import CliRunner
 from option_samples import FILES, MODES, RUNS, SHARED, SUFFIXES, Mode, Sample
 
@@ -184,7 +184,7 @@ def test_no_pair_of_options_ends_in_an_internal_error(
 ) -> None:
     mode = MODES[name]
     if mode.command == "run":  # the "compare" mode already tests the same report
-        monkeypatch.setattr("consensus_bench.report.write_report", lambda _: None)
+        skip_reports(monkeypatch)
     if mode.command == "live":  # only the settings are validated; tests/live starts real clusters
         monkeypatch.setattr("consensus_bench.live.experiment.run_live", lambda *_: click.get_current_context().exit(0))
     values, excluded = samples(mode), conflicts(mode)

@@ -85,7 +85,7 @@ def test_every_command_is_covered() -> None:
 
 
 @pytest.mark.parametrize(
-    "command", [pytest.param(name, marks=() if name == "compare" else pytest.mark.slow) for name in WRITERS]
+    "command", [pytest.param(name, marks=() if name == "elections" else pytest.mark.slow) for name in WRITERS]
 )
 def test_user_file_with_an_output_name_stops_the_command_before_any_work(command: str) -> None:
     unrelated = {"notes.md", "figures/sketch.png"}
@@ -231,6 +231,7 @@ def test_concurrent_writers_lose_no_checksum() -> None:
     assert {files()[name] for name in "abcdefgh"} == {b"second"}
 
 
+@pytest.mark.slow
 def test_user_file_created_during_a_run_is_kept_and_the_run_resumes() -> None:
     settings: dict[str, Any] = {"sites": SITES, "protocols": ["raft"], "seeds": 1, "duration": 1, "warmup": 0.2}
     with pytest.raises(ConfigError, match=r"costs\.csv"):

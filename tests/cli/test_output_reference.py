@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
-from blank_figures import skip_rendering
+from blank_figures import skip_panels
 from released import invoke
 
 from consensus_bench.checking.soak.tables import RUNS_CSV
@@ -114,7 +114,7 @@ def test_documented_columns_equal_the_schema(command, file):
 @pytest.mark.slow
 @pytest.mark.parametrize("command", RUNS)
 def test_written_files_and_columns_are_documented(command, tmp_path, monkeypatch):
-    skip_rendering(monkeypatch)
+    skip_panels(monkeypatch)
     assert invoke(command, *shlex.split(RUNS[command]), "--out", tmp_path / "out").exit_code == 0
     for path in (tmp_path / "out").iterdir():
         assert f"`{path.name}{'/' if path.is_dir() else ''}`" in PAGE, path.name

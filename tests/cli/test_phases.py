@@ -5,6 +5,7 @@ import threading
 from contextlib import nullcontext
 
 import pytest
+from blank_figures import skip_rendering
 
 import consensus_bench
 from consensus_bench.cli import running
@@ -39,7 +40,8 @@ def test_a_log_names_only_a_long_phase(monkeypatch):
 
 
 @pytest.mark.slow
-def test_plans_and_reports_have_phases(tmp_path):
+def test_plans_and_reports_have_phases(tmp_path, monkeypatch):
+    skip_rendering(monkeypatch)
     seen = []
     with showing_phases(lambda description: nullcontext(seen.append(description))):
         consensus_bench.plan(["Dublin"], candidates=["Dublin", "London", "Paris"], no_proof=True, out=tmp_path / "plan")

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from blank_figures import skip_rendering, skip_reports
 from click.testing import CliRunner
 from rich.console import Console
 from text_checks import in_order, mentions
@@ -26,6 +27,12 @@ from consensus_bench.topology import load_topology, summarise
 from tools.results import hashicorp
 
 USERS = "Frankfurt,Virginia,São Paulo,Tokyo,Mumbai"
+
+
+@pytest.fixture(autouse=True)
+def _blank_map(monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
+    skip_reports(monkeypatch)
 
 
 def plan(tmp_path: Path, *args: str) -> str:
@@ -183,7 +190,8 @@ def test_fewer_replicas_win_a_near_tie(tmp_path: Path, share: float, replicas: i
 
 
 @pytest.mark.slow
-def test_only_client_sites_have_coordinates(tmp_path: Path) -> None:
+def test_only_client_sites_have_coordinates(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.undo()  # this map is rendered
     table = write_table(tmp_path, dict.fromkeys(combinations(["oak", "elm", "fir", "Tokyo"], 2), 50))
     args = "--users Tokyo --avoid Tokyo --protocols epaxos --conflict 0 --json".split()
     assert json.loads(plan(tmp_path, "--topology", table, *args))["plans"][0]["mean_ms"] == 100

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 import pytest
+from blank_figures import skip_rendering
 from released import invoke
 
 from consensus_bench.cli import group
@@ -24,6 +25,11 @@ CITIES = "office-a office-b x y z".split()
 
 class Started(BaseException):
     """A command has checked all its input and reached its first simulation."""
+
+
+def in_its_tier(line: str):
+    is_search = line.startswith("break ") and "--play" not in line
+    return pytest.param(line, marks=pytest.mark.slow if is_search else ())
 
 
 def stop(*_):
@@ -44,8 +50,9 @@ def _example_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("_example_files")
-@pytest.mark.parametrize("line", list(dict.fromkeys(COMMANDS)))
+@pytest.mark.parametrize("line", [*map(in_its_tier, dict.fromkeys(COMMANDS))])
 def test_a_command_of_the_readme_works(line: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
     name, *args = shlex.split(line)
     serves = "--play" in args  # until it is interrupted; the game's tests start it
     if not serves and (name in QUICK or ("RUN_ALL" in os.environ and "FILE" not in line)):
@@ -66,6 +73,7 @@ def test_the_readme_has_commands() -> None:
     assert {"plan", "compare", "failover", "break", "soak", "topology"} <= names
 
 
+@pytest.mark.slow
 def test_the_figures_are_those_of_the_committed_results(tmp_path: Path) -> None:
     page = tmp_path / "README.md"
     page.write_text(re.sub(r"(?s)(<!-- begin \w+ -->).*?(<!-- end)", r"\1\2", TEXT), encoding="utf-8")

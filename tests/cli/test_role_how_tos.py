@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
+from blank_figures import skip_reports
 from click.testing import CliRunner
 
-import consensus_bench.report
 from consensus_bench.cli import group
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
@@ -22,7 +22,7 @@ PAGE = (Path(__file__).parents[2] / "docs" / "options.md").read_text(encoding="u
 @pytest.fixture
 def run(tmp_path, monkeypatch):
     """Run the command under a heading, and return its exit status."""
-    monkeypatch.setattr(consensus_bench.report, "write_report", lambda folder, **_: folder / "report.html")
+    skip_reports(monkeypatch)
 
     def run(heading, *more):
         section = PAGE.split(f"## {heading}")[1].split("\n#")[0].replace("\\\n", "")

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
+from blank_figures import skip_rendering, skip_reports
 from click.testing import CliRunner, Result
 from small import BROKEN, SITES
 from text_checks import numbers
@@ -30,7 +31,8 @@ def study(*args: str) -> Result:
 
 
 @pytest.mark.slow
-def test_a_saved_study_file_can_be_extended(tmp_path: Path) -> None:
+def test_a_saved_study_file_can_be_extended(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
     out = str(tmp_path / "study")
     result = study(*QUICK, "--protocols", "raft", "--vary", "clients=1,2", "--out", out)
     assert result.exit_code == 0
@@ -48,12 +50,15 @@ def test_a_saved_study_file_can_be_extended(tmp_path: Path) -> None:
     assert (ran.exit_code, ran.output) == (0, f"{out}/results\n")
 
 
-def test_latency_under_faults_is_shown_with_availability(tmp_path: Path) -> None:
+@pytest.mark.slow
+def test_latency_under_faults_is_shown_with_availability(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_reports(monkeypatch)
     args = ("--protocols", "raft", "--vary", "clients=1", "--out", str(tmp_path), "--fault", "pause:leader@0.5")
     assert re.search(r"^1 +\d+\.\d%$", study(*QUICK, *args, "--duration", "3").stdout, re.MULTILINE)
 
 
-def test_a_violation_prints_a_replay_command(tmp_path: Path) -> None:
+def test_a_violation_prints_a_replay_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
     args = ("--protocols", f"{BROKEN}:Selfish", "--vary", "clients=2", "--out", str(tmp_path), "--json")
     result = study(*QUICK, *args)
     assert result.exit_code == 1
@@ -68,7 +73,8 @@ def test_a_violation_prints_a_replay_command(tmp_path: Path) -> None:
 
 @pytest.mark.skipif(not hasattr(signal, "SIGKILL"), reason="Windows")
 @pytest.mark.slow
-def test_a_killed_study_leaves_no_workers_and_resumes(tmp_path: Path) -> None:
+def test_a_killed_study_leaves_no_workers_and_resumes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_reports(monkeypatch)
     args = [*QUICK, "--runs", "20", "--jobs", "2", "--vary", "clients=1,2", "--out", str(tmp_path), "--quiet"]
     code = "from consensus_bench.cli import main; main()"
     process = subprocess.Popen([sys.executable, "-c", code, "study", *args], stdout=subprocess.PIPE)

@@ -7,6 +7,7 @@ import shlex
 from pathlib import Path
 
 import pytest
+from blank_figures import skip_reports
 from click.testing import CliRunner
 
 from consensus_bench.cli import group
@@ -21,7 +22,7 @@ SHORT = "--protocols raft --runs 1 --clients 1 --jobs 1"
 @pytest.fixture(autouse=True)
 def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("consensus_bench.report.write_report", Path)
+    skip_reports(monkeypatch)
     Path("lab.csv").write_text("from;to;lag\nelm;Salem, OR;15000\nelm;oak;25000\nSalem, OR;oak;35000\n")
 
 

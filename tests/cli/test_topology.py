@@ -116,6 +116,7 @@ def test_latencies_with_several_replicas_per_region() -> None:
     assert "us-east-1:2, eu-west-1:2, ap-south-1" in " ".join(run("aws-2025", *arguments).split())
 
 
+@pytest.mark.slow
 def test_fifty_replicas_are_grouped_by_region() -> None:
     regions = "us-east-1:9,us-west-2:9,eu-west-1:8,ap-northeast-1:8,ap-southeast-1:8,sa-east-1:8"
     data = json.loads(run("aws-2025", "--sites", regions, "--no-figures", "--json"))
