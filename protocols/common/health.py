@@ -41,6 +41,8 @@ _IDLE_ROUNDS: Final = 6
 """An idle leader starts a health check after the time of this many rounds."""
 _SLOW_LINKS_NS: Final = ns(4200)
 """How long slow links must last. Jitter keeps a delay for about a second, whatever the timeouts are."""
+_SLOW_DISK_ROUNDS: Final = 6
+"""The consecutive rounds in which a disk must be slow. Fewer can all wait for the same two or three unlucky writes."""
 _MAX_DOUBLINGS: Final = 3
 """A health check that finds no better peer, for example while a replica is down, doubles its interval this often."""
 _CPU_REPORT_ROUNDS: Final = 90
@@ -68,8 +70,8 @@ class Health(State):
     """A replica's part in health checks, and the verdicts of its own."""
 
     __slots__ = (
-        "beats", "better", "cluster", "comparable", "fruitless", "ignored", "judged", "last_late", "late", "me",
-        "message_gap_ns", "peer_receive_ns", "received", "round_beats", "round_ns", "round_trips",
+        "_slow_disk_rounds", "beats", "better", "cluster", "comparable", "fruitless", "ignored", "judged", "last_late",
+        "late", "me", "message_gap_ns", "peer_receive_ns", "received", "round_beats", "round_ns", "round_trips",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("cluster", "me", "round_beats")
 
@@ -96,6 +98,8 @@ class Health(State):
         self.peer_receive_ns = 0
         """The lowest CPU time per message in the latest round with a report. Saturation alone needs no further round
         while this shows that no peer is clearly faster."""
+        self._slow_disk_rounds = 0
+        """The consecutive rounds at whose end this replica's own disk was slow."""
         self.judged = 0
         """Bit mask of the peers whose report has been judged in this round. Delayed reports can arrive together."""
         self.better: dict[int, int] = {}
@@ -147,6 +151,7 @@ class Health(State):
     def begin_round(self, ctx: Context, load: Load) -> None:
         """Measure the round trips again."""
         self.fruitless += 1
+        self._slow_disk_rounds = self._slow_disk_rounds + 1 if self._is_disk_slow(ctx) else 0
         self.beats = self.late = self.judged = 0
         self.message_gap_ns = (ctx.clock_ns - self.round_ns) // max(1, load.received - self.received)
         self.round_ns, self.received = ctx.clock_ns, load.received
@@ -212,15 +217,16 @@ class Health(State):
         _count(self.better, peer, is_comparable and is_gain)
 
     def rounds_to_give_way(self, ctx: Context, load: Load) -> int:
-        """Return the consecutive rounds in which a peer must be better. Unless this replica's own disk or CPU is slow,
-        its links are the cause, and their delays often pass by themselves."""
-        if self._has_slow_machine(ctx, load):
+        """Return the consecutive rounds in which a peer must be better. Unless this replica's CPU is slow, or its disk
+        has stayed slow, the cause is its links or chance, and such delays often pass by themselves."""
+        has_slow_disk = self._is_disk_slow(ctx) and self._slow_disk_rounds >= _SLOW_DISK_ROUNDS
+        if has_slow_disk or _is_slower_cpu(load.receive_ns, self.peer_receive_ns):
             return ROUNDS
         return max(2 * ROUNDS, _SLOW_LINKS_NS // self.round_trips.patience_ns)
 
-    def _has_slow_machine(self, ctx: Context, load: Load) -> bool:
-        has_slow_disk = self.round_trips.at_least_ns(ctx, self.me) > self.allowed_ns(0)
-        return has_slow_disk or _is_slower_cpu(load.receive_ns, self.peer_receive_ns)
+    def _is_disk_slow(self, ctx: Context) -> bool:
+        """Return whether the latest probe of this replica's own disk was slow."""
+        return self.round_trips.at_least_ns(ctx, self.me) > self.allowed_ns(0)
 
     def forget_except(self, peers: Sequence[int]) -> None:
         """Drop the verdicts on all replicas but ``peers``."""
@@ -253,7 +259,7 @@ class LeaderHealth(Health):
         """Start afresh after an election."""
         self.is_measured = ctx.load() is not None
         self.checked, self.samples, self.faster_cpus = [], {}, 0
-        self.late = self.last_late = 0
+        self.late = self.last_late = self._slow_disk_rounds = 0
         self.forget_except(())
 
     def time_commands(self, ctx: Context, end: int, acknowledged: Sequence[int]) -> None:
@@ -341,7 +347,7 @@ class LeaderHealth(Health):
     def _detour_ns(self, ctx: Context, load: Load, peer: int, replica: int) -> int:
         """A slow disk or CPU delays every site, so each need only gain more than its own way gets longer."""
         expected_ns = self.round_trips.expected_ns
-        if not self._has_slow_machine(ctx, load):
+        if not (self._is_disk_slow(ctx) or _is_slower_cpu(load.receive_ns, self.peer_receive_ns)):
             return expected_ns[peer]
         return max(0, expected_round_trip_ns(self.cluster, peer, replica) - expected_ns[replica])
 

@@ -277,6 +277,30 @@ def test_a_proposer_stays_if_nobody_would_do_better(protocol, case):
         assert run.leaders == [A]
 
 
+@pytest.mark.parametrize("protocol", ALL)
+@pytest.mark.parametrize(("slow_s", "gives_way"), [(1.6, False), (3.5, True)])
+def test_a_disk_must_be_slow_in_several_probes(protocol, slow_s, gives_way):
+    run = Run(protocol, f"slow-fsync:{A}@1+{slow_s},factor=1,delay=400 ms", duration=4.5, rate=10)
+    assert (run.aside == [A] if protocol == "epaxos" else run.leaders != [A]) == gives_way
+
+
+@slow
+def test_a_few_unlucky_writes_of_identical_disks_depose_no_leader():
+    profile = {"fsync_percentiles_ms": {"p50": 5, "p90": 200, "p99": 600, "max": 900}}
+    settings = {"version": 5, "protocols": ["multi-paxos"], "leader": A, "seed": 1, "no_sweeps": True, "warmup": 1}
+    [run] = plan(prepare(make_scenario(settings | {"duration": 45, "rate": 10, "profile": profile})))
+    world = World(run.settings)
+    world.run()
+    assert len(world.elections) == 1
+
+
+@pytest.mark.parametrize("protocol", ALL)
+def test_only_epaxos_gives_way_to_a_peer_that_cannot_reach_one_replica(protocol):
+    faults = f"partition:{B}|{C}@0.5", f"partition:{D}|{E}@0.5", f"slow-fsync:{A}@1,factor=1,delay=400 ms"
+    run = Run(protocol, *faults, sites=FIVE, duration=6.5, rate=5)
+    assert (run.aside if protocol == "epaxos" else run.leaders) == [A]
+
+
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 @pytest.mark.parametrize("fault", [f"slow-fsync:{B}@1,factor=1,delay=800 ms", f"slow-cpu:{B}@1,factor=1,delay=50 ms"])
 def test_a_slow_follower_does_not_depose_the_leader(protocol, fault):
