@@ -4,14 +4,20 @@ from collections import Counter
 
 import pytest
 from epaxos_cluster import MS, EPaxosCluster, put
+from msgspec.structs import replace
 from test_epaxos_crossed import complete, run_until, submit
 from test_epaxos_flow import large
 
 from consensus_bench.contract.steps import Deliver
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.protocols.common.peers import Probe, ProbeReply
 from consensus_bench.protocols.epaxos.batching import AcceptBatch, PreAcceptBatch, PreAcceptBatchReply
 from consensus_bench.protocols.epaxos.messages import Accept, PreAccept, PreAcceptOk, PreAcceptReply
 from consensus_bench.protocols.epaxos.payloads import PayloadMissing, split
+from consensus_bench.simulation.world import World
 
 SHAPES = {
     "batch": ({"batch_size": 2}, [put(1), put(2, "other")]),
@@ -162,6 +168,21 @@ def test_the_slow_path_does_not_wait_for_a_common_replica_that_was_not_asked():
     cluster.messages = held
     cluster.settle()
     assert cluster.notes == [("slow_path", put(1))]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("batch_ms", [0, 150])
+def test_busy_replicas_serve_their_load(batch_ms):
+    """The CPUs are 60 times as slow as the default ones, and the quorums keep changing."""
+    profile = {"receive_us": 750, "send_us": 30, "execute_us": 420, "byte_ns": 60}
+    profile |= {"dependency_us": 62.4, "conflict_us": 60}
+    options = {"epaxos": {"thrifty": True, "batch_size": 100, "batch_ms": batch_ms}}
+    settings = {"version": 5, "protocols": ["epaxos"], "seed": 1, "no_sweeps": True, "warmup": 0.5, "duration": 5}
+    [run] = plan(prepare(make_scenario(settings | {"rate": 1150, "profile": profile, "options": options})))
+    world = World(replace(run.settings, drain_s=0.0))
+    world.run()
+    offered, served = ((column(world.operations.table(), name) >= 2e9).sum() for name in ("due_ns", "answered_ns"))
+    assert served >= 0.95 * offered
 
 
 # --- crossed with faults ----------------------------------------------------------------------------------------------

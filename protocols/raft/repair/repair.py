@@ -14,7 +14,7 @@ damaged server v voted for candidate c in term t.
 - If c has lost its vote and is not yet repaired, it cannot report t. It may have been elected before its own reply but
   after the other servers replied, so their replies may not show t either. Therefore v queries all servers a second
   time, and those with intact disks must form a majority. If c was elected, one of them voted for c and reports at least
-  t. If a majority of the disks are damaged, committed entries may be lost, and no server rejoins automatically.
+  t. If half of the voters' disks or more are damaged, no server rejoins automatically; entries may be lost.
 
 A learner (common/roles.py) is never a candidate, so it is not asked. It casts no votes either. For its own repair
 it only needs the term of the latest leader, which may remember its lost entries, and an intact majority reports that.
