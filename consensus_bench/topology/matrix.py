@@ -28,13 +28,13 @@ _ASCII_LETTERS: Final = str.maketrans({"ł": "l", "ø": "o", "đ": "d", "ı": "i
 """Letters that have no Unicode decomposition."""
 
 
+@lru_cache(maxsize=1 << 16)
 def folded(text: str) -> str:
     """Remove case, accents and punctuation: "São Paulo" and "sao-paulo" both become "sao paulo"."""
     letters = unicodedata.normalize("NFKD", text.casefold().translate(_ASCII_LETTERS))
     return " ".join(re.findall(r"\w+", "".join(c for c in letters if not unicodedata.combining(c))))
 
 
-@lru_cache(maxsize=1 << 16)
 def site_key(site: str) -> str:
     """Return a comparison key that is equal for "São Paulo", "Sao Paulo" and "sao-paulo"."""
     return folded(site) or site

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from functools import cache
 from typing import Any, Final, Literal, get_args, get_origin
 
 import msgspec
@@ -26,6 +27,7 @@ SHORT: Final[dict[str, dict[str, Any]]] = {
 }
 """Shorthands for common faults."""
 _HEAD: Final = re.compile(r"([^:@]+)(?::([^@]*))?(?:@([^+]*)(?:\+(.*))?)?")
+_fields: Final = cache(msgspec.structs.fields)  # each call evaluates the annotations, which takes longer than parsing
 
 
 def parse_faults(given: Any) -> tuple[Fault, ...]:
@@ -64,7 +66,7 @@ def _fault(given: Any, strict: bool) -> Fault:
     for key in table:
         if key != "kind" and key not in known.__struct_fields__:
             raise ConfigError(f"key '{key}' is unknown for {kind}{did_you_mean(key, known.__struct_fields__)}")
-    for field in msgspec.structs.fields(known):
+    for field in _fields(known):
         if get_origin(field.type) is Literal and table.get(field.name, field.default) not in get_args(field.type):
             raise ConfigError(f"{field.name} = {table[field.name]!r}: choose from {', '.join(get_args(field.type))}")
     for key in TIMES:
