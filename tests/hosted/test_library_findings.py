@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from stored_seeds import first_hit
 
 from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.checking.random_runs.recorder import execution_of
@@ -69,8 +70,12 @@ def test_a_delayed_retry_and_acknowledgement_cause_a_stale_read(library, spec, s
 @pytest.mark.slow
 def test_default_schedules_find_the_stale_read_and_minimize_it(library):
     spec = library("lib-etcd-raft@3.6.0")
-    verdicts = (with_schedules(Verdict(seed), draw(spec, seed), Fixed()) for seed in range(1, 60))
-    found = next(verdict for verdict in verdicts if verdict.property)
+
+    def attempt(seed):
+        verdict = with_schedules(Verdict(seed), draw(spec, seed), Fixed())
+        return verdict if verdict.property else None
+
+    found = first_hit(f"schedules {spec}", attempt, range(1, 60))
     assert "invariant 'reads'" in found.detail
     small = execution_of(schedule_violated(draw(spec, found.seed), Fixed(), found.schedule))
     assert small is not None and small.trace(spec).violation is not None and len(small.events) < small.taken

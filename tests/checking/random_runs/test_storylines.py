@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from functools import partial
-from itertools import islice
 from typing import Any
 
 import pytest
@@ -72,15 +71,20 @@ def test_our_reads_survive_replays(
 @pytest.mark.slow
 @pytest.mark.parametrize("first", [1, 201])
 def test_a_default_soak_finds_a_reused_instance_number(first: int) -> None:
-    verdicts = (with_schedules(Verdict(seed), draw(REUSES, seed), Fixed()) for seed in range(first, first + 60))
-    assert any("fresh instances" in verdict.detail for verdict in verdicts)
+    def attempt(seed: int) -> int | None:
+        return seed if "fresh instances" in with_schedules(Verdict(seed), draw(REUSES, seed), Fixed()).detail else None
+
+    seeds = range(first, first + 60)
+    assert first_hit(f"soak from {first}: fresh instances", attempt, seeds) in seeds
 
 
 @pytest.mark.slow
 def test_a_reused_instance_number_is_minimized_to_a_trace() -> None:
-    found = (violation_in(REUSES, seed, style=Episodes) for seed in range(300))
-    [violated] = islice((each for each in found if each and "fresh instances" in each.detail), 1)
-    small = execution_of(violated)
+    def attempt(seed: int) -> ScheduleViolated | None:
+        found = violation_in(REUSES, seed, style=Episodes)
+        return found if found and "fresh instances" in found.detail else None
+
+    small = execution_of(first_hit("Episodes ReusesNumbersOfDependencies: fresh instances", attempt, range(300)))
     assert small is not None
     trace = small.trace(REUSES)
     assert trace.length < 40 and trace.violation is not None and "fresh instances" in trace.violation.detail
