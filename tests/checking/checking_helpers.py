@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -66,3 +68,14 @@ def slow(*values: Any) -> Any:
 def slow_if(condition: bool, *values: Any) -> Any:
     """A parameter set that is in the slow tier if ``condition`` holds."""
     return pytest.param(*values, marks=[pytest.mark.slow] if condition else [])
+
+
+def slow_except(values: Iterable[Any], *fast: Any) -> list[Any]:
+    """The values of one parameter, of which only ``fast`` are in the fast tier."""
+    return [slow_if(value not in fast, value) for value in values]
+
+
+def diagonal(*axes: Sequence[Any]) -> list[Any]:
+    """All combinations as parameter sets. The fast tier has just enough of them to use each value once."""
+    fast = [tuple(axis[turn % len(axis)] for axis in axes) for turn in range(max(map(len, axes)))]
+    return [slow_if(values not in fast, *values) for values in product(*axes)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -73,9 +74,16 @@ def scheduler(
 def record(
     spec: str, settings: dict[str, Any], seed: int, faults: Faults | None = None, load: Load | None = None
 ) -> tuple[Scheduler, Recording]:
-    """Complete a run and return it with its recording."""
+    """Complete a run and return it with its recording. Both are shared between tests."""
+    return _record(spec, tuple(settings.items()), seed, faults, load)
+
+
+@cache
+def _record(
+    spec: str, settings: tuple[tuple[str, Any], ...], seed: int, faults: Faults | None, load: Load | None
+) -> tuple[Scheduler, Recording]:
     recording = Recording()
-    run = scheduler(spec, settings, seed, faults=faults, load=load, observer=recording)
+    run = scheduler(spec, dict(settings), seed, faults=faults, load=load, observer=recording)
     run.run()
     return run, recording
 

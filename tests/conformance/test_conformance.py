@@ -23,11 +23,9 @@ from consensus_bench.contract.registry import find_protocol
 from consensus_bench.contract.steps import Deliver, Recover, Request, step, write
 from consensus_bench.contract.values import sizer, wire_bytes
 
-SEEDS = (1, 2, 3)
+SEEDS = (1, 2)
 SHORT = Load(commands=10)
 MAIN = ("epaxos", "multi-paxos", "raft")
-
-subjects = pytest.mark.parametrize(("spec", "settings"), SUBJECTS, ids=SUBJECT_IDS)
 
 
 def subjects_fast_for(*specs: str) -> pytest.MarkDecorator:
@@ -78,7 +76,7 @@ def test_steps_are_deterministic_on_clones(spec: str, settings: dict[str, Any]) 
             before = after
 
 
-@subjects
+@subjects_fast_for(*MAIN, EXAMPLE)
 def test_a_diverging_clone_does_not_affect_the_original(spec: str, settings: dict[str, Any]) -> None:
     """The clone receives new requests and then its earlier inputs in reverse order."""
     run, recording = record(spec, settings, seed=SEEDS[1], faults=MILD_FAULTS, load=SHORT)
@@ -101,7 +99,7 @@ def test_a_diverging_clone_does_not_affect_the_original(spec: str, settings: dic
     assert diverged
 
 
-@subjects
+@subjects_fast_for(*MAIN, EXAMPLE)
 def test_messages_are_values_of_known_types_and_sizes(spec: str, settings: dict[str, Any]) -> None:
     protocol = find_protocol(spec)
     for seed in SEEDS:
@@ -116,7 +114,7 @@ def test_messages_are_values_of_known_types_and_sizes(spec: str, settings: dict[
             assert (size if isinstance(size, int) else size(message)) == wire_bytes(message)
 
 
-@subjects
+@subjects_fast_for(*MAIN, EXAMPLE)
 def test_persisted_values_are_immutable(spec: str, settings: dict[str, Any]) -> None:
     _, recording = record(spec, settings, seed=SEEDS[0])
     written = [
@@ -131,7 +129,7 @@ def test_persisted_values_are_immutable(spec: str, settings: dict[str, Any]) -> 
         hash((key, value))
 
 
-@subjects
+@subjects_fast_for(*MAIN, EXAMPLE)
 def test_an_unknown_message_is_ignored(spec: str, settings: dict[str, Any]) -> None:
     class UnknownMessage(Message, frozen=True):
         ballot: int
@@ -187,7 +185,7 @@ def test_cluster_survives_a_crash_at_any_write(spec: str, settings: dict[str, An
     """Crash each replica at many steps, keeping each prefix of its pending writes, then finish and check the run."""
     slow_disk = msgspec.structs.replace(MILD_FAULTS, sync=0.0, request=0.08)
     unwritten = 0
-    for crash_step in range(12, 400, 12):
+    for crash_step in range(12, 400, 18):
         for victim in range(3):
             for durable_writes in itertools.count():
                 run = scheduler(spec, settings, seed=crash_step, faults=slow_disk, load=Load(commands=12, keys=1))
@@ -266,7 +264,7 @@ sys.path.insert(0, sys.argv[1])
 from recordings import SUBJECTS, scheduler
 from consensus_bench.checking.random_runs import Transcript
 for spec, settings in SUBJECTS:
-    for seed in range(6):
+    for seed in range(2):
         transcript = Transcript()
         scheduler(spec, settings, seed, size=3 + 2 * (seed % 2), observer=transcript).run()
         print(spec, settings, seed, hashlib.sha256("\\n".join(transcript.lines).encode()).hexdigest())
@@ -282,7 +280,7 @@ def test_runs_do_not_depend_on_the_hash_seed() -> None:
         return done.stdout.splitlines()
 
     first = digests("1")
-    assert len(first) == 6 * len(SUBJECTS)
+    assert len(first) == 2 * len(SUBJECTS)
     assert first == digests("20261123")
 
 

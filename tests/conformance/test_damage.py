@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from checking_helpers import diagonal
 from damage import DAMAGES, HEALTHY, damaged, resumes_service
 from fault_worlds import PROTOCOLS
 
@@ -10,6 +11,7 @@ from consensus_bench.contract import PropertyViolated
 from consensus_bench.contract.registry import find_protocol
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_the_schedule_is_safe_without_disk_damage(protocol: str) -> None:
     assert resumes_service(damaged(protocol, HEALTHY))
@@ -22,7 +24,8 @@ def test_the_schedule_exposes_lost_writes(protocol: str) -> None:
         damaged(protocol, ["lying-fsync:p1@0.5+4", *HEALTHY])
 
 
-@pytest.mark.parametrize("damage", DAMAGES)
-@pytest.mark.parametrize("protocol", [name for name in PROTOCOLS if find_protocol(name).repairs_disks])
+@pytest.mark.parametrize(
+    ("protocol", "damage"), diagonal([name for name in PROTOCOLS if find_protocol(name).repairs_disks], list(DAMAGES))
+)
 def test_damage_is_repaired_without_data_loss(protocol: str, damage: str) -> None:
     assert resumes_service(damaged(protocol, DAMAGES[damage]))

@@ -12,6 +12,7 @@ from contextlib import closing, nullcontext, suppress
 from types import SimpleNamespace
 
 import pytest
+from checking_helpers import slow
 from live_protocols import Origin, Relay, SingleCopy, Slot
 from live_support import live_run, needs_etcd, no_leaks, user_protocol  # noqa: F401
 
@@ -45,7 +46,10 @@ def completed_writes(table):
     return table[(column(table, "answered_ns") != NEVER) & (column(table, "kind") != KIND_CODES["get"])]
 
 
-@pytest.mark.parametrize("protocol", PROTOCOLS)
+@pytest.mark.parametrize(
+    "protocol",
+    ["raft", slow("multi-paxos"), slow("epaxos"), pytest.param("etcd", marks=[needs_etcd, pytest.mark.slow])],
+)
 def test_writes_are_linearizable_and_take_a_round_trip(protocol, monkeypatch):
     monkeypatch.setenv("ETCD_NAME", "the user's own member")
     result, table = live_run(protocol, workload={"size": 5000}).measure()
@@ -137,6 +141,7 @@ def test_an_error_of_etcd_is_handled_by_its_cause(kind, code, message, outcome, 
     assert cluster.errors == ({} if outcome == "stops the run" else {message: 1})
 
 
+@pytest.mark.slow
 def test_user_protocol_survives_a_crash_of_its_only_copy():
     run = live_run(user_protocol("SingleCopy"), faults=["crash:leader@0.2+0.05"], client_sites=["us-east-1a"])
     result, table = run.measure()

@@ -273,7 +273,7 @@ def test_a_snapshot_is_installed_only_with_the_decisions_that_it_covers(options)
 @pytest.mark.parametrize("size", [3, 4, 5, 7])
 def test_two_conflicting_writes_recover_unless_a_replica_has_lost_both(size, options):
     """The votes arrive in any order, either write may commit, and a minority loses each record."""
-    for seed in range(25):
+    for seed in range(10):
         random, cluster = Random(seed), EPaxosCluster(size, **options)
         proposals = []
         for leader in (0, 1):

@@ -1,6 +1,7 @@
 """EPaxos disk repair, crossed with options, further crashes, corrupt records and messages of earlier incarnations."""
 
 import pytest
+from checking_helpers import slow_except
 from epaxos_cluster import MS, EPaxosCluster, get, put
 
 from consensus_bench.contract import CORRUPT
@@ -100,7 +101,7 @@ def with_unseen_epoch(size, options):
 
 
 @crossed
-@pytest.mark.parametrize("size", [3, 4, pytest.param(5, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("size", slow_except([3, 4, 5], 3))
 def test_a_proposal_of_an_unseen_epoch_may_arrive_at_any_step_of_the_next_repair(size, options):
     """Depending on the step, the second gap either contains the first epoch or starts within it."""
     gap_counts = set()

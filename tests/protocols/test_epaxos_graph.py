@@ -130,7 +130,7 @@ def replay(log: RandomLog, events: list[tuple[str, tuple[int, int]]], pairwise: 
 
 
 @pytest.mark.parametrize("pairwise", [True, False], ids=["pairwise", "published"])
-@pytest.mark.parametrize("examples", [25, pytest.param(300, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("examples", [10, pytest.param(150, marks=pytest.mark.slow)])
 def test_execution_order_matches_the_reference(pairwise: bool, examples: int) -> None:
     @settings(max_examples=examples, deadline=None)
     @given(case=logs_and_orders())

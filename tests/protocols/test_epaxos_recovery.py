@@ -914,7 +914,8 @@ class AlwaysWaitsForLastVotes(EPaxos):
         self.late_votes.waits_for_last_votes = True
 
 
-@pytest.mark.parametrize("size", [3, pytest.param(5, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [3, 5])
 def test_random_schedules_with_lazily_persisted_decisions(size: int) -> None:
     """Lazily persisted decisions preserve safety and liveness under crashes and disk damage."""
     faults = Faults(steps=500, timer=0.15, late=0.1, crash=0.03, restart=0.08, sync=0.15, damage=0.3)

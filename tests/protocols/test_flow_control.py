@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from checking_helpers import slow
 from fault_worlds import loaded
 from paxos_network import Network, put
 from worlds import MS, geography
@@ -67,7 +68,9 @@ def test_a_chunk_holds_what_fits_and_at_least_one_command() -> None:
 
 @both_protocols
 @pytest.mark.parametrize("disk", ["", ",disk=lose"])
-@pytest.mark.parametrize(("rate", "size", "rtt_ms"), [(150, 200_000, 80.0), (60, 400_000, 2.0), (4, 3_000_000, 40.0)])
+@pytest.mark.parametrize(
+    ("rate", "size", "rtt_ms"), [slow(150, 200_000, 80.0), slow(60, 400_000, 2.0), (4, 3_000_000, 40.0)]
+)
 def test_catch_up_does_not_delay_new_commands(protocol: str, disk: str, rate: int, size: int, rtt_ms: float) -> None:
     """Follower p1 must have caught up by 9 s, when p2 crashes and every quorum needs p1."""
     faults = [f"crash:p1@0.5+2{disk}", "crash:p2@9"]
@@ -88,6 +91,7 @@ def test_catch_up_is_faster_when_commits_depend_on_it(protocol: str) -> None:
     assert slowest_ms < 4000
 
 
+@pytest.mark.slow
 @both_protocols
 def test_repair_finishes_despite_frequent_log_compaction(protocol: str) -> None:
     faults = ["crash:p2@0.8+0.2,disk=lose", MARK_REPAIR]

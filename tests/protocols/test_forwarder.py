@@ -45,6 +45,7 @@ def test_a_leader_that_waits_for_batch_ms_is_not_busy():
     assert not try_batch(forwarder, ctx, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos"])
 def test_soak_scenarios_cover_every_mode_and_fit_the_window_to_the_batch_size(protocol):
     drawn = [draw(protocol, seed).options[protocol] for seed in range(60)]

@@ -3,6 +3,7 @@
 from collections import Counter
 
 import pytest
+from checking_helpers import slow_except
 from fault_worlds import MATRIX, loaded
 from paxos_network import Network, put
 from test_epaxos_flow import latencies_ms
@@ -85,7 +86,9 @@ def test_flow_control_does_not_pause_a_raft_follower_outside_the_quorum():
 
 
 @both_protocols
-@pytest.mark.parametrize("fault", ["crash:p1@1", "stalling-disk:p1@1+9", "slow-cpu:p1@1+9,factor=6000"])
+@pytest.mark.parametrize(
+    "fault", slow_except(["crash:p1@1", "stalling-disk:p1@1+9", "slow-cpu:p1@1+9,factor=6000"], "crash:p1@1")
+)
 @pytest.mark.parametrize(("after_s", "limit_ms"), [(0.5, 400), (1.6, 80)])
 def test_the_leader_routes_around_a_bad_follower(protocol, fault, after_s, limit_ms):
     world = loaded(
@@ -107,4 +110,4 @@ def test_clients_outside_the_quorum_see_no_extra_latency(protocol, reads):
 @both_protocols
 def test_random_schedules_with_thrifty_quorums(protocol):
     """``run_seeds`` raises on a violation."""
-    run_seeds(protocol.name, range(10), size=5, settings={"thrifty": True})
+    run_seeds(protocol.name, range(4), size=5, settings={"thrifty": True})

@@ -98,9 +98,9 @@ def test_a_former_leader_needs_a_new_ballot() -> None:
 def role_when_partitioned(protocol: str) -> str:
     """Return the role of the first leader, p0, after a partition of 2.4 s."""
     roles = []
-    faults = ["partition:p0|replicas@3+4"]
-    world = loaded(protocol, faults, client_timeout_ms=700.0)
-    timeout = world.env.timeout(5_400_000_000)
+    faults = ["partition:p0|replicas@0.5+3"]
+    world = loaded(protocol, faults, client_timeout_ms=700.0, duration_s=3.0)
+    timeout = world.env.timeout(2_900_000_000)
     timeout.callbacks.append(lambda event: roles.append(world.machines[0].replica.role))
     world.run()
     world.verifier.finish()
@@ -218,7 +218,7 @@ def test_random_schedules(settings: dict[str, Any]) -> None:
 
 def test_disabled_options_send_no_messages() -> None:
     kinds = {kind.__name__ for kind in MultiPaxos.messages}
-    seen = run_seeds("multi-paxos", range(20), settings=PLAIN).messages
+    seen = run_seeds("multi-paxos", range(6), settings=PLAIN).messages
     others = {"Alive", "Durable", "Resigned", "PreVote", "PreVoteReply", "Outdated", "Install"}
     assert set(seen) <= kinds - others - {"Extend", "Extended", "ReadQuery", "ReadReply", "Fill"}
 

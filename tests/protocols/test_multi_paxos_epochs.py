@@ -123,6 +123,7 @@ def test_a_request_has_no_effect_in_a_later_epoch(schedule: Callable[[Any, bool]
 # --- liveness ---------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_random_schedules() -> None:
     summary = run_seeds("multi-paxos", range(40), settings={"epochs": True})
     assert summary.messages["Outdated"] > 20

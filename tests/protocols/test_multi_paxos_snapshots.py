@@ -123,6 +123,7 @@ def test_logs_stay_short_under_random_schedules() -> None:
     run_seeds("multi-paxos", range(100, 115), size=5, settings={"snapshot_every": 7, "batch_size": 3})
 
 
+@pytest.mark.slow
 def test_logs_stay_short_in_a_simulation_with_crashes() -> None:
     faults = ["crash:p1@2+2", "crash:p0@5+1.5", "partition:p3|replicas@3+3"]
     world = loaded("multi-paxos", faults, options={"snapshot_every": 50})

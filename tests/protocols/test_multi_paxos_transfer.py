@@ -258,17 +258,17 @@ def run_checked(faults: list[str], protocol: str = "multi-paxos", **settings: An
 
 @pytest.mark.parametrize("reads", ["log", "lease"])
 def test_a_transfer_completes_within_a_few_round_trips(reads: str) -> None:
-    world = run_checked(["hand-over:leader@3,to=p1"], options={"reads": reads})
+    world = run_checked(["hand-over:leader@1,to=p1"], duration_s=3.5, options={"reads": reads})
     [_, (when_ns, successor)] = world.elections
     assert successor == 1
-    assert when_ns < 3.2 * SECOND_NS, "40 ms to drain proposals, 10 ms to the target, 30 to 50 ms for promises"
+    assert when_ns < 1.2 * SECOND_NS, "40 ms to drain proposals, 10 ms to the target, 30 to 50 ms for promises"
     latencies = world.operations.column("answered_ns") - world.operations.column("due_ns")
     assert latencies.max() < 500 * MS
 
 
 def test_a_dead_transferee_costs_one_timeout() -> None:
     """The transferee crashes just before the transfer, so the leader still considers it active."""
-    world = run_checked(["crash:p1@2.9+4", "hand-over:leader@3,to=p1"])
+    world = run_checked(["crash:p1@0.9+4", "hand-over:leader@1,to=p1"], duration_s=5.5)
     assert len(world.elections) == 1
     latencies = world.operations.column("answered_ns") - world.operations.column("due_ns")
     at_leader = world.operations.column("site") == 0
@@ -279,5 +279,5 @@ def test_a_dead_transferee_costs_one_timeout() -> None:
 def test_proposing_during_a_transfer_starves_it() -> None:
     """The mutant keeps proposing during the transfer. A proposal is then always in flight, so the transferee is elected
     late or never."""
-    world = run_checked(["hand-over:leader@3,to=p1"], "multi_paxos_mutants:ProposesDuringTransfer")
+    world = run_checked(["hand-over:leader@1,to=p1"], "multi_paxos_mutants:ProposesDuringTransfer", duration_s=3.5)
     assert len(world.elections) == 1

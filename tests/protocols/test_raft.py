@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 import raft_mutants as mutants
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 from paxos_network import put
 from raft_network import (
@@ -577,6 +577,7 @@ def test_raft_5_4_2_an_entry_of_an_earlier_term_is_not_committed_by_counting() -
 
 
 @pytest.mark.parametrize("size", [2, 3, 4, 5, 7])
+@settings(max_examples=20)
 @given(data=st.data())
 def test_commit_index_is_independent_of_acknowledgement_order(size: int, data: st.DataObject) -> None:
     """Compare with Figure 2: the highest N of the current term that a majority's matchIndex reaches."""
@@ -936,6 +937,7 @@ def test_up_to_date_followers_share_one_broadcast() -> None:
 
 
 @pytest.mark.parametrize("window", [1, 2, 5])
+@settings(max_examples=20)
 @given(data=st.data())
 def test_thesis_10_2_2_the_window_limits_entries_in_flight(window: int, data: st.DataObject) -> None:
     """With arbitrarily delayed acknowledgements, each entry is sent once and in order, and at most ``window`` are in

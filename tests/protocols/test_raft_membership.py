@@ -653,6 +653,7 @@ def test_a_schedule_breaks_the_mutant_and_not_the_protocol(schedule: Callable[[A
     assert violated(schedule, mutant) is not None
 
 
+@pytest.mark.slow
 def test_spare_servers_replace_members_under_load() -> None:
     """Two learners replace two of three members, including the leader, under client load."""
     changes = ["change-members:leader@3,members=p0+p3+p4", "change-members:leader@5,members=p2+p3+p4"]

@@ -176,13 +176,14 @@ ISOLATE_LEADER = "partition:p0|replicas@3+4"
 SLOW_CLOCK = "clock-drift:p0@0.5+8,ppm=-500000"
 
 
-def world(reads: str, faults: list[str], protocol: str = "raft", **options: Any) -> World:
+def world(reads: str, faults: list[str], protocol: str = "raft", duration_s: float = 10.0, **options: Any) -> World:
     return loaded(
         protocol,
         faults,
         workload=Workload(clients=3, conflict=100.0, reads=0.6, swaps=0.2),
         options={"reads": reads, "election_timeout_ms": (LOW_MS, HIGH_MS), **options},
         client_timeout_ms=700.0,
+        duration_s=duration_s,
         drain_s=60.0,
     )
 
@@ -228,7 +229,7 @@ def test_excessive_clock_drift_causes_detected_stale_reads() -> None:
 @pytest.mark.parametrize(("reads", "round_trips"), [("log", 1), ("index", 1), ("lease", 0)])
 def test_read_latency_at_the_leader(reads: str, round_trips: int) -> None:
     """The round trip from p0 to a majority is 40 ms; CPU and disk costs add less than 2 ms."""
-    simulation = world(reads, [])
+    simulation = world(reads, [], duration_s=1.5)
     simulation.run()
     table = simulation.operations.table()
     leader_reads = (column(table, "site") == 0) & (column(table, "kind") == column(table, "kind").min())

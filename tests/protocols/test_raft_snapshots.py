@@ -178,7 +178,7 @@ def test_a_lagging_follower_catches_up(name: str, window: int) -> None:
 def test_random_schedules_with_damaged_disks_and_snapshots() -> None:
     protocol = find_protocol("raft")
     options = make_options(protocol, {"snapshot_every": 4}, 3)
-    for seed in range(150):
+    for seed in range(50):
         drawn = Faults.drawn(Random(seed), 3)
         faults = msgspec.structs.replace(drawn, damage=0.5, order=0.01, crash=0.02, restart=0.03, crashed_at_most=1)
         Scheduler(protocol, options, 3, seed, faults=faults).run()

@@ -180,17 +180,17 @@ def run_checked(faults: list[str], **settings: Any) -> World:
 
 
 def test_a_transfer_completes_within_a_few_round_trips() -> None:
-    world = run_checked(["hand-over:leader@3,to=p1"])
+    world = run_checked(["hand-over:leader@1,to=p1"], duration_s=3.5)
     [_, (when_ns, successor)] = world.elections
     assert successor == 1
-    assert when_ns < 3.2 * SECOND_NS, "20 ms to the target, 30 to 50 ms for its votes, and its disk"
+    assert when_ns < 1.2 * SECOND_NS, "20 ms to the target, 30 to 50 ms for its votes, and its disk"
     latencies = world.operations.column("answered_ns") - world.operations.column("due_ns")
     assert latencies.max() < 0.5 * SECOND_NS
 
 
 def test_a_dead_transferee_costs_one_timeout() -> None:
     """The transferee crashes just before the transfer, so the leader still considers it active."""
-    world = run_checked(["crash:p1@2.9+4", "hand-over:leader@3,to=p1"])
+    world = run_checked(["crash:p1@0.9+4", "hand-over:leader@1,to=p1"], duration_s=5.5)
     assert len(world.elections) == 1
     latencies = world.operations.column("answered_ns") - world.operations.column("due_ns")
     at_leader = world.operations.column("site") == 0

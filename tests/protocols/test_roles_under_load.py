@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 import pytest
-from checking_helpers import slow_if
+from checking_helpers import slow, slow_except, slow_if
 from fault_worlds import MATRIX, loaded
 from worlds import geography
 
@@ -76,7 +76,10 @@ def test_a_full_replica_leads_when_only_the_witness_has_the_log(protocol: str, o
 
 
 @pytest.mark.parametrize(
-    "fault", ["crash:p1@0+3", "crash:p1@0+3,disk=lose", "partition:p2>p1@0+3", "partition:p1>p2@0+3"]
+    "fault",
+    slow_except(
+        ["crash:p1@0+3", "crash:p1@0+3,disk=lose", "partition:p2>p1@0+3", "partition:p1>p2@0+3"], "crash:p1@0+3"
+    ),
 )
 @pytest.mark.parametrize("check_quorum", [True, False])
 def test_a_witness_keeps_trying_to_hand_over(fault: str, check_quorum: bool) -> None:
@@ -98,13 +101,18 @@ def test_no_transfer_goes_to_the_nearest_replica_if_it_cannot_lead(protocol: str
 
 
 @pytest.mark.parametrize(
-    "fault",
+    ("fault", "reads"),
     [
-        "crash:p0@2", "crash:p3@1+2", "crash:p3@1+2,disk=lose", "partition:p0>p3@1+2", "partition:p3>p0@1+2",
-        "clock-skew:p3@1+3,offset=-5 s",
+        ("crash:p0@2", "index"),
+        slow("crash:p0@2", "lease"),
+        slow("crash:p3@1+2", "lease"),
+        ("crash:p3@1+2,disk=lose", "index"),
+        slow("crash:p3@1+2,disk=lose", "local"),
+        slow("partition:p0>p3@1+2", "local"),
+        slow("partition:p3>p0@1+2", "index"),
+        slow("clock-skew:p3@1+3,offset=-5 s", "lease"),
     ],
-)  # fmt: skip
-@pytest.mark.parametrize("reads", [slow_if(reads != "index", reads) for reads in ("index", "lease", "local")])
+)
 @each_protocol
 def test_a_learner_keeps_up_and_serves_reads(protocol: str, reads: str, fault: str) -> None:
     world = run(protocol, [fault], 8, 4, learners=(3,), reads=reads, snapshot_every=4)
@@ -149,17 +157,21 @@ def test_leadership_goes_straight_to_the_first_healthy_replica_of_the_list(proto
 
 @pytest.mark.parametrize(
     "fault",
-    [
-        "flapping:p4|replicas@0.5+14,period=2 s",
+    slow_except(
+        [
+            "flapping:p4|replicas@0.5+14,period=2 s",
+            "partition:p4>p0@0.5+14",
+            "partition:p0>p4@0.5+14",
+            "partition:p1,p2,p3>p4@0.5+14",
+            "partition:p4>p1,p2,p3@0.5+14",
+            "slow-link:p4|p1,p2,p3@0.5+14,delay=1500 ms",
+            "crash:p4@0.5+0.05,every=2 s",
+            "slow-fsync:p4@0.5+14,delay=700 ms",
+            "stalling-disk:p4@0.5+14",
+        ],
         "partition:p4>p0@0.5+14",
-        "partition:p0>p4@0.5+14",
-        "partition:p1,p2,p3>p4@0.5+14",
-        "partition:p4>p1,p2,p3@0.5+14",
-        "slow-link:p4|p1,p2,p3@0.5+14,delay=1500 ms",
-        "crash:p4@0.5+0.05,every=2 s",
         "slow-fsync:p4@0.5+14,delay=700 ms",
-        "stalling-disk:p4@0.5+14",
-    ],
+    ),
 )
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
 def test_an_unhealthy_preferred_replica_is_not_tried(protocol: str, fault: str) -> None:

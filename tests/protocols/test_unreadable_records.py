@@ -10,6 +10,7 @@ from typing import Any
 import multi_paxos_mutants
 import pytest
 import raft_mutants
+from checking_helpers import slow_except
 from paxos_network import PLAIN, Network, put, violated
 from raft_network import MS, A, B, C, D, RaftNetwork, disk
 from test_multi_paxos_repair import damage_disk
@@ -89,7 +90,7 @@ def two_leaderships(protocol: type[Replica], size: int = 3, **options: Any) -> N
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-@pytest.mark.parametrize("last_owner", range(4))
+@pytest.mark.parametrize("last_owner", slow_except(range(4), 1))
 def test_every_placement_of_unreadable_records_on_a_minority(protocol: type[Replica], last_owner: int) -> None:
     """Each record is unreadable on one replica, or (3) on none."""
     for placement in product(range(4), repeat=3):
@@ -230,6 +231,7 @@ def uneven_logs(protocol: type[Replica], random: Random) -> Network:
     return network
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_each_replica_loses_another_record_of_an_uneven_log(protocol: type[Replica]) -> None:
     """Each lost record is intact at a majority, or was never stored by one."""

@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 import numpy as np
 import pytest
+from checking_helpers import slow_except
 from fault_worlds import MATRIX, PROTOCOLS, loaded
 from worlds import MS, geography
 
@@ -36,8 +37,10 @@ def on_slow_links(protocol: str, faults: list[str], rate: int, **settings: Any) 
     return world, max(queues) / MS
 
 
-@pytest.mark.parametrize("protocol", PROTOCOLS)
-@pytest.mark.parametrize("link", [[], ["dropping-link:p4|*@7+8"], ["reordering-link:p4|*@7+8"]], ids=str)
+@pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))
+@pytest.mark.parametrize(
+    "link", slow_except([[], ["dropping-link:p4|*@7+8"], ["reordering-link:p4|*@7+8"]], []), ids=str
+)
 def test_catch_up_that_no_quorum_needs_does_not_delay_clients(protocol: str, link: list[str]) -> None:
     world, queue_ms = on_slow_links(protocol, ["crash:p4@1+6", *link], 30, duration_s=20.0)
     latency_ns = world.operations.column("answered_ns") - world.operations.column("due_ns")
@@ -46,7 +49,8 @@ def test_catch_up_that_no_quorum_needs_does_not_delay_clients(protocol: str, lin
     assert len(world.machines[4].context._store) > len(latency_ns) - 10
 
 
-@pytest.mark.parametrize("protocol", ["raft", "multi-paxos", pytest.param("epaxos", marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", PROTOCOLS)
 @pytest.mark.parametrize(
     ("faults", "limit_ms"),
     [([], 60), (["crash:p1,p2@1"], 60), (["crash:p4@1+2", "slow-link:p4|*@1,delay=2 s"], 800)],
@@ -59,6 +63,7 @@ def test_saturated_links_hold_back_clients(protocol: str, faults: list[str], lim
     assert (world.operations.column("answered_ns") > 4 * SECOND_NS).sum() > 4 * 55
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
 @pytest.mark.parametrize("clients", [(0,), (0, 1)])
 def test_a_long_queue_does_not_delay_the_first_response_of_a_new_leader(

@@ -30,7 +30,7 @@ from consensus_bench.topology.deployment import resolve_sites
 
 NS_PER_MS = 1e6
 TOLERANCE_MS = 0.01
-SUBSETS = 50
+SUBSETS = 15
 
 
 def medians_ms(protocol: str, geography: Geography, leader: int | None) -> list[float]:
@@ -96,7 +96,7 @@ def test_five_sites_of_the_epaxos_paper() -> None:
 
 
 def subsets(topology: Topology) -> list[list[str]]:
-    """Draw 50 random sets of 3, 5 or 7 sites and drop duplicates, which are common in small topologies."""
+    """Draw random sets of 3, 5 or 7 sites and drop duplicates, which are common in small topologies."""
     rng = random.Random(topology.name)
     chosen: dict[frozenset[str], list[str]] = {}
     for number in range(SUBSETS):

@@ -6,6 +6,7 @@ import math
 from typing import Any
 
 import pytest
+from checking_helpers import slow_except
 from msgspec.structs import replace
 
 from consensus_bench.experiments.failover.downtime import downtime_of
@@ -29,8 +30,8 @@ def impact(settle_s: float | None, duration_s: float | None = None, **more: Any)
     return found
 
 
-@pytest.mark.parametrize("fault", ["crash-leader", "disk-stall-leader", "crash:follower"])
-@pytest.mark.parametrize("protocol", ["raft", "epaxos"])
+@pytest.mark.parametrize("fault", slow_except(["crash-leader", "disk-stall-leader", "crash:follower"], "crash-leader"))
+@pytest.mark.parametrize("protocol", slow_except(["raft", "epaxos"], "raft"))
 def test_every_measurement_is_that_of_a_shorter_run_and_the_downtime_that_of_a_full_one(protocol, fault) -> None:
     given = {"protocols": [protocol], "faults": [fault]}
     early, full = impact(2.0, **given), impact(None, **given)
@@ -40,6 +41,7 @@ def test_every_measurement_is_that_of_a_shorter_run_and_the_downtime_that_of_a_f
         assert downtime_of(early.outages[site]) == downtime_of(full.outages[site])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "more",
     [

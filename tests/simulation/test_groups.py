@@ -6,6 +6,7 @@ from collections import Counter
 
 import numpy as np
 import pytest
+from checking_helpers import slow_except
 from group_runs import MINI_RAFT, NINE, random_run, run, setup_of, unsettled
 
 from consensus_bench.contract import ConfigError, Context
@@ -44,13 +45,14 @@ def assert_identical(plain, grouped):
 
 
 @pytest.mark.parametrize("protocol", ["raft", pytest.param("multi-paxos", marks=slow)])
-@pytest.mark.parametrize("case", ALONE)
+@pytest.mark.parametrize("case", slow_except(ALONE, "lost disk"))
 def test_one_group_is_the_plain_protocol(protocol, case):
     options, keys = ALONE[case]
     keys = {"duration": 5, "clients": 1, "leader": "us-east-1", **keys}
     assert_identical(run(protocol, options, **keys), run(f"{protocol}+groups", {**options, "groups": 1}, **keys))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("protocol", "options"), [("multi-paxos", {"reads": "quorum"}), ("raft-etcd", {"reads": "index"}), (MINI_RAFT, {})]
 )
@@ -71,7 +73,7 @@ def test_a_member_overrides_every_call_of_the_context():
     assert calls <= vars(Member).keys()
 
 
-@pytest.mark.parametrize("leaders", ["spread", "one-site", "home"])
+@pytest.mark.parametrize("leaders", slow_except(["spread", "one-site", "home"], "spread"))
 @pytest.mark.parametrize(
     ("protocol", "route", "placement"),
     [
@@ -144,6 +146,7 @@ def test_machines_in_fewer_groups_do_not_count_as_lagging():
     assert [lag.grows for lag in outcome.result.numbers.lags] == [False] * 5
 
 
+@pytest.mark.slow
 def test_every_protocol_receives_the_same_operations():
     keys = {"duration": 2, "rate": 300, "workload": {"preset": "zipf", "locality": 80, "reads": 0.3}}
     plain, grouped = run("epaxos", **keys).table, run("raft+groups", {"leaders": "home", "groups": 5}, **keys).table

@@ -7,6 +7,7 @@ from typing import Any
 
 import numpy as np
 import pytest
+from checking_helpers import slow
 from worlds import MS, Ping, Toy, geography, toy_world, uniform
 
 from consensus_bench.contract import Context
@@ -18,12 +19,12 @@ from consensus_bench.simulation.world import Settings, World
 THREE_SITES = geography([[0.0, 120, 200], [120, 0, 260], [200, 260, 0]])
 
 
-def run(protocol: str, clients: int, jitter: Jitter) -> World:
+def run(protocol: str, clients: int, jitter: Jitter, seconds: float = 30.0) -> World:
     """Run a world without machine costs, so that all latency comes from the network."""
     world = World(
         Settings(
             protocol=protocol, geography=THREE_SITES, workload=Workload(clients=clients, conflict=0.0),
-            profile=find_profile("zero"), seed=1, jitter=jitter, first_leader=0, duration_s=30.0,
+            profile=find_profile("zero"), seed=1, jitter=jitter, first_leader=0, duration_s=seconds,
         )
     )  # fmt: skip
     world.run()
@@ -53,12 +54,12 @@ def test_delays_are_identical_across_protocols_and_loads() -> None:
         return [[link.delays[tick] for tick in range(TICKS)] for link in links]
 
     jitter = Jitter("lognormal", 0.1)
-    first = delays(run("raft", 1, jitter))
+    first = delays(run("raft", 1, jitter, 3.0))
     assert len({tuple(link) for link in first}) == 6 + 6 + 6 + 1, "18 distinct WAN links; local links have no delay"
-    assert delays(run("epaxos", 3, jitter)) == first
+    assert delays(run("epaxos", 3, jitter, 3.0)) == first
 
 
-@pytest.mark.parametrize("cv", [0.02, 0.2, 1.0])
+@pytest.mark.parametrize("cv", [slow(0.02), 0.2, slow(1.0)])
 def test_delays_follow_the_configured_distribution(cv: float) -> None:
     """Check the mean, the coefficient of variation and the persistence over many links."""
     where, jitter = uniform(2, 70.0), Jitter("lognormal", cv)

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 import msgspec
 import numpy as np
 import pytest
+from checking_helpers import diagonal, slow, slow_except
 from fault_worlds import PROTOCOLS, loaded
 from worlds import MS, geography
 
@@ -88,9 +89,10 @@ def assert_lag_and_catch_up(outcome: Outcome, lagging: Sequence[int], median_ms:
     assert len(world.elections) <= 1
 
 
-@all_protocols
 @pytest.mark.parametrize(
-    "options", [{}, {"thrifty": True}, {"batch_size": 10, "batch_ms": 3.0}, {"snapshot_every": 50}], ids=str
+    ("protocol", "options"),
+    diagonal(PROTOCOLS, [{"batch_size": 10, "batch_ms": 3.0}, {"thrifty": True}, {}, {"snapshot_every": 50}]),
+    ids=str,
 )
 def test_a_far_follower_lags_and_catches_up(protocol: str, options: dict[str, Any]) -> None:
     assert_lag_and_catch_up(run(protocol, FAR, options=options), [2])
@@ -109,11 +111,12 @@ def test_small_commands_lag_too(protocol: str) -> None:
     assert_lag_and_catch_up(run(protocol, FAR, {"tcp_window_kb": 6.0}, rate=500, size=16), [2])
 
 
-@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+@pytest.mark.parametrize("protocol", slow_except(["raft", "multi-paxos"], "raft"))
 def test_a_near_learner_lags_although_it_is_faster_to_reach(protocol: str) -> None:
     assert_lag_and_catch_up(run(protocol, (0, 20, 20, 2), slow_disks(3), options={"learners": [3]}), [3])
 
 
+@pytest.mark.slow
 @all_protocols
 @pytest.mark.parametrize("thrifty", [False, True])
 def test_a_near_follower_with_a_slow_disk_leaves_the_quorum(protocol: str, thrifty: bool) -> None:
@@ -128,7 +131,7 @@ def test_replies_on_a_slow_link_do_not_pile_up(protocol: str) -> None:
 
 
 @all_protocols
-@pytest.mark.parametrize("fault", ["crash:p2@0.1", "partition:p2|*@0.1"])
+@pytest.mark.parametrize("fault", slow_except(["crash:p2@0.1", "partition:p2|*@0.1"], "crash:p2@0.1"))
 def test_an_unreachable_follower_takes_no_capacity(protocol: str, fault: str) -> None:
     """The NIC carries 150 copies per second."""
     assert run(protocol, FAR, {"bandwidth_mbps": 38.4}, [fault], rate=100).median_ms < 50
@@ -137,7 +140,7 @@ def test_an_unreachable_follower_takes_no_capacity(protocol: str, fault: str) ->
 @all_protocols
 @pytest.mark.parametrize(
     ("rtts_ms", "costs", "faults"),
-    [((0, 300, 300), {}, []), (FAR, {}, ["crash:p1@0.1"]), ((0, 20, 20), slow_disks(1, 2), [])],
+    [((0, 300, 300), {}, []), slow(FAR, {}, ["crash:p1@0.1"]), slow((0, 20, 20), slow_disks(1, 2), [])],
     ids=["far", "far and the other one down", "disk"],
 )
 def test_a_slow_follower_that_the_quorum_needs_holds_back_clients(
@@ -148,19 +151,21 @@ def test_a_slow_follower_that_the_quorum_needs_holds_back_clients(
     assert len(outcome.world.elections) <= 1
 
 
+@pytest.mark.slow
 @all_protocols
 def test_a_lagging_follower_rejoins_the_quorum_after_a_crash(protocol: str) -> None:
     outcome = run(protocol, FAR, faults=["crash:p1@1.5"], rate=80, seconds=14.0)
     assert outcome.ops > 28 and outcome.queue_ms < 1200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("replicas", "size", "costs"),
     [
         (5, 100_000, {"bandwidth_mbps": 10.0}),
         (7, 100_000, {"bandwidth_mbps": 15.0}),
         (3, 100_000, {"link_mbps": 2.5}),
-        pytest.param(5, 10_000, {"bandwidth_mbps": 10.0}, marks=pytest.mark.slow),
+        (5, 10_000, {"bandwidth_mbps": 10.0}),
     ],
     ids=str,
 )

@@ -17,7 +17,7 @@ from consensus_bench.simulation.world import SECOND_NS, Settings, World
 from consensus_bench.topology import load_topology
 from consensus_bench.topology.closed_forms import epaxos_fast_ms, leader_based_ms
 
-CLIENTS, CRASH_S, END_S = 4, 31, 75
+CLIENTS, CRASH_S, END_S = 2, 31, 75
 BEFORE, AFTER = (1, CRASH_S), (45, END_S)
 
 

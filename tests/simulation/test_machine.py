@@ -354,7 +354,9 @@ def test_response_size_includes_the_value_read() -> None:
 
     def bytes_sent(reads: float) -> tuple[int, int]:
         workload = Workload(clients=1, reads=reads, size=1000, keys="uniform", records=1)
-        world = toy_world(Toy, uniform(1, 0.0), find_profile("m5-large"), workload=workload, duration_s=0.2, warmup_s=0)
+        world = toy_world(
+            Toy, uniform(1, 0.0), find_profile("m5-large"), workload=workload, duration_s=0.05, warmup_s=0
+        )
         world.run()
         counters = world.machines[0].counters()
         return counters.sent, counters.sent_bytes
@@ -438,7 +440,7 @@ def test_the_response_to_a_local_read_can_follow_another_read() -> None:
         uniform(1, 0.0),
         find_profile("m5-large"),
         workload=Workload(clients=2, reads=1.0),
-        duration_s=0.5,
+        duration_s=0.15,
         warmup_s=0,
     )
     world.run()

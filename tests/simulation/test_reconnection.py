@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from checking_helpers import diagonal
 from fault_worlds import PROTOCOLS, loaded
 
 from consensus_bench.experiments.metrics.latency import column
@@ -10,8 +11,10 @@ from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.simulation.workload import Workload
 
 
-@pytest.mark.parametrize("protocol", PROTOCOLS)
-@pytest.mark.parametrize("workload", [Workload(clients=2, conflict=0.0), Workload(rate=100.0, conflict=0.0)])
+@pytest.mark.parametrize(
+    ("protocol", "workload"),
+    diagonal(PROTOCOLS, [Workload(clients=2, conflict=0.0), Workload(rate=100.0, conflict=0.0)]),
+)
 def test_clients_wait_for_the_restart_and_not_for_their_timeout(protocol: str, workload: Workload) -> None:
     world = loaded(protocol, ["crash:p3@1+0.7"], workload=workload, duration_s=2.5, client_timeout_ms=10_000.0)
     result, table = run_and_check("run", world, lambda: False)

@@ -8,6 +8,7 @@ from collections import Counter
 
 import pytest
 import simpy
+from checking_helpers import slow, slow_except
 from worlds import Ping, Pong, Toy, geography, toy_world
 
 from consensus_bench.contract.values import wire_bytes
@@ -117,8 +118,8 @@ def reference_latencies(profile, arrivals):
     return [latencies[arrival] for arrival in arrivals]
 
 
-@pytest.mark.parametrize("bottleneck", BOTTLENECKS)
-@pytest.mark.parametrize(("load", "utilization"), [(0.05, (0, 0.2)), (0.97, (0.9, 1.05))])
+@pytest.mark.parametrize("bottleneck", slow_except(BOTTLENECKS, "cpu"))
+@pytest.mark.parametrize(("load", "utilization"), [slow(0.05, (0, 0.2)), (0.97, (0.9, 1.05))])
 def test_every_latency_matches_to_the_nanosecond(bottleneck, load, utilization):
     profile, rate = Profile("test", "test", **LIGHT | BOTTLENECKS[bottleneck]), load * SATURATING_RATE
     world = toy_world(PrimaryBackup, WHERE, profile, workload=Workload(rate=rate), duration_s=600 / rate, warmup_s=0)

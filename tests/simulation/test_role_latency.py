@@ -17,6 +17,7 @@ from itertools import combinations
 
 import numpy as np
 import pytest
+from checking_helpers import slow, slow_except
 
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
@@ -76,7 +77,7 @@ def test_a_write_waits_for_the_witness_but_not_for_the_learner(protocol, route, 
     assert all(bound.floor_ms <= bound.bound_ms for bound in bounds(setup))
 
 
-@pytest.mark.parametrize("route", ROUTES)
+@pytest.mark.parametrize("route", slow_except(ROUTES, "nearest"))
 @pytest.mark.parametrize("follower_reads", [False, True])
 @pytest.mark.parametrize(("protocol", "mode"), [*READS, ("multi-paxos", "quorum")])
 def test_reads_equal_the_closed_form(protocol, mode, follower_reads, route, setup_of):
@@ -110,7 +111,7 @@ def test_the_closed_forms_of_reads(setup_of):
 
 
 @pytest.mark.parametrize("protocol", LEADER_BASED)
-@pytest.mark.parametrize("first", ["A", "none"])
+@pytest.mark.parametrize("first", ["A", slow("none")])
 def test_latency_after_the_move_to_a_preferred_leader(protocol, first, setup_of):
     setup = setup_of(protocol, preferred_leaders="B,C", leader=first, duration=7.5)
     assert latencies_ms(setup) == [bound.bound_ms for bound in bounds(setup)] == [80, 60, 140, 184, 84, 190]
@@ -134,7 +135,7 @@ def contacted(monkeypatch):
     return found
 
 
-@pytest.mark.parametrize("route", ROUTES)
+@pytest.mark.parametrize("route", slow_except(ROUTES, "nearest"))
 @pytest.mark.parametrize("protocol", [*LEADER_BASED, "epaxos"])
 def test_clients_that_try_every_replica_skip_the_witness(protocol, route, setup_of, contacted):
     run(setup_of(protocol, route=route, faults=["pause:all@1+0.5"], client_timeout=90, duration=1.2))

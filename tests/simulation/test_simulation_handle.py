@@ -4,6 +4,7 @@ from textwrap import dedent, indent
 
 import numpy as np
 import pytest
+from checking_helpers import diagonal, slow_except
 from fault_worlds import PROTOCOLS, loaded
 from worlds import MS, Toy, toy_world, uniform
 
@@ -49,7 +50,7 @@ def between(world, site, start_s, end_s, column="due_ns"):
     return world.operations.column(column)[(sites == site) & (start_s * S <= due) & (due < end_s * S)]
 
 
-@pytest.mark.parametrize("protocol", PROTOCOLS)
+@pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))
 def test_crash_every_new_leader(process, protocol):
     spec = process("""
         while True:
@@ -66,8 +67,9 @@ def test_crash_every_new_leader(process, protocol):
     assert len(expected) >= 2 and world.fault_log[0].end_ns == expected[0][0] + 5 * S
 
 
-@pytest.mark.parametrize("protocol", PROTOCOLS)
-@pytest.mark.parametrize("changes", [{}, {"faults": ["crash:p1@0.5+0.5"], "workload": Workload(rate=80)}])
+@pytest.mark.parametrize(
+    ("protocol", "changes"), diagonal(PROTOCOLS, [{}, {"faults": ["crash:p1@0.5+0.5"], "workload": Workload(rate=80)}])
+)
 def test_a_probe_changes_nothing(process, protocol, changes):
     spec = process("""
         while True:
@@ -83,15 +85,16 @@ def test_a_probe_changes_nothing(process, protocol, changes):
     assert 0.8 * len(world.operations) < world.metrics[-1][3] <= len(world.operations)
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", slow_except(KINDS, "crash", "partition", "slow-fsync", "corrupt-record", "hand-over"))
 def test_an_injected_fault_equals_the_scheduled_one(process, kind):
     instantaneous = kind in ("corrupt-record", "misdirected-write", "hand-over", "change-members")
     line = f"{kind}:leader" + (",members=p0+p1+p2" if kind == "change-members" else "")
     spec = process(f"yield sim.env.timeout(sim.seconds(0.31))\nsim.inject('{line}', {None if instantaneous else 2e8})")
-    world = run(spec, duration_s=0.7)
+    small = {"duration_s": 0.7, "workload": Workload(clients=1, reads=0.3), "geography": uniform(4, 40.0)}
+    world = run(spec, **small)
     [fault] = world.fault_log
     assert (fault.kind, fault.start_ns) == (kind, 310 * MS)
-    assert results(world) == results(run(faults=[parse_fault(fault.line)], duration_s=0.7))
+    assert results(world) == results(run(faults=[parse_fault(fault.line)], **small))
 
 
 def test_faults_end_on_request_and_never_begin_in_the_drain(process):
@@ -129,7 +132,7 @@ LOAD_STEPS = """
 """
 
 
-@pytest.mark.parametrize("protocol", PROTOCOLS)
+@pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))
 def test_set_load_rescales_the_arrivals_of_one_site(process, protocol):
     changes = {"workload": Workload(rate=150), **IDEAL}
     world = run(process(LOAD_STEPS.format(tripled={"rate": 150})), protocol=protocol, **changes)
@@ -141,7 +144,7 @@ def test_set_load_rescales_the_arrivals_of_one_site(process, protocol):
     assert sorted(between(world, 1, 1.5, 2)) == sorted(between(steady, 1, 2, 2.5) - S // 2)
 
 
-@pytest.mark.parametrize("protocol", PROTOCOLS)
+@pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))
 @pytest.mark.parametrize("tripled", [{"factor": 3}, {"clients": 6}])
 def test_set_load_changes_the_clients_of_one_site(process, protocol, tripled):
     workload = Workload(clients=2, think_ms=30, reads=0.5)

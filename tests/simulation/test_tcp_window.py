@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from checking_helpers import slow_except
 from hypothesis import given
 from hypothesis import strategies as st
 from worlds import MS, Ping, Toy, toy_world, uniform
@@ -70,7 +71,7 @@ def test_overload_fills_the_default_window_without_an_election(protocol: str, ba
     assert not [at for at, _ in world.suspicions if at > 1000 * MS]
 
 
-@pytest.mark.parametrize("protocol", PROTOCOLS)
+@pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))
 def test_a_window_with_room_changes_no_response_time(protocol: str) -> None:
     worlds = [run(protocol, 180, Workload(clients=2, size=64 << 10), {"tcp_window_kb": kb}) for kb in (0, 3370)]
     assert (worlds[0].operations.table() == worlds[1].operations.table()).all()

@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from checking_helpers import slow
 from fault_worlds import MATRIX, Pinger, loaded, pings_received, run_toys
 from worlds import MS, geography
 
@@ -21,6 +22,7 @@ from consensus_bench.simulation.world import World
 
 NIC = Profile(name="nic", source="test", bandwidth_mbps=8.0)
 LINK = Profile(name="link", source="test", link_mbps=8.0)
+SLOW_NIC, SLOW_LINKS = {"bandwidth_mbps": 9.0}, {"link_mbps": 4.0}
 STATE = -1
 
 
@@ -139,11 +141,19 @@ def catch_up(
     return world, latency_ns.max() / MS, sum(not transfer.unsent for transfer in streamed)
 
 
-@pytest.mark.parametrize("costs", [{"bandwidth_mbps": 9.0}, {"link_mbps": 4.0}], ids=["nic", "link"])
 @pytest.mark.parametrize(
-    ("protocol", "disk"),
-    [(name, disk) for name in ("raft", "raft-etcd", "multi-paxos") for disk in ("keep", "lose")]
-    + [pytest.param("epaxos", "lose", marks=pytest.mark.slow)],
+    ("protocol", "disk", "costs"),
+    [
+        ("raft", "keep", SLOW_NIC),
+        slow("raft", "lose", SLOW_LINKS),
+        slow("raft-etcd", "keep", SLOW_LINKS),
+        slow("raft-etcd", "lose", SLOW_NIC),
+        slow("multi-paxos", "keep", SLOW_NIC),
+        ("multi-paxos", "lose", SLOW_LINKS),
+        slow("epaxos", "lose", SLOW_NIC),
+        slow("epaxos", "lose", SLOW_LINKS),
+    ],
+    ids=str,
 )
 def test_one_slow_snapshot_brings_a_replica_up_to_date_without_an_election(
     protocol: str, disk: str, costs: dict[str, float], monkeypatch: pytest.MonkeyPatch
@@ -171,12 +181,14 @@ def test_epaxos_replaces_compacted_corrupt_records_with_one_slow_snapshot(monkey
     assert slowest_ms < 300
 
 
+@pytest.mark.slow
 def test_a_former_raft_leader_stops_its_transfer(monkeypatch: pytest.MonkeyPatch) -> None:
     faults = ["crash:p4@5+3", "hand-over:p0@9,to=p1"]
     world, _, snapshots = catch_up("raft", faults, monkeypatch, link_mbps=4.0)
     assert (snapshots, len(world.elections)) == (1, 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("protocol", "fault"),
     [

@@ -8,6 +8,7 @@ from itertools import islice, pairwise
 
 import numpy as np
 import pytest
+from checking_helpers import slow
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from text_checks import in_order
@@ -193,7 +194,7 @@ def tabulated_keys(keys: str, records: int, count: int) -> list[int]:
 
 
 @pytest.mark.parametrize("keys", ["zipf", "scrambled"])
-@pytest.mark.parametrize("records", [1, 1000, 100_000, 100_001, 1_000_000])
+@pytest.mark.parametrize("records", [1, 1000, 100_000, 100_001, slow(1_000_000)])
 def test_skewed_keys_equal_those_of_a_full_table(keys: str, records: int) -> None:
     drawn = islice(operations(Workload(keys=keys, records=records), 1, 0), 5000)
     assert [key for _, key, _, _ in drawn] == tabulated_keys(keys, records, 5000)

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 import simpy
+from checking_helpers import slow_except
 from worlds import geography
 
 from consensus_bench.simulation.events import Arrival, Response
@@ -32,7 +33,7 @@ def world(protocol: str, **changes: Any) -> World:
     return World(Settings(protocol=protocol, geography=where, **{**settings, **changes}))
 
 
-@pytest.mark.parametrize("protocol", PROTOCOLS)
+@pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))
 def test_every_message_is_one_event_in_simpys_step(protocol: str, monkeypatch: pytest.MonkeyPatch) -> None:
     stepped: list[Any] = []
     step = simpy.Environment.step
@@ -71,12 +72,12 @@ def test_a_run_is_deterministic(protocol: str) -> None:
     assert not (first.operations.column("answered_ns")[:50] == other.operations.column("answered_ns")[:50]).all()
 
 
-@pytest.mark.parametrize("rate", [0.0, 200.0])
+@pytest.mark.parametrize("rate", slow_except([0.0, 200.0], 200.0))
 def test_protocols_receive_identical_operations(rate: float) -> None:
     """Keys, kinds, values and open-loop arrival times are independent of the protocol."""
     requests = []
     for protocol in PROTOCOLS:
-        w = world(protocol, workload=Workload(clients=4, conflict=30.0, reads=0.5, rate=rate))
+        w = world(protocol, workload=Workload(clients=4, conflict=30.0, reads=0.5, rate=rate), duration_s=2.0)
         w.run()
         names = ["client", "sequence", "key", "kind", "value"] + (["due_ns"] if rate else [])
         rows = zip(*(w.operations.column(name).tolist() for name in names), strict=True)
@@ -131,10 +132,10 @@ def test_crash_and_restart_under_load(protocol: str, victim: int) -> None:
 @pytest.mark.parametrize("protocol", ["multi-paxos", "raft"])
 def test_forwarded_requests_are_resent_to_the_new_leader(protocol: str) -> None:
     """Clients of surviving replicas do not have to time out."""
-    w = world(protocol, crashable=True, client_timeout_ms=20_000.0, duration_s=10.0, workload=Workload(clients=3))
+    w = world(protocol, crashable=True, client_timeout_ms=20_000.0, duration_s=4.0, workload=Workload(clients=3))
 
     def faults() -> Any:
-        yield w.env.timeout(4 * SECOND_NS)
+        yield w.env.timeout(1 * SECOND_NS)
         w.crash(0)
 
     w.env.process(faults())

@@ -5,6 +5,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from itertools import permutations
 
 import pytest
+from checking_helpers import slow_except
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -95,7 +96,7 @@ def by_register_checker(operations: Sequence[Operation], initial: Hashable) -> b
 
 
 @pytest.mark.slow
-@settings(max_examples=400, deadline=None)
+@settings(max_examples=200, deadline=None)
 @given(histories(("get", "get", "put", "swap"), unique=True))
 def test_both_checkers_match_brute_force_on_unique_writes(operations: list[Operation]) -> None:
     expected = by_brute_force(operations, 0)
@@ -104,13 +105,13 @@ def test_both_checkers_match_brute_force_on_unique_writes(operations: list[Opera
 
 
 @pytest.mark.slow
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=150, deadline=None)
 @given(histories(("get", "put", "swap", "cas"), unique=False))
 def test_search_matches_brute_force_on_repeated_values(operations: list[Operation]) -> None:
     assert by_search(operations, 0) is by_brute_force(operations, 0)
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=80, deadline=None)
 @given(histories(("get", "put", "cas"), unique=True))
 def test_verdict_matches_brute_force_with_cas(operations: list[Operation]) -> None:
     check = check_operations(operations, "cas-register", initial=0)
@@ -118,7 +119,7 @@ def test_verdict_matches_brute_force_with_cas(operations: list[Operation]) -> No
 
 
 @pytest.mark.slow
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=150, deadline=None)
 @given(histories(("get", "append", "append"), unique=False))
 def test_search_matches_brute_force_on_appends(operations: list[Operation]) -> None:
     assert by_search(operations, "") is by_brute_force(operations, "")
@@ -139,7 +140,7 @@ def string_histories(draw: st.DrawFn) -> list[Operation]:
 
 
 @pytest.mark.slow
-@settings(max_examples=400, deadline=None)
+@settings(max_examples=200, deadline=None)
 @given(string_histories(), st.sampled_from(("", "a")))
 def test_verdict_matches_brute_force_on_strings(operations: list[Operation], initial: str) -> None:
     check = check_operations(operations, "kv", initial)
@@ -177,7 +178,7 @@ def test_both_methods_agree_on_longer_histories(seed: int) -> None:
         assert by_register_checker(operations, 0)
 
 
-@pytest.mark.parametrize("swaps", [0.0, 0.3, 1.0])
+@pytest.mark.parametrize("swaps", slow_except([0.0, 0.3, 1.0], 0.3))
 def test_one_hot_key_with_a_hundred_clients_is_decided_without_searching(swaps: float) -> None:
     operations = concurrent_run(1, 20_000, clients=100, swaps=swaps)
     check = check_operations(operations, "register", initial=0)

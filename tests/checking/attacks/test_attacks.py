@@ -313,9 +313,13 @@ def test_list_names_every_attack(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_all_prints_a_summary_table(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    few: dict[str, Attack] = {name: ATTACKS[name] for name in ("raft-figure-8", "one-vote")}
-    monkeypatch.setattr("consensus_bench.experiments.runs.runner.pool_size", lambda *_: 1)
+    def with_known_outcome(attack: Attack) -> AttackResult:
+        return msgspec.structs.replace(outcome_of(attack.name), attack=attack)
+
+    few: dict[str, Attack] = {name: ATTACKS[name] for name in ("no-phase-1", "one-vote")}
+    monkeypatch.setattr("consensus_bench.api.broken_variants.pool_size", lambda *_: 1)
     monkeypatch.setattr("consensus_bench.checking.attacks.registry.ATTACKS", few)
+    monkeypatch.setattr("consensus_bench.checking.attacks.registry.run_attack", with_known_outcome)
     run_command("--all")
     table = capsys.readouterr().out.split("\n\n")[-1].splitlines()
     assert table[0].split() == ["assumption", "protocol", "verdict", "steps", "control"]

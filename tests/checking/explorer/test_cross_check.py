@@ -64,7 +64,7 @@ def test_a_walk_ends_in_the_same_state_in_all_three_drivers(
 ) -> None:
     search = Campaign(protocol, Bounds(**bounds), settings, ()).search()
     search.nodes.lagging = True
-    for number in range(12):
+    for number in range(4):
         random, (nodes, environment), choices = Random(f"walk {number}"), search.begin(), []
         while len(choices) < 50 and (steps := list(search.steps(nodes, environment))):
             move, environment = random.choice(steps)

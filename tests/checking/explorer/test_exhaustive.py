@@ -10,7 +10,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from checking_helpers import MUTANTS, PLAIN, ROOT, assert_confirmed, mutant, slow_if
+from checking_helpers import MUTANTS, PLAIN, ROOT, assert_confirmed, mutant, slow, slow_if
 
 from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.explorer.campaign import Report, explore
@@ -91,7 +91,7 @@ def naive(search: Search) -> list[set[int]]:
     ("protocol", "bounds"),
     [
         ("basic-paxos", {"ballots": 1, "crashes": 1, "commands": 1}),
-        ("multi-paxos", {"replicas": 2, "ballots": 1, "timeouts": 0, "first_leader": 0, "crashes": 1}),
+        slow("multi-paxos", {"replicas": 2, "ballots": 1, "timeouts": 0, "first_leader": 0, "crashes": 1}),
         ("basic-paxos", {"replicas": 1, "proposers": 1, "crashes": 1}),
     ],
 )
@@ -225,6 +225,7 @@ def test_an_unreachable_property_is_reported() -> None:
     assert report.missing == ["the fast path is taken"]
 
 
+@pytest.mark.slow
 def test_epaxos_takes_both_paths() -> None:
     names = ["the fast path is taken", "the slow path is taken"]
     report = explore("epaxos", Bounds(ballots=1, timeouts=0, depth=8), properties=names)

@@ -37,6 +37,7 @@ def test_a_malformed_admin_command_is_rejected(order: str) -> None:
         explore("raft", Bounds(orders=(order,)))
 
 
+@pytest.mark.slow
 def test_an_admin_command_transfers_leadership() -> None:
     """No timer fires, so only the transfer can start a new term."""
     bounds = Bounds(timeouts=0, first_leader=0, commands=1, depth=12)
@@ -46,6 +47,7 @@ def test_an_admin_command_transfers_leadership() -> None:
     assert with_transfer.reached == ["leader changed"]
 
 
+@pytest.mark.slow
 def test_state_count_with_snapshots() -> None:
     bounds = Bounds(crashes=1, commands=1, timeouts=0, first_leader=0)
     report = explore("raft", bounds, {**PLAIN, "snapshot_every": 1}, ["a-snapshot-is-taken", "a-snapshot-is-installed"])

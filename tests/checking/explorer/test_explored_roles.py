@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from checking_helpers import PLAIN, mutant, slow_if
+from checking_helpers import PLAIN, mutant, slow, slow_if
 from msgspec.structs import replace
 
 from consensus_bench.checking.explorer.bounds import Bounds
@@ -25,7 +25,7 @@ FEATURES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
 CROSSED = [("raft", name) for name in FEATURES] + [("multi-paxos", name) for name in FEATURES if name != "membership"]
 
 
-@pytest.mark.parametrize("role", ["witnesses", "learners"])
+@pytest.mark.parametrize("role", [slow("witnesses"), "learners"])
 @pytest.mark.parametrize(("protocol", "feature"), [slow_if(case != ("raft", "membership"), *case) for case in CROSSED])
 def test_a_witness_or_learner_is_safe(protocol: str, feature: str, role: str) -> None:
     """Replica 1 gets the second command. It has the role, unless it must win an election."""

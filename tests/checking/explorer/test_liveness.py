@@ -53,6 +53,12 @@ def repeated(name: str, search: LivenessSearch, lasso: Lasso) -> Repetition:
     return repeat(search, lasso, protocol, make_options(protocol, settings, search.replicas), name, settings)
 
 
+@pytest.fixture(scope="module")
+def impatient() -> tuple[LivenessSearch, Graph]:
+    """A single proposer of Basic Paxos, whose timer may fire at any time."""
+    return searched("basic-paxos", proposers=1, timers="any")
+
+
 def livelocks_under(graph: Graph) -> set[str]:
     """Return the fairness assumptions under which ``graph`` has a livelock."""
     return {name for name, fairness in FAIRNESS.items() if fair_lasso(graph, fairness) is not None}
@@ -66,17 +72,18 @@ def test_a_single_patient_proposer_always_decides() -> None:
     assert livelocks_under(graph) == set()
 
 
-def test_a_single_impatient_proposer_can_preempt_itself_forever() -> None:
-    graph = paxos_graph(timers="any")
+def test_a_single_impatient_proposer_can_preempt_itself_forever(impatient: tuple[LivenessSearch, Graph]) -> None:
+    _, graph = impatient
     assert livelocks_under(graph) == {"none", "weak-delivery", "weak", "strong-delivery", "strong"}
 
 
+@pytest.mark.slow
 def test_bounded_ballots_run_out_without_a_cycle() -> None:
     assert livelocks_under(paxos_graph(timers="any", rounds=2)) == set()
 
 
-def test_a_lasso_is_a_closed_path_with_deliveries_and_timeouts() -> None:
-    graph = paxos_graph(timers="any")
+def test_a_lasso_is_a_closed_path_with_deliveries_and_timeouts(impatient: tuple[LivenessSearch, Graph]) -> None:
+    _, graph = impatient
     lasso = fair_lasso(graph, FAIRNESS["strong"])
     assert lasso is not None
     state = 0
@@ -238,8 +245,10 @@ def test_the_chain_is_written_as_a_trace_and_a_diagram(tmp_path: Path) -> None:
     assert numbers(changed) == [1] and changed in (tmp_path / "lasso.svg").read_text()
 
 
-def test_the_listed_cycle_has_the_step_numbers_and_ballots_of_the_trace() -> None:
-    search, graph = searched("basic-paxos", proposers=1, timers="any")
+def test_the_listed_cycle_has_the_step_numbers_and_ballots_of_the_trace(
+    impatient: tuple[LivenessSearch, Graph],
+) -> None:
+    search, graph = impatient
     lasso = fair_lasso(graph, FAIRNESS["strong"])
     assert lasso is not None
     repetition = repeated("basic-paxos", search, lasso)

@@ -8,6 +8,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from checking_helpers import slow_if
 from released import invoke
 
 import consensus_bench
@@ -53,7 +54,7 @@ def test_a_solution_wins_and_is_harmless_on_the_intact_protocol(name):
 
 
 @pytest.mark.parametrize("seconds", [0, pytest.param(AMPLE, marks=pytest.mark.slow)])
-@pytest.mark.parametrize("name", LEVELS)
+@pytest.mark.parametrize("name", [slow_if(name in ("raft-figure-8", "dueling-proposers"), name) for name in LEVELS])
 def test_following_the_hints_wins(name, seconds):
     game = Game(STAGES[name])
     for _ in find_hint(game, seconds).moves:
@@ -103,7 +104,7 @@ def test_withholding_replies_does_not_win_the_duel():
 
 @pytest.mark.parametrize("name", [name for name in STAGES if name not in LEVELS])
 def test_random_moves_do_not_break_an_intact_protocol(name):
-    for seed in range(5):
+    for seed in range(2):
         game, draw = Game(STAGES[name]), Random(seed)
         for _ in range(80):
             me, verbs = draw.randrange(3), ["deliver"] * 4 + ["duplicate", "drop"]

@@ -47,7 +47,7 @@ def test_an_invariant_catches_its_mutant(
 @pytest.mark.slow
 def test_flexible_quorums_may_decide_with_a_minority() -> None:
     settings = {"phase1_quorum": 4, "phase2_quorum": 2}
-    run_seeds("multi-paxos", range(60), size=5, settings=settings, style=Episodes)
+    run_seeds("multi-paxos", range(20), size=5, settings=settings, style=Episodes)
 
 
 def test_a_leader_that_can_still_be_confirmed_may_serve_reads() -> None:

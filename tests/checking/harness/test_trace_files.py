@@ -24,7 +24,7 @@ from consensus_bench.protocols.raft import Raft
 
 @pytest.fixture(scope="module")
 def report() -> Report:
-    return explore(mutant("AcceptsBelowItsPromise"), Bounds())
+    return explore(mutant("SkipsPhase1"), Bounds())
 
 
 def replay_trace(trace: Trace) -> Any:

@@ -6,7 +6,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from checking_helpers import mutant, violation_in
+from checking_helpers import mutant, slow, violation_in
 from stored_seeds import first_hit
 
 from consensus_bench.checking.random_runs import EpisodeFaults, Episodes, ScheduleViolated, Transcript
@@ -27,7 +27,7 @@ def lines_of(run: Episodes) -> list[str]:
     return transcript.lines
 
 
-@pytest.mark.parametrize("name", ["multi-paxos", "epaxos"])
+@pytest.mark.parametrize("name", ["multi-paxos", slow("epaxos")])
 def test_a_branch_shares_the_prefix_of_its_parent(name: str) -> None:
     run = run_factory(name)(Random(1))
     branches = [lines_of(run.copy_with(turns=((9, seed),))) for seed in (1, 1, 2, 3, 4, 5, 6)]

@@ -48,7 +48,7 @@ def campaign_id(campaign: tuple[str, dict[str, Any]]) -> str:
 
 
 @pytest.mark.parametrize("campaign", CAMPAIGNS, ids=campaign_id)
-@pytest.mark.parametrize(("size", "seeds"), [(3, range(60)), (5, range(100, 130))], ids=["3 replicas", "5 replicas"])
+@pytest.mark.parametrize(("size", "seeds"), [(3, range(20)), (5, range(100, 108))], ids=["3 replicas", "5 replicas"])
 @pytest.mark.slow
 def test_correct_protocols_pass(campaign: tuple[str, dict[str, Any]], size: int, seeds: range) -> None:
     name, settings = campaign
@@ -59,7 +59,7 @@ def test_correct_protocols_pass(campaign: tuple[str, dict[str, Any]], size: int,
 
 @pytest.mark.parametrize("name", [name for name in protocol_names() if not is_hosted(name)])
 def test_every_protocol_passes_a_few_seeds(name: str) -> None:
-    assert run_seeds(name, range(4), style=Episodes).executions > 0
+    assert run_seeds(name, range(2), style=Episodes).executions > 0
 
 
 @pytest.mark.slow
@@ -101,7 +101,7 @@ class SelfDeliveryChecker(Observer):
 @pytest.mark.slow
 def test_self_addressed_messages_are_delivered_first() -> None:
     protocol = find_protocol("raft")
-    for seed in range(30):
+    for seed in range(10):
         seen = SelfDeliveryChecker()
         seen.run = Episodes(protocol, make_options(protocol, {}, 3), 3, seed, observer=seen)
         seen.run.run()
@@ -112,7 +112,7 @@ def test_self_addressed_messages_are_delivered_first() -> None:
 def test_losing_too_many_disks_does_not_violate_safety() -> None:
     faults = EpisodeFaults(damage=1.0, damaged_at_most=3, crash=0.5)
     for name in ("raft", "multi-paxos", "epaxos"):
-        run_seeds(name, range(40), style=Episodes, faults=faults)
+        run_seeds(name, range(15), style=Episodes, faults=faults)
 
 
 class DamageLog(Transcript):

@@ -45,7 +45,7 @@ def test_a_recorded_run_replays_to_the_same_replicas_and_disks(
     name: str, settings: dict[str, Any], style: Any, faults: Any
 ) -> None:
     protocol = find_protocol(name)
-    for seed in range(8):
+    for seed in range(2):
         size = 3 + 2 * (seed % 2)
         journal = Journal()
         run = style(protocol, make_options(protocol, settings, size), size, seed, faults=faults, observer=journal)

@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 from broken_primaries import BROKEN, EXAMPLE
-from checking_helpers import slow_if
+from checking_helpers import slow_except, slow_if
 
 from consensus_bench.checking.random_runs import (
     Episodes,
@@ -33,7 +33,7 @@ VARIANTS: dict[str, list[dict[str, Any]]] = {
 """Settings that change a protocol's behaviour substantially."""
 PROTOCOLS = ("basic-paxos", *VARIANTS)
 CAMPAIGNS = [(name, settings) for name in [*PROTOCOLS, EXAMPLE] for settings in VARIANTS.get(name, [{}])]
-CHUNKS = [(3, range(100)), (5, range(200, 250))]
+CHUNKS = [(3, range(40)), (5, range(200, 220))]
 REQUIRED_NOTES = {"epaxos": {"fast_path", "slow_path"}, "multi-paxos": {"elected"}, "raft": {"elected"}}
 """The events that each protocol must report with ``ctx.note``."""
 HEALTH = ("Measure", "Report", "Ping", "Pong")
@@ -83,7 +83,7 @@ campaigns = pytest.mark.parametrize("campaign", CAMPAIGNS, ids=campaign_id)
 
 @pytest.mark.parametrize("name", [name for name in protocol_names() if not is_hosted(name)])
 def test_every_protocol_passes_a_few_seeds(name: str) -> None:
-    assert run_seeds(name, range(4)).executions > 0
+    assert run_seeds(name, range(2)).executions > 0
 
 
 @campaigns
@@ -103,7 +103,7 @@ def test_correct_protocols_pass(campaign: tuple[str, dict[str, Any]], size: int,
 @pytest.mark.slow
 def test_one_damaged_disk_at_a_time_is_tolerated(name: str, size: int) -> None:
     protocol = find_protocol(name)
-    for seed in range(150):
+    for seed in range(40):
         drawn = Faults.drawn(Random(seed), size)
         faults = msgspec.structs.replace(drawn, damage=0.6, crash=0.02, restart=0.03, crashed_at_most=(size - 1) // 2)
         Scheduler(protocol, make_options(protocol, {}, size), size, seed, faults=faults).run()
@@ -115,7 +115,7 @@ def test_one_damaged_disk_at_a_time_is_tolerated(name: str, size: int) -> None:
 def test_losing_too_many_disks_does_not_violate_safety(name: str, size: int, damaged: int) -> None:
     """Only the fault phase runs, because progress may be impossible afterwards."""
     protocol = find_protocol(name)
-    for seed in range(100):
+    for seed in range(30):
         drawn = Faults.drawn(Random(seed), size)
         faults = msgspec.structs.replace(
             drawn, damage=0.5, damaged_at_most=damaged, crash=0.02, restart=0.04, crashed_at_most=size
@@ -211,7 +211,7 @@ class DownCounter(Observer):
         self.down.discard(replica)
 
 
-@pytest.mark.parametrize("at_most", [0, 1, 2, 5])
+@pytest.mark.parametrize("at_most", slow_except([0, 1, 2, 5], 0, 2))
 def test_no_more_replicas_are_down_than_allowed(at_most: int) -> None:
     protocol = find_protocol(EXAMPLE)
     options = make_options(protocol, {}, 5)

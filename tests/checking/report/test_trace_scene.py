@@ -120,7 +120,8 @@ def test_the_cycle_of_an_attack_has_the_steps_that_its_verdict_names(name, monke
     assert f"steps {cycle.first} to {cycle.last}." in short.subtitle
 
 
-@pytest.mark.parametrize(("protocol", "bounds"), [slow("raft", {"replicas": 2}), ("epaxos", {})])
+@pytest.mark.slow
+@pytest.mark.parametrize(("protocol", "bounds"), [("raft", {"replicas": 2}), ("epaxos", {})])
 def test_the_cycle_of_a_livelock_survives_in_its_file(protocol, bounds, tmp_path, monkeypatch):
     monkeypatch.setattr("consensus_bench.api.livelocks.write_repetition", lambda *_: None)
     result = consensus_bench.liveness(protocol, **bounds, out=tmp_path)
@@ -148,7 +149,7 @@ def test_a_correct_run_has_an_election_and_a_commit(protocol, elections):
     assert "<trace-player" in result._repr_html_()
 
 
-@pytest.mark.parametrize(("name", "length"), [("a client receives a response", 5), ("a leader is elected", 2)])
+@pytest.mark.parametrize(("name", "length"), [slow("a client receives a response", 5), ("a leader is elected", 2)])
 def test_explore_draws_a_shortest_execution_of_a_reachable_property(name, length, tmp_path, monkeypatch):
     drawn = []
     monkeypatch.setattr("consensus_bench.api.model_checking.write_diagram", lambda trace, _: drawn.append(trace))

@@ -6,7 +6,7 @@ import tomllib
 from typing import Any
 
 import pytest
-from checking_helpers import slow_if
+from checking_helpers import slow_except
 from msgspec.structs import replace
 
 from consensus_bench.checking.soak import failures
@@ -70,7 +70,7 @@ def test_a_bad_leader_must_not_slow_the_others_more_than_a_dead_one(fault: str) 
     assert run_scenario(bad_leader(fault, transfer_on_step_down=False)).property == HEALTHY_SITES
 
 
-@pytest.mark.parametrize("one_read_batch", [True, False])
+@pytest.mark.parametrize("one_read_batch", slow_except([True, False], True))
 @pytest.mark.parametrize(("delay_ms", "violated"), [(120, ""), (300, HEALTHY_SITES)])
 def test_the_tolerated_delay_does_not_depend_on_read_batches(delay_ms, one_read_batch, violated) -> None:
     fault = f"slow-link:us-east-2,us-west-2>us-east-1@0.5+14,delay={delay_ms} ms"
@@ -79,6 +79,7 @@ def test_the_tolerated_delay_does_not_depend_on_read_batches(delay_ms, one_read_
     assert run_scenario(replace(scenario, workload=replace(scenario.workload, reads=0.5))).property == violated
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reads", [0.02, 0.5])
 def test_read_batches_do_not_excuse_slow_writes(reads) -> None:
     options = {"reads": "index", "follower_reads": True, "one_read_batch": True, "transfer_on_step_down": False}
@@ -86,6 +87,7 @@ def test_read_batches_do_not_excuse_slow_writes(reads) -> None:
     assert run_scenario(replace(scenario, workload=replace(scenario.workload, reads=reads))).property == HEALTHY_SITES
 
 
+@pytest.mark.slow
 def test_bad_replicas_vary_in_fault_role_and_clients() -> None:
     drawn = [draw_liveness("raft", seed) for seed in range(1, 150, EVERY)]
     assert {each.name for each in drawn} == {BAD_LINKS, BAD_MACHINE}
@@ -98,14 +100,16 @@ def test_bad_replicas_vary_in_fault_role_and_clients() -> None:
     assert {each.options["raft"]["election_timeout_ms"] for each in drawn} == {(1000.0, 2000.0)}
 
 
+@pytest.mark.slow
 def test_a_leader_without_the_health_rule_is_only_made_deaf() -> None:
     drawn = [draw_liveness("raft-etcd", seed) for seed in range(1, 60, EVERY)]
     leading = [each for each in drawn if each.leader == each.sites[0]]
     assert leading and all([fault.target for fault in each.faults] == [f"replicas>{each.leader}"] for each in leading)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos"])
-@pytest.mark.parametrize("kind", [slow_if(kind != BAD_LINKS, kind) for kind in CHECKED])
+@pytest.mark.parametrize("kind", CHECKED)
 def test_correct_protocols_serve_every_healthy_site(kind: str, protocol: str) -> None:
     verdict = run_scenario(of_kind(kind, protocol))
     assert (verdict.property, verdict.detail) == ("", "") and verdict.faults and verdict.operations > 100

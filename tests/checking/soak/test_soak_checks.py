@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from checking_helpers import slow, violation_in
+from checking_helpers import violation_in
 from msgspec.structs import replace
 from stored_seeds import first_hit
 from text_checks import numbers
@@ -99,19 +99,20 @@ def test_shrinking_keeps_a_connected_majority() -> None:
     assert not within_fault_model(replace(original, sites=original.sites[:3]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos"])
 @pytest.mark.parametrize(
     "fixed",
     [
         Fixed(),
-        slow(Fixed(4, {"reads": "log"})),
-        slow(Fixed(9, {"snapshot_every": 7})),
-        slow(Fixed(options={"heartbeat_ms": "5"})),
-        slow(Fixed(options={"heartbeat_ms": "2000", "election_timeout_ms": "5000,9000"})),
+        Fixed(4, {"reads": "log"}),
+        Fixed(9, {"snapshot_every": 7}),
+        Fixed(options={"heartbeat_ms": "5"}),
+        Fixed(options={"heartbeat_ms": "2000", "election_timeout_ms": "5000,9000"}),
     ],
 )
 def test_liveness_scenarios_are_valid_and_respect_fixed_settings(protocol: str, fixed: Fixed) -> None:
-    drawn = [each for seed in range(2 * EVERY * len(KINDS)) if (each := draw_liveness(protocol, seed, fixed))]
+    drawn = [each for seed in range(EVERY * len(KINDS)) if (each := draw_liveness(protocol, seed, fixed))]
     assert drawn
     for each in drawn:
         prepare(each)
@@ -128,6 +129,7 @@ def test_a_malformed_view_is_bad_input(name: str, cause: str) -> None:
         explore(f"{SUBJECTS}:{name}", Bounds(crashes=1), {})
 
 
+@pytest.mark.slow
 def test_no_client_of_a_liveness_scenario_depends_on_reaching_the_leader() -> None:
     drawn = (draw_liveness("raft", seed) for seed in range(EVERY * len(KINDS)))
     assert {each.route for each in drawn if each and each.name != "leases"} == {"nearest", "direct"}

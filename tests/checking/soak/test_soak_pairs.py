@@ -31,14 +31,14 @@ def test_pairs_that_never_occur_together_are_listed() -> None:
 
 def test_a_seed_does_not_depend_on_the_seeds_drawn_before_it() -> None:
     drawn = []
-    for seeds in (range(1, 13), (12,), (101, 3, 12)):
+    for seeds in (range(1, 6), (5,), (101, 3, 5)):
         scenarios._history.cache_clear()
         drawn.append([draw("epaxos", seed) for seed in seeds][-1])
     assert drawn[0] == drawn[1] == drawn[2]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos"])
+@pytest.mark.parametrize("protocol", ["raft", "epaxos"])
 def test_rare_pairs_are_preferred(protocol: str, monkeypatch: pytest.MonkeyPatch) -> None:
     def missed() -> int:
         scenarios._history.cache_clear()

@@ -11,6 +11,7 @@ from stored_seeds import first_hit
 
 from consensus_bench.checking.soak.campaign import run_seed
 from consensus_bench.checking.soak.checks import LIVENESS
+from consensus_bench.checking.soak.liveness_scenarios import EVERY
 from consensus_bench.checking.soak.run import Recording, record, run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed, draw
 from consensus_bench.experiments.config.scenario import make_scenario
@@ -18,7 +19,8 @@ from consensus_bench.experiments.runs.measure import NO_ERROR
 from consensus_bench.simulation.faults.parsing import parse_fault
 
 PROTOCOLS = ("multi-paxos", "raft", "epaxos")
-SEEDS = range(2001, 2041)
+SEEDS = range(2001, 2040, EVERY)
+"""One seed for each kind of liveness scenario."""
 """These seeds lie beyond those of the published soak, and cover each kind of liveness scenario."""
 
 

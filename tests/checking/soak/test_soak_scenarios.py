@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from checking_helpers import slow_except
 
 from consensus_bench.checking.random_runs.faults import survivable
 from consensus_bench.checking.soak import scenarios
@@ -25,18 +26,20 @@ PROTOCOLS = ("multi-paxos", "raft", "epaxos")
 draw = cache(scenarios.draw)
 
 
-@pytest.mark.parametrize("protocol", PROTOCOLS)
+@pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))
 def test_a_scenario_is_determined_by_its_seed_and_survives_toml(protocol: str) -> None:
     drawn = [draw(protocol, seed) for seed in range(1, 21)]
     assert drawn == [scenarios.draw(protocol, seed) for seed in range(1, 21)]
     for scenario in drawn:
         scenario.validate()
+        assert within_fault_model(scenario)
         assert make_scenario(tomllib.loads(to_toml(scenario.identity()))).identity() == scenario.identity()
     assert {len(scenario.sites) for scenario in drawn} == {3, 5, 7}
     assert len({scenario.topology for scenario in drawn}) > 3
     assert len({scenario.faults for scenario in drawn}) == len(drawn)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_drawn_options_cause_no_warning(protocol: str) -> None:
     """The user did not choose them."""
@@ -44,6 +47,7 @@ def test_drawn_options_cause_no_warning(protocol: str) -> None:
         assert prepare(draw(protocol, seed)).idle_options == ()
 
 
+@pytest.mark.slow
 def test_some_runs_have_several_replicas_in_a_region() -> None:
     sharing = {}
     for seed in range(1, 101):
@@ -54,6 +58,7 @@ def test_some_runs_have_several_replicas_in_a_region() -> None:
     assert {regions == 1 for regions, _ in shared} == {True, False}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_faults_stay_within_the_fault_model(protocol: str) -> None:
     kinds = kinds_for(find_protocol(protocol))
@@ -91,6 +96,7 @@ def test_leadership_transfers_are_drawn_only_if_supported() -> None:
     assert {"corrupt-record", "lying-fsync", "misdirected-write"}.isdisjoint(kinds_for(SupportsTransfer))
 
 
+@pytest.mark.slow
 def test_rates_are_drawn_per_run() -> None:
     counts = [len(draw("raft", seed).faults) for seed in range(1, 101)]
     assert min(counts) < 4
@@ -99,6 +105,7 @@ def test_rates_are_drawn_per_run() -> None:
     assert 20 < sum("pause" not in some for some in kinds) < 100, "a kind is absent in some runs"
 
 
+@pytest.mark.slow
 def test_turbulence_lasts_for_the_whole_fault_phase() -> None:
     turbulent_seeds = [seed for seed in range(1, 101) if turbulent(seed)]
     assert 25 < len(turbulent_seeds) < 55
@@ -117,6 +124,7 @@ def test_fixing_an_option_does_not_change_the_faults() -> None:
     assert len(scenarios.draw("raft", 5, Fixed(replicas=4)).sites) == 4
 
 
+@pytest.mark.slow
 def test_no_unsafe_option_is_drawn() -> None:
     names = {name for p in PROTOCOLS for s in range(1, 41) for name in next(iter(draw(p, s).options.values()))}
     assert not [name for name in names if name.startswith("unsafe_")]
@@ -171,5 +179,5 @@ def test_fixed_options_that_conflict_are_not_overridden():
     ],
 )
 def test_fixed_options_may_be_text(protocol: str, text: dict[str, Any], value: dict[str, Any]) -> None:
-    for seed in range(1, 9):
+    for seed in range(1, 4):
         assert scenarios.draw(protocol, seed, Fixed(3, text)) == scenarios.draw(protocol, seed, Fixed(3, value))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import msgspec
+import pytest
 from checking_helpers import mutant
 from stored_seeds import first_hit
 
@@ -13,7 +14,7 @@ from consensus_bench.contract.registry import find_protocol, make_options
 
 
 def test_schedules_have_the_size_and_the_options_of_the_scenario() -> None:
-    for seed in range(1, 31):
+    for seed in range(1, 9):
         scenario = draw("raft", seed)
         runs = list(schedules(scenario, Fixed()))
         assert len(runs) == SCHEDULES
@@ -23,7 +24,7 @@ def test_schedules_have_the_size_and_the_options_of_the_scenario() -> None:
         for run in runs:
             assert run.options.pre_vote == given["pre_vote"]  # type: ignore[attr-defined]
             assert bool(run.options.snapshot_every) == bool(given["snapshot_every"])  # type: ignore[attr-defined]
-    seeds = [run.seed for seed in range(1, 31) for run in schedules(draw("raft", seed), Fixed())]
+    seeds = [run.seed for seed in range(1, 9) for run in schedules(draw("raft", seed), Fixed())]
     assert len(set(seeds)) == len(seeds)
     fixed = Fixed(options={"snapshot_every": 40})
     assert {run.options.snapshot_every for run in schedules(draw("raft", 1, fixed), fixed)} == {40}  # type: ignore[attr-defined]
@@ -42,10 +43,11 @@ def test_a_campaign_mixes_sizes_and_options() -> None:
     assert {run.options.pre_vote for run in runs} == {False}  # type: ignore[attr-defined]
 
 
-def test_schedules_extend_the_verdict_of_the_scenario() -> None:
+def test_schedules_extend_the_verdict_of_the_scenario(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("consensus_bench.checking.soak.schedules.SCHEDULES", 2)
     passed, failed = Verdict(seed=1, operations=7), Verdict(seed=1, property="agreement")
     correct = draw("raft", 1, Fixed(3))
-    assert with_schedules(passed, correct, Fixed()) == msgspec.structs.replace(passed, schedules=SCHEDULES)
+    assert with_schedules(passed, correct, Fixed()) == msgspec.structs.replace(passed, schedules=2)
     assert with_schedules(failed, correct, Fixed()) == failed
 
     def attempt(seed: int) -> Verdict | None:

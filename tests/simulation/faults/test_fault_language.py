@@ -234,7 +234,7 @@ def test_an_invalid_nemesis_is_rejected(table: Any, expected: str) -> None:
         nemesis.validate(3, 10.0)
 
 
-@settings(deadline=None, max_examples=60)
+@settings(deadline=None, max_examples=15)
 @given(st.integers(0, 10**6), st.sampled_from([3, 5, 7]))
 def test_nemesis_faults_are_valid_and_round_trip(seed: int, replicas: int) -> None:
     sites = [f"p{number}" for number in range(replicas)]

@@ -36,8 +36,7 @@ def linearizable(world: World) -> str:
     return history.check().verdict
 
 
-@pytest.mark.parametrize("replicas", [3, 5])
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize(("seed", "replicas"), [(1, 3), (2, 5), (3, 3)])
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 @pytest.mark.slow
 def test_checks_pass_and_all_operations_complete_after_healing(protocol: str, seed: int, replicas: int) -> None:
@@ -62,6 +61,7 @@ def test_a_nemesis_run_is_deterministic(protocol: str) -> None:
     assert first.usage() == second.usage()
 
 
+@pytest.mark.slow
 def test_nemesis_faults_replay_as_a_list() -> None:
     """Passing the drawn faults explicitly gives the same run. Minimizing a failing schedule depends on this."""
     drawn = with_nemesis("raft", 6)

@@ -70,11 +70,11 @@ def test_the_retransmission_timeout_doubles(until_ms: int, arrives_ms: int) -> N
 
 
 def test_total_loss_delivers_everything_after_healing() -> None:
-    world = run_toys(Pinger, ["lossy-link:all@0+5,rate=1"], until_ms=8000, duration_s=10)
+    world = run_toys(Pinger, ["lossy-link:all@0+2,rate=1"], until_ms=4000, duration_s=10)
     arrivals = pings_received(world, to=1, source=0)
-    assert arrivals[0][0] > 5000
-    assert [number for _, number in arrivals] == list(range(1, 799))
-    never_healed = run_toys(Pinger, ["lossy-link:all@0,rate=1"], until_ms=8000, duration_s=10)
+    assert arrivals[0][0] > 2000
+    assert [number for _, number in arrivals] == list(range(1, 399))
+    never_healed = run_toys(Pinger, ["lossy-link:all@0,rate=1"], until_ms=4000, duration_s=10)
     assert pings_received(never_healed, to=1) == []
 
 

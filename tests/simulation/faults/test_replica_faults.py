@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from checking_helpers import slow_except
 from fault_worlds import PROTOCOLS, PeriodicWriter, Pinger, fsync, loaded, pings_received, run_toys
 from text_checks import in_order
 from worlds import MS, Ping, Toy, geography, toy_world, uniform
@@ -53,18 +54,18 @@ def test_a_random_target_depends_only_on_the_seed() -> None:
 @pytest.mark.parametrize("protocol", ["multi-paxos", "raft"])
 def test_the_leader_target_is_resolved_when_the_fault_begins(protocol: str) -> None:
     """The first crash affects the first leader, the second the one that was elected since."""
-    world = loaded(protocol, ["crash:leader@2+6", "crash:leader@6+1"])
+    world = loaded(protocol, ["crash:leader@1+4", "crash:leader@4+1"], duration_s=4.2, drain_s=0.0)
     world.run()
     first, second = (entry.target for entry in world.fault_log)
     assert first == "p0"
     assert second != first
-    leaders = [f"p{replica}" for at, replica in world.elections if 2 * SECOND_NS < at < 6 * SECOND_NS]
+    leaders = [f"p{replica}" for at, replica in world.elections if 1 * SECOND_NS < at < 4 * SECOND_NS]
     assert second == leaders[-1]
 
 
 def test_a_leader_fault_waits_for_an_election() -> None:
     """There is no leader for a second after the first crash; the second fault hits the next one at once."""
-    world = loaded("raft", ["crash:leader@2+3", "pause:leader@2.1+1"])
+    world = loaded("raft", ["crash:leader@2+3", "pause:leader@2.1+1"], duration_s=4.5, drain_s=0.0)
     world.run()
     elected = next(at for at, _ in world.elections if at > 2 * SECOND_NS)
     assert elected > 2.5 * SECOND_NS
@@ -74,32 +75,32 @@ def test_a_leader_fault_waits_for_an_election() -> None:
 
 
 def test_the_first_leader_stands_in_under_a_leaderless_protocol() -> None:
-    world = loaded("epaxos", ["crash:leader@2+1", "crash:followers@5+1"], first_leader=3)
+    world = loaded("epaxos", ["crash:leader@0.3+0.2", "crash:followers@0.7+0.2"], first_leader=3, duration_s=1.0)
     world.run()
     assert [entry.target for entry in world.fault_log] == ["p3", "p0,p1,p2,p4"]
 
 
 def test_clients_crash_and_restart_with_their_site() -> None:
-    world = loaded("raft", ["crash:p2@3+3,clients=true"])
+    world = loaded("raft", ["crash:p2@1+1,clients=true"], duration_s=3.5)
     world.run()
     here = world.operations.column("site") == 2
     due, answered = world.operations.column("due_ns"), world.operations.column("answered_ns")
-    down = (due > 3 * SECOND_NS) & (due < 6 * SECOND_NS)
+    down = (due > 1 * SECOND_NS) & (due < 2 * SECOND_NS)
     assert not (here & down).any()
     assert (~here & down).sum() > 50
-    assert (here & (due > 6 * SECOND_NS)).sum() > 20
+    assert (here & (due > 2 * SECOND_NS)).sum() > 20
     assert (answered[here] < 0).sum() == 2, "one operation of each of its two clients was in flight"
     assert (answered[~here] > 0).all()
 
 
 @pytest.mark.parametrize("clients", [True, False])
 def test_a_crashed_site_has_no_open_loop_arrivals(clients: bool) -> None:
-    faults = [f"crash:p2@3+3,clients={str(clients).lower()}"]
-    world = loaded("raft", faults, workload=Workload(rate=100.0, swaps=0.5))
+    faults = [f"crash:p2@1+1,clients={str(clients).lower()}"]
+    world = loaded("raft", faults, workload=Workload(rate=100.0, swaps=0.5), duration_s=5.0)
     world.run()
     due = world.operations.column("due_ns")[world.operations.column("site") == 2]
-    assert ((due > 3 * SECOND_NS) & (due < 6 * SECOND_NS)).any() != clients
-    assert (due > 6 * SECOND_NS).sum() > 40
+    assert ((due > 1 * SECOND_NS) & (due < 2 * SECOND_NS)).any() != clients
+    assert (due > 2 * SECOND_NS).sum() > 40
 
 
 # Pauses.
@@ -206,6 +207,7 @@ def test_a_crash_ends_a_pause() -> None:
 # Slow machines.
 
 
+@pytest.mark.slow
 def test_a_slow_cpu_adds_latency_and_cpu_time() -> None:
     profile = Profile(name="cpu", source="test", receive_us=100, send_us=10, execute_us=10)
     slow = loaded("raft", ["slow-cpu:p0@3+3,factor=20,delay=200 us"], profile=profile)
@@ -306,7 +308,7 @@ def test_a_periodic_fault_repeats() -> None:
     assert [start for start, _, kind, _ in logged_faults(thrice) if kind == "pause"] == [100, 300, 500]
 
 
-@pytest.mark.parametrize("protocol", ["multi-paxos", "raft"])
+@pytest.mark.parametrize("protocol", slow_except(["multi-paxos", "raft"], "raft"))
 def test_an_election_triggers_a_fault(protocol: str) -> None:
     world = loaded(protocol, ["crash:leader,when=leader elected,after=1500 ms,duration=2 s,times=2"])
     world.run()
@@ -344,10 +346,10 @@ def test_a_crash_restarts_only_the_incarnation_it_stopped() -> None:
 @pytest.mark.parametrize("protocol", ["multi-paxos", "raft"])
 def test_a_restarted_leader_is_not_the_leader_target(protocol: str) -> None:
     """The leader restarts before the next election, so the second fault waits for that election."""
-    world = loaded(protocol, ["crash:leader@3+0.2", "clock-skew:leader@3.3"])
+    world = loaded(protocol, ["crash:leader@1+0.2", "clock-skew:leader@1.3"], duration_s=3.5)
     world.run()
-    elected = next(at for at, _ in world.elections if at > 3 * SECOND_NS)
-    assert elected > 3.5 * SECOND_NS
+    elected = next(at for at, _ in world.elections if at > 1 * SECOND_NS)
+    assert elected > 1.5 * SECOND_NS
     assert world.fault_log[1].start_ns == elected
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 import numpy as np
 import pytest
+from checking_helpers import slow
 from fault_worlds import loaded
 from worlds import MS, geography
 
@@ -14,8 +15,9 @@ from consensus_bench.simulation.workload import Workload
 ONE_REGION = [[0.0, 1, 1], [1, 0, 1], [1, 1, 0]]
 
 
-@pytest.mark.parametrize("protocol", ["raft", "raft-etcd", "multi-paxos"])
-@pytest.mark.parametrize("extra_ms", [10, 40])
+@pytest.mark.parametrize(
+    ("protocol", "extra_ms"), [("raft", 40), ("multi-paxos", 40), slow("raft-etcd", 10), slow("multi-paxos", 10)]
+)
 @pytest.mark.parametrize(("clients", "fsyncs"), [(1, 1), (3, 2), (8, 2)])
 def test_a_slow_leader_disk_costs_two_fsyncs_once_requests_overlap(
     protocol: str, extra_ms: int, clients: int, fsyncs: int
