@@ -68,7 +68,7 @@ class ExploreResult(TraceResult, frozen=True):
     def verdict(self) -> str:
         """The result in one line."""
         if self.violation is not None:
-            return f"violated: {self.violation.property}: {show_detail(self.violation.detail)}"
+            return f"violated: {self.violation.property}: {show_detail(self.violation.explanation)}"
         if self.inconclusive:
             return "inconclusive: no violation found before the search stopped"
         if self.report.missing:

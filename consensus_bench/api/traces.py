@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Literal
 import msgspec
 
 from consensus_bench.api.uncompiled import call_uncompiled
+from consensus_bench.checking.harness.formatting import show_detail
 from consensus_bench.checking.harness.replay import rerun
 from consensus_bench.checking.harness.trace import Trace, Violation, read_trace
 from consensus_bench.checking.report.model_check import as_html, counted, numbered_steps
@@ -78,7 +79,10 @@ class ReplayResult(TraceResult, frozen=True):
         return f"<ReplayResult {self.verdict}>"
 
     def _repr_html_(self) -> str:
-        return as_html(self.verdict, [self.divergence, *self.differences], self.trace)
+        verdict = self.verdict
+        if self.violation is not None:
+            verdict = f"violated: {self.violation.property}: {show_detail(self.violation.explanation)}"
+        return as_html(verdict, [self.divergence, *self.differences], self.trace)
 
 
 def replay(

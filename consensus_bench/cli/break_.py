@@ -144,7 +144,7 @@ def _print_details(outcome: AttackResult) -> None:
     click.echo(
         f"verdict:    {what_is_violated(found)}" + (f" (counterexample of {found.steps} steps)" if found.steps else "")
     )
-    click.echo(f"            {show_detail(found.detail)}")
+    click.echo(f"            {show_detail(found.explanation)}")
     click.echo(f"control:    {verdict_text(control.verdict)}: {control.detail}")
     if not outcome.as_expected:
         click.echo(f"expected:   {attack.expected}, and a control without a violation")

@@ -7,6 +7,8 @@ from difflib import get_close_matches
 
 import msgspec
 
+from consensus_bench.contract._text import Explanation, parts_of
+
 
 class ConfigError(ValueError):
     """Invalid user input. The message is one line that names the setting, its location and the fix."""
@@ -29,11 +31,13 @@ class PropertyViolated(Exception):
     def __init__(self, name: str, detail: str, position: Hashable = None) -> None:
         super().__init__(f"{name}: {detail}")
         self.name = name
-        self.detail = detail
+        self.detail = str(detail)
+        self.explanation = detail
+        """``detail`` as it was given, with its commands and replicas as values if a checker gave them."""
         self.position = position
 
 
-class AtPosition(str):
+class AtPosition(Explanation):
     """The message of a failed assertion about a log ``position``, which the player then marks.
 
     Use it as ``assert condition, AtPosition("the entry is overwritten", index)``.
@@ -43,7 +47,7 @@ class AtPosition(str):
 
     def __new__(cls, message: str, position: Hashable = None) -> AtPosition:
         self = super().__new__(cls, message)
-        self.position = position
+        self.position, self.parts = position, parts_of(message)
         return self
 
 

@@ -226,7 +226,11 @@ def _path_to(response: Sent, elected: list[Call], fault_ns: int) -> Path:
         for number, call in enumerate(chain):
             if call.replica == winner.replica and call.number > winner.number:
                 before, after = ancestors(winner, fault_ns), chain[number:]
-                parts = [*_parts(before), Part(call.at_ns, "waiting: a request", call.replica), *_parts(after)]
+                parts = [
+                    *_parts(before),
+                    Part(call.at_ns, "waiting: a request", call.replica, name="waiting"),
+                    *_parts(after),
+                ]
                 return _path(fault_ns, before + after, parts + flight(response))
     return _path(fault_ns, chain, _parts(chain) + flight(response))
 

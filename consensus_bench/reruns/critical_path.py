@@ -15,7 +15,7 @@ _PROCESSING: Final = "disk and CPU"
 class Part(NamedTuple):
     """A part that ends at ``end_ns``: the flight of ``message``, or else a wait at ``replica`` or the ``CLIENT``.
 
-    ``is_delay`` marks a wait that is more than ordinary processing.
+    ``is_delay`` marks a wait that is more than ordinary processing. ``name`` is short for a long ``text``.
     """
 
     end_ns: int
@@ -23,6 +23,7 @@ class Part(NamedTuple):
     replica: int = CLIENT
     message: Sent | None = None
     is_delay: bool = False
+    name: str = ""
 
 
 class Path(NamedTuple):
@@ -123,8 +124,9 @@ def operation_path(response: Sent, due_ns: int, handlers: Sequence[Call], sites:
             parts[:0] = parts_to(call)
             call = call.parent
         else:
-            waits.append(_wait(call, response.message, sites))
-            parts.insert(0, Part(call.at_ns, waits[-1], call.replica, is_delay=True))
+            name, reason = _wait(call, response.message, sites)
+            waits.append(f"{name}: {reason}" if reason else name)
+            parts.insert(0, Part(call.at_ns, waits[-1], call.replica, is_delay=True, name=name if reason else ""))
             call = earlier[-1]
     return path_of(due_ns, calls[::-1], parts, waits[::-1])
 
@@ -145,8 +147,8 @@ def _is_own_cause(call: Call, previous: Call, command: Command, due_ns: int, inv
     return not involved.isdisjoint(chain)
 
 
-def _wait(call: Call, command: Command, sites: Sequence[str]) -> str:
-    """Say what ``command`` waited for until ``call``."""
+def _wait(call: Call, command: Command, sites: Sequence[str]) -> tuple[str, str]:
+    """Return a short name for what ``command`` waited for until ``call``, and any details."""
     if call.kind == "timer":
         event = f"{timer_name(call.given)} timer"
     elif isinstance(call.cause, Sent) and call.cause.source == call.replica:
@@ -156,9 +158,9 @@ def _wait(call: Call, command: Command, sites: Sequence[str]) -> str:
     else:
         event = "another request" if call.kind == "request" else f"a {call.kind}"
     if command in call.executed and command not in call.committed:
-        return f"dependency: {f'{name_of(call.committed[0])}, committed by ' if call.committed else ''}{event}"
+        return "dependency", f"{name_of(call.committed[0])}, committed by {event}" if call.committed else event
     batches = [commands_in(sent.message) for sent in call.sent if sent.to != CLIENT]
     size = max((len(set(batch)) for batch in batches if command in batch), default=0)
     if call.kind == "timer":
-        return event + f": fills a batch of {size}" * (size > 1)
-    return f"waiting: {event}" + f", then a batch of {size}" * (size > 1)
+        return event, f"fills a batch of {size}" if size > 1 else ""
+    return "waiting", f"{event}, then a batch of {size}" if size > 1 else event

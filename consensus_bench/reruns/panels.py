@@ -63,6 +63,7 @@ class PanelBuilder:
         self._repairs: dict[int, dict[int, State]] = {}  # all states, which have moved on since the last drawn call
         self._splits = splits_of(world)
         self._panel = Panel(self._lanes, title=display_name(subject.run.protocol), tone=subject.tone, disputed=disputed)
+        self._panel.roles = subject.roles
 
     def build(self, calls: Collection[Call], messages: Iterable[Sent], responses: Iterable[Sent] = ()) -> Panel:
         """Draw ``calls``, ``messages``, the arrival of ``responses``, and the path.
@@ -95,7 +96,7 @@ class PanelBuilder:
         start_ns = path.start_ns
         for part in path.parts:
             lane = None if part.message else self._wait_lane(part.replica)
-            panel.path.append(Leg(self.ms(start_ns), self.ms(part.end_ns), part.text, lane))
+            panel.path.append(Leg(self.ms(start_ns), self.ms(part.end_ns), part.text, lane, part.name))
             start_ns = part.end_ns
         return panel
 

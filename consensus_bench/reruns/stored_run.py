@@ -31,7 +31,7 @@ from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.load import load
 from consensus_bench.report.player.stored import LIVE
-from consensus_bench.report.player.wording import with_roles
+from consensus_bench.report.player.wording import lane_roles, with_roles
 from consensus_bench.simulation.calls import RecordedWorld
 
 _NEVER_NS: Final = 1 << 62
@@ -51,6 +51,8 @@ class Subject(msgspec.Struct, frozen=True):
     clients: list[str]
     tone: int
     world: Callable[..., RecordedWorld] = RecordedWorld
+    roles: dict[int, tuple[str, str]] = {}
+    """As ``Panel.roles``."""
 
     def record(self, since_ns: int, until_ns: int) -> RecordedWorld:
         """Rerun up to the end of a window, and record it with a margin for the messages in flight."""
@@ -93,8 +95,9 @@ class Subject(msgspec.Struct, frozen=True):
 def subject_of(run: Run, setup: Setup, city: Callable[[str], str], looks: Looks) -> Subject:
     """Prepare ``run`` for a rerun."""
     [options] = (entry.all_options(len(setup.sites)) for entry in setup.entries if entry.label == run.protocol)
-    replicas = with_roles([*map(city, setup.sites)], msgspec.structs.asdict(options))
-    return Subject(run, replicas, [*map(city, setup.client_sites)], looks.number(run.protocol) + 1)
+    cities, settings = [*map(city, setup.sites)], msgspec.structs.asdict(options)
+    clients, tone = [*map(city, setup.client_sites)], looks.number(run.protocol) + 1
+    return Subject(run, with_roles(cities, settings), clients, tone, roles=lane_roles(cities, settings))
 
 
 def _repeated(scenario: Scenario, out: Path, seeds: Sequence[int]) -> Scenario:

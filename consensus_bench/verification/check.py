@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Literal, TypeAlias
 
-import msgspec
+from consensus_bench.contract._text import Explained
 
 Verdict: TypeAlias = Literal["holds", "violated", "not decided"]
 
 
-class Check(msgspec.Struct, frozen=True):
+class Check(Explained, frozen=True):
     """The result of checking one property. ``checked`` counts the commits, executions or operations examined.
 
     "not decided" means that the checker exhausted its budget. It does not count as a pass.

@@ -14,6 +14,7 @@ from consensus_bench.contract import (
     Snapshot,
     interferes,
 )
+from consensus_bench.contract._text import explain
 from consensus_bench.verification.order import (
     AGREEMENT,
     EXACTLY_ONCE,
@@ -177,12 +178,9 @@ class GraphOrder:
                         and not depends_on(other_deps, leader, number)
                         and interferes(known.command, command)
                     ):
-                        raise PropertyViolated(
-                            AGREEMENT,
-                            f"neither {command} of instance {(leader, number)} nor {known.command} of instance "
-                            f"{(row, other)} depends on the other",
-                            (leader, number),
-                        )
+                        template = "neither {} of instance {} nor {} of instance {} depends on the other"
+                        text = explain(template, command, (leader, number), known.command, (row, other))
+                        raise PropertyViolated(AGREEMENT, text, (leader, number))
         insort(instances.setdefault(leader, []), number)
 
     def _record_chosen(self, leader: int, number: int, command: Command) -> _Chosen:
@@ -218,11 +216,13 @@ class GraphOrder:
     def _reject_order(self, replica: ReplicaId, command: Command, position: int, elsewhere: int) -> NoReturn:
         """Raise an order violation. ``position`` counts the writes to the key that preceded ``command`` at ``replica``.
         ``elsewhere`` is that count at the first replica to execute it, or -1 if there is none."""
-        text = f"replica {replica} executes {command} after {position} writes of its key"
+        text = explain("{:replica} executes {} after {} writes of its key", replica, command, position)
         if elsewhere >= 0:
-            raise PropertyViolated(EXECUTION_ORDER, f"{text}, but another replica executed it after {elsewhere}")
+            template = "{}, but another replica executed it after {}"
+            raise PropertyViolated(EXECUTION_ORDER, explain(template, text, elsewhere))
         other = self._write_at(command.key, position)
-        raise PropertyViolated(EXECUTION_ORDER, f"{text}, but another replica executed {other} at that point")
+        template = "{}, but another replica executed {} at that point"
+        raise PropertyViolated(EXECUTION_ORDER, explain(template, text, other))
 
     def _write_at(self, key: int | str, position: int) -> Command | None:
         for known in self._all_chosen():
@@ -231,15 +231,15 @@ class GraphOrder:
         return None
 
     def _reject(self, replica: ReplicaId, command: Command) -> NoReturn:
-        text = f"replica {replica} executes {command}"
+        text = explain("{:replica} executes {}", replica, command)
         if command.kind == "noop":
-            raise PropertyViolated(VALIDITY, f"{text}: a no-op is never executed")
+            raise PropertyViolated(VALIDITY, explain("{}: a no-op is never executed", text))
         known = self._find(command)
         if known is not None and known.command != command:
-            raise_changed_command(known.command, command, f"is executed by replica {replica}")
+            raise_changed_command(known.command, command, explain("is executed by {:replica}", replica))
         if known is not None and known.executed >> replica & 1:
-            raise PropertyViolated(EXACTLY_ONCE, f"{text} again")
-        raise PropertyViolated(VALIDITY, f"{text} without having committed it")
+            raise PropertyViolated(EXACTLY_ONCE, explain("{} again", text))
+        raise PropertyViolated(VALIDITY, explain("{} without having committed it", text))
 
     def took(self, replica: ReplicaId, snapshot: Snapshot) -> None:
         """Record the commands that ``snapshot`` covers, since a graph has no log prefix that identifies them."""
@@ -254,7 +254,8 @@ class GraphOrder:
         """Check that ``snapshot`` covers all commands that ``replica`` has executed, and adopt its state."""
         image = self._snapshots.get(id(snapshot))
         if image is None:
-            text = f"replica {replica} installs a snapshot of {snapshot.position} instances, which no replica took"
+            template = "{:replica} installs a snapshot of {} instances, which no replica took"
+            text = explain(template, replica, snapshot.position)
             raise PropertyViolated(VALIDITY, text)
         _, _, writes = image
         bit = 1 << replica
@@ -264,7 +265,8 @@ class GraphOrder:
                 known.committed |= bit
                 known.executed |= bit
             elif known.executed & bit:
-                text = f"replica {replica} rolls back to a snapshot without {known.command}, which it has executed"
+                template = "{:replica} rolls back to a snapshot without {}, which it has executed"
+                text = explain(template, replica, known.command)
                 raise PropertyViolated(EXECUTION_ORDER, text)
         for name, key in self._keys.items():
             key.writes[replica] = writes.get(name, 0)

@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from consensus_bench.contract import Command, Effect, Key, Options, PropertyViolated, ReplicaId, Snapshot
+from consensus_bench.contract._text import explain
 from consensus_bench.contract.context import EXECUTE, INSTALL, READ_LOCAL
 from consensus_bench.verification.linearizability import LINEARIZABILITY
 
@@ -34,11 +35,11 @@ def selects_local_reads(options: Options) -> bool:
 def check_permitted(selected: bool, replica: ReplicaId, command: Command) -> None:
     """Check that ``replica`` may serve ``command`` as a local read."""
     if command.kind != "get":
-        raise PropertyViolated(LINEARIZABILITY, f"replica {replica} serves the write {command} as a local read")
+        template = "{:replica} serves the write {} as a local read"
+        raise PropertyViolated(LINEARIZABILITY, explain(template, replica, command))
     if not selected:
-        raise PropertyViolated(
-            LINEARIZABILITY, f'replica {replica} serves {command} as a local read, but reads = "local" was not selected'
-        )
+        template = '{:replica} serves {} as a local read, but reads = "local" was not selected'
+        raise PropertyViolated(LINEARIZABILITY, explain(template, replica, command))
 
 
 class Staleness(NamedTuple):
@@ -87,7 +88,8 @@ class LocalReads:
         """Record the installation of a snapshot."""
         for key, value in snapshot.items:
             if (key, value) not in self._by_item:
-                text = f"replica {replica} installs the value {value} of key {key}, which no executed command wrote"
+                template = "{:replica} installs the value {} of key {}, which no executed command wrote"
+                text = explain(template, replica, value, key)
                 raise PropertyViolated(CONSISTENT_PREFIX, text)
         self._held[replica] = {item[0]: self._by_item[item] for item in snapshot.items}
 
@@ -101,7 +103,8 @@ class LocalReads:
         number = held.get(command.key)
         expected = None if number is None else writes[number][1]
         if result != expected:
-            text = f"replica {replica} returns {result} for {command}, but its executed writes leave {expected}"
+            template = "{:replica} returns {} for {}, but its executed writes leave {}"
+            text = explain(template, replica, result, command, expected)
             raise PropertyViolated(CONSISTENT_PREFIX, text)
         missing = self._complete[replica]
         while missing < len(writes) and held.get(writes[missing][0], -1) >= missing:

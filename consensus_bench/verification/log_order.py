@@ -11,6 +11,7 @@ from consensus_bench.contract import (
     PropertyViolated,
     ReplicaId,
 )
+from consensus_bench.contract._text import explain
 from consensus_bench.verification.order import (
     EXACTLY_ONCE,
     EXECUTION_ORDER,
@@ -81,15 +82,13 @@ class LogOrder:
     def _begin_at_zero(self, position: int, command: Command) -> None:
         """Switch to a zero-based log when position 0 is first committed."""
         if position != 0:
-            raise PropertyViolated(
-                VALIDITY, f"{command} is committed at position {position}: a log starts at 0 or 1", position
-            )
+            template = "{} is committed at position {}: a log starts at 0 or 1"
+            raise PropertyViolated(VALIDITY, explain(template, command, position), position)
         for replica, cursor in enumerate(self._cursor):
             if cursor > 1:
                 first = self._chosen[cursor - 1]
-                raise PropertyViolated(
-                    EXECUTION_ORDER, f"replica {replica} executed {first} before position 0 was chosen", 0
-                )
+                template = "{:replica} executed {} before position 0 was chosen"
+                raise PropertyViolated(EXECUTION_ORDER, explain(template, replica, first), 0)
         for replica, ahead in enumerate(self._ahead):
             ahead.update(range(1, self._next[replica]))
             self._next[replica] = self._cursor[replica] = 0
@@ -145,31 +144,29 @@ class LogOrder:
 
     def _reject(self, replica: ReplicaId, position: int, command: Command) -> NoReturn:
         """Raise the violation for executing ``command`` when ``position`` is next."""
-        text = f"replica {replica} executes {command}"
+        text = explain("{:replica} executes {}", replica, command)
         if command.kind == "noop":
-            raise PropertyViolated(VALIDITY, f"{text}: a no-op is never executed")
+            raise PropertyViolated(VALIDITY, explain("{}: a no-op is never executed", text))
         positions = self._first.get(command.client)
         sequence = command.sequence
         first = positions[sequence] - 1 if positions is not None and 0 <= sequence < len(positions) else -1
         if first < 0 or (first >= self._next[replica] and first not in self._ahead[replica]):
-            raise PropertyViolated(VALIDITY, f"{text} without having committed it")
+            raise PropertyViolated(VALIDITY, explain("{} without having committed it", text))
         known = self._chosen[first]
         if known is not None and known != command:
-            raise_changed_command(known, command, f"is executed by replica {replica}")
+            raise_changed_command(known, command, explain("is executed by {:replica}", replica))
         if first < self._cursor[replica]:
-            raise PropertyViolated(EXACTLY_ONCE, f"{text} again (it is chosen at position {first})", first)
+            raise PropertyViolated(EXACTLY_ONCE, explain("{} again (it is chosen at position {})", text, first), first)
         due = self._chosen[position] if position < self._next[replica] else "not yet committed"
-        raise PropertyViolated(EXECUTION_ORDER, f"{text} of position {first} before position {position} ({due})", first)
+        template = "{} of position {} before position {} ({})"
+        raise PropertyViolated(EXECUTION_ORDER, explain(template, text, first, position, due), first)
 
     def took(self, replica: ReplicaId, position: int) -> None:
         """Check a new snapshot: ``replica`` must have executed all commands up to ``position`` and none after it."""
         cursor, end = self._cursor[replica], self._next_to_execute(replica)
         if not cursor - 1 <= position < end:
-            raise PropertyViolated(
-                VALIDITY,
-                f"replica {replica} takes a snapshot of position {position}, but has executed up to {end - 1}",
-                position,
-            )
+            template = "{:replica} takes a snapshot of position {}, but has executed up to {}"
+            raise PropertyViolated(VALIDITY, explain(template, replica, position, end - 1), position)
 
     def _next_to_execute(self, replica: ReplicaId) -> int:
         """Return the first position that ``replica`` has neither executed nor skipped."""
@@ -180,17 +177,12 @@ class LogOrder:
 
     def installed(self, replica: ReplicaId, position: int) -> None:
         if self._scanned <= position:
-            raise PropertyViolated(
-                VALIDITY,
-                f"replica {replica} installs a snapshot of position {position}, "
-                f"but position {self._scanned} is not chosen",
-                position,
-            )
+            template = "{:replica} installs a snapshot of position {}, but position {} is not chosen"
+            raise PropertyViolated(VALIDITY, explain(template, replica, position, self._scanned), position)
         if self._cursor[replica] > position + 1:
+            template = "{:replica} rolls back to a snapshot of position {} from {}"
             raise PropertyViolated(
-                EXECUTION_ORDER,
-                f"replica {replica} rolls back to a snapshot of position {position} from {self._cursor[replica] - 1}",
-                position,
+                EXECUTION_ORDER, explain(template, replica, position, self._cursor[replica] - 1), position
             )
         self._cursor[replica] = position + 1
         if self._next[replica] <= position:

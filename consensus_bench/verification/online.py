@@ -32,6 +32,7 @@ from consensus_bench.contract import (
     ReplicaId,
     Snapshot,
 )
+from consensus_bench.contract._text import explain
 from consensus_bench.verification.check import Check
 from consensus_bench.verification.graph_order import GraphOrder
 from consensus_bench.verification.log_order import LogOrder
@@ -98,7 +99,8 @@ class Verifier:
             return
         self._log("installs").installed(replica, snapshot.position)
         if snapshot.position not in self._snapshots:
-            text = f"replica {replica} installs a snapshot of position {snapshot.position}, which no replica took"
+            template = "{:replica} installs a snapshot of position {}, which no replica took"
+            text = explain(template, replica, snapshot.position)
             raise PropertyViolated(VALIDITY, text, snapshot.position)
         self._compare(replica, snapshot)
 
@@ -110,11 +112,8 @@ class Verifier:
     def _compare(self, replica: ReplicaId, snapshot: Snapshot) -> None:
         digest = hash(snapshot.items)
         if self._snapshots.setdefault(snapshot.position, digest) != digest:
-            raise PropertyViolated(
-                EXECUTION_ORDER,
-                f"the snapshot of position {snapshot.position} differs at replica {replica}",
-                snapshot.position,
-            )
+            template = "the snapshot of position {} differs at {:replica}"
+            raise PropertyViolated(EXECUTION_ORDER, explain(template, snapshot.position, replica), snapshot.position)
 
     def restarted(self, replica: ReplicaId) -> None:
         """Start a new incarnation of ``replica``, which commits and executes from the first position again."""
@@ -133,7 +132,8 @@ class Verifier:
     def answered(self, replica: ReplicaId, command: Command) -> None:
         """Check that ``replica`` executed ``command`` before responding to the client."""
         if not self.has_executed(replica, command):
-            raise PropertyViolated(VALIDITY, f"replica {replica} responds to {command}, which it has not executed")
+            template = "{:replica} responds to {}, which it has not executed"
+            raise PropertyViolated(VALIDITY, explain(template, replica, command))
 
     def covers(self, snapshot: Snapshot, command: Command) -> bool:
         """Whether ``command`` was executed before ``snapshot`` was taken."""
@@ -162,6 +162,12 @@ class Verifier:
         ]
         if settled:
             equal = len(set(executions)) <= 1
-            counts = ", ".join(f"replica {r}: {n}" for r, n in enumerate(executions))
-            checks.append(Check(CONVERGENCE, "holds" if equal else "violated", executed, f"executed by {counts}"))
+            detail = explain("executed by {}", counts_by_replica(dict(enumerate(executions))))
+            checks.append(Check(CONVERGENCE, "holds" if equal else "violated", executed, detail))
         return checks
+
+
+def counts_by_replica(counts: dict[ReplicaId, int]) -> str:
+    """Format counts as "replica 0: 5, replica 1: 7"."""
+    template = ", ".join("{:replica}: {}" for _ in counts)
+    return explain(template, *[value for pair in counts.items() for value in pair])

@@ -11,6 +11,7 @@ from consensus_bench.contract import (
     PropertyViolated,
     ReplicaId,
 )
+from consensus_bench.contract._text import explain
 
 AGREEMENT = "agreement"
 VALIDITY = "validity"
@@ -44,33 +45,30 @@ class Order(Protocol):
 
 
 def raise_disagreement(replica: ReplicaId, position: Position, known: Command, command: Command) -> NoReturn:
-    raise PropertyViolated(
-        AGREEMENT,
-        f"replica {replica} commits {command} at position {position}, but {known} is already chosen there",
-        position,
-    )
+    template = "{:replica} commits {} at position {}, but {} is already chosen there"
+    raise PropertyViolated(AGREEMENT, explain(template, replica, command, position, known), position)
 
 
 def raise_changed_command(known: Command, command: Command, where: str, position: Position = None) -> NoReturn:
-    raise PropertyViolated(
-        VALIDITY, f"{command} {where}, but {known} has the same client and sequence number", position
-    )
+    template = "{} {}, but {} has the same client and sequence number"
+    raise PropertyViolated(VALIDITY, explain(template, command, where, known), position)
 
 
 def raise_different_decision(replica: ReplicaId, position: Position, known: Any, decision: Any) -> NoReturn:
-    commits = f"replica {replica} commits {_decision_text(decision)} at position {position}"
-    raise PropertyViolated(AGREEMENT, f"{commits}, but {_decision_text(known)} is already decided there", position)
+    commits = explain("{:replica} commits {} at position {}", replica, _decision_text(decision), position)
+    template = "{}, but {} is already decided there"
+    raise PropertyViolated(AGREEMENT, explain(template, commits, _decision_text(known)), position)
 
 
 def _decision_text(decision: Any) -> str:
     """Format a decision. If its ``deps`` is a vector, list the last instance of each replica that has one."""
     if not (hasattr(decision, "__struct_fields__") and is_vector(getattr(decision, "deps", None))):
-        return str(decision)
-    fields = {name: repr(getattr(decision, name)) for name in decision.__struct_fields__}
+        return explain("{}", decision)
+    fields = {name: getattr(decision, name) for name in decision.__struct_fields__}
     instances = ", ".join(f"{row}.{number}" for row, number in enumerate(decision.deps) if number >= 0)
     fields["deps"] = f"{{{instances}}}"
-    listed = ", ".join(f"{name}={text}" for name, text in fields.items())
-    return f"{type(decision).__name__}({listed})"
+    template = ", ".join("deps={}" if name == "deps" else name + "={!r}" for name in fields)
+    return explain("{}(" + template + ")", type(decision).__name__, *fields.values())
 
 
 def is_vector(deps: Any) -> bool:

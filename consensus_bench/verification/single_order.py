@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, NoReturn
 
 from consensus_bench.contract import (
     Command,
@@ -11,6 +11,7 @@ from consensus_bench.contract import (
     PropertyViolated,
     ReplicaId,
 )
+from consensus_bench.contract._text import explain
 from consensus_bench.verification.order import (
     EXACTLY_ONCE,
     VALIDITY,
@@ -46,16 +47,20 @@ class SingleOrder:
             self._compare(replica, position, decision)
 
     def _check_execution(self, replica: ReplicaId, command: Command) -> None:
-        text = f"replica {replica} executes {command}"
-        if command.kind == "noop":
-            raise PropertyViolated(VALIDITY, f"{text}: a no-op is never executed")
-        if not self._committed[replica]:
-            raise PropertyViolated(VALIDITY, f"{text} without having committed it")
-        if command != self._decided:
-            raise PropertyViolated(VALIDITY, f"{text}, but {self._decided} is decided")
-        if self._executed[replica]:
-            raise PropertyViolated(EXACTLY_ONCE, f"{text} again")
+        is_due = self._committed[replica] and not self._executed[replica]
+        if command.kind == "noop" or command != self._decided or not is_due:
+            self._reject(replica, command)
         self._executed[replica] = True
+
+    def _reject(self, replica: ReplicaId, command: Command) -> NoReturn:
+        text = explain("{:replica} executes {}", replica, command)
+        if command.kind == "noop":
+            raise PropertyViolated(VALIDITY, explain("{}: a no-op is never executed", text))
+        if not self._committed[replica]:
+            raise PropertyViolated(VALIDITY, explain("{} without having committed it", text))
+        if command != self._decided:
+            raise PropertyViolated(VALIDITY, explain("{}, but {} is decided", text, self._decided))
+        raise PropertyViolated(EXACTLY_ONCE, explain("{} again", text))
 
     def chosen(self) -> Iterable[Command]:
         return iter(() if self._decided is None else (self._decided,))

@@ -6,6 +6,7 @@ assumption in place, and must pass.
 
 from __future__ import annotations
 
+import re
 from typing import Final, Literal, Protocol, TypeAlias
 
 import msgspec
@@ -13,6 +14,7 @@ import msgspec
 from consensus_bench.checking.attacks.level import Level
 from consensus_bench.checking.harness.trace import Trace
 from consensus_bench.compat.structs import RenamedFields
+from consensus_bench.contract._text import Explained
 
 Verdict: TypeAlias = Literal["safety violated", "liveness lost", "no violation found", "not decided"]
 SAFETY: Final = "safety violated"
@@ -22,7 +24,7 @@ HOLDS: Final = "no violation found"
 UNDECIDED: Final = "not decided"
 
 
-class Finding(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
+class Finding(Explained, frozen=True, kw_only=True, metaclass=RenamedFields):
     """The result of one execution, search or set of runs."""
 
     verdict: Verdict
@@ -43,7 +45,7 @@ def finding_of(trace: Trace, holds: str = "") -> Finding:
     if violation is None:
         return Finding(verdict=HOLDS, detail=holds, steps=trace.length, trace=trace)
     return Finding(
-        verdict=SAFETY, violated=violation.property, detail=violation.detail, steps=trace.length, trace=trace
+        verdict=SAFETY, violated=violation.property, detail=violation.explanation, steps=trace.length, trace=trace
     )
 
 
@@ -57,6 +59,31 @@ class Runner(Protocol):
     def control(self, attacked: Finding) -> Finding:
         """Run with the assumption in place. ``attacked`` is the result of ``attack``."""
         ...
+
+
+class _AtSteps(str):
+    """A paragraph of a story, such as "3-4: ...", with its values."""
+
+    first: int
+    last: int
+    numbers: str
+    text: str
+
+
+def at_steps(first: int, last: int, text: str) -> _AtSteps:
+    """Return the paragraph ``text`` about the steps ``first`` to ``last``."""
+    numbers = str(first) if first == last else f"{first}-{last}"
+    paragraph = _AtSteps(f"{numbers}: {text}")
+    paragraph.first, paragraph.last, paragraph.numbers, paragraph.text = first, last, numbers, text
+    return paragraph
+
+
+def steps_of(paragraph: str) -> _AtSteps | None:
+    """Return a paragraph's values if it is about specific steps. A user's story may be plain text, as in "3-4: ..."."""
+    if isinstance(paragraph, _AtSteps):
+        return paragraph
+    found = re.fullmatch(r"(\d+)(?:-(\d+))?: (.*)", paragraph, re.DOTALL)
+    return at_steps(int(found[1]), int(found[2] or found[1]), found[3]) if found else None
 
 
 class Attack(msgspec.Struct, frozen=True, kw_only=True):
@@ -76,7 +103,7 @@ class Attack(msgspec.Struct, frozen=True, kw_only=True):
     incident: str = ""
     """Known occurrences in real systems."""
     story: tuple[str, ...] = ()
-    """A walkthrough of the diagram. A paragraph about specific steps starts with their numbers, as in ``3-4: ...``."""
+    """A walkthrough of the diagram. ``at_steps`` makes a paragraph about specific steps."""
     level: Level | None = None
     """Makes the attack a level of the game."""
 

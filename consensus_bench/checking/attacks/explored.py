@@ -48,7 +48,7 @@ class Explored(msgspec.Struct, frozen=True, kw_only=True):
         same = same_schedule(attacked.trace, self.safe, self.settings)
         if same.verdict != HOLDS:
             return same
-        return msgspec.structs.replace(found, detail=f"{found.detail}; {same.detail}", trace=same.trace)
+        return found.with_detail(found.explanation + "; " + same.explanation, trace=same.trace)
 
 
 def _finding(report: Report) -> Finding:

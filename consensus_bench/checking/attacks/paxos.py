@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from consensus_bench.checking.attacks.attack import HOLDS, LIVENESS, Attack
+from consensus_bench.checking.attacks.attack import HOLDS, LIVENESS, Attack, at_steps
 from consensus_bench.checking.attacks.duel import Duel
 from consensus_bench.checking.attacks.explored import Explored
 from consensus_bench.checking.attacks.level import HintBounds, Level
@@ -47,11 +47,12 @@ ATTACKS: Final = (
         source=f"{MADE_SIMPLE}, section 2.4; Fischer, Lynch, Paterson, JACM 32(2), 1985",
         story=(
             PAXOS_IN_SHORT,
-            "1-2: Replica 0 prepares ballot 1.0, and replica 1 promises it.",
-            "3-4: Before that promise arrives, replica 1 prepares ballot 2.1, and replica 0 promises it.",
-            "5-6: Replica 0 proposes x=1 at ballot 1.0. Replica 1 has promised 2.1 and rejects it.",
-            "7-10: Replica 0 retries with ballot 3.0, so the proposal of x=2 at 2.1 is rejected too.",
-            "11-12: Replica 1 retries with ballot 4.1. The pattern can repeat forever without choosing a value.",
+            at_steps(1, 2, "Replica 0 prepares ballot 1.0, and replica 1 promises it."),
+            at_steps(3, 4, "Before that promise arrives, replica 1 prepares ballot 2.1, and replica 0 promises it."),
+            at_steps(5, 6, "Replica 0 proposes x=1 at ballot 1.0. Replica 1 has promised 2.1 and rejects it."),
+            at_steps(7, 10, "Replica 0 retries with ballot 3.0, so the proposal of x=2 at 2.1 is rejected too."),
+            at_steps(11, 12, "Replica 1 retries with ballot 4.1. The pattern can repeat forever without choosing a "
+                     "value."),
         ),
         runner=Duel(),
         level=Level(
@@ -73,14 +74,14 @@ ATTACKS: Final = (
         source=f"{MADE_SIMPLE}, section 2.5",
         story=(
             PAXOS_IN_SHORT,
-            "1-2: Replica 1 prepares ballot 1.1. Replica 0 promises it, but only in memory.",
-            "3: Replica 0 crashes and restarts without the promise.",
-            "4-6: Replica 0 completes phase 1 of the lower ballot 1.0 with replica 2, and accepts x=1. This breaks its "
-            "promise.",
-            "7-8: The delayed promise reaches replica 1. It reports no value, so replica 1 proposes x=2, and replicas "
-            "0 and 1 accept it.",
-            "9-11: Replica 2 accepts x=1 at ballot 1.0. Each value has been accepted by a majority, so both are "
-            "chosen.",
+            at_steps(1, 2, "Replica 1 prepares ballot 1.1. Replica 0 promises it, but only in memory."),
+            at_steps(3, 3, "Replica 0 crashes and restarts without the promise."),
+            at_steps(4, 6, "Replica 0 completes phase 1 of the lower ballot 1.0 with replica 2, and accepts x=1. This "
+                     "breaks its promise."),
+            at_steps(7, 8, "The delayed promise reaches replica 1. It reports no value, so replica 1 proposes x=2, "
+                     "and replicas 0 and 1 accept it."),
+            at_steps(9, 11, "Replica 2 accepts x=1 at ballot 1.0. Each value has been accepted by a majority, so both "
+                     "are chosen."),
         ),
         incident="scylladb issue 6154 (2020): a replica whose Paxos state had been pruned forgot a ballot and accepted "
         "a lower one, so two conflicting transactions succeeded",
@@ -103,11 +104,13 @@ ATTACKS: Final = (
         source=f"{MADE_SIMPLE}, section 2.5",
         story=(
             PAXOS_IN_SHORT,
-            "1-4: Replicas 0 and 1 accept x=2 at ballot 1.1. The value is chosen, but is stored only in memory.",
-            "5: Replica 0 crashes. It recovers the promise from disk, but not the value.",
-            "6-8: Replica 0 prepares ballot 2.0. Neither it nor replica 2 reports a value, so it proposes x=1.",
-            "9-11: Replica 2 accepts x=1, and replica 0 commits it. Replica 1 then receives the delayed Accepted and "
-            "commits x=2.",
+            at_steps(1, 4, "Replicas 0 and 1 accept x=2 at ballot 1.1. The value is chosen, but is stored only in "
+                     "memory."),
+            at_steps(5, 5, "Replica 0 crashes. It recovers the promise from disk, but not the value."),
+            at_steps(6, 8, "Replica 0 prepares ballot 2.0. Neither it nor replica 2 reports a value, so it proposes "
+                     "x=1."),
+            at_steps(9, 11, "Replica 2 accepts x=1, and replica 0 commits it. Replica 1 then receives the delayed "
+                     "Accepted and commits x=2."),
         ),
         incident="scylladb issue 6149 (2020): an accepted value expired, and a competing value was also chosen; etcd "
         "issue 14370 (2022): a single-member cluster lost an acknowledged write in a crash",

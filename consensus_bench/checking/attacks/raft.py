@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from consensus_bench.checking.attacks.attack import LIVENESS, Attack
+from consensus_bench.checking.attacks.attack import LIVENESS, Attack, at_steps
 from consensus_bench.checking.attacks.deposed import Deposed
 from consensus_bench.checking.attacks.explored import NO_PRE_VOTE, Explored
 from consensus_bench.checking.attacks.level import HintBounds, Level
@@ -67,10 +67,11 @@ ATTACKS: Final = (
         source=f"{PAPER}, figure 2",
         story=(
             "A Raft candidate becomes leader with the votes of a majority, and each replica votes once per term.",
-            "1-2: Replica 1 campaigns in term 1. Replica 2 votes for it, but persists only the term.",
-            "3: Replica 2 crashes and restarts with no record of its vote.",
-            "4-5: Replica 2 votes again in term 1, and replica 0 becomes leader.",
-            "6-7: The first vote reaches replica 1, which becomes a second leader of term 1. Replica 0 detects this.",
+            at_steps(1, 2, "Replica 1 campaigns in term 1. Replica 2 votes for it, but persists only the term."),
+            at_steps(3, 3, "Replica 2 crashes and restarts with no record of its vote."),
+            at_steps(4, 5, "Replica 2 votes again in term 1, and replica 0 becomes leader."),
+            at_steps(6, 7, "The first vote reaches replica 1, which becomes a second leader of term 1. Replica 0 "
+                     "detects this."),
         ),
         incident="tikv issue 3572: two leaders in one term; PySyncObj issue 201: term and vote were not persisted",
     ),
@@ -149,10 +150,10 @@ ATTACKS: Final = (
         story=(
             "A Raft leader steps down when it sees a higher term. The link between replicas 0 and 2 is down, and both "
             "can reach replica 1.",
-            "1-6: Replica 0 wins term 1, receives the request x=1 and sends the entry to replica 1.",
-            "7-9: Replica 2 receives no heartbeats and starts elections. Replica 1 advances to term 2.",
-            "10-11: Replica 1 rejects the entry of term 1, and replica 0 steps down.",
-            "12-14: Replica 0 has the longest log and is re-elected. The pattern can repeat forever.",
+            at_steps(1, 6, "Replica 0 wins term 1, receives the request x=1 and sends the entry to replica 1."),
+            at_steps(7, 9, "Replica 2 receives no heartbeats and starts elections. Replica 1 advances to term 2."),
+            at_steps(10, 11, "Replica 1 rejects the entry of term 1, and replica 0 steps down."),
+            at_steps(12, 14, "Replica 0 has the longest log and is re-elected. The pattern can repeat forever."),
         ),
         incident="Cloudflare, 2020-11-02: a partial switch failure disconnected one etcd member from the leader but "
         "not from the other follower, and it repeatedly started elections; the incident lasted 6 h 33 min",

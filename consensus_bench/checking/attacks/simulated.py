@@ -16,7 +16,7 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import run_settings
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario_of
 from consensus_bench.experiments.metrics.latency import NS_PER_S, column
-from consensus_bench.experiments.runs.measure import Result, run_and_check
+from consensus_bench.experiments.runs.measure import ANSWERED, Result, run_and_check
 from consensus_bench.simulation.faults.parsing import parse_faults
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.world import World
@@ -92,13 +92,13 @@ class Simulated(msgspec.Struct, frozen=True, kw_only=True):
     def _finding(self, result: Result, table: Any, elections: int) -> Finding:
         violated = [check for check in result.checks if check.verdict == "violated"]
         if violated:
-            return Finding(verdict=SAFETY, violated=violated[0].property, detail=violated[0].detail)
+            return Finding(verdict=SAFETY, violated=violated[0].property, detail=violated[0].explanation)
         response_ns = column(table, "answered_ns")
         served = response_ns[response_ns != NEVER]
         end_ns = round(self.duration_s * NS_PER_S)
         late = int(((served > end_ns - self.silence_s * NS_PER_S) & (served <= end_ns)).sum())
         incomplete = len(table) - len(served)
-        undecided = [c for c in result.checks if c.verdict != "holds" and "answered" not in c.property]
+        undecided = [c for c in result.checks if c.verdict != "holds" and c.property != ANSWERED]
         if late == 0:
             early, after = int((served <= end_ns).sum()), int((served > end_ns).sum())
             detail = (
@@ -123,7 +123,7 @@ def _combine(findings: list[Finding]) -> Finding:
         if verdict in verdicts:
             number = verdicts.count(verdict)
             first = findings[verdicts.index(verdict)]
-            detail = f"{number} of {len(findings)} runs have this result. In the first of them, {first.detail}"
+            detail = f"{number} of {len(findings)} runs have this result. In the first of them, " + first.explanation
             conclusive = verdict != LIVENESS or number == len(findings)
-            return msgspec.structs.replace(first, verdict=verdict if conclusive else UNDECIDED, detail=detail)
+            return first.with_detail(detail, verdict=verdict if conclusive else UNDECIDED)
     raise AssertionError("there are no runs")

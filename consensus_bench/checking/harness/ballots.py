@@ -16,6 +16,7 @@ from typing import Any
 from consensus_bench.checking.harness.durability import durable_view, is_quorum
 from consensus_bench.checking.harness.world import Packet, World
 from consensus_bench.contract import AtPosition, Ballot, Entry, ReplicaId
+from consensus_bench.contract._text import explain
 
 
 class BallotMonitor:
@@ -54,14 +55,15 @@ class BallotMonitor:
         if after is None or (after.status, after.ballot) == (before.status, before.ballot):
             return ""
         if ballot < before.promised:
-            reply = f"the {type(message).__name__} of replica {source} for ballot {ballot}"
+            reply = explain("the {} of {:replica} for ballot {}", type(message).__name__, source, ballot)
             left = f"although it has promised {before.promised}"
-            return AtPosition(f"replica {me} acts in instance {instance} on {reply}, {left}", instance)
+            return AtPosition(explain("{:replica} acts in instance {} on {}, {}", me, instance, reply, left), instance)
         if after.is_decided and before.status == "accepted" and before.ballot == ballot:
             voters = {r for r in range(len(self._world.servers)) if self._may_have_voted(r, instance, ballot)}
             if not is_quorum(self._world, voters, (), "phase2_quorum"):
-                decides = f"replica {me} decides instance {instance} at ballot {ballot}"
-                return AtPosition(f"{decides}, at which only replicas {sorted(voters)} have voted", instance)
+                decides = explain("{:replica} decides instance {} at ballot {}", me, instance, ballot)
+                template = "{}, at which only replicas {} have voted"
+                return AtPosition(explain(template, decides, sorted(voters)), instance)
         return ""
 
     def _entry(self, me: ReplicaId, instance: Any) -> Entry | None:

@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from consensus_bench.checking.harness.world import World
 from consensus_bench.contract import AtPosition, Command, Context, ReplicaId, View, interferes
+from consensus_bench.contract._text import explain
 from consensus_bench.contract.context import SET_TIMER
 
 PROBE_CLIENT: Final = 1 << 20
@@ -71,11 +72,11 @@ class ConflictMonitor:
         for position, command in self._votes[me].items():
             match position:
                 case (int(row), int(number)) if number > deps[row] and interferes(command, probe):
-                    return AtPosition(
-                        f"replica {me} voted for {command} at position {position} and has forgotten the conflict: "
-                        f"its vote for a new {probe.kind} on that key would have the dependencies {deps}",
-                        position,
+                    template = (
+                        "{:replica} voted for {} at position {} and has forgotten the conflict: its vote for a new {} "
+                        "on that key would have the dependencies {}"
                     )
+                    return AtPosition(explain(template, me, command, position, probe.kind, deps), position)
         return ""
 
 

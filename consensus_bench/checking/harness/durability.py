@@ -30,6 +30,7 @@ from consensus_bench.contract import (
     State,
     View,
 )
+from consensus_bench.contract._text import explain
 from consensus_bench.contract.state import freeze
 
 DURABILITY: Final = "durability"
@@ -76,7 +77,8 @@ def missing_quorum(world: World, decider: ReplicaId, position: Any, command: Com
         return ""
     at = "" if decided.ballot is None else f" in ballot {decided.ballot}"
     known = f"which only replicas {sorted(holders)} would know after a crash"
-    return AtPosition(f"replica {decider} decides {command} at position {position}{at}, {known}", position)
+    template = "{:replica} decides {} at position {}{}, {}"
+    return AtPosition(explain(template, decider, command, position, at, known), position)
 
 
 def lost_decision(world: World) -> str:
@@ -95,11 +97,8 @@ def lost_decision(world: World) -> str:
         executed = {me for me in replicas if world.verifier.has_executed(me, command)}
         holders = executed | {me for me in replicas if _holds(world, me, position, command, entry)}
         if not is_quorum(world, holders, (), "phase2_quorum"):
-            return AtPosition(
-                f"{command} is decided at position {position}, "
-                f"but after crashes only replicas {sorted(holders)} hold it",
-                position,
-            )
+            template = "{} is decided at position {}, but after crashes only replicas {} hold it"
+            return AtPosition(explain(template, command, position, sorted(holders)), position)
     return ""
 
 
@@ -132,11 +131,8 @@ def overruling_quorum(world: World, positions: Sequence[Any] = ()) -> str:
     rule = _overruling_paxos_quorum if adopts == "entry" else _overruling_raft_quorum
     for position, command in decided.items():
         if quorum := rule(world, disks, position, command):
-            return AtPosition(
-                f"{command} is decided at position {position}, "
-                f"but replicas {sorted(quorum)} could choose a different value",
-                position,
-            )
+            template = "{} is decided at position {}, but replicas {} could choose a different value"
+            return AtPosition(explain(template, command, position, sorted(quorum)), position)
     return ""
 
 
@@ -145,16 +141,16 @@ def forgotten(before: Replica, after: Replica) -> str:
     for name in before.durable:
         was, recovered = getattr(before, name), getattr(after, name)
         if not _includes(recovered, was):
-            return f"after a crash, {name} of replica {before.me} is {recovered}; it was {was}"
+            return explain("after a crash, {} of {:replica} is {}; it was {}", name, before.me, recovered, was)
     was, recovered = before.view(), after.view()
     if recovered.ballot < was.ballot:
-        return f"after a crash, replica {before.me} is at ballot {recovered.ballot}, but had promised {was.ballot}"
+        template = "after a crash, {:replica} is at ballot {}, but had promised {}"
+        return explain(template, before.me, recovered.ballot, was.ballot)
     for position, entry in was.entries.items():
         restored = recovered.entries.get(position)
         if not entry.is_decided and (restored is None or not _is_same(restored, entry)):
-            return AtPosition(
-                f"after a crash, replica {before.me} has {restored} at position {position}; it had {entry}", position
-            )
+            template = "after a crash, {:replica} has {} at position {}; it had {}"
+            return AtPosition(explain(template, before.me, restored, position, entry), position)
     return ""
 
 

@@ -43,6 +43,7 @@ from consensus_bench.contract import (
     PropertyViolated,
     Replica,
 )
+from consensus_bench.contract._text import explain
 from consensus_bench.contract.context import COMMIT, EXECUTE, FORGET, NOTE, PERSIST
 from consensus_bench.contract.errors import position_of
 from consensus_bench.experiments.upgrades.releases import storable
@@ -200,7 +201,7 @@ class Execution(Observer):
         except AssertionError as error:
             self._note_violation(OWN_INVARIANTS, str(error) or "an assertion of the protocol fails", position_of(error))
         except PropertyViolated as violated:
-            self._note_violation(violated.name, violated.detail, violated.position)
+            self._note_violation(violated.name, violated.explanation, violated.position)
         except Exception as error:  # any exception in protocol code is a violation
             self._note_violation(NO_EXCEPTION, f"{type(error).__name__}: {error}")
         self._number_packets()
@@ -277,7 +278,8 @@ class Execution(Observer):
         elif tag == COMMIT:
             self._effects["committed"].append(Committed(position=as_data(a), command=b))
             if b not in self._commands and b.kind != "noop":
-                raise PropertyViolated(VALIDITY, f"{b} is committed at position {a}, but no client submitted it", a)
+                template = "{} is committed at position {}, but no client submitted it"
+                raise PropertyViolated(VALIDITY, explain(template, b, a), a)
         elif tag == EXECUTE:
             self._effects["executed"].append(a)
 

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from ast import literal_eval
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
 
 from consensus_bench.checking.harness.trace import Envelope, TraceStep
 from consensus_bench.contract import CORRUPT, LOST, Command, View
+from consensus_bench.contract._text import CommandPart, Part, ReplicaPart, parts_of
 from consensus_bench.contract.state import freeze
 
 INFINITY: Final = 1 << 62
@@ -18,7 +22,8 @@ FENCE: Final = 1 << 32
 """After a disk repair, EPaxos continues with ballot rounds that start at a multiple of this."""
 
 _COMMAND: Final = re.compile(
-    r"Command\(client=(-?\d+), sequence=(\d+), kind='(\w+)', key='?(\w*)'?, value=(-?\d+), size=\d+\)"
+    r"Command\(client=(-?\d{1,30}), sequence=(\d{1,30}), kind='(\w+)', "
+    r"""key=(-?\d{1,30}|'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"), value=(-?\d{1,30}), size=(\d{1,30})\)"""
 )
 
 
@@ -51,21 +56,39 @@ def show_command(command: Command) -> str:
     return f"{command.kind} {command.key}={command.value}"
 
 
-def show_detail(detail: str) -> str:
-    """Shorten the ``Command(...)`` reprs in a violation message.
+def show_detail(
+    detail: str, command_name: Callable[[Command], str] = show_command, replicas: Sequence[str] = ()
+) -> str:
+    """Format the explanation of a violation with short names for its commands, and the names ``replicas`` if given.
 
-    If two different commands have the same short form, their client and request numbers are added.
+    If two different commands have the same name, their client and request numbers are added.
     """
+    parts = parts_of(detail) or find_commands(detail)
+    names = {part: command_name(part.command) for part in parts if isinstance(part, CommandPart)}
+    uses = Counter(names.values())
 
-    def short(found: re.Match[str]) -> str:
-        kind, key, value = found.groups()[2:]
-        return {"noop": kind, "get": f"get {key}"}.get(kind, f"{kind} {key}={value}")
+    def shown(part: Part) -> str:
+        if isinstance(part, ReplicaPart) and part.number in range(len(replicas)):
+            return replicas[part.number]
+        if not isinstance(part, CommandPart):
+            return str(part)
+        name = names[part]
+        return f"{name} (client {part.client}, request {part.sequence})" if uses[name] > 1 else name
 
-    def distinct(found: re.Match[str]) -> str:
-        alike = {other[0] for other in _COMMAND.finditer(detail) if short(other) == short(found)}
-        return short(found) + (f" (client {found[1]}, request {found[2]})" if len(alike) > 1 else "")
+    return "".join(map(shown, parts))
 
-    return _COMMAND.sub(distinct, detail)
+
+def find_commands(text: str) -> list[Part]:
+    """Find each ``Command(...)`` in a text without parts: a protocol's own message, or one of an earlier release."""
+    parts: list[Part] = []
+    end = 0
+    for found in _COMMAND.finditer(text):
+        client, sequence, kind, key, value, size = found.groups()
+        with suppress(SyntaxError, ValueError):  # the key is no literal
+            command = CommandPart(int(client), int(sequence), kind, literal_eval(key), int(value), int(size))
+            parts += [text[end : found.start()], command]
+            end = found.end()
+    return [*parts, text[end:]]
 
 
 def show_round(fence: int, number: int) -> str:

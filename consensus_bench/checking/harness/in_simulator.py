@@ -115,14 +115,14 @@ class ScriptedVerifier(DurableVerifier):
         try:
             super().answered(replica, command)
         except PropertyViolated as violated:
-            self._found(violated.name, violated.detail)
+            self._found(violated.name, violated.explanation)
 
     def _check_deferred(self, replica: int, now: int | None) -> None:
         try:
             super()._check_deferred(replica, now)
         except PropertyViolated as violated:
             self._checking[replica] = False
-            self._found(violated.name, violated.detail)
+            self._found(violated.name, violated.explanation)
 
 
 class ScriptedWorld(World):
@@ -207,7 +207,7 @@ class ScriptedWorld(World):
         except AssertionError as error:
             self.found(OWN_INVARIANTS, str(error))
         except PropertyViolated as violated:
-            self.found(violated.name, violated.detail)
+            self.found(violated.name, violated.explanation)
         except ConfigError:
             raise
         except Exception as error:  # any exception in protocol code is a violation

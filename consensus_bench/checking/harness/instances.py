@@ -18,6 +18,7 @@ from typing import Any
 from consensus_bench.checking.harness.conflicts import PROBE_CLIENT, proposal_of
 from consensus_bench.checking.harness.world import World
 from consensus_bench.contract import AtPosition, Command
+from consensus_bench.contract._text import explain
 from consensus_bench.verification.graph_order import depends_on
 
 
@@ -49,11 +50,11 @@ class InstanceMonitor:
         dependent = self._dependent(position, self._requested.get(command, 0))
         if dependent is None:
             return ""
-        return AtPosition(
-            f"{command} is committed in instance {position}, but was first requested after instance {dependent} had "
-            "committed with a dependency on that instance",
-            position,
+        template = (
+            "{} is committed in instance {}, but was first requested after instance {} had committed with a dependency "
+            "on that instance"
         )
+        return AtPosition(explain(template, command, position, dependent), position)
 
     def check(self) -> str:
         """Probe each replica that has restarted, once its disk is intact. Describe a violation, or return ""."""
@@ -64,11 +65,11 @@ class InstanceMonitor:
                     continue
                 position, _ = proposal_of(self._world, me, Command(PROBE_CLIENT, 1, "put", 0, 1))
                 if position is not None and (dependent := self._dependent(position, len(self._deps))) is not None:
-                    return AtPosition(
-                        f"replica {me} would propose a new command in instance {position}, on which the committed "
-                        f"instance {dependent} already depends",
-                        position,
+                    template = (
+                        "{:replica} would propose a new command in instance {}, on which the committed instance {} "
+                        "already depends"
                     )
+                    return AtPosition(explain(template, me, position, dependent), position)
         return ""
 
     def _is_past_dependencies(self, me: int) -> bool:

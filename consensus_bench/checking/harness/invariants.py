@@ -22,6 +22,7 @@ and so are those that it lists in ``Replica.exempt_from``.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from typing import Any, Final
 
 from consensus_bench.checking.harness.ballots import BallotMonitor
@@ -39,6 +40,7 @@ from consensus_bench.checking.harness.durability import (
 from consensus_bench.checking.harness.instances import InstanceMonitor
 from consensus_bench.checking.harness.world import Packet, World
 from consensus_bench.contract import AtPosition, Ballot, Command, Entry, PropertyViolated, Replica, ReplicaId, View
+from consensus_bench.contract._text import explain
 from consensus_bench.contract.replica import exemption_hint
 
 NEVER: Final = (-1, -1)
@@ -201,8 +203,8 @@ class InvariantChecker:
             if entry.is_decided and is_durable:
                 first = self.decided.setdefault(position, (entry.command, entry.extra))
                 if first != (entry.command, entry.extra):
-                    decided = f"replica {me} decided {entry.command} at position {position}"
-                    raise PropertyViolated(DURABILITY, f"{decided}, but {first[0]} was chosen", position)
+                    decided = explain("{:replica} decided {} at position {}", me, entry.command, position)
+                    raise PropertyViolated(DURABILITY, explain("{}, but {} was chosen", decided, first[0]), position)
             if entry.ballot is not None:
                 self._check_vote(me, view, position, entry)
 
@@ -219,8 +221,8 @@ class InvariantChecker:
         if is_durable and adopts != "log":
             before = self.votes.get((me, position), (ballot, is_accept))
             if (ballot, is_accept) < before:
-                voted = f"replica {me} had voted at ballot {before[0]} in position {position}"
-                self._require("votes", AtPosition(f"{voted}, but reverted to {entry}", position))
+                voted = explain("{:replica} had voted at ballot {} in position {}", me, before[0], position)
+                self._require("votes", AtPosition(explain("{}, but reverted to {}", voted, entry), position))
             self.votes[me, position] = ballot, is_accept
         if not is_accept:
             return
@@ -231,11 +233,11 @@ class InvariantChecker:
                 self._require("safe proposals", AtPosition(self._check_proposal(position, ballot, entry), position))
             proposal = proposals[ballot] = _Votes(entry)
         if (proposal.command, proposal.extra) != (entry.command, entry.extra):
-            both = f"{proposal.command} and {entry.command} were both accepted at {ballot}"
-            self._require("votes", AtPosition(f"at position {position}, {both}", position))
+            both = explain("{} and {} were both accepted at {}", proposal.command, entry.command, ballot)
+            self._require("votes", AtPosition(explain("at position {}, {}", position, both), position))
         if adopts and ballot > view.ballot and not self.world.servers[me].damaged:
-            accepted = f"replica {me} accepted {entry.command} at {ballot}"
-            self._require("votes", f"{accepted}, but has promised only {view.ballot}")
+            accepted = explain("{:replica} accepted {} at {}", me, entry.command, ballot)
+            self._require("votes", explain("{}, but has promised only {}", accepted, view.ballot))
         if is_durable and entry.status == "accepted" and ballot == (entry.promised or view.ballot):
             proposal.voters.add(me)
         if ballot < self.lowest.get((position, entry.command), NEVER_REACHED):
@@ -245,12 +247,12 @@ class InvariantChecker:
         """Check that ``entry`` is safe to propose at a new ballot, in protocols with per-position ballots."""
         if position in self.decided:
             return ""
-        proposed = f"{entry.command} is proposed at position {position} with ballot {ballot}"
+        proposed = partial(explain, "{} is proposed at position {} with ballot {}, {}", entry.command, position, ballot)
         promised_by = {me for me in range(len(self.world.servers)) if self._promised(me, position) >= ballot}
         if not is_quorum(self.world, promised_by, (), "phase1_quorum"):
-            return f"{proposed}, of which only replicas {sorted(promised_by)} would know after a crash"
+            return proposed(f"of which only replicas {sorted(promised_by)} would know after a crash")
         for _, other in self._possibly_chosen(position, ballot, entry.command, entry.extra):
-            return f"{proposed}, but {other}"
+            return proposed("but " + other)
         return ""
 
     def _possibly_chosen(
@@ -264,7 +266,8 @@ class InvariantChecker:
             possible_voters = {me for me in range(len(self.world.servers)) if self._promised(me, position) <= ballot}
             possible_voters |= proposal.voters
             if is_quorum(self.world, possible_voters, (), "phase2_quorum"):
-                yield other, f"replicas {sorted(possible_voters)} may have decided {other} at ballot {ballot}"
+                template = "replicas {} may have decided {} at ballot {}"
+                yield (other, explain(template, sorted(possible_voters), other, ballot))
 
     def _promised(self, me: ReplicaId, position: Any) -> Ballot:
         """The lowest ballot at which ``me`` would vote at ``position`` after a crash."""
@@ -284,9 +287,8 @@ class InvariantChecker:
             if view.leader == me and view.ballot not in self.leaders:
                 voters = self._followers(view.ballot)
                 if not is_quorum(self.world, voters, view.members, "phase1_quorum"):
-                    return (
-                        f"replica {me} is elected at ballot {view.ballot}, promised only by replicas {sorted(voters)}"
-                    )
+                    template = "{:replica} is elected at ballot {}, promised only by replicas {}"
+                    return explain(template, me, view.ballot, sorted(voters))
         return ""
 
     def _followers(self, ballot: Ballot) -> set[ReplicaId]:
@@ -303,15 +305,16 @@ class InvariantChecker:
         first = self.leaders.setdefault(view.ballot, leader)
         if first[0] == me:
             return ""
-        who = f"replica {me} (incarnation {leader[1]}) and by replica {first[0]} (incarnation {first[1]})"
-        return f"ballot {view.ballot} is led by {who}"
+        template = "{:replica} (incarnation {}) and by {:replica} (incarnation {})"
+        who = explain(template, me, leader[1], first[0], first[1])
+        return explain("ballot {} is led by {}", view.ballot, who)
 
     def _resumed_leadership(self, me: ReplicaId, view: View) -> str:
         """Check that a ballot is led by a single incarnation. A later one may lack proposals that were already sent."""
         first, incarnation = self.leaders.get(view.ballot), self.world.servers[me].incarnation
         if view.leader != me or first is None or first[0] != me or first[1] == incarnation:
             return ""
-        return f"ballot {view.ballot} is led by replica {me} both before and after a restart"
+        return explain("ballot {} is led by {:replica} both before and after a restart", view.ballot, me)
 
     def _forget_lost_proposals(self, me: ReplicaId) -> None:
         """Let a leader that may resume its ballot reuse the positions of the proposals that it lost in a crash.
@@ -336,7 +339,8 @@ class InvariantChecker:
             for position, entry in view.entries.items():
                 lowest = self.lowest[position, entry.command]
                 if lowest > view.ballot:
-                    return f"replica {me} leads at {view.ballot}, and holds {entry.command}, accepted at {lowest}"
+                    template = "{:replica} leads at {}, and holds {}, accepted at {}"
+                    return explain(template, me, view.ballot, entry.command, lowest)
         return ""
 
     def _config_mismatch(self, me: ReplicaId, view: View) -> str:
@@ -347,7 +351,8 @@ class InvariantChecker:
         end = view.entries[last].ballot, last
         if self.members.setdefault(end, view.members) == view.members:
             return ""
-        return f"replica {me} has members {view.members}, but another log ending at {end} has {self.members[end]}"
+        template = "{:replica} has members {}, but another log ending at {} has {}"
+        return explain(template, me, view.members, end, self.members[end])
 
     def _forgotten_election(self, views: dict[ReplicaId, View]) -> str:
         """Check that a quorum remembers the latest election, so that lower ballots can no longer decide.
@@ -373,8 +378,8 @@ class InvariantChecker:
                     command, extra = (None, None) if entry is None else (entry.command, entry.extra)
                     for other, violation in self._possibly_chosen(position, view.ballot, command, extra):
                         if entry is not None or not is_covered(self.world, me, view, position, other):
-                            at = f"leads at {view.ballot} and has {command} at position {position}"
-                            return AtPosition(f"replica {me} {at}, but {violation}", position)
+                            at = explain("leads at {} and has {} at position {}", view.ballot, command, position)
+                            return AtPosition(explain("{:replica} {}, but {}", me, at, violation), position)
         return ""
 
     # --- reads --------------------------------------------------------------------------------------------------------
@@ -406,8 +411,8 @@ class InvariantChecker:
         """Check that a leader that was deposed before a read arrived does not serve it from local state."""
         view, deposed = self.world.view(me), self.reads_at_deposed.get(command)
         if command in self.world.looked_up and view is not None and deposed == (me, view.ballot):
-            served = f"replica {me} serves {command}"
-            self._require("reads", f"{served}, sent after a quorum had left its ballot {deposed[1]}")
+            served = explain("{:replica} serves {}", me, command)
+            self._require("reads", explain("{}, sent after a quorum had left its ballot {}", served, deposed[1]))
 
     # --- crashes ------------------------------------------------------------------------------------------------------
 

@@ -1,6 +1,6 @@
 """Upgrades a trace before version 4, which has states and disk records only as text, and messages without types.
 
-This is the only code that parses the text of a trace.
+Before version 5, a violation is only text too. This is the only code that parses the text of a trace.
 """
 
 from __future__ import annotations
@@ -20,15 +20,17 @@ from consensus_bench.checking.harness.declarations import (
     typed_fields,
     typed_position,
 )
+from consensus_bench.checking.harness.events import NO_EXCEPTION, OWN_INVARIANTS
 from consensus_bench.checking.harness.formatting import (
     FENCE,
     INFINITY,
+    find_commands,
     show_command,
     show_detail,
     show_instances,
     show_round,
 )
-from consensus_bench.checking.harness.trace import Envelope, Trace, TraceStep
+from consensus_bench.checking.harness.trace import Envelope, Trace, TraceStep, Violation
 from consensus_bench.checking.harness.trace_state import (
     CommandValue,
     DiskRecord,
@@ -40,8 +42,11 @@ from consensus_bench.checking.harness.trace_state import (
 )
 from consensus_bench.compat import PREFIX
 from consensus_bench.contract import Ballot, Command
+from consensus_bench.contract._text import Part, ReplicaPart, from_parts, parts_of
 from consensus_bench.contract.registry import find_protocol, protocol_names
 
+_PARTS_VERSION: Final = 5
+_REPLICA: Final = re.compile(r"(?<!key )(?<!')\breplica (0|[1-9]\d{0,3})\b")
 _FIELDS: Final[dict[str, Any]] = {
     "ballot": Ballot,
     "accepted_ballot": Ballot,
@@ -98,6 +103,9 @@ _PARTS: Final = re.compile(r"; (?=follows \d+(?:;|$)|[^;]+?: (?:promised|preacce
 
 def upgraded(trace: Trace) -> Trace:
     """Return ``trace`` with its typed part, which is inferred if it was not recorded."""
+    is_older = trace.version < _PARTS_VERSION or not trace.is_typed
+    if is_older and trace.violation is not None and not parts_of(trace.violation.explanation):
+        trace = replace(trace, violation=_with_parts(trace.violation))
     if trace.is_typed:
         return trace
     shipped = _has_shipped_messages(trace)
@@ -108,9 +116,22 @@ def upgraded(trace: Trace) -> Trace:
     if violation is not None and violation.position is None and (position := _position_text(violation.detail)):
         violation = replace(violation, position=_position(position))
     if violation is not None and shipped:
-        violation = replace(violation, detail=_without_sentinels(violation.detail))
+        parts = [_without_sentinels(part) if isinstance(part, str) else part for part in violation.parts]
+        violation = violation.with_detail(from_parts(parts))
     decides = "graph" if any("instance" in envelope.fields for envelope in trace.messages) else "log"
     return replace(trace, decides=decides, messages=messages, steps=steps, violation=violation)
+
+
+def _with_parts(violation: Violation) -> Violation:
+    """Find the commands and replicas in the text. A protocol's own message may mean anything by "replica 1"."""
+    parts: list[Part] = []
+    for part in find_commands(violation.detail):
+        if isinstance(part, str) and violation.property not in (OWN_INVARIANTS, NO_EXCEPTION):
+            pieces = enumerate(_REPLICA.split(part))
+            parts += [ReplicaPart(int(piece)) if index % 2 else piece for index, piece in pieces]
+        else:
+            parts.append(part)
+    return violation.with_detail(from_parts(parts))
 
 
 def _has_shipped_messages(trace: Trace) -> bool:

@@ -37,6 +37,7 @@ from consensus_bench.checking.harness.trace_state import DiskRecord, Record, Rep
 from consensus_bench.compat import PREFIX, current_modules
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.contract import LOST, ChangeMembers, Cluster, Command, ConfigError, HandOver, Message, Replica
+from consensus_bench.contract._text import Explained
 from consensus_bench.contract.documents import check_nesting, read_document, too_deep
 from consensus_bench.contract.output import check_trace_output
 from consensus_bench.contract.registry import find_protocol, named_in, protocol_names
@@ -49,9 +50,10 @@ from consensus_bench.experiments.upgrades.releases import (
     inherited,
 )
 
-VERSION: Final = 4
+VERSION: Final = 5
 """Version 1 records only the options that were set, so its meaning depends on the release that wrote it. Version 3 adds
-``cycle``, and version 4 ``dropped`` and the typed values, which older_traces.py infers for the others."""
+``cycle``, version 4 ``dropped`` and the typed values, and version 5 the ``parts`` of a violation. older_traces.py
+infers the values and parts that a trace lacks."""
 _CYCLE_VERSION: Final = 3
 MAX_BYTES: Final = 256_000_000
 MAX_REPLICAS: Final = 1000
@@ -191,7 +193,7 @@ class TraceStep(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         return self.command if self.kind == "request" else self.message
 
 
-class Violation(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
+class Violation(Explained, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
     """The ``property`` that fails after the last step, with an explanation and the ``position`` in dispute, if any."""
 
     property: str

@@ -9,6 +9,7 @@ import msgspec
 
 from consensus_bench.checking.random_runs.faults import Load
 from consensus_bench.contract import Command, PropertyViolated, ReplicaId
+from consensus_bench.contract._text import explain
 from consensus_bench.verification import History, HistoryCheck
 from consensus_bench.verification.online import NON_TRIVIALITY
 
@@ -94,16 +95,15 @@ class Clients:
                 return
         for request, known, _ in self._completed:
             if via_log and request.command == command and known != result:
-                raise PropertyViolated(
-                    "exactly once", f"replica {replica} returns {result} for {command}, which earlier returned {known}"
-                )
+                template = "{:replica} returns {} for {}, which earlier returned {}"
+                raise PropertyViolated("exactly once", explain(template, replica, result, command, known))
 
     def check_submitted(self, chosen: Iterable[Command]) -> None:
         """Check that every chosen command was submitted by a client."""
         submitted = {request.command for request, _, _ in self._completed} | {request.command for request in self.open}
         for command in chosen:
             if command not in submitted:
-                raise PropertyViolated(NON_TRIVIALITY, f"{command} is chosen, but no client submitted it")
+                raise PropertyViolated(NON_TRIVIALITY, explain("{} is chosen, but no client submitted it", command))
 
     def check(self, local_reads: Container[Command] = ()) -> HistoryCheck:
         """Check the history, except for ``local_reads``, for linearizability."""

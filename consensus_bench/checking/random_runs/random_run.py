@@ -42,6 +42,7 @@ from consensus_bench.contract import (
     ReplicaId,
     ns,
 )
+from consensus_bench.contract._text import explain
 from consensus_bench.contract.registry import registered_name, replicas_in
 
 PROGRESS: Final = "progress"
@@ -70,6 +71,7 @@ class ScheduleViolated(PropertyViolated):
 
     def __init__(self, name: str, detail: str, run: RandomRun[Any]) -> None:
         super().__init__(name, f"{detail}\n  {run.describe()}\n  repeat with: {run.reproduction()}")
+        self.first_line = detail.splitlines()[0] if "\n" in detail else detail
         self.reproduction = run.reproduction()
         self.run = run
 
@@ -175,7 +177,7 @@ class RandomRun(ABC, Generic[F]):
         except (ScheduleViolated, ConfigError):
             raise
         except PropertyViolated as violation:
-            raise ScheduleViolated(violation.name, f"step {self.step}: {violation.detail}", self) from violation
+            raise ScheduleViolated(violation.name, f"step {self.step}: " + violation.explanation, self) from violation
         except AssertionError as error:
             detail = f"step {self.step}: {str(error) or 'an assertion of the protocol failed'}"
             raise ScheduleViolated(OWN_INVARIANTS, detail, self) from error
@@ -209,13 +211,13 @@ class RandomRun(ABC, Generic[F]):
             self._quiet_step()
         if not tolerated:
             return  # after this much data loss, a correct protocol may block
-        waiting = ", ".join(str(request.command) for request in self.clients.open) or "none"
+        commands = [request.command for request in self.clients.open]
+        waiting = explain(", ".join("{}" for _ in commands) or "none", *commands)
         counts = ", ".join(str(server.executed) for server in self.world.servers)
-        raise PropertyViolated(
-            PROGRESS,
-            f"not converged {self.quiet_steps} steps after the last fault; outstanding: {waiting}; the replicas "
-            f"have executed {counts} commands",
+        template = (
+            "not converged {} steps after the last fault; outstanding: {}; the replicas have executed {} commands"
         )
+        raise PropertyViolated(PROGRESS, explain(template, self.quiet_steps, waiting, counts))
 
     def check(self) -> None:
         """Run the end-of-run checks."""
@@ -223,7 +225,7 @@ class RandomRun(ABC, Generic[F]):
         history = self.clients.check(self.world.read_locally)
         for check in (*self.world.verifier.finish(settled=self._settled()), history):
             if check.verdict != "holds":
-                raise PropertyViolated(check.property, f"{check.verdict}: {check.detail}")
+                raise PropertyViolated(check.property, f"{check.verdict}: " + check.explanation)
 
     def _settled(self) -> bool:
         executed = [server.executed for server in self.world.servers]

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from consensus_bench.checking.attacks.attack import HOLDS, LIVENESS, SAFETY, UNDECIDED
+from consensus_bench.checking.attacks.attack import HOLDS, LIVENESS, SAFETY, UNDECIDED, steps_of
 from consensus_bench.checking.harness.events import OWN_INVARIANTS
 from consensus_bench.checking.harness.formatting import show_detail
 from consensus_bench.checking.harness.older_traces import upgraded
@@ -190,16 +190,16 @@ def _section(outcome: AttackResult) -> Section:
     text = [
         f"Assumption: {attack.assumption}. Guarantee that depends on it: {attack.guarantee}.",
         f"Change: {attack.change}.",
-        f"Verdict: {verdict_text(found.verdict)}{f' ({violated})' if violated else ''}. {_sentence(found.detail)}",
-        f"Control (assumption in place): {verdict_text(control.verdict)}. {_sentence(control.detail)}",
+        f"Verdict: {verdict_text(found.verdict)}{f' ({violated})' if violated else ''}. {_sentence(found.explanation)}",
+        f"Control (assumption in place): {verdict_text(control.verdict)}. {_sentence(control.explanation)}",
         f"Source: {attack.source}.",
         f"Known occurrences: {attack.incident}." if attack.incident else "",
-        *(paragraph for paragraph in attack.story if not paragraph[0].isdigit()),
+        *(paragraph for paragraph in attack.story if not steps_of(paragraph)),
     ]
     if found.picture:
         text.append("The diagram and its walkthrough show a shortened schedule, numbered separately from the trace.")
     tables = []
-    if walkthrough := [paragraph.split(": ", 1) for paragraph in attack.story if paragraph[0].isdigit()]:
+    if walkthrough := [[each.numbers, each.text] for each in map(steps_of, attack.story) if each]:
         tables.append(
             Table("Walkthrough of the diagram", ["steps", "explanation"], walkthrough, 2, collapsed="Walkthrough")
         )

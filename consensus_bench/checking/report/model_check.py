@@ -8,7 +8,7 @@ from html import escape
 from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.explorer.campaign import EXTENT_LABELS, Report
 from consensus_bench.checking.explorer.properties import property_label
-from consensus_bench.checking.harness.formatting import show, show_command, show_detail
+from consensus_bench.checking.harness.formatting import show, show_command
 from consensus_bench.checking.harness.older_traces import upgraded
 from consensus_bench.checking.harness.trace import Trace
 from consensus_bench.checking.report.labels import step_text
@@ -129,7 +129,7 @@ def as_html(verdict: str, details: Sequence[str], trace: Trace | None) -> str:
     from consensus_bench.checking.report.trace_scene import trace_scene
     from consensus_bench.report.player.page import notebook_player
 
-    html = f"<p><strong>{escape(show_detail(verdict))}</strong></p><p>{'<br>'.join(map(escape, details))}</p>"
+    html = f"<p><strong>{escape(verdict)}</strong></p><p>{'<br>'.join(map(escape, details))}</p>"
     if trace is None:
         return html
     scene, steps = mark_missing_rule(trace_scene(trace), trace), escape("\n".join(step_lines(trace)))

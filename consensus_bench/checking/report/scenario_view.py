@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 from msgspec.structs import replace
 
-from consensus_bench.checking.harness.formatting import show_detail
+from consensus_bench.checking.harness.formatting import show_command, show_detail
 from consensus_bench.checking.soak.run import DRAIN_S, Recording, record
-from consensus_bench.contract import ConfigError
+from consensus_bench.contract import Command, ConfigError
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import load_scenario
@@ -20,6 +18,7 @@ from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.player.scene import Panel, Scene, Step
 from consensus_bench.report.player.wording import dotted
+from consensus_bench.reruns.critical_path import name_of
 from consensus_bench.reruns.selection import Selection
 from consensus_bench.reruns.stored_run import subject_of
 from consensus_bench.reruns.windows import Window, chrome_trace, window_scene
@@ -78,11 +77,9 @@ def _rerun(path: Path, selection: Selection) -> tuple[Window, Recording]:
     return Window(subject, world, start_ns, min(end_ns, found.end_ns)), found
 
 
-def _worded(detail: str, replicas: Sequence[str]) -> str:
-    """Name the commands and replicas in the text of a violation as the cards do."""
-    detail = show_detail(re.sub(r"Command\(client=(\d+), sequence=(\d+),[^()]*\)", r"\1:\2 (\g<0>)", detail))
-    names = {f"replica {me}": name for me, name in enumerate(replicas)} | {"noop": "no-op"}
-    return re.sub(r"\b(?:replica \d+|noop)\b", lambda found: names.get(found[0], found[0]), detail)
+def _command_name(command: Command) -> str:
+    """Name a command as the cards do, and add what it does."""
+    return name_of(command) if command.kind == "noop" else f"{name_of(command)} ({show_command(command)})"
 
 
 def _disputed_commits(panel: Panel) -> list[Step]:
@@ -102,7 +99,8 @@ def scenario_scene(path: Path, selection: Selection) -> Scene:
     run, verdict = window.subject.run, found.verdict
     scene = window_scene(window, "" if found.disputed is None else dotted(found.disputed))
     [panel] = scene.panels
-    violation = f"Violation of {verdict.property}: {_worded(verdict.detail, window.subject.replicas)}."
+    detail = show_detail(verdict.explanation, _command_name, window.subject.replicas)
+    violation = f"Violation of {verdict.property}: {detail}."
     faults = "; ".join(map(fault_line, run.settings.faults)) or "none"
     protocol = display_name(run.settings.protocol.rpartition(":")[2])
     scene.title, scene.key, panel.title = path.stem, "", ""

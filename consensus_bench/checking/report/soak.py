@@ -7,6 +7,7 @@ was down. Each fault is a labeled bar below the replicas.
 from __future__ import annotations
 
 from functools import cached_property
+from itertools import zip_longest
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -124,7 +125,7 @@ def space_time(recording: Recording) -> Figure:
     verdict = recording.verdict
     if verdict.property:
         axes.axvline(recording.end_ns / NS_PER_MS, color=FAULT, lw=1.2, ls=(0, (4, 2)))
-    title = f"{verdict.property}: {show_detail(verdict.detail)}" if verdict.property else "no violation found"
+    title = f"{verdict.property}: {show_detail(verdict.explanation)}" if verdict.property else "no violation found"
     axes.set_title("\n".join(filled(title, 125).splitlines()[:3]), fontsize=9, loc="left", color=FAULT)
     axes.set_ylim(len(recording.sites) - 0.45 + 0.32 * len(lanes), -0.6)
     axes.set_yticks(range(len(recording.sites)), [f"{n}: {site}" for n, site in enumerate(recording.sites)])
@@ -137,10 +138,9 @@ def _draw_replicas(axes: Axes, recording: Recording) -> None:
     """Draw a line per replica, highlighted while the replica has a fault other than a link fault."""
     for replica in range(len(recording.sites)):
         axes.axhline(replica, color=BOUND, lw=1, zorder=1)
-    for start_ns, end_ns, kind, target in recording.faults:
+    for (start_ns, end_ns, kind, target), sites in zip_longest(recording.faults, recording.fault_sites):
         if not issubclass(KINDS[kind], LinkFault):
-            for site in target.split(","):
-                replica = recording.sites.index(site)
+            for replica in sorted(map(recording.sites.index, target.split(",") if sites is None else sites)):
                 axes.plot(
                     [start_ns / NS_PER_MS, end_ns / NS_PER_MS], [replica] * 2, color=FAULT, lw=6, alpha=0.3,
                     solid_capstyle="butt", zorder=1,

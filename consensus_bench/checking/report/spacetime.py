@@ -117,9 +117,8 @@ class Picture:
         self.clients = any(step.kind == "request" for step in self.shown())
         self._notes = self._collect_notes()
         heading = Line(title, INK, bold=True)
-        if trace.violation is not None and not title:
-            detail = show_detail(trace.violation.detail)
-            heading = Line(f"Violation of {trace.violation.property}: {detail}", LOST, bold=True)
+        if (violation := self.trace.violation) is not None and not title:
+            heading = Line(f"Violation of {violation.property}: {show_detail(violation.explanation)}", LOST, bold=True)
         footer = [*(Line(paragraph, INK) for paragraph in story), Line(self.legend, FAINT)]
         with literal_text():
             for scale in SCALES:

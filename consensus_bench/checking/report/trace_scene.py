@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import textwrap
 from collections import defaultdict
 from collections.abc import Collection, Sequence
@@ -10,10 +9,11 @@ from functools import partial
 from itertools import chain
 from typing import Final
 
+from consensus_bench.checking.attacks.attack import steps_of
 from consensus_bench.checking.harness.formatting import show_detail
 from consensus_bench.checking.harness.older_traces import upgraded
 from consensus_bench.checking.harness.trace import Trace, TraceStep, Violation
-from consensus_bench.checking.harness.trace_state import LogPosition, ReplicaState
+from consensus_bench.checking.harness.trace_state import CommandValue, LogPosition, ReplicaState
 from consensus_bench.checking.report.labels import (
     ballot_label,
     command_label,
@@ -32,32 +32,28 @@ from consensus_bench.checking.report.labels import (
 from consensus_bench.contract import Command
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.player.scene import DOWN, Arrow, Cell, Mark, Panel, Passage, Scene, State, Step, tone_of
-from consensus_bench.report.player.wording import NO_VOTE, listed, role_of, sends, transitions, with_roles
+from consensus_bench.report.player.wording import NO_VOTE, lane_roles, listed, role_of, sends, transitions, with_roles
 
 _MAX_DETAIL: Final = 240
 _MAX_UNSYNCED: Final = 4
-_PASSAGE: Final = re.compile(r"(\d+)(?:-(\d+))?: (.*)", re.DOTALL)
 
 
 def trace_scene(
     trace: Trace, title: str = "", subtitle: str = "", story: Sequence[str] = (), in_flight: Collection[int] = ()
 ) -> Scene:
-    """Build the scene. A paragraph of ``story`` that starts like ``3-4: ...`` is shown at those steps.
+    """Build the scene. A paragraph of ``story`` that is about certain steps is shown at them.
 
     Steps are numbered as in the text of a trace: a restart or a self-addressed message joins the preceding step.
     ``in_flight`` holds the numbers of the envelopes that may still arrive after the last step.
     """
     panel = _Narrator(upgraded(trace)).panel(in_flight)
-    passages = filter(None, map(_PASSAGE.fullmatch, story))
-    panel.story = [Passage(int(found[1]), int(found[2] or found[1]), found[3]) for found in passages]
+    panel.story = [Passage(each.first, each.last, each.text) for each in map(steps_of, story) if each]
     return Scene(title or display_name(trace.protocol.rpartition(":")[2]), "step", [panel], subtitle)
 
 
-def _sentence(violation: Violation) -> str:
+def _sentence(violation: Violation, replicas: Sequence[str]) -> str:
     """Name replicas and commands in the violation's message as the cards do."""
-    detail = re.sub(r"\breplica (\d+)", r"R\1", show_detail(violation.detail))
-    detail = re.sub(r"\b(?:swap|put) (?=\w+=)", "", detail)
-    detail = re.sub(r"\bnoop\b", "no-op", detail)
+    detail = show_detail(violation.explanation, lambda command: value_label(CommandValue(command)), replicas)
     return f"Violation of {violation.property}: {textwrap.shorten(detail, 600)}."
 
 
@@ -66,7 +62,8 @@ class _Narrator:
 
     def __init__(self, trace: Trace) -> None:
         self._trace = trace
-        self._lanes = with_roles([f"R{me}" for me in range(trace.replicas)], trace.options)
+        self._names = [f"R{me}" for me in range(trace.replicas)]
+        self._lanes = with_roles(self._names, trace.options)
         self._groups: list[list[TraceStep]] = [[]]
         for step in trace.steps:
             if step.kind not in ("start", "restart") and not step.own:
@@ -83,7 +80,7 @@ class _Narrator:
         self._recorded = [ReplicaState() for _ in self._lanes]
         self._states = [State() for _ in self._lanes]
         self._chosen: dict[str, tuple[Command, int]] = {}
-        self._panel = Panel(self._lanes)
+        self._panel = Panel(self._lanes, roles=lane_roles(self._names, trace.options))
 
     def panel(self, in_flight: Collection[int]) -> Panel:
         trace, panel = self._trace, self._panel
@@ -97,7 +94,7 @@ class _Narrator:
             text = f"Livelock: steps {first} to {last} repeat forever, each time with {trace.cycle.changed}."
             panel.cycle = Passage(first, last, text)
         if trace.violation is not None:
-            panel.violation = _sentence(trace.violation)
+            panel.violation = _sentence(trace.violation, self._names)
             if panel.steps and not panel.disputed:
                 panel.steps[-1].mark, panel.steps[-1].tag = "conflict", "violation"
                 if trace.violation.position is not None:

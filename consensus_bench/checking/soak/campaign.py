@@ -129,7 +129,7 @@ def work(task: Task, parts: Checkpoints[Verdict], stop: Callable[[], bool]) -> N
 
 def _outcome(verdict: Verdict) -> Verdict:
     """Omit the texts. A host's last words may contain addresses or times, even if it is deterministic."""
-    return msgspec.structs.replace(verdict, detail="", error="")
+    return verdict.with_detail("", error="")
 
 
 def run_seed(
@@ -145,11 +145,10 @@ def run_seed(
     if liveness is None:
         return first
     second = run_scenario(liveness, stop, activity)
-    return msgspec.structs.replace(
-        first,
+    return first.with_detail(
+        second.detail and f"{liveness.name}: " + second.explanation,
         liveness_scenario=liveness.name,
         property=second.property,
-        detail=second.detail and f"{liveness.name}: {second.detail}",
         error=second.error,
         undecided=first.undecided or second.undecided,
         unanswered=second.unanswered,

@@ -21,13 +21,14 @@ from typing import TYPE_CHECKING, Final
 
 from consensus_bench.checking.soak.world import BOUND_S, SoakWorld
 from consensus_bench.contract import ns
+from consensus_bench.contract._text import explain
 from consensus_bench.contract.replica import exemption_hint
 from consensus_bench.experiments.metrics.latency import column, rounded
 from consensus_bench.experiments.metrics.staleness import local_read_column
 from consensus_bench.simulation.faults.kinds import Crash
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.verification import Check
-from consensus_bench.verification.online import CONVERGENCE
+from consensus_bench.verification.online import CONVERGENCE, counts_by_replica
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
@@ -77,8 +78,9 @@ def check_repair(world: SoakWorld) -> Check:
     """Check that every required repair met its deadline."""
     if not world.unrepaired:
         return Check(REPAIR, "holds", world.facts["repaired"], "repairs finished under load")
-    replicas, seconds = ", ".join(map(str, world.unrepaired)), rounded((world.stop_ns - world.heal_ns()) / 1e9)
-    detail = f"replica {replicas}: disk not repaired {seconds} s after the faults ended, although all members are up"
+    replicas = explain(", ".join("{:replica}" for _ in world.unrepaired), *world.unrepaired)
+    seconds = rounded((world.stop_ns - world.heal_ns()) / 1e9)
+    detail = replicas + f": disk not repaired {seconds} s after the faults ended, although all members are up"
     return Check(REPAIR, "violated", len(world.unrepaired), detail)
 
 
@@ -87,7 +89,7 @@ def check_leadership(world: SoakWorld) -> Check:
     if not world.wrong_leader:
         return Check(LEADERSHIP, "holds", len(world.elections), "no role rules out the last leader")
     seconds = rounded((world.env.now - world.heal_ns()) / 1e9)
-    return Check(LEADERSHIP, "violated", len(world.elections), f"{seconds} s after the faults, {world.wrong_leader}")
+    return Check(LEADERSHIP, "violated", len(world.elections), f"{seconds} s after the faults, " + world.wrong_leader)
 
 
 def check_steady_state(world: SoakWorld, table: Table) -> Check:
@@ -120,5 +122,5 @@ def check_convergence(world: SoakWorld) -> Check:
     executed = {replica: world.verifier.executions(replica) for replica in world.live()}
     if world.converged_ns is not None:
         return Check(CONVERGENCE, "holds", len(executed), "all live replicas executed the same commands")
-    counts = ", ".join(f"replica {replica}: {count}" for replica, count in executed.items())
-    return Check(CONVERGENCE, "violated", len(executed), f"no progress for {BOUND_S:g} s; commands executed: {counts}")
+    detail = f"no progress for {BOUND_S:g} s; commands executed: " + counts_by_replica(executed)
+    return Check(CONVERGENCE, "violated", len(executed), detail)

@@ -21,6 +21,7 @@ from consensus_bench.checking.soak.scenarios import Fixed, draw, within_fault_mo
 from consensus_bench.checking.soak.schedules import NotReproduced, schedule_violated
 from consensus_bench.checking.soak.shrink import shrink
 from consensus_bench.checking.soak.slow_seeds import watched
+from consensus_bench.contract._text import Explained
 from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
 
 SHRINK_RUNS: Final = 400
@@ -30,7 +31,7 @@ LAST_LINES: Final = 200
 """Only the start and end of a long transcript are kept, because a stuck run repeats itself."""
 
 
-class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
+class Failure(Explained, frozen=True, omit_defaults=True):
     """A failed run.
 
     ``replay`` is the command that reproduces it, ``schedule`` the number of the failed schedule (0 for a scenario), and
@@ -84,7 +85,7 @@ def describe(
         scenario = (draw_liveness if verdict.liveness_scenario else draw)(protocol, verdict.seed, fixed)
         assert scenario is not None
         failure = Failure(
-            verdict.seed, verdict.property, verdict.detail, command(verdict.seed), len(scenario.faults),
+            verdict.seed, verdict.property, verdict.explanation, command(verdict.seed), len(scenario.faults),
             verdict.schedule, reproducible=verdict.reproducible,
         )  # fmt: skip
         if verdict in chosen:

@@ -7,6 +7,7 @@ from random import Random
 from typing import Any, Final
 
 from consensus_bench.contract import Options, View
+from consensus_bench.contract._text import explain
 from consensus_bench.contract.registry import replicas_in
 from consensus_bench.topology.closed_forms import Roles, majority
 
@@ -79,5 +80,6 @@ def wrong_leader(options: Options, size: int, views: Mapping[int, View]) -> str:
     wanted = preferred[:1] or roles.full_voters(able)
     if leader in wanted or not wanted or len(able) < max(quorums):
         return ""
-    actual = "there is no leader" if leader is None else f"replica {leader} leads"
-    return f"{actual}, although replica {wanted[0]} is {'preferred' if preferred else 'a full voter'} and healthy"
+    actual = "there is no leader" if leader is None else explain("{:replica} leads", leader)
+    role = "preferred" if preferred else "a full voter"
+    return explain("{}, although {:replica} is {} and healthy", actual, wanted[0], role)

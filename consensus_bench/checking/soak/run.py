@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -22,6 +22,7 @@ from consensus_bench.checking.soak.pairs import Combination, combination
 from consensus_bench.checking.soak.slow_seeds import Activity
 from consensus_bench.checking.soak.world import SoakWorld
 from consensus_bench.contract import Position
+from consensus_bench.contract._text import Explained
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import Scenario
@@ -39,7 +40,7 @@ DRAIN_S: Final = 120.0
 """How long clients wait for outstanding responses after the load ends."""
 
 
-class Verdict(msgspec.Struct, frozen=True, omit_defaults=True):
+class Verdict(Explained, frozen=True, omit_defaults=True):
     """The result of one run.
 
     - ``property``, ``detail``: the violation, if any; ``error`` holds the traceback of an exception.
@@ -64,7 +65,7 @@ class Verdict(msgspec.Struct, frozen=True, omit_defaults=True):
     replicas: int = 0
     operations: int = 0
     elections: int = 0
-    faults: dict[str, int] = {}
+    faults: dict[str, int] = msgspec.field(default_factory=dict)
     down: int = 0
     longest_wait_ms: float = 0.0
     converged_ms: float = 0.0
@@ -105,6 +106,8 @@ class Recording(msgspec.Struct, frozen=True):
     stop_ns: int = 0
     disputed: Position = None
     """The position that the violation is about, if any."""
+    fault_sites: Sequence[Collection[str]] = ()
+    """The sites that each of the ``faults`` affects."""
 
 
 def record(scenario: Scenario) -> Recording:
@@ -116,9 +119,8 @@ def record(scenario: Scenario) -> Recording:
     result, table = run_and_check(run.key, world, lambda: False)
     verdict = _verdict(scenario, world, result, table)
     faults = [(fault.start_ns, fault.end_ns, fault.kind, fault.target) for fault in world.fault_log]
-    return Recording(
-        setup.sites, recorder.messages, faults, world.elections, world.env.now, verdict, world.stop_ns, world.disputed
-    )
+    found = Recording(setup.sites, recorder.messages, faults, world.elections, world.env.now, verdict, world.stop_ns)
+    return msgspec.structs.replace(found, disputed=world.disputed)
 
 
 def _world(scenario: Scenario, settings: Settings) -> SoakWorld:
@@ -154,7 +156,7 @@ def _verdict(scenario: Scenario, world: SoakWorld, result: Result, table: Table)
     )
     violated = next((check for check in result.checks if check.verdict == "violated"), None)
     if violated is not None:
-        return verdict_with(property=violated.property, detail=violated.detail)
+        return verdict_with(property=violated.property, detail=violated.explanation)
     liveness, longest_ns = check_liveness(world, table)
     checks = (
         liveness,
@@ -169,7 +171,7 @@ def _verdict(scenario: Scenario, world: SoakWorld, result: Result, table: Table)
     undecided = [c for c in result.checks if c.verdict == "not decided" and c.property != ANSWERED]
     return verdict_with(
         property=violated.property if violated else "",
-        detail=violated.detail if violated else "",
+        detail=violated.explanation if violated else "",
         undecided="; ".join(f"{check.property}: {check.detail}" for check in undecided),
         unanswered=world.population.in_flight(),
         longest_wait_ms=round(longest_ns / 1e6, 3),

@@ -88,10 +88,8 @@ def with_schedules(verdict: Verdict, scenario: Scenario, fixed: Fixed, stop: Cal
         try:
             run.run()
         except ScheduleViolated as violated:
-            detail = violated.detail.splitlines()[0]
-            return msgspec.structs.replace(
-                verdict, property=violated.name, detail=f"schedule {done}, {detail}", schedules=done, schedule=done
-            )
+            detail = f"schedule {done}, " + violated.first_line
+            return verdict.with_detail(detail, property=violated.name, schedules=done, schedule=done)
     return msgspec.structs.replace(verdict, schedules=done)
 
 

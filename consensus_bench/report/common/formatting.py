@@ -11,7 +11,7 @@ from typing import Final
 from consensus_bench.contract._text import joined as joined
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
-from consensus_bench.topology.matrix import names_in, split_zone
+from consensus_bench.topology.matrix import names_in, place_words, split_zone
 
 NAMES: Final = {
     "multi-paxos": "Multi-Paxos",
@@ -68,6 +68,16 @@ def _has_several_names(site: str) -> bool:
     return len(names_in(site)) > 1
 
 
+def _city(site: str, place: str) -> str:
+    """Return the city of ``place``. A site without a place keeps its whole name."""
+    if place == site:
+        return site
+    if not _has_several_names(site):
+        return re.sub(r" \(.*\)$", "", place)
+    first = names_in(site)[0]
+    return first if place_words(first) & place_words(place) else site
+
+
 class Places:
     """Maps the sites in a run's manifest to city names."""
 
@@ -76,8 +86,7 @@ class Places:
         for site, location in Manifest.of(manifest).topology.sites.items():
             # An availability zone is stored under its region: us-east-1a under us-east-1.
             name = site if location.place == site else split_zone(site)[0]
-            cities[name] = re.sub(r" \(.*\)$", "", location.place)
-        cities |= {site: names_in(site)[0] for site in cities if _has_several_names(site)}
+            cities[name] = _city(name, location.place)
         known = list(cities.values())
         self.cities = {site: city if known.count(city) == 1 else site for site, city in cities.items()}
 
@@ -106,7 +115,8 @@ class Places:
             return site if _has_several_names(site) else f"{self.city(site)} ({site})"
 
         named = self._sites().sub(name, text)
-        return f"{named[:1].upper()}{named[1:]}" if capitalize else named
+        starts_with_site = self._sites().match(text) is not None
+        return f"{named[:1].upper()}{named[1:]}" if capitalize and not starts_with_site else named
 
     def named(self, text: str) -> str:
         """Replace site names in ``text`` with cities alone, as in "CPU at Dublin"."""

@@ -28,8 +28,8 @@ class Table(msgspec.Struct, frozen=True):
     """A table of formatted cells. The first ``texts`` columns are text, and the rest are right-aligned numbers.
 
     In HTML, a ``grouped`` table shows its first column as subheadings. If ``collapsed`` is set, the table is hidden
-    behind that label until clicked. ``best`` lists the values to set in bold, each as its row, its column and its
-    position within a cell such as "140 / 295".
+    behind that label until clicked. ``best`` lists the cells to set in bold, each as its row, its column and 0. Only a
+    table that gives another number there has its cells read as several values, such as "140 / 295", which it counts.
     """
 
     caption: str
@@ -43,12 +43,12 @@ class Table(msgspec.Struct, frozen=True):
 
     def marked(self, row: int, column: int, cell: str) -> list[tuple[str, bool]]:
         """Split ``cell``, which is at that position, into pieces of text, each with whether it is a best value."""
-        pieces = re.split("( / )", cell) if self.best else [cell]
+        pieces = re.split("( / )", cell) if any(position for _, _, position in self.best) else [cell]
         return [(text, (row, column, index / 2) in self.best) for index, text in enumerate(pieces)]
 
     @property
     def marked_footnote(self) -> str:
-        """The same as ``footnote``."""
+        """An alias of ``footnote``, for programs written against an earlier release."""
         return self.footnote
 
     @property
@@ -132,7 +132,9 @@ def print_table(table: Table, console: Console) -> None:
         grid.add_column(Text(name), justify="left" if index < table.texts else "right", overflow="fold")
     for number, row in enumerate(table.shown_rows):
         cells = (table.marked(number, column, cell) for column, cell in enumerate(row))
-        label, *values = (Text.assemble(*((text, "bold" * is_best) for text, is_best in cell)) for cell in cells)
+        label, *values = (
+            Text.assemble(*((text, "bold" if is_best else "") for text, is_best in cell)) for cell in cells
+        )
         indent = len(label) - len(label.plain.lstrip(" "))  # as padding, it also applies to a wrapped line
         grid.add_row(Padding(label[indent:], (0, 0, 0, indent)) if indent else label, *values)
     print_lines([table.caption], console)

@@ -109,11 +109,11 @@ class Diagram {
   // A name that is too long loses a leading compass point if the lanes stay distinct, then its role, and then its middle.
   drawName(name, lane) {
     const room = Math.floor((this.gutter - 4) / 7.6);
-    const parts = (each) => each.match(/^(.*?)(?: \((witness|learner)\))?$/s).slice(1);
+    const parts = (each) => this.panel.roles[each] ?? [this.panel.lanes[each]];
     const core = (each) => parts(each)[0].replace(/^(North|South|East|West)(ern)? /, "");
-    const [site, role] = parts(name);
-    const isUnique = this.panel.lanes.filter((each) => core(each) === core(name)).length === 1;
-    const word = name.length > room && isUnique ? core(name) : site;
+    const [site, role] = parts(lane);
+    const isUnique = this.panel.lanes.filter((_, each) => core(each) === core(lane)).length === 1;
+    const word = name.length > room && isUnique ? core(lane) : site;
     const forms = role ? [`${word} (${role})`, word] : [word];
     const short = forms.find((each) => each.length <= room) ?? `${word.slice(0, room - 4)}…${word.slice(-3)}`;
     return html`<g><title>${name}</title>${text(short, 0, this.y(lane), "name left")}</g>`;
@@ -228,7 +228,7 @@ class Diagram {
   drawLeg(leg, t) {
     const [x0, x1, top] = [this.x(leg.t0), this.x(leg.t1), this.bottom + 4];
     const length = number(leg.t1 - leg.t0, this.digits);
-    const [waits, name] = [leg.lane !== undefined, leg.text.split(":")[0]];
+    const [waits, name] = [leg.lane !== undefined, leg.name ?? leg.text];
     const labels = [`${leg.text} ${length} ms`, `${name} ${length} ms`, `${name} ${length}`, `${length} ms`, length];
     const label = labels.find((each) => each.length * 6.7 + 4 < x1 - x0);
     return html`<g class="t${this.panel.tone} ${t <= leg.t0 && "future"}">

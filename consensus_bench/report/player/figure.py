@@ -71,6 +71,6 @@ def _draw_path(axes: Axes, panel: Panel, characters_per_ms: float) -> None:
         color = COLOURS[panel.tone - 1] if leg.lane is None else _INK
         axes.barh(y, length, left=leg.t0, height=0.85, color=color, edgecolor="white", lw=0.5)
         time = f"{length:.{0 if length >= 2 else 2}f} ms"
-        labels = (f"{leg.text.partition(':')[0]} {time}", time)
+        labels = (f"{leg.name or leg.text} {time}", time)
         if label := next((each for each in labels if len(each) < length * characters_per_ms), ""):
             axes.text(leg.t0 + length / 2, y, label, ha="center", va="center_baseline", color="white", fontsize=8)

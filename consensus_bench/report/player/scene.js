@@ -26,7 +26,7 @@ function applied(states, changes = []) {
 
 // Add the defaults to a panel, and `history`: the states of all lanes after each number of steps.
 function readPanel(data, timed) {
-  const panel = { initial: [], path: [], story: [], partitions: [], tone: 1, ...data };
+  const panel = { initial: [], path: [], story: [], partitions: [], roles: {}, tone: 1, ...data };
   panel.steps = (data.steps ?? []).map((step) => ({ mark: "", tag: "", changes: [], ...step }));
   panel.arrows = (data.arrows ?? []).map(arrowOf).sort((a, b) => a.hot - b.hot);
   for (const arrow of panel.arrows) arrow.bow = timed ? 0 : bowOf(panel, arrow);

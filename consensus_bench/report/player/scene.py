@@ -93,12 +93,13 @@ class Arrow(msgspec.Struct, array_like=True):
 
 
 class Leg(_Record):
-    """A part of the critical path: a message or, if ``lane`` is set, a wait there."""
+    """A part of the critical path: a message or, if ``lane`` is set, a wait there. ``name`` is short for ``text``."""
 
     t0: float
     t1: float
     text: str
     lane: int | None = None
+    name: str = ""
 
 
 class Passage(_Record):
@@ -140,6 +141,8 @@ class Panel(_Record):
     partitions: list[Partition] = []
     departure: Passage | None = None
     """The first step at which a broken variant differs from the intact protocol."""
+    roles: dict[int, tuple[str, str]] = {}
+    """For the lane of each witness and learner, the name and the role that its label consists of."""
 
 
 class Scene(_Record):

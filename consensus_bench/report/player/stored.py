@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Final
 
@@ -14,7 +15,8 @@ from consensus_bench.report.player.scene import Scene
 
 _SCENES_FILE: Final = "scenes.json"
 LIVE: Final = "a live run cannot be repeated step by step; view its folder simulated/ instead"
-_FORMAT: Final = 1
+_FORMAT: Final = 2
+"""Format 2 adds ``Panel.roles`` and ``Leg.name``."""
 
 
 class StoredScenes(msgspec.Struct):
@@ -43,4 +45,18 @@ def read_scenes(folder: Path) -> StoredScenes | None:
         found = msgspec.json.decode((folder / _SCENES_FILE).read_bytes(), type=StoredScenes)
     except (OSError, ValueError, RecursionError, msgspec.MsgspecError):
         return None
+    if found.format == 1:
+        _upgrade(found)
     return found if (found.format, found.run) == (_FORMAT, _identity(folder)) else None
+
+
+def _upgrade(stored: StoredScenes) -> None:
+    """Infer the values that format 1 has only as text."""
+    for panel in (panel for scene in stored.scenes for panel in scene.panels):
+        for lane, label in enumerate(panel.lanes):
+            if found := re.fullmatch(r"(.*) \((witness|learner)\)", label, re.DOTALL):
+                panel.roles[lane] = (found[1], found[2])
+        for leg in panel.path:
+            if ":" in leg.text:
+                leg.name = leg.text.partition(":")[0]
+    stored.format = _FORMAT

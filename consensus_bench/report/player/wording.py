@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from consensus_bench.report.common.formatting import joined
-from consensus_bench.report.player.scene import LEADER, State
+from consensus_bench.report.player.scene import DOWN, LEADER, State
 
 NO_VOTE: Final = "no vote"
 _NO_LEADER: Final = "no leader"
@@ -19,15 +19,20 @@ def dotted(value: Any) -> str:
     return ".".join(map(str, value)) if isinstance(value, tuple) else str(value)
 
 
-def with_roles(lanes: Sequence[str], options: Mapping[str, Any]) -> list[str]:
-    """Mark the replicas that the protocol's ``options`` make witnesses or learners."""
-    roles = {
-        replica: f" ({role})"
+def lane_roles(lanes: Sequence[str], options: Mapping[str, Any]) -> dict[int, tuple[str, str]]:
+    """Return the name and role of each replica that the protocol's ``options`` make a witness or a learner."""
+    return {
+        replica: (name, role)
         for role, option in (("witness", options.get("witnesses")), ("learner", options.get("learners")))
-        for replica in range(len(lanes))
+        for replica, name in enumerate(lanes)
         if isinstance(option, list | tuple) and replica in option
     }
-    return [name + roles.get(replica, "") for replica, name in enumerate(lanes)]
+
+
+def with_roles(lanes: Sequence[str], options: Mapping[str, Any]) -> list[str]:
+    """Add the role to the name of each witness and learner."""
+    labels = {replica: f"{name} ({role})" for replica, (name, role) in lane_roles(lanes, options).items()}
+    return [labels.get(replica, name) for replica, name in enumerate(lanes)]
 
 
 def role_of(me: int, leader: int | None, lanes: Sequence[str], has_leaders: bool) -> str:
@@ -49,7 +54,7 @@ def transitions(before: State, after: State) -> list[str]:
     said = []
     if after.role != before.role and LEADER in (before.role, after.role):
         said.append("becomes leader" if after.role == LEADER else "steps down")
-    elif after.role != before.role and after.role.startswith("follows"):
+    elif after.role not in (before.role, "", _NO_LEADER, LEADER, DOWN):  # it follows another leader
         said.append(after.role)
     if after.ballot and after.ballot != before.ballot:
         said.append(f"moves to {after.ballot}")

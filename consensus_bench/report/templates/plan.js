@@ -78,7 +78,7 @@ function evaluate(down, choice = state) {
 
 // --- the page ------------------------------------------------------------------------------------------------------
 
-const name = (i) => data.sites[i].place.replace(/ \(.*/, "");
+const name = (i) => data.sites[i].place;
 const ms = (value) => (Number.isFinite(value) ? value.toFixed(1) : "no majority");
 const kinds = data.demand.reads > 0 && data.demand.reads < 1 ? ["read", "write"] : [];
 const isPlaced = (i) => data.sites[i].longitude !== null;

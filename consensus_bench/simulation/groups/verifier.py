@@ -17,7 +17,7 @@ from consensus_bench.verification.online import CONVERGENCE
 
 def in_group(group: int, violation: PropertyViolated) -> PropertyViolated:
     """Return ``violation`` with the group in its text."""
-    return PropertyViolated(violation.name, f"group {group}: {violation.detail}", violation.position)
+    return PropertyViolated(violation.name, f"group {group}: " + violation.explanation, violation.position)
 
 
 class GroupVerifier(DurableVerifier):
