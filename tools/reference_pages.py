@@ -224,7 +224,8 @@ def keyword_types() -> str:
     }
     text = (TEMPLATES / "settings.py.txt").read_text(encoding="utf-8")
     for name, (bases, keys) in classes.items():
-        inherited = {key for base in (*bases, *("Common",) * bool(bases)) for key in classes[base][1]}
+        ancestors = (*bases, "Common") if bases else ()
+        inherited = {key for base in ancestors for key in classes[base][1]}
         parents = ", ".join(f"{base}Settings" for base in bases) or "TypedDict"
         text += f"\n\nclass {name}Settings({parents}, total=False):\n"
         text += "".join(f"    {key}: {hint}\n" for key, hint in keys.items() if key not in inherited)

@@ -1,4 +1,4 @@
-"""Definitions that the programs of an earlier release import, and that have no counterpart to serve as an alias."""
+"""Retired functions and classes, kept because programs written against an earlier release import them."""
 
 from __future__ import annotations
 

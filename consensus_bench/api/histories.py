@@ -87,8 +87,8 @@ class HistoryResult(msgspec.Struct, frozen=True):
 
     def __repr__(self) -> str:
         check = self.check
-        operations = f"{check.checked} operation{'s' * (check.checked != 1)}"
-        counts = f"{operations} on {check.keys} key{'s' * (check.keys != 1)}, {check.open} without a response"
+        operations = f"{check.checked} operation{'' if check.checked == 1 else 's'}"
+        counts = f"{operations} on {check.keys} key{'' if check.keys == 1 else 's'}, {check.open} without a response"
         verdict = "inconclusive" if check.verdict == "not decided" else self.verdict
         lines = [f"{self.file}: {verdict} ({counts}, model {self.recorded.model})"]
         if check.verdict == "not decided":

@@ -131,7 +131,7 @@ def keyword_type(setting: Setting) -> str:
         return "None" if hint is NoneType else str(hint.__name__)
 
     if setting.accepts:
-        return setting.accepts + " | None" * (NoneType in get_args(setting.type))
+        return f"{setting.accepts} | None" if NoneType in get_args(setting.type) else setting.accepts
     return written(setting.type)
 
 

@@ -92,5 +92,5 @@ def read_scenario(scenario: ScenarioLike) -> Source:
 
 
 def _keys_of(file: Mapping[str, Any]) -> type[Config]:
-    """A file may be passed to a command of another kind. A study's settings cover those of all other scenarios."""
+    """Return the settings type that defines the file's keys. A study's covers every kind except elections."""
     return Elections if Source(dict(file)).kind == Elections.command else StudyOptions

@@ -99,7 +99,7 @@ def _play_moves(file: Path, name: str | None) -> int:
 
 
 def _print_ending(outcome: AttackResult, report: Path | None) -> None:
-    """Name a page to open, and invite to play. The path of a ``report`` is the last line, which scripts read."""
+    """Print the page to open and how to play. The path of a ``report`` is the last line, which scripts read."""
     attack = outcome.attack
     invitation = f"try it:     consensus-bench break --play {attack.name if attack.level else ''}".rstrip()
     if report:

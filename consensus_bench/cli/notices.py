@@ -21,7 +21,8 @@ class _Printer(logging.Handler):
         if (key := (Path(str(file)).resolve(), text)) not in self.seen:
             self.seen.add(key)
             is_warning = record.levelno >= logging.WARNING
-            click.echo("warning: " * is_warning + record.getMessage(), err=is_warning or self.as_json)
+            prefix = "warning: " if is_warning else ""
+        click.echo(prefix + record.getMessage(), err=is_warning or self.as_json)
 
 
 @contextmanager

@@ -160,7 +160,7 @@ class Command(click.Command):
 
 
 def _warn_of_repeated_lists(occurrences: list[click.Parameter], values: Mapping[str, Any]) -> None:
-    """Users may expect a repeated list to accumulate. A flag's placeholder shows whether it takes a list."""
+    """Warn if a flag that takes a list, as its placeholder shows, is repeated: only its last value counts."""
     for flag, count in Counter(occurrences).items():
         placeholder = flag.metavar or ""
         is_count = placeholder.startswith("COUNT|") and "," not in str(values.get(str(flag.name)))

@@ -1,6 +1,6 @@
 """Builds text for messages and captions.
 
-The explanation of a violation keeps its commands and replicas as values, so that each view can name them its way.
+The explanation of a violation keeps its commands and replicas as values, because each view has its own names for them.
 """
 
 from __future__ import annotations

@@ -58,15 +58,15 @@ def guarded(command: Sequence[str], **arguments: Any) -> Iterator[subprocess.Pop
 def excerpt(text: bytes | str) -> str:
     """Quote the start of a host's output on one line."""
     text = (text[:_KEPT_LOG_BYTES].decode(errors="replace") if isinstance(text, bytes) else text).strip()
-    return repr(text[:200] + "..." * (len(text) > 200))
+    return repr(f"{text[:200]}..." if len(text) > 200 else text)
 
 
 def _why_not_started(program: str, error: OSError) -> str:
-    """If a script's interpreter is missing, the system's error wrongly suggests that the script is."""
+    """Explain why ``program`` did not start. The system reports a missing interpreter as a missing script."""
     with suppress(OSError), Path(program).open("rb") as file:
         line = file.readline(_KEPT_LOG_BYTES).decode(errors="replace").removesuffix("\n")
         if isinstance(error, FileNotFoundError) and line.startswith("#!"):
-            hint = "; the file has CRLF line ends, so convert them to LF" * line.endswith("\r")
+            hint = "; the file has CRLF line ends, so convert them to LF" if line.endswith("\r") else ""
             return f"the interpreter in its first line, {excerpt(line[2:])}, is missing{hint}"
         if error.errno == errno.ENOEXEC:
             return "it is neither a program for this machine nor a script whose first bytes are #!"

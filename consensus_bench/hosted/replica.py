@@ -296,7 +296,7 @@ class Hosted(Replica):
         return number
 
     def _on_state(self, ctx: Context, effect: wire.State) -> None:
-        """A leader that promises a rival's ballot no longer leads, even if its host says so only later."""
+        """Persist the node's state. A leader that promises a rival's ballot steps down before its host says so."""
         ballot = effect.round, effect.owner
         if self._leader == self.me and ballot > self._disk.ballot and not self._is_own_ballot(effect.owner):
             self._leader = None

@@ -114,7 +114,7 @@ def _maximum(row: Row, has_target: bool) -> str:
 
 def _latencies(run: Throughput) -> Iterator[ScoreRow]:
     """Yield the latency at the load ``_HIGH_LOAD``, if the sweep has it for every protocol."""
-    for part in kinds_of(run, "load") or [run] * bool(len(run.load)):
+    for part in kinds_of(run, "load") or ([run] if len(run.load) else []):
         levels = load_sweep(part)
         share = levels["offered_ops"] / levels["protocol"].map(_found(run)["max_throughput_ops"])
         levels = levels[(share - _HIGH_LOAD).abs() < _TIE].groupby("protocol").mean(numeric_only=True)
@@ -137,7 +137,7 @@ def _cpu_times(run: Throughput) -> Iterator[ScoreRow]:
 
 
 def _is_ranked(run: Throughput) -> bool:
-    """Stale reads are not ranked against linearizable ones, nor is a library, which batches by itself."""
+    """Whether the protocols can be ranked: their reads give the same guarantee, and all or none are libraries."""
     found, is_library = _found(run), {name in run.recorded.code.hosts for name in run.protocols}
     has_rivals = (found["max_throughput_ops"] > 0).sum() > 1 and found["bottleneck"].ne(NOT_SATURATED).all()
     return bool(has_rivals) and is_comparable(run) and len(is_library) == 1

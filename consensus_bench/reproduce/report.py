@@ -136,10 +136,13 @@ def _details(values: Sequence[Value]) -> tuple[Table, list[str]]:
         error = f"{round(100 * value.deviation, 1) + 0:+.1f}%" if unit and value.deviation is not None else ""
         result = "ok" if value.within else f"MISS ({causes.index(value.cause) + 1})"
         numbers = _number(value.published, unit), _number(value.simulated, unit)
-        rows.append([value.case, value.measure.replace("@", " at "), *numbers, error, result + "*" * value.fitted])
+        mark = "*" if value.fitted else ""
+        rows.append([value.case, value.measure.replace("@", " at "), *numbers, error, result + mark])
     tolerances = dict.fromkeys(map(_tolerance, values))
     columns = ["Case", "Measure", "Reference", "Simulated", "Error", "Result"]
-    caption = f"Tolerance: {', '.join(tolerances)}." + " * marks fitted values." * any(v.fitted for v in values)
+    caption = f"Tolerance: {', '.join(tolerances)}."
+    if any(value.fitted for value in values):
+        caption += " * marks fitted values."
     table = Table(caption, columns, rows, texts=2, grouped=True)
     return table, [f"Miss ({number}): {cause}" for number, cause in enumerate(causes, 1)]
 

@@ -52,7 +52,7 @@ class Trial(NamedTuple):
         return [call for call in self.world.calls if call.at_ns >= self.fault_ns]
 
     def noting(self, fact: str) -> list[Call]:
-        """Return the calls from the fault on that note ``fact``."""
+        """Return the calls since the fault that pass ``fact`` to ``Context.note``."""
         return [call for call in self.calls if fact in call.notes]
 
 

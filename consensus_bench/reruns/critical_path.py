@@ -132,7 +132,7 @@ def operation_path(response: Sent, due_ns: int, handlers: Sequence[Call], sites:
 
 
 def _is_own_cause(call: Call, previous: Call, command: Command, due_ns: int, involved: set[Call]) -> bool:
-    """Whether the operation itself brought ``call`` about. ``previous`` last handled it at the same replica."""
+    """Whether the operation itself caused ``call``. ``previous`` last handled it at the same replica."""
     if carries(call.given, command):
         return True
     if command in previous.committed and command in call.executed:  # its execution was blocked

@@ -1,4 +1,4 @@
-"""Words recorded calls as a panel of the player.
+"""Builds a player panel from recorded handler calls.
 
 The cost of ``view()`` grows with the log, so a second rerun reads it only at the calls that are drawn.
 """
@@ -198,7 +198,7 @@ class PanelBuilder:
     # Steps and arrows.
 
     def _step(self, call: Call, drawn: set[Sent]) -> Step | None:
-        """Word a call, or return None for a timer or self-addressed message without a visible effect."""
+        """Return the step of a call, or None for a timer or self-addressed message without a visible effect."""
         me, (before, after) = call.replica, self._states[call.number]
         cause, mark, tag = self._input(call)
         said = [] if call.kind == "crash" else transitions(before, after)

@@ -140,7 +140,7 @@ def _select(folder: Path, selection: Selection) -> _Selected:
 
 
 def _shown(folder: Path, selection: Selection, show: Callable[[_Selected], _T]) -> tuple[_T, str]:
-    """Return the result of ``show`` and a notice. This release's protocols may act unlike those that wrote the folder.
+    """Return the result of ``show``, and a notice if the protocols differ from the release that wrote the folder.
 
     Such a folder's scenario is repeated, and shown instead.
     """

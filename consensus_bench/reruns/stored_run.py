@@ -149,7 +149,7 @@ class StoredRun(ABC):
 
 
 class StoredComparison(StoredRun):
-    """The folder of a comparison. ``is_own``: this process made it, so its protocols are imported without a notice."""
+    """The folder of a comparison. If this process wrote it (``is_own``), importing its protocols prints no notice."""
 
     def __init__(self, folder: Path, is_own: bool = False) -> None:
         self.results = load(folder)

@@ -174,7 +174,7 @@ class _Checker:
                 detail = f"budget exhausted after {self._configurations} configurations; undecided keys: {names}"
                 return self._verdict("not decided", detail)
             share *= 4
-        keys = f"{self._keys} key{'s' * (self._keys != 1)}"
+        keys = f"{self._keys} key{'' if self._keys == 1 else 's'}"
         return self._verdict("holds", f"operations on {keys}; {self._indeterminate} without a response")
 
     def _counterexample(self, key: Hashable, search: Search) -> HistoryCheck:

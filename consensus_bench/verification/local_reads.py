@@ -66,7 +66,7 @@ class LocalReads:
         """For each replica, a number of leading writes that it has all executed."""
 
     def follow(self, replica: ReplicaId, effect: Effect, at_ns: int = 0) -> None:
-        """Record any effect. That of a local read has its result in the last place."""
+        """Record any effect. The effect of a local read has the read's result as its last item."""
         tag, a, b = effect
         if tag == EXECUTE:
             self.executed(replica, a, at_ns)

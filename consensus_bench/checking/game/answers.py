@@ -1,4 +1,4 @@
-"""Answers the page. A request holds the whole game as text, so nothing is kept between requests."""
+"""Handles the requests of the game's page. Each holds the whole game as text, so nothing is kept between them."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class _Button(msgspec.Struct):
-    """A button without a ``move`` is disabled."""
+    """A button of the page. It is disabled if it has no ``move``."""
 
     label: str
     move: str
@@ -43,7 +43,7 @@ class _Replica(msgspec.Struct):
 
 
 class _Board(msgspec.Struct):
-    """``messages`` has the possible moves, by verb, for each of the scene's messages in flight."""
+    """The scene and its controls. ``messages`` has the possible moves, by verb, for each message in flight."""
 
     scene: Scene
     replicas: list[_Replica]
@@ -63,7 +63,7 @@ class _Entry(msgspec.Struct):
 
 
 class _Position(msgspec.Struct, kw_only=True):
-    """``header`` and ``moves`` are the lines that lead here. They end before the line that ``error`` is about."""
+    """The state of the page. ``header`` and ``moves`` are the lines played, up to the one that caused ``error``."""
 
     menu: list[_Entry]
     name: str

@@ -34,7 +34,7 @@ class _Contrast(msgspec.Struct, frozen=True):
 
 
 def contrast_of(won: Game) -> _Contrast | None:
-    """Return None if the protocol extends no shipped one, or if that behaves alike under these moves."""
+    """Compare the win with the intact protocol. Return None if there is none, or if it behaves the same."""
     if won.stage.is_duel:
         return _without_timeouts(won)
     stage = won.stage.intact()

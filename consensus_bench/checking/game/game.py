@@ -68,7 +68,7 @@ class Game:
         return scene
 
     def verdict(self) -> str:
-        """Say how the game stands."""
+        """Describe the state of the game."""
         if self.is_won:
             [panel] = self.scene().panels
             return panel.cycle.text if panel.cycle else panel.violation

@@ -30,7 +30,7 @@ _DUEL_MOVES: Final = 80
 
 
 class _Hint(msgspec.Struct, frozen=True):
-    """``moves`` lead to a win, if one was found. The outcome "none" holds only within the bounds in ``scope``."""
+    """A hint: the ``moves`` to a win, if one was found. The outcome "none" holds only within ``scope``."""
 
     outcome: Literal["win", "none", "unfinished"]
     text: str
@@ -40,7 +40,7 @@ class _Hint(msgspec.Struct, frozen=True):
 
 class _SearchWithoutStalls(Search):
     def disks_must_lag(self) -> bool:
-        """The game has no move that stalls a disk."""
+        """Return False, because the game has no move that stalls a disk."""
         return False
 
 
@@ -100,7 +100,8 @@ def _search(game: Game, prefix: Prefix, limits: HintBounds) -> Search:
 
 
 def _limits(bounds: HintBounds) -> str:
-    limits = [plural(bounds.timeouts, "more timeout"), f"{bounds.crashes} more crash{'es' * (bounds.crashes != 1)}"]
+    crashes = "1 more crash" if bounds.crashes == 1 else f"{bounds.crashes} more crashes"
+    limits = [plural(bounds.timeouts, "more timeout"), crashes]
     if bounds.rounds:
         limits.append(plural(bounds.rounds, "more round"))
     return joined(limits)
@@ -160,7 +161,7 @@ def _rest_of_solution(game: Game) -> list[Move]:
 
 
 def _duel_hint(game: Game) -> _Hint:
-    """Follow a strategy, because the search for livelocks cannot start from a position."""
+    """Find the duel's moves with a fixed strategy, because the livelock search cannot start from a position."""
     copy = Game(game.stage, game.played)
     assert game.referee and copy.referee
     if game.referee.chosen():

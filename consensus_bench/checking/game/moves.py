@@ -39,7 +39,7 @@ _EXAMPLES: Final = {
 
 
 class Move(msgspec.Struct, frozen=True):
-    """``name`` is a request, a timer or a message type. ``nth`` is as in ``ManualNetwork.deliver``."""
+    """One move. ``name`` is a request, a timer or a message type. ``nth`` is as in ``ManualNetwork.deliver``."""
 
     verb: str
     replicas: tuple[int, ...] = ()
@@ -84,7 +84,7 @@ def read_moves(path: Path) -> str:
 
 
 def holds_moves(path: Path) -> bool:
-    """Tell a file of moves from a trace, and from a scenario, which may start with ``version = 5``."""
+    """Whether the file holds moves, rather than a trace or a scenario, which may start with ``version = 5``."""
     if not path.is_file() or path.suffix.lower() == ".json":
         return False
     try:
@@ -124,7 +124,7 @@ def _statements(text: str) -> Iterator[Line]:
 
 
 class _Malformed(Exception):
-    """The words do not suit their keyword."""
+    """A statement's arguments are invalid for its keyword."""
 
 
 def _add(script: Script, line: Line, keyword: str, words: list[str]) -> None:

@@ -10,7 +10,7 @@ from consensus_bench.checking.attacks.paxos import PAXOS, PAXOS_IN_SHORT
 
 
 class Primer(msgspec.Struct, frozen=True):
-    """``terms`` explains words that appear on the board."""
+    """The introduction to one protocol. ``terms`` explains the words that appear on the board."""
 
     title: str
     text: str

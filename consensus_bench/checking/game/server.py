@@ -105,7 +105,7 @@ class _Handler(BaseHTTPRequestHandler):
         return self._send(200, "application/json", reply)
 
     def _is_foreign(self) -> bool:
-        """Another site can send requests here (Origin), or point its own name at this address (Host)."""
+        """Whether the request comes from another website, by its Origin header or, after DNS rebinding, its Host."""
         host, port = self.headers.get("Host"), self.server.server_port
         is_own = host in (f"127.0.0.1:{port}", f"localhost:{port}")
         return not is_own or self.headers.get("Origin", f"http://{host}") != f"http://{host}"
@@ -123,4 +123,4 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(content)
 
     def log_message(self, format: str, *args: Any) -> None:
-        """Keep the terminal quiet."""
+        """Do not log requests."""

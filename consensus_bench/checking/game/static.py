@@ -61,7 +61,7 @@ def _build(out: Path) -> None:
 
 
 def _pip() -> list[str]:
-    """An environment that uv made has no pip."""
+    """Return the command that runs pip. An environment that uv made has no pip of its own."""
     return [sys.executable, "-m", "pip"] if find_spec("pip") else ["uv", "tool", "run", "pip"]
 
 

@@ -1,4 +1,4 @@
-"""Gives a protocol's values the meaning that their declarations state, for the typed part of a trace.
+"""Converts a protocol's values to the typed values of a trace, according to their type annotations.
 
 A field is a ballot only if it is annotated as ``Ballot``, and likewise for EPaxos' ``InstanceId`` and ``Dependencies``.
 The shipped protocols also have sentinel values, and disk records that are plain tuples. These are declared here.

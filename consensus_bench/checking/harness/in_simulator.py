@@ -63,7 +63,7 @@ class _Envelope(msgspec.Struct, frozen=True):
 
 
 class _ScriptedContext(SimulatorContext):
-    """Like the harness, it measures no load."""
+    """A simulator context that reports no load, like that of the harness."""
 
     __slots__ = ()
 

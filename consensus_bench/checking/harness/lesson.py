@@ -39,7 +39,7 @@ def correct_run(spec: str) -> Trace:
 
 
 def _advance(network: ManualNetwork, is_done: Callable[[], bool]) -> None:
-    """Fire the timers of replica 0 in turn until ``is_done``. The others' fire only if replica 0 cannot get there."""
+    """Fire the timers of replica 0 in turn until ``is_done``. Fire those of the others only if that fails."""
     execution = network.execution
     for turn in range(_MAX_TIMEOUTS):
         network.settle(lambda _: length_of(execution.steps) < _MAX_STEPS)

@@ -123,7 +123,7 @@ def upgraded(trace: Trace) -> Trace:
 
 
 def _with_parts(violation: Violation) -> Violation:
-    """Find the commands and replicas in the text. A protocol's own message may mean anything by "replica 1"."""
+    """Find the commands and replicas in the text. In a protocol's own message, find only the commands."""
     parts: list[Part] = []
     for part in find_commands(violation.detail):
         if isinstance(part, str) and violation.property not in (OWN_INVARIANTS, NO_EXCEPTION):

@@ -233,7 +233,7 @@ class Episodes(CompetingRecoveries):
                 watch(number)
 
     def _maybe_replay_reads(self) -> None:
-        """Replay reads as soon as the options or a response show that they bypass the log, and then now and again."""
+        """Run the storyline of replayed reads once reads are known to bypass the log, and occasionally after that."""
         bypasses_log = getattr(self.options, "reads", "log") != "log" or self.world.looked_up
         if bypasses_log and self.random.random() < self._replay_rate:
             self._replay_rate = _REPLAY_RATE

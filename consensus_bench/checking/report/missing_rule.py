@@ -97,7 +97,7 @@ def first_departure(broken: Trace, intact: Trace) -> _Departure | None:
 
 
 def _difference(mine: _Effects, other: _Effects) -> str:
-    """Say what only ``mine`` does. What it omits is named if that is a commit, or the only difference."""
+    """Describe the actions that only ``mine`` has, and a missing one if it is a commit or the only difference."""
     own = [(verb, what) for verb, what in mine.actions() if (verb, what) not in other.actions()]
     phrases = [f"{verb}s {what}" for verb, what in own]
     omitted = [f"{verb} {what}" for verb, what in other.actions() if (verb, what) not in mine.actions()]

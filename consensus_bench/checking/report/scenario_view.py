@@ -31,7 +31,7 @@ _LAST_MESSAGES: Final = 60
 
 
 class _SoakReplay(RecordedWorld):
-    """Repeats a soak run to its end. A soak only decides when the load and the run end, and ``found`` has both."""
+    """Repeats a soak run to its end. ``found`` has the times at which the soak ended the load and the run."""
 
     def __init__(self, found: Recording, settings: Settings, *recording: Any) -> None:
         super().__init__(replace(settings, drain_s=DRAIN_S), *recording)

@@ -58,7 +58,7 @@ def _sentence(violation: Violation, replicas: Sequence[str]) -> str:
 
 
 class _Narrator:
-    """Words the steps of one trace in order."""
+    """Builds the panel of a trace, with a caption for each step."""
 
     def __init__(self, trace: Trace) -> None:
         self._trace = trace

@@ -67,7 +67,7 @@ def draw_bad_machine(random: Random, sites: Sequence[str], when: dict[str, Any])
 
 
 def _any_subset(random: Random, peers: Sequence[str]) -> list[str]:
-    """Draw the size first, so that none, one and all are as likely as half of the peers."""
+    """Draw a random subset. It is empty half of the time, and otherwise every size is equally likely."""
     size = random.choice((0, random.randint(0, len(peers))))
     chosen = random.sample(peers, size)
     return [peer for peer in peers if peer in chosen]

@@ -128,7 +128,7 @@ def work(task: Task, parts: Checkpoints[Verdict], stop: Callable[[], bool]) -> N
 
 
 def _outcome(verdict: Verdict) -> Verdict:
-    """Omit the texts. A host's last words may contain addresses or times, even if it is deterministic."""
+    """Return the verdict without its texts. Even a deterministic host may print addresses or times when it fails."""
     return verdict.with_detail("", error="")
 
 

@@ -60,7 +60,7 @@ class Failure(Explained, frozen=True, omit_defaults=True):
 
 
 def how_to_repeat(command: str, reproducible: bool) -> str:
-    """Return the ``command`` that runs a failed seed again, after what to expect of it."""
+    """Return a phrase with the ``command`` that repeats a failed seed, and a warning if it may not fail again."""
     if reproducible:
         return f"to reproduce: {command}"
     return f"not reproducible, because the protocol is not deterministic; to try again: {command}"

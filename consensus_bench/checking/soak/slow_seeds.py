@@ -1,4 +1,4 @@
-"""Reports how far a seed has come if it runs for long, as that of a stuck or slow protocol can."""
+"""Reports the progress of a seed that runs for a long time, which a stuck or slow protocol can cause."""
 
 from __future__ import annotations
 

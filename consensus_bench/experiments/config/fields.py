@@ -34,7 +34,7 @@ def as_text(value: Any) -> str:
 
 
 class Condition(NamedTuple):
-    """A circumstance without which a setting has no effect."""
+    """A condition that must hold for a setting to have an effect."""
 
     holds: Callable[[Any], bool]
     """Receives the resolved experiment, such as a ``Setup``."""
@@ -139,7 +139,7 @@ class Setting(msgspec.Struct, frozen=True, eq=False):
 
 
 class _UnknownKey(ConfigError, TypeError):
-    """Also a ``TypeError``, which Python raises for an unknown keyword."""
+    """An unknown setting. It is also a ``TypeError``, which Python raises for an unknown keyword."""
 
 
 class Flags(dict[str, Any]):
@@ -178,7 +178,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
 
     @classmethod
     def stored(cls, given: Mapping[str, Any], format_key: Callable[[str], str] = str) -> dict[str, Any]:
-        """Return ``given`` with keys for names, values for text, and shorthands moved into their tables.
+        """Normalize ``given``: replace names with keys, parse text values, and move shorthands into their tables.
 
         None means that a setting is not given. Unknown names are kept for ``of`` to reject. ``format_key`` formats a
         name for error messages.
@@ -274,7 +274,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
         return msgspec.json.decode(msgspec.json.encode(saved), type=dict[str, Any])
 
     def as_data(self) -> dict[str, Any]:
-        """The inverse of ``of``."""
+        """Return all settings as plain data, from which the method ``of`` rebuilds them."""
         return self.identity() | {each.key: value for each, value in self._values() if not each.affects_results}
 
     def command_line(self, command: str = "", default: Self | None = None, **special: Sequence[str]) -> str:
@@ -321,7 +321,7 @@ def _default_of(shorthand: Setting, fields: Mapping[str, Setting]) -> Any:
 
 @cache
 def _by_spelling(config: type[Config]) -> dict[str, Setting]:
-    """A setting's own name or key takes precedence over another's alias."""
+    """Map each spelling to its setting. A setting's own name or key takes precedence over another's alias."""
     settings = _declared(config).values()
     aliases = {name: each for each in settings for name in each.spellings}
     return aliases | {name: each for each in settings for name in (each.key, each.name)}

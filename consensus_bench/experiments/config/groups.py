@@ -1,4 +1,4 @@
-"""What a protocol with groups (docs/groups.md) changes in a resolved scenario."""
+"""Adapts a resolved scenario to the protocols that have groups (docs/groups.md)."""
 
 from __future__ import annotations
 

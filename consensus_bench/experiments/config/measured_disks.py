@@ -127,7 +127,7 @@ def announce_measurement(file: str, measurement: Measurement) -> None:
     for name, disk in measurement.disks.items():
         doubts = () if disk.percentiles else implausible_times(disk)  # percentiles are checked wherever they come from
         for warning in (*disk.warnings, *doubts):
-            warn_once(f"{file}{'#' * bool(name)}{name}: {warning}")
+            warn_once(f"{file}#{name}: {warning}" if name else f"{file}: {warning}")
 
 
 def implausible_times(disk: Disk) -> Iterator[str]:

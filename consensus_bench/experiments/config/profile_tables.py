@@ -103,8 +103,11 @@ def profile_flags(given: str | Profile) -> list[str]:
         return ["--profile", given]
     profile = find_profile(given)
     base = _base(profile.name).name
-    settings = _changes(profile) + [f"name={profile.name}"] * (profile.name != base)
-    settings += [f"source={profile.source}"] * (profile.source != _source(profile))
+    settings = _changes(profile)
+    if profile.name != base:
+        settings.append(f"name={profile.name}")
+    if profile.source != _source(profile):
+        settings.append(f"source={profile.source}")
     args = [arg for setting in settings for arg in ("--set", f"profile.{setting}")]
     return args if base == DEFAULT_PROFILE else ["--profile", base, *args]
 
@@ -116,7 +119,7 @@ def at_replicas(profile: Profile, topology: Topology, replicas: Sequence[str]) -
     """
     for where, disk in _disks_with_percentiles(profile).items():
         for warning in implausible_times(disk):
-            warn_once(f"profile {profile.name}{' at ' * bool(where)}{where}: {warning}")
+            warn_once(f"profile {profile.name}{f' at {where}' if where else ''}: {warning}")
     if not profile.sites:
         return profile
     names = dict.fromkeys(name for name, _, _ in profile.sites)
@@ -144,7 +147,7 @@ def _check_given_once(profile: Profile, matches: Mapping[str, Sequence[str]]) ->
 
 
 def _disks_with_percentiles(profile: Profile) -> dict[str, Disk]:
-    """Those of ``profile``, by site. The disk of all other sites has the key ""."""
+    """Return the disks of ``profile`` that have percentiles, by site. The disk of all other sites has the key ""."""
     found = {"": profile.fsync_percentiles_ms} | {s: v for s, key, v in profile.sites or () if key == PERCENTILES_KEY}
     return {site: Disk(mean_ms(percentiles), percentiles) for site, percentiles in found.items() if percentiles}
 
@@ -164,7 +167,7 @@ def _from_file(name: str | Path, folder: Path, for_site: bool = False) -> tuple[
         if measurement := read_measurement(text, member):
             if for_site and len(measurement.disks) > 1:
                 raise ConfigError(f"is given for one site, but {several_disks(list(measurement.disks), str(path))}")
-            selected, keys = f"#{member}" * bool(member), profile_keys(measurement)
+            selected, keys = f"#{member}" if member else "", profile_keys(measurement)
             profile = _from_table({"name": path.name + selected, **keys})
             announce_measurement(f"{path}{selected}", measurement)
             return profile, keys

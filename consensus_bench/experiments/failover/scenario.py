@@ -139,7 +139,7 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return {**implied, **data}
 
     def without_flags(self, default: Self) -> Self:
-        """A value that no scenario has, such as no seeds, makes the command state the setting."""
+        """Return the values that need no flag. An impossible value, such as no seeds, forces that flag to appear."""
         if self.precision and self.seeds == _FIRST_SEEDS:
             found = replace(default, seeds=_FIRST_SEEDS, precision=_PRECISION)
         else:
@@ -178,7 +178,7 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
             raise ConfigError("faults: name at least one, as in crash-leader")
         if not self.warmup < self.at < self.duration - 1:
             is_short = self.workload.keys == "trace" and self.at > self.warmup
-            hint = "; if the trace is too short, repeat it with --set workload.keys=trace-mix" * is_short
+            hint = "; if the trace is too short, repeat it with --set workload.keys=trace-mix" if is_short else ""
             raise ConfigError(
                 f"at = {self.at:g}: must lie between the end of the warm-up ({self.warmup:g} s) and a second before "
                 f"the end ({self.duration:g} s){hint}"
@@ -258,7 +258,7 @@ def reroute_pairs(setup: Setup, scenario: Failover) -> tuple[tuple[int, int], ..
             raise ConfigError(f"reroute: '{site}' is not a client site: choose from {', '.join(setup.client_sites)}")
         replicas = [replica for replica in matching_sites(setup.topology, other, serving) if replica not in clients]
         if not replicas:
-            note = " (witnesses serve no clients)" * bool(setup.witnesses)
+            note = " (witnesses serve no clients)" if setup.witnesses else ""
             raise ConfigError(
                 f"reroute: '{other}' is not another replica's site{note}: choose from {', '.join(serving)}"
             )

@@ -107,7 +107,7 @@ def samples_by_kind(
 
 
 def _uncensored_if_rare(sample: LatencySamples) -> LatencySamples:
-    """Most of a few operations can be in flight at the end by chance. If all were answered soon, none is stuck."""
+    """Count all operations as completed if most were in flight at the end by chance, and all took under a second."""
     count, latency_ns = len(sample.elapsed_ns), sample.latency_ns
     is_chance = 2 * sample.completed.sum() <= count == len(latency_ns) and latency_ns.max(initial=0) < NS_PER_S
     if not is_chance or sample.rising:

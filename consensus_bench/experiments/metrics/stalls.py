@@ -1,4 +1,4 @@
-"""Tells a stall from latency that grows with the length of the run.
+"""Distinguishes a stall from latency that grows with the length of the run.
 
 At the end of the load, the two look alike: some operations have waited far longer than the others. A saturated or
 starving system keeps committing meanwhile. During a stall, such as a long fsync or an election, a site's operations

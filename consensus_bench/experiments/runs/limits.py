@@ -121,7 +121,7 @@ def _judged(row: Mapping[str, Any], metric: Metric, blank: LimitVerdict) -> tupl
     elif count < needed:
         found |= {
             "verdict": "inconclusive",
-            "reason": f"{count:,.0f} sample{'s' * (count != 1)}, but {needed:,} are needed",
+            "reason": f"{count:,.0f} sample{'' if count == 1 else 's'}, but {needed:,} are needed",
         }
     elif math.isnan(value):
         found = {"verdict": "not measured"}

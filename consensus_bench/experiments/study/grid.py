@@ -148,7 +148,9 @@ def combinations(vary: Mapping[str, Sequence[Value]], listed: Sequence[Point], s
 
     The subset is drawn with a fixed seed, so increasing ``sample`` only adds combinations.
     """
-    axes = [[{key: value} for value in values] for key, values in vary.items()] + [listed] * bool(listed)
+    axes = [[{key: value} for value in values] for key, values in vary.items()]
+    if listed:
+        axes.append(list(listed))
     count = math.prod(map(len, axes))
     chosen: Iterable[int] = range(count)
     if min(sample, count) > MAX_POINTS:
@@ -189,7 +191,7 @@ def setups(
             _check_key(key, options, kind)
             known.add(key)
         changed: dict[str, Any] = {**data, **NO_SWEEPS}
-        error_prefix = f"{where}: " * bool(where) + f"at {format_point(point)}"
+        error_prefix = f"{where}: at {format_point(point)}" if where else f"at {format_point(point)}"
         if "profile" in point:
             changed["profile"] = rebased(data.get("profile"), point["profile"])
         for key, value in point.items():

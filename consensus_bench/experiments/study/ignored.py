@@ -40,5 +40,5 @@ def _key_of(name: str) -> str:
 
 
 def _last_part(key: str) -> str:
-    """``--vary`` accepts an entry with or without the name of its table."""
+    """Return ``key`` without the name of its table, which is optional in ``--vary``."""
     return key.rpartition(".")[2]

@@ -9,7 +9,7 @@ from consensus_bench.simulation.profiles import DEFAULT_PROFILE, in_version_1, p
 
 
 def with_former_machines(data: Mapping[str, Any]) -> dict[str, Any]:
-    """Make them explicit in the scenario ``data``. Invalid values are left for the scenario's parser to report."""
+    """Write the implied machines into the scenario ``data``. Invalid values are left for its parser to report."""
     found = {**data, "profile": _profile(data.get("profile", DEFAULT_PROFILE))}
     varied = [data.get("vary"), *(points if isinstance(points := data.get("points"), list) else ())]
     if isinstance(data.get("vary"), Mapping):

@@ -192,7 +192,7 @@ def _lost_nemesis(data: Mapping[str, Any], manifest_file: Path) -> bool:
 
 
 def _omits_nemesis(manifest: Mapping[str, Any]) -> bool:
-    """A study's manifest shows such a nemesis as an empty table. In a comparison's, only the command shows it."""
+    """Whether the run had a default nemesis, which a study records as an empty table and others only in the command."""
     scenario = manifest.get("scenario")
     if not isinstance(scenario, Mapping):
         return False

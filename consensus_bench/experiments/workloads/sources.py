@@ -78,7 +78,7 @@ def parse_workload(given: Any) -> Workload:
         raise ConfigError(f"workload.keys = {workload.keys!r}: {reason}")
     for key in changes:
         if key not in _settable(workload) and getattr(workload, key) != getattr(base, key):
-            hint = f"; add --set workload.size_column={NONE}" * (key == "size")
+            hint = f"; add --set workload.size_column={NONE}" if key == "size" else ""
             raise ConfigError(f"workload.{key}: cannot be set, because the trace {name} determines it{hint}")
     if name in PRESETS and "swaps" not in changes and base.reads == base.swaps == 0:
         # A write-only history is always linearizable. Turn half of the writes into swaps, which return the old value,

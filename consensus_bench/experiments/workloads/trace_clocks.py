@@ -48,7 +48,7 @@ def from_hhmmss(times: NDArray[Any], file: str) -> tuple[NDArray[Any], str] | No
 
 
 def may_be_hhmmss(times: NDArray[Any]) -> bool:
-    """Whether numbers that were read as seconds would be valid, and last less long, in the form HHMMSS."""
+    """Whether numbers that were read as seconds would be valid, and span less time, in the form HHMMSS."""
     digits = times // _SECOND
     return bool(_is_base_60(digits) and 10_000 <= digits.min() // 100 * 100 < digits.max() // 100 * 100 < 240_000)
 

@@ -238,7 +238,7 @@ class _Reader:
             raise ConfigError(f"{first_unknown}: {self._unsupported(unknown)}")
         if not self.packed:
             raise ConfigError(
-                f"{self._file}: the trace has no operations{' that are not skipped' * bool(self._skipped)}"
+                f"{self._file}: the trace has no operations{' that are not skipped' if self._skipped else ''}"
             )
         self.warnings += creations.warnings()
 
@@ -270,7 +270,8 @@ class _Reader:
         time, site, count = (self._columns.get(role) for role in ("time", "site", "count"))
         time_ns = self._times.ns(_text(row, time)) if time else len(self._lines) * _UNTIMED_GAP_NS
         size, repeats = self._size(row), self._count(_text(row, count)) if count else 1
-        site_name = (_text(row, site) or "-" * ("site" in self.loose)) if site else ""
+        unnamed = "-" if "site" in self.loose else ""
+        site_name = (_text(row, site) or unnamed) if site else ""
         site_name = site_names.get(site_name) or site_names.get("*", site_name)
         if site and not site_name:
             raise ValueError(f"the site is empty; to ignore its column, add {flag('site_column', NONE)}")
@@ -328,7 +329,7 @@ class _Reader:
         elif "time" in self._columns:
             tick = timeline.resolution(times, total, min(parser.unit_ns or 10**9, 10**9))
         else:
-            tick = _UNTIMED_GAP_NS * (total > len(times))
+            tick = _UNTIMED_GAP_NS if total > len(times) else 0
         if tick:
             spread = f"rows with equal times are spread over the clock's resolution of {timeline.format_ns(tick)}"
             notes.append(f"{spread} ({flag('time_resolution', '0')} keeps them together)")

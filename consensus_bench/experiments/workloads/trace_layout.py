@@ -104,7 +104,8 @@ def flag(key: str, value: str) -> str:
 def listing(names: Iterable[str], limit: int = 8) -> str:
     """The first ``limit`` names, for a message. Long names are shortened."""
     found = [name if len(name) <= 60 else f"{name[:57]}..." for name in names]
-    return ", ".join(found[:limit]) + f" and {len(found) - limit:,} more" * (len(found) > limit)
+    rest = f" and {len(found) - limit:,} more" if len(found) > limit else ""
+    return ", ".join(found[:limit]) + rest
 
 
 _CHECKS: Final[dict[str, tuple[Callable[[str], object], str]]] = {

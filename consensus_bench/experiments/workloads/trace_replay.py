@@ -138,7 +138,7 @@ def plan_replay(
             raise ConfigError(f"{where}: site '{name}' is not among the client sites; add it or omit --client-sites")
     seconds = scenario.duration - scenario.warmup
     replay = _replay(trace, workload, (*client_sites,), (*targets,) or ((*client_sites,),), seconds)
-    summary = f"{replay.file_rows:,} operation{'s' * (replay.file_rows > 1)} in {trace.seconds:,.6g} s"
+    summary = f"{replay.file_rows:,} operation{'s' if replay.file_rows > 1 else ''} in {trace.seconds:,.6g} s"
     if workload.keys == "trace":
         summary += f", replaying {replay.main.rows:,}"
         if scenario.duration > (end_s := trace_end_s(workload, scenario.warmup)) + 0.02 * seconds:

@@ -45,7 +45,9 @@ class TraceTable:
         self.columns = self._columns(sample)
         self.rows = chain(sample, rows)
         if not sample:
-            raise ConfigError(f"{file}: the trace has no operations{' that match workload.row_filter' * bool(wanted)}")
+            raise ConfigError(
+                f"{file}: the trace has no operations{' that match workload.row_filter' if wanted else ''}"
+            )
 
     def _columns(self, rows: Sequence[Row]) -> list[Column]:
         rows = [row for row in rows if not row.is_comment]
@@ -110,7 +112,7 @@ def _find(data: bytes, file: str, layout: TraceLayout) -> tuple[Sheet, Row | Non
 
 
 def _without_directive(row: Row) -> Row:
-    """The W3C extended log format writes its header as "#Fields: date time ...", always with spaces."""
+    """Convert the header of a W3C extended log, "#Fields: date time ...", to a row of titles."""
     return row.with_cells(" ".join(row.cells).split()[1:]) if row.is_comment and row.cell(0)[:7] == "Fields:" else row
 
 

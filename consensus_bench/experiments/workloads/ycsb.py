@@ -81,7 +81,7 @@ class _Properties:
         self.values[name], self.spelled[name], self._lines[name] = value, spelled, line
 
     def set_record_count(self, records: str) -> None:
-        """An ``insertcount`` that covered all records still does."""
+        """Set ``recordcount``, and also ``insertcount`` if the two were equal."""
         if "insertcount" in self.values and self.values["insertcount"] == self.values.get("recordcount"):
             self.values["insertcount"] = records
         self.values["recordcount"] = records

@@ -120,7 +120,7 @@ def with_local_reads(manifest: AnyManifest, protocols: Sequence[str]) -> list[st
 
 
 def local_reads_note(stale: Sequence[str], protocols: Sequence[str]) -> list[str]:
-    """Return a sentence on the protocols ``stale``, which have local reads, if there are any."""
+    """Return a sentence that says that the protocols in ``stale`` serve local reads, if there are any."""
     if not stale:
         return []
     text = f"Reads under {joined(map(display_name, stale))} are local and possibly stale"

@@ -84,7 +84,7 @@ def verification(run: Run) -> Section:
     )
     has_passed = bool(run.checks["verdict"].eq("holds").all())
     section.tables = [
-        Table("", ["property", *map(display_name, run.protocols)], rows, collapsed="Properties" * has_passed),
+        Table("", ["property", *map(display_name, run.protocols)], rows, collapsed="Properties" if has_passed else ""),
         Table(
             caption, columns, details, 3, grouped=True, collapsed="" if _count(run, "violated") else "What was checked"
         ),

@@ -23,7 +23,7 @@ def conditions(manifest: Manifest) -> str:
     is_failover = manifest.kind == Failover.command  # the results name its own faults
     faults = manifest.settings.get("background", ()) if is_failover else manifest.scenario.faults
     if kinds := dict.fromkeys(fault["kind"] for fault in faults):
-        parts.append(f"{'background ' * is_failover}faults: {', '.join(kinds)}")
+        parts.append(f"{'background faults' if is_failover else 'faults'}: {', '.join(kinds)}")
     if manifest.scenario.route:
         parts.append(f"route {manifest.scenario.route}")
     parts.append(f"hardware {_hardware(manifest)}")

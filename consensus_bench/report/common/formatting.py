@@ -31,12 +31,13 @@ def display_name(protocol: str) -> str:
 
 
 def under_each(texts: Mapping[str, str]) -> str:
-    """Word a text for each protocol, as in "5 ms under Raft and Multi-Paxos; 3 ms under EPaxos"."""
+    """Combine the protocols' texts, as in "5 ms under Raft and Multi-Paxos; 3 ms under EPaxos"."""
     groups: dict[str, list[str]] = {}
     for protocol, text in texts.items():
         groups.setdefault(text, []).append(display_name(protocol))
     if len(groups) == 1:
-        return next(iter(groups)) + " under every protocol" * (len(texts) > 1)
+        [text] = groups
+        return f"{text} under every protocol" if len(texts) > 1 else text
     return "; ".join(f"{text} under {joined(names)}" for text, names in groups.items())
 
 

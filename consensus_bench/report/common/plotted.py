@@ -1,4 +1,4 @@
-"""Reads the plotted values back from finished Matplotlib axes, and words them for a tooltip."""
+"""Reads the plotted values back from finished Matplotlib axes, and formats them for a tooltip."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _RESOLUTION_INCHES: Final = 0.03
 
 
 class Reading(NamedTuple):
-    """One value, drawn by ``artist`` at the data coordinates ``at``. ``heading`` says what it is the value for.
+    """One value, drawn by ``artist`` at the data coordinates ``at``. ``heading`` is its title in a tooltip.
 
     ``kind`` is "line", "point", "bar", "range" or "cell". Only a cell has a ``colour`` of its own.
     """
@@ -57,7 +57,7 @@ def one_line(text: str) -> str:
 
 
 class _Scale:
-    """Words the coordinates of one axis: as the name of a category, as a percentage or as a number."""
+    """Formats the coordinates of one axis: as the name of a category, as a percentage or as a number."""
 
     def __init__(self, axis: Any, has_cells: bool) -> None:
         formatter, locator = axis.get_major_formatter(), axis.get_major_locator()
@@ -74,7 +74,8 @@ class _Scale:
     def text(self, value: float) -> str:
         if self.categories:
             tick = min(self.categories, key=lambda tick: abs(tick - value))
-            return "near " * bool(abs(tick - value) > 0.5) + self.categories[tick]
+            is_between_ticks = abs(tick - value) > 0.5
+            return f"near {self.categories[tick]}" if is_between_ticks else self.categories[tick]
         return f"{_number(self._percent * value)} %" if self._percent else _number(value)
 
     def between(self, start: float, end: float) -> str:
@@ -128,7 +129,7 @@ class Plotted:
             yield Reading(artist, kind, tuple(points[index]), texts[1 - self.along], texts[self.along])
 
     def _intervals(self, errors: Any, count: int) -> dict[tuple[int, int], str]:
-        """Word the error bars of ``count`` points, by the index of the point and of the axis."""
+        """Format the error bars of ``count`` points, by the index of the point and of the axis."""
         return {
             (index, axis): f" ({self._scales[axis].between(*segment[:, axis])})"
             for collection in (errors.lines[2] if errors else ())
@@ -156,7 +157,7 @@ class Plotted:
             yield _Span(bar, corners[:, 1 - self.along].mean(), start, end, error)
 
     def _spans(self, spans: list[_Span]) -> Iterator[Reading]:
-        """Word bars by their length if all stand on zero or on each other, and otherwise by both ends."""
+        """Describe bars by their length if all stand on zero or on each other, and otherwise by both ends."""
         spans = [span for span in spans if np.isfinite(span[1:4]).all()]
         ends = {(round(span.position, 6), f"{span.end:.9g}") for span in spans if span.start != span.end}
         stacked = all(not span.start or (round(span.position, 6), f"{span.start:.9g}") in ends for span in spans)

@@ -107,7 +107,7 @@ def estimates_table(run: Run) -> Table:
 
 
 def _options(search: Row) -> str:
-    """Earlier releases recorded only the variant's name."""
+    """Describe the options of a search. Earlier releases recorded only the variant's name."""
     if "route" not in search:
         return str(search["variant"])
     options = ["thrifty=true"] if search["thrifty"] else []

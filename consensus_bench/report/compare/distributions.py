@@ -21,7 +21,7 @@ _MIN_CONTENDED: Final = 20
 
 
 def legend_name(run: Run, protocol: str) -> str:
-    """The panels of reads and writes share a legend, so there the title names the protocols with stale reads."""
+    """Return the protocol's name in a legend. It mentions stale reads, unless reads and writes share the legend."""
     return display_name(protocol) if run.operation_kind else labelled(run, protocol)
 
 

@@ -35,7 +35,7 @@ TIMELINES: Final = {
 
 
 def _topics(run: Run) -> dict[str, _Topic]:
-    """In an open loop, throughput only follows the arrivals, so latency shows what happened."""
+    """Return the cards by topic. An open loop's timeline shows latency, since its throughput follows the arrivals."""
     timeline = "latency_timeline" if run.recorded.workload.rate or run.replayed else "timeline"
     return {
         "availability": _Topic("Availability", "faults", timeline, TIMELINES[timeline]),
@@ -76,7 +76,7 @@ def row_table(protocols: Sequence[str], rows: Sequence[ScoreRow]) -> Table:
 
 
 def first_row(run: Run, topic: str) -> str:
-    """Word the first row of the scorecard on ``topic``, or return "" if it has none."""
+    """Return the scorecard's first row on ``topic`` as a sentence, or return "" if it has none."""
     row = next((row for row in score_rows(run) if row.topic == topic), None)
     if row is None:
         return ""

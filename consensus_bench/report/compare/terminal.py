@@ -106,14 +106,14 @@ def print_details(folder: str | Path, console: Console) -> None:
 
 
 def next_command(folder: Path) -> str:
-    """Suggest other sites after a run with the default ones, and otherwise the details."""
+    """Suggest the next command: one with other sites if the run had the default ones, or else ``--details``."""
     if load(folder).recorded.sites == list(DEFAULT_SITES):
         return "compare --sites Virginia,Dublin,Mumbai"
     return f"report {shlex.quote(str(folder))} --details"
 
 
 def _next_after_details(folder: Path) -> str:
-    """Suggest a look at one operation."""
+    """Suggest the ``view`` command that shows one operation."""
     return shlex.join(["view", str(folder)])
 
 

@@ -27,7 +27,7 @@ class _Row(msgspec.Struct):
 
 
 class _PlanFile(msgspec.Struct):
-    """The parts of ``plan.json`` that are read back. Only ``limits`` means what it does in a manifest."""
+    """The parts of ``plan.json`` that are read back. Only ``limits`` has the same meaning as in a manifest."""
 
     plans: list[dict[str, Any]]
     limits: list[LimitVerdict] = []

@@ -36,7 +36,7 @@ def drawing_files() -> tuple[str, str]:
 
 
 def player_script() -> str:
-    """Return the script element that brings the players of a page to life."""
+    """Return the script element that runs all players of a page."""
     style, drawing = drawing_files()
     script = f"{drawing}\n{_read('player.js')}"
     return f"<script>\n(() => {{\nconst STYLE = `{style}`;\n{script}}})();\n</script>"

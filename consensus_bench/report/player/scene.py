@@ -1,4 +1,4 @@
-"""The player's input format. Python selects and words the events; the script lays them out and knows no protocol.
+"""The player's input format. Python selects the events and writes their captions; the script only lays them out.
 
 Times are step numbers or milliseconds, depending on ``Scene.unit``. A *lane* is the line of a replica or a client site.
 """
@@ -20,7 +20,7 @@ Mark: TypeAlias = Literal[
 
 
 class _Record(msgspec.Struct, omit_defaults=True):
-    """Fields at their default are left out of the JSON."""
+    """A struct whose JSON omits the fields that have their default."""
 
 
 class Cell(msgspec.Struct, frozen=True, array_like=True):

@@ -20,7 +20,7 @@ _FORMAT: Final = 2
 
 
 class StoredScenes(msgspec.Struct):
-    """``notes`` say why scenes are missing. ``run`` identifies the results to which the scenes belong."""
+    """The contents of ``scenes.json``. ``notes`` say why scenes are missing, and ``run`` identifies the results."""
 
     scenes: list[Scene] = []
     notes: list[str] = []

@@ -50,7 +50,7 @@ def configuration(manifest: AnyManifest, results: Frame) -> Table:
 
 
 def changed_settings(manifest: Manifest, varied: Sequence[str]) -> list[str]:
-    """Word the settings that are the same in every run of a study, and differ from their defaults."""
+    """List the settings that are the same in every run of a study, and differ from their defaults."""
     kind = SETTINGS.get(manifest.scenario.kind or "", Scenario)
     defaults = dict(scenario_rows(msgspec.to_builtins(kind())))
     profile = manifest.settings.get("profile")

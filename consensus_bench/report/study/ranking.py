@@ -114,7 +114,7 @@ def winners_text(tier: _Tier) -> str:
 
 
 class Rankings(NamedTuple):
-    """The rankings by one metric, read along the setting ``keys[axis]``. ``best`` is such as "lowest mean latency"."""
+    """The rankings by one metric, along the setting ``keys[axis]``. ``best`` is a phrase like "lowest mean latency"."""
 
     keys: Sequence[str]
     axis: int
@@ -199,7 +199,7 @@ class Rankings(NamedTuple):
 
 
 def _is_transition(stretches: Sequence[tuple[_Tier, list[Any]]], middle: int) -> bool:
-    """Whether that stretch is a tie between the different winners on both sides, and so belongs to their change."""
+    """Whether a range of values is a tie between the winners before and after it, and so marks their crossover."""
     if middle + 1 == len(stretches):
         return False
     before, tied, after = (set(winners) for winners, _ in stretches[middle - 1 : middle + 2])

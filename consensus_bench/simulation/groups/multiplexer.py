@@ -1,4 +1,4 @@
-"""To its machine, ``Grouped`` is one replica. To its members, which share the CPU, NIC and disk, it is a driver."""
+"""Runs one replica of each group on a machine, behind the interface of one. They share the CPU, NIC and disk."""
 
 from __future__ import annotations
 

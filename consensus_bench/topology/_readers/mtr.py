@@ -33,7 +33,7 @@ def last_hops(text: str) -> Iterator[tuple[int, dict[str, str]]]:
 
 
 def _text_hops(text: str) -> Iterable[_Hop]:
-    """A report ends where the hops' numbers start again. ``--order`` changes the columns, which the header names."""
+    """Return the last hop of each text report. A report ends where hop numbers restart; a header names its columns."""
     reports: list[_Hop] = []
     titles, previous = list(_DEFAULT_TITLES), 0
     for number, line in enumerate(text.split("\n"), 1):

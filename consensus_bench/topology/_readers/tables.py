@@ -49,12 +49,13 @@ def parse_table(data: bytes, file: str, given: TableFormat) -> Table:
             where = layout.entries[0].row.where if layout.entries else file
             raise ConfigError(f"{where}: the tables have different statistics: choose one with --table-sheet")
     names = ", ".join(sheet.name for sheet, _ in found)
-    reading = [f"table {names}"] * bool(names) + [part for table in tables for part in table.reading]
+    reading = [f"table {names}"] if names else []
+    reading += [part for table in tables for part in table.reading]
     return tables[0]._replace(
         pairs=[pair for table in tables for pair in table.pairs],
         reading=tuple(dict.fromkeys(reading)),
         warnings=tuple(warning for table in tables for warning in table.warnings),
-        merged=names * (len(found) > 1),
+        merged=names if len(found) > 1 else "",
         is_unit_assumed=all(table.is_unit_assumed for table in tables),
     )
 

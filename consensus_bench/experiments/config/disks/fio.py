@@ -119,7 +119,7 @@ def _disk(times: _Times, added_ms: float) -> Disk:
 
 
 def _whole_write(total: _Times | None, completion: _Times | None) -> _Times | None:
-    """By default fio gives percentiles only for the completion, which is usually nearly all of a write's time."""
+    """Return the times of a whole write. If they lack percentiles, use the completion's where it takes nearly all."""
     if total and completion and not total.percentiles and completion.mean > 0.9 * total.mean:
         return total._replace(percentiles=completion.percentiles)
     return total or completion
