@@ -70,13 +70,15 @@ def _has_several_names(site: str) -> bool:
 
 
 def _city(site: str, place: str) -> str:
-    """Return the city of ``place``. A site without a place keeps its whole name."""
+    """Return the city of ``place``. A compound name is shortened only if it includes its city or a known region."""
     if place == site:
         return site
     if not _has_several_names(site):
         return re.sub(r" \(.*\)$", "", place)
+    from consensus_bench.topology.loading import known_location
+
     first = names_in(site)[0]
-    return first if place_words(first) & place_words(place) else site
+    return first if known_location(site) or place_words(first) & place_words(place) else site
 
 
 class Places:
