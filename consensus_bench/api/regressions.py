@@ -10,6 +10,7 @@ import msgspec
 from consensus_bench.experiments.config.flag_values import percent
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.report.diff import Change, compare_folders
+from consensus_bench.report.readers import _verdict_notes
 
 if TYPE_CHECKING:
     from pandas import DataFrame
@@ -26,6 +27,8 @@ class DiffResult(msgspec.Struct, frozen=True):
     """The tolerated regression, in percent."""
     redefined: list[str] = []
     """The metrics that are not compared, because the two runs define them differently."""
+    warnings: list[str] = []
+    """Why a protocol does not recover in one of the runs, and which faults missed it."""
 
     @property
     def regressions(self) -> list[Change]:
@@ -70,4 +73,7 @@ def diff(before: str | Path, after: str | Path, *, threshold: float | str = 1) -
     """
     tolerated = percent("--threshold", str(threshold))
     found, redefined = compare_folders(Path(before), Path(after))
-    return DiffResult(found, differences(Path(before), Path(after)), tolerated, redefined)
+    old, new = _verdict_notes(Path(before)), _verdict_notes(Path(after))
+    warnings = [f"{'both' if note in new else 'before'}: {note}" for note in old]
+    warnings += [f"after: {note}" for note in new if note not in old]
+    return DiffResult(found, differences(Path(before), Path(after)), tolerated, redefined, warnings)

@@ -29,7 +29,7 @@ from consensus_bench.report.common.formatting import plural
 from consensus_bench.report.elections import ElectionTimes, write_election_report
 from consensus_bench.report.failover.sections import write_failover_report
 from consensus_bench.report.player.stored import read_scenes
-from consensus_bench.report.readers import ComparisonRun, FailoverRun, read_comparison
+from consensus_bench.report.readers import ComparisonRun, FailoverRun, _verdict_notes, read_comparison
 from consensus_bench.report.study.sections import StudyReport, write_study_report
 from consensus_bench.report.throughput import Throughput, write_throughput_report
 
@@ -92,6 +92,8 @@ class BenchmarkResult(ComparisonResult, frozen=True, dict=True):
             "not_decided": self.undecided,
             "limits": msgspec.to_builtins(list(self.limits)),
         }
+        if warnings := [*manifest.ignored_settings, *_verdict_notes(self.folder)]:
+            data["warnings"] = warnings
         for name in self._json_tables:
             rows = (row for row in read_csv(self.folder / f"{name}.csv") if row.get("seed", ALL) == ALL)
             data[name] = [{key: _json_value(text) for key, text in row.items()} for row in rows]

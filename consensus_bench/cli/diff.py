@@ -51,7 +51,7 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
             for each in compared
         ]
         outcome = {"ok": not regressions, "settings_that_differ": settings, "settings": values, "changes": rows}
-        click.echo(json.dumps(outcome | {"redefined": result.redefined}, indent=1))
+        click.echo(json.dumps(outcome | {"redefined": result.redefined, "warnings": result.warnings}, indent=1))
     else:
         if settings:
             click.echo(f"the settings differ in {', '.join(settings)}")
@@ -61,6 +61,8 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
             )
         if result.redefined:
             click.echo(f"not compared, because the runs define them differently: {', '.join(result.redefined)}")
+        for warning in result.warnings:
+            click.echo(warning)
         significant = [change for change in compared if change.significant]
         table = Table(box=None, pad_edge=False)
         for name in (*compared[0].where, "measure", "before", "after", "change", ""):

@@ -32,7 +32,9 @@ if TYPE_CHECKING:
 
 NEEDED: Final = ("name", "command", "protocols", "sites", "client_sites", "topology", "leaders", "scenario")
 """The manifest keys that a report requires."""
-TEXTS: Final = ("seed", "protocol", "site", "busiest_site", "new_leader", "target", "bottleneck_site", "worst_site")
+TEXTS: Final = (
+    "seed", "protocol", "site", "busiest_site", "new_leader", "target", "bottleneck_site", "worst_site", "keys",
+)  # fmt: skip
 """Columns that stay text even if a site is called "NA" or "01"."""
 
 

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.flag_values import check_choice
 from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.report.common.faults import without_target
 from consensus_bench.report.common.page import Section
 from consensus_bench.report.common.style import RC, literal_text
+from consensus_bench.report.compare import scorecard
 from consensus_bench.report.compare.figures import RunWithFigures
 from consensus_bench.report.compare.scorecard import summary
-from consensus_bench.report.failover import charts
+from consensus_bench.report.failover import charts, conclusions
 from consensus_bench.report.failover.sections import FailoverReport
 from consensus_bench.report.load import load
+from consensus_bench.report.study.sections import StudyReport
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -55,6 +60,19 @@ def kind_of(folder: Path) -> str:
     if manifest is None and (folder / "plan.toml").is_file():  # `plan` writes no manifest
         return "plan"
     return str((manifest or {}).get("kind", "compare"))
+
+
+def _verdict_notes(folder: Path) -> list[str]:
+    """Say why protocols of the run in ``folder`` do not recover or are not ranked."""
+    kind = kind_of(folder)
+    with suppress(ConfigError):  # a copy of a folder may lack the tables that only these notes need
+        if kind == "compare" and len((run := load(folder)).summary):
+            return [*scorecard._verdict_notes(run), *without_target(run)]
+        if kind == "failover":
+            return conclusions._verdict_notes(FailoverReport(folder))
+        if kind == "study":
+            return StudyReport(folder)._verdict_notes()
+    return []
 
 
 def read_comparison(folder: Path) -> ComparisonRun:

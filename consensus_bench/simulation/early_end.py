@@ -57,7 +57,7 @@ def _watch(world: World, settle_ns: int) -> ProcessGenerator:
         yield env.at(_next_poll_ns(env.now))
     while not all(_is_served(client, issued[client.number]) for client in _watched(world)):
         yield env.at(_next_poll_ns(env.now))
-    while _awaits_fault_writes(world):
+    while _awaits_fault_writes(world) or _awaits_election(world):
         yield env.at(_next_poll_ns(env.now))
     calm_since_ns = env.now
     while env.now < calm_since_ns + settle_ns:
@@ -97,6 +97,13 @@ def _watched(world: World) -> list[Client]:
 def _awaits_fault_writes(world: World) -> bool:
     """Whether some group has yet to serve its writes at the fault. Only their clients are disabled."""
     return any(client.requests() for client in world.population.clients if not client.enabled)
+
+
+def _awaits_election(world: World) -> bool:
+    """Whether a group has yet to replace a crashed leader. No client may be using it."""
+    if world.groups is None or world.groups.layout.count == 1:
+        return False
+    return not all(world.machines[leader].alive for leader in world.groups.current_leaders())
 
 
 def _is_served(client: Client, issued: int) -> bool:

@@ -172,8 +172,12 @@ class FaultFreeWorld(WorldState):
     def write_once(self, keys: list[int]) -> None:
         """Write each of ``keys`` now, from a further client at every site."""
         for site in self.sites:
-            self.population.write_once(site, keys)
-            self._connect_new_clients(site.index)
+            self.write_at(site, keys)
+
+    def write_at(self, site: ClientSite, keys: list[int]) -> None:
+        """Write each of ``keys`` now, from a further client at ``site``."""
+        self.population.write_once(site, keys)
+        self._connect_new_clients(site.index)
 
     def _connect_new_clients(self, site: int) -> None:
         clients = self.population.clients
@@ -218,12 +222,15 @@ class FaultFreeWorld(WorldState):
                 progress(step / PROGRESS_STEPS)
         while env.now < self.stop_ns:  # stop_ns was increased during the run
             yield env.before(self.stop_ns)
-        self._counter_samples.append(self._counters())
-        self._quorums = self._fastest_quorums()
-        self._leaders = [m for m in self.groups.current_leaders() if self.machines[m].alive] if self.groups else []
+        self._at_end_of_load()
         end = self.stop_ns + round(self.settings.drain_s * SECOND_NS)
         while self.population.in_flight() and env.now < end:
             yield env.before(env.now + DRAIN_STEP_NS)
+
+    def _at_end_of_load(self) -> None:
+        self._counter_samples.append(self._counters())
+        self._quorums = self._fastest_quorums()
+        self._leaders = [m for m in self.groups.current_leaders() if self.machines[m].alive] if self.groups else []
 
     def _start(self) -> None:
         for machine in self.machines:

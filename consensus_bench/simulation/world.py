@@ -10,8 +10,9 @@ from collections.abc import Callable
 from consensus_bench.simulation.fault_free_world import DRAIN_STEP_NS as DRAIN_STEP_NS
 from consensus_bench.simulation.fault_free_world import FaultFreeWorld
 from consensus_bench.simulation.fault_free_world import Usage as Usage
+from consensus_bench.simulation.faults._causes import diagnose
 from consensus_bench.simulation.faults.disk import FaultyDisk
-from consensus_bench.simulation.faults.effects import Injected
+from consensus_bench.simulation.faults.effects import Diagnosis, Injected
 from consensus_bench.simulation.faults.injector import Injector
 from consensus_bench.simulation.faults.machine import FaultyMachine
 from consensus_bench.simulation.faults.validation import CRASHED
@@ -30,6 +31,7 @@ class World(FaultFreeWorld):
     """
 
     injector: Injector | None = None
+    diagnosis = Diagnosis()
 
     def _build(self) -> None:
         super()._build()
@@ -54,6 +56,10 @@ class World(FaultFreeWorld):
         with reporting_errors(self.env, self.settings.processes):
             super()._run(progress)
 
+    def _at_end_of_load(self) -> None:
+        super()._at_end_of_load()
+        self.diagnosis = diagnose(self, self.injector)
+
     def close(self) -> None:
         super().close()
         for link in [] if self.injector is None else self.injector.faulty_links:
@@ -74,6 +80,8 @@ class World(FaultFreeWorld):
             self.injector.trigger(CRASHED)
 
     def restart(self, replica: int) -> None:
+        if self.injector is not None:
+            self.injector.restarting(replica)
         super().restart(replica)
         if self.injector is not None:
             self.injector.restarted(replica)

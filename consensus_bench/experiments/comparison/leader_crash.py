@@ -11,6 +11,7 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
@@ -106,6 +107,8 @@ def crash_runs(setup: Setup) -> list[Run]:
                 len(few), config["probe_trials"] * _FULLY_PROBED_GROUPS // max(planner.groups, _FULLY_PROBED_GROUPS)
             )
             runs += [planner.probe_groups(seed, config["client_timeout_ms"]) for seed in more_seeds(few, count)]
+            if setup.workload.locality is not UNSET:  # the contended key's group need not be one of a site's own
+                runs += [planner.probe_groups(seed, config["client_timeout_ms"], _CONTENDED) for seed in few]
         elif planner.has_leader:  # it orders all keys alike, so a contended key needs no trials of its own
             runs += [planner.probe(_OTHER_SITES, seed) for seed in more_seeds(few, config["probe_trials"])]
         else:
@@ -148,16 +151,17 @@ class _Planner:
         before_s = _BEFORE_ELECTION_S if self.has_leader else BEFORE_S
         at_s = self._crash_s(seed, before_s)
         after_s = min(MAX_AFTER_S, _PROBED_OUTAGES * self._outage_s)
-        workload = Workload(rate=rate, conflict=conflict, size=size)
+        locality = setup.workload.locality if self.groups > 1 else UNSET
+        workload = Workload(rate=rate, conflict=conflict, size=size, locality=locality)
         base = run_settings(setup, self._entry, seed, workload, at_s + after_s, at_s - before_s)
         route = "nearest" if base.route == "leader" else base.route
         base = replace(base, trace=None, route=route, client_timeout_ms=_NEVER_MS)
         settings = replace(_crashing(base, _during_a_write_s(base, at_s), after_s), drain_s=0.0)
         return self._run(name, settings, rate * (at_s + self._two_elections_s / 2), 0.0)
 
-    def probe_groups(self, seed: int, client_timeout_ms: float) -> Run:
+    def probe_groups(self, seed: int, client_timeout_ms: float, name: str = _OTHER_SITES) -> Run:
         """Plan a probe trial in which every write ends. Clients retry, because a group's nearest member may crash."""
-        run = self.probe(_OTHER_SITES, seed)
+        run = self.probe(name, seed)
         return replace(run, settings=replace(run.settings, client_timeout_ms=client_timeout_ms, drain_s=self._outage_s))
 
     def _crash_s(self, seed: int, before_s: float) -> float:

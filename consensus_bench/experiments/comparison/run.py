@@ -32,9 +32,11 @@ from consensus_bench.experiments.comparison.scorecard import (
 )
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.fields import Config
+from consensus_bench.experiments.config.ignored import for_manifest, warn_of
 from consensus_bench.experiments.config.resolve import Setup, prepare
 from consensus_bench.experiments.config.run_list import Run, plan, size_note
 from consensus_bench.experiments.config.scenario import Scenario, merged, read_toml
+from consensus_bench.experiments.metrics._treatment import faults_before_load
 from consensus_bench.experiments.metrics.intervals import more_seeds, runs_for
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import Job, Notify, run_scenario, run_tasks
@@ -130,7 +132,13 @@ def plan_comparison(scenario: Scenario, where: str, notify: Notify) -> Job:
 def run_prepared(setup: Setup, progress: Progress = silent) -> ComparisonResult:
     """Run a scenario and write its folder; finished runs are reused. On Ctrl-C, write the tables of the finished runs
     and raise ``Interrupted``."""
-    return run_scenario(setup, Result, partial(_run_and_write, setup, plan(setup), progress), FILES)
+    runs = plan(setup)
+    warn_of(_early_faults(runs))
+    return run_scenario(setup, Result, partial(_run_and_write, setup, runs, progress), FILES)
+
+
+def _early_faults(runs: list[Run]) -> list[str]:
+    return faults_before_load(next(run.settings for run in runs if run.purpose == "main"))
 
 
 def _run_and_write(setup: Setup, runs: list[Run], progress: Progress, parts: Checkpoints[Result]) -> Done:
@@ -227,6 +235,10 @@ class _Comparison:
             "crash": crash_settings(setup.scenario, largest_rtt_ms(setup)),
             "seeds": list(dict.fromkeys(run.seed for run in runs if run.purpose == "main")),
         }
+        manifest |= for_manifest([*manifest.get("ignored_settings", ()), *_early_faults(runs)])
+        for run in runs if setup.scenario.faults else ():
+            if run.purpose == "main" and run.key in results and (numbers := results[run.key].numbers):
+                manifest.setdefault("not_injected", {})[run.protocol] = numbers.diagnosis.not_injected
         if self._published:  # their replay commands need the option
             more = manifest_of(with_published_order(setup), self._published, results, command_line)
             manifest |= {name: manifest[name] + more[name] for name in ("violations", "undecided")}

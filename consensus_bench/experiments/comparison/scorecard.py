@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+import math
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -43,6 +45,7 @@ SCORECARD: Final = (
     "worst_site", "batch_size", "cpu_us_per_op", "flip_factor", "safety", *RECOVERIES, *variants(SCORECARD_LATENCIES),
     "max_throughput_configured_ops", "max_throughput_best_ops", "best_variant", FAILOVER_TAIL, "leader_changes",
     *(f"{keys}_{name}" for keys in _POPULATIONS for name in ("count", "p50_ms", "p90_ms", "p99_ms")), *WAITS,
+    "cause", "failover_cause",
 )  # fmt: skip
 SAMPLES_FILE: Final = "scorecard_samples.csv"
 SAMPLES: Final = ("protocol", "seed", "metric", "value")
@@ -81,6 +84,8 @@ def write_scorecard(
         if name == RECOVERIES[0] and (len(values) >= _TAIL_TRIALS or not any(values)):
             rows[label][FAILOVER_TAIL] = quantile(sorted(values), 0.95)
     crashes = read_csv(folder / "crash.csv")
+    timed = (*crashes, *(line for line in read_csv(folder / SAMPLES_FILE) if line["metric"] in (*RECOVERIES, *WAITS)))
+    down = {(line["protocol"], line["seed"]) for line in timed if line.get("value", line.get("downtime_ms")) == "inf"}
     unbatched: dict[str, Capacity] = {}
     for label, row in rows.items():
         row["safety"] = _safety([results[run.key] for run in runs if run.protocol == label and run.key in results])
@@ -98,10 +103,23 @@ def write_scorecard(
         row |= _configured_and_best(own) if setup.scenario.method > 1 else {}
         main = [run for run in _finished_main_runs(runs, results) if run.protocol == label]
         row["leader_changes"] = max((len(_leader_changes(run, results[run.key])) for run in main), default=None)
+        row["cause"] = _usual_cause(results[run.key] for run in main if _has_unanswered(results[run.key]))
+        if any(row.get(name) == math.inf for name in SCORECARD if name.startswith("failover_")):
+            trials = (run for run in runs if run.purpose == "crash" and run.protocol == label and run.key in results)
+            row["failover_cause"] = _usual_cause(results[run.key] for run in trials if (label, str(run.seed)) in down)
     if len(unbatched) > 1:
         *_, second, first = sorted(unbatched, key=lambda label: unbatched[label].ops)
         rows[first]["flip_factor"] = flip_factor(unbatched[first], unbatched[second].ops)
     write_csv(folder / SCORECARD_FILE, SCORECARD, ([row.get(name) for name in SCORECARD] for row in rows.values()))
+
+
+def _has_unanswered(result: Result) -> bool:
+    return any(check.property == ANSWERED and check.verdict != "holds" for check in result.checks)
+
+
+def _usual_cause(results: Iterable[Result]) -> str | None:
+    causes = Counter(each.numbers.diagnosis.cause if each.numbers else "it raised an exception" for each in results)
+    return max(causes, key=causes.__getitem__, default=None)
 
 
 def _configured_and_best(searches: Sequence[Findings]) -> dict[str, Any]:

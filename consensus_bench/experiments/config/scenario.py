@@ -145,8 +145,8 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "Set the simulated time of each run, including the warm-up.", "SECONDS", "Runs", common=True, above=0,
         most=MAX_DURATION_S, always_saved=True)] = 16.0
     warmup: Annotated[float, Setting(
-        "Exclude this much simulated time at the start from the measurements.", "SECONDS", "Runs",
-        always_saved=True)] = 1.0
+        "Exclude this much simulated time from the measurements. An open loop starts halfway through it.", "SECONDS",
+        "Runs", always_saved=True)] = 1.0
     client_timeout_ms: Annotated[float, Setting(
         "Retry a request at another replica after this time.", "MS", "Load", name="client_timeout", least=1, most=1e9,
         always_saved=True)] = 10_000.0

@@ -22,7 +22,7 @@ from consensus_bench.experiments.runs.tables import Row, read_csv, write_csv
 FAILOVER: Final = (
     "protocol", "seed", "fault", "site", "detect_ms", "elect_ms", "unavailable_ms", "recovered_ms", "failed",
     "given_up", "retried", "duplicates", "recovered90_ms", "downtime_ms", "longest_wait_ms", "delayed_share",
-    "leader_changes", "last_leader_ms", "majority_lost",
+    "leader_changes", "last_leader_ms", "majority_lost", "overloaded", "cause", "effective_faults",
 )  # fmt: skip
 _OUTAGE_ONLY_COLUMNS: Final = tuple(name for name in Outage.__struct_fields__ if name not in FAILOVER)
 OUTAGES: Final = (
@@ -37,7 +37,7 @@ OUTAGES: Final = (
     "duration_s",
 )
 SUMMARY: Final = ("protocol", "fault", "seed", "site", "metric", "trials", "median_ms", "p99_ms", "worst_ms")
-FAULTS: Final = ("protocol", "seed", "fault", "kind", "target", "start_ms", "end_ms", "outcome")
+FAULTS: Final = ("protocol", "seed", "fault", "kind", "target", "start_ms", "end_ms", "outcome", "keys")
 METRICS: Final = ("detect", "elect", "unavailable", "recovered")
 TIMELINE: Final = ("protocol", "seed", "site", "second", "completed_ops")
 
@@ -93,11 +93,13 @@ def _failover(planned: list[Trial], results: dict[str, TrialResult]) -> Iterator
 def rows_of_trial(trial: Trial, cost: FaultImpact) -> Iterator[tuple[Any, ...]]:
     """Yield one trial's rows of ``failover.csv``."""
     for site, o in cost.outages.items():
+        needs_cause = o.ongoing or o.write_ongoing or o.longest_wait_ms == math.inf or cost.diagnosis.lost_groups
         yield (
             trial.protocol, trial.seed, trial.fault, site, cost.detect_ms, cost.elect_ms, o.unavailable_ms,
             o.recovered_ms, o.failed, o.given_up, o.retried, cost.duplicates, o.recovered_ms,
             None if o.unavailable_ms is None else downtime_of(o), o.longest_wait_ms, o.delayed_share,
-            cost.leader_changes, cost.last_leader_ms, int(_has_lost_majority(trial, cost)),
+            cost.leader_changes, cost.last_leader_ms, int(_has_lost_majority(trial, cost)), int(cost.overloaded),
+            cost.diagnosis.cause if needs_cause else None, "; ".join(cost.effective) or None,
         )  # fmt: skip
 
 
@@ -137,9 +139,20 @@ def _summary(planned: list[Trial], results: dict[str, TrialResult]) -> Iterator[
 def _faults(planned: list[Trial], results: dict[str, TrialResult]) -> Iterator[Row]:
     for trial in planned:
         numbers = results[trial.key].verdict.numbers if trial.key in results else None
-        for start_ns, end_ns, kind, target, outcome, _ in numbers.faults if numbers else ():
+        if numbers is None:
+            continue
+        for number, (start_ns, end_ns, kind, target, outcome, _) in enumerate(numbers.faults):
             times = (start_ns / NS_PER_MS, end_ns / NS_PER_MS)
-            yield (trial.protocol, trial.seed, trial.fault, kind, target, *times, outcome)
+            yield (
+                trial.protocol,
+                trial.seed,
+                trial.fault,
+                kind,
+                target,
+                *times,
+                outcome,
+                numbers.diagnosis.keys.get(number),
+            )
 
 
 def _timeline(planned: list[Trial], results: dict[str, TrialResult], several_faults: bool) -> Iterator[Row]:

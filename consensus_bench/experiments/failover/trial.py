@@ -18,14 +18,16 @@ from consensus_bench.contract import Options
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import TYPICAL_LATENCY_S, main_settings
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.scenario import Failover, reroute_pairs
-from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, column
-from consensus_bench.experiments.metrics.outage import Outage, outage
+from consensus_bench.experiments.metrics._treatment import effective_faults
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, with_stalls
+from consensus_bench.experiments.metrics.outage import Outage, _worst_interval_ns, outage
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import Result, _collector_paused, run_and_check, window_of
 from consensus_bench.simulation.early_end import end_after_recovery
 from consensus_bench.simulation.faults import Fault
-from consensus_bench.simulation.faults.effects import NO_EFFECT, Injected
+from consensus_bench.simulation.faults.effects import NO_EFFECT, Diagnosis, Injected
 from consensus_bench.simulation.faults.kinds import KINDS, AdminCommand
 from consensus_bench.simulation.faults.parsing import SHORT, fault_line
 from consensus_bench.simulation.faults.times import time_text
@@ -38,6 +40,7 @@ if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
 
 ALL: Final = "ALL"
+_END_OF_TIME_NS: Final = 1 << 62
 
 
 class Trial(msgspec.Struct, frozen=True):
@@ -60,6 +63,7 @@ class FaultImpact(msgspec.Struct, frozen=True):
     """The measurements of one trial. Times in ms are relative to the fault.
 
     ``detect_ms`` is when a replica first suspected a failure, and ``elect_ms`` is the first commit under a new leader.
+    If the fault repeats, these and ``last_leader_ms`` belong to the repetition that caused the longest outage.
     ``outages`` is keyed by client site and ``ALL``. ``timeline`` counts each site's completed operations per second.
     ``new_leader`` is the last replica that was elected after the fault, if any.
     ``duplicates`` is always 0, because executing a command twice fails the run's checks.
@@ -84,6 +88,11 @@ class FaultImpact(msgspec.Struct, frozen=True):
     """When every group that held an election after the fault had a new leader."""
     stopped: tuple[str, ...] = ()
     """The logged targets of the faults that kept a replica from running until the trial ended."""
+    diagnosis: Diagnosis = Diagnosis()
+    overloaded: bool = False
+    """Whether the backlog was already growing before the fault."""
+    effective: tuple[str, ...] = ()
+    """The kinds of the faults that took effect."""
 
 
 class TrialResult(msgspec.Struct, frozen=True):
@@ -193,13 +202,15 @@ def cost(world: ObservedRun, table: Table, sites: tuple[str, ...]) -> FaultImpac
     before_fault = range(window_of(world.settings).start_ns, fault_ns)
     by_site = {site: table[column(table, "site") == number] for number, site in enumerate(sites)}
     outages = {site: outage_in(world, rows, fault_ns) for site, rows in {**by_site, ALL: table}.items()}
-    detected = [at for at, _ in world.suspicions if at >= fault_ns]
+    reported = _reported_repetition(world, table, fault_ns, outages[ALL])
+    detected = [at for at, _ in world.suspicions if at in reported]
+    first_elected = [at for at, _ in world.elections if at in reported]
     elected = [(at, replica) for at, replica in world.elections if at >= fault_ns]
     elections = _without_transfers(world) if _is_steered(world) else world.elections
     impact = FaultImpact(
         fault_ns=fault_ns,
-        detect_ms=(detected[0] - fault_ns) / NS_PER_MS if detected else None,
-        elect_ms=_first_commit_ms(table, elected[0][0], fault_ns) if elected else None,
+        detect_ms=(detected[0] - reported.start) / NS_PER_MS if detected else None,
+        elect_ms=_first_commit_ms(table, first_elected[0], reported.start) if first_elected else None,
         outages=outages,
         timeline={site: _per_second(_of_workload(rows), world.settings.duration_s) for site, rows in by_site.items()},
         new_leader=elected[-1][1] if elected else None,
@@ -207,31 +218,51 @@ def cost(world: ObservedRun, table: Table, sites: tuple[str, ...]) -> FaultImpac
         false_elections=sum(at in before_fault for at, _ in elections),
         leader_changes=sum(at >= fault_ns and old != new for (_, old), (at, new) in pairwise(world.elections)),
         duration_s=world.settings.duration_s,
-        last_leader_ms=(elected[0][0] - fault_ns) / NS_PER_MS if elected else None,
+        last_leader_ms=(first_elected[0] - reported.start) / NS_PER_MS if first_elected else None,
         stopped=tuple(entry.target for entry in world.fault_log if _stops_for_good(entry, world.settings)),
+        diagnosis=getattr(world, "diagnosis", Diagnosis()),  # a live run has none
+        overloaded=with_stalls(Window(before_fault.start, fault_ns), table).rising,
+        effective=tuple(effective_faults(world.fault_log)),
     )
-    return _over_groups(impact, world, table) if has_several_groups(world.settings) else impact
+    return _over_groups(impact, world, table, reported) if has_several_groups(world.settings) else impact
+
+
+def _reported_repetition(world: ObservedRun, table: Table, fault_ns: int, whole: Outage) -> range:
+    """Return the times that belong to the occurrence of the fault that caused the longest outage.
+
+    They last until the first occurrence after that outage. If other operations continued, it is the longest wait.
+    """
+    line = fault_line(world.settings.faults[0])
+    later = [e.start_ns for e in world.fault_log if e.line == line and e.start_ns > fault_ns and e.outcome != NO_EFFECT]
+    if not later:
+        return range(fault_ns, _END_OF_TIME_NS)
+    by_gap = whole.unavailable_ms is not None and downtime_of(whole) > 0
+    begin_ns, end_ns = _worst_interval_ns(table, window_of(world.settings), fault_ns, by_gap=by_gap)
+    start_ns = min([fault_ns, *(at for at in later if at < end_ns)], key=lambda at: abs(at - begin_ns))
+    return range(start_ns, min((at for at in later if at >= end_ns), default=_END_OF_TIME_NS))
 
 
 def _stops_for_good(entry: Injected, settings: Settings) -> bool:
     return KINDS.get(entry.kind, Fault).stops and entry.end_ns >= round(settings.duration_s * NS_PER_S)
 
 
-def _over_groups(impact: FaultImpact, world: ObservedRun, table: Table) -> FaultImpact:
+def _over_groups(impact: FaultImpact, world: ObservedRun, table: Table, reported: range) -> FaultImpact:
     """Replace what follows one leader by the elections of all groups."""
     elections = _group_elections(world)
     leaders: dict[int, int] = {}
     first_ns: dict[int, int] = {}
     changes = 0
     for at_ns, group, machine in elections:
-        if at_ns >= impact.fault_ns:
+        if at_ns in reported:
             first_ns.setdefault(group, at_ns)
+        if at_ns >= impact.fault_ns:
             changes += leaders.get(group, machine) != machine
         leaders[group] = machine
-    last_ms = (max(first_ns.values()) - impact.fault_ns) / NS_PER_MS if first_ns else None
+    last_ms = (max(first_ns.values()) - reported.start) / NS_PER_MS if first_ns else None
     keys, is_answered = column(table, "key"), column(table, "answered_ns") != NEVER
-    if first_ns and set(keys[keys >= FIRST_KEY].tolist()) - set(keys[is_answered].tolist()):
-        last_ms = math.inf  # one of the affected groups never served a write
+    unserved = set(keys[keys >= FIRST_KEY].tolist()) - set(keys[is_answered].tolist())
+    if first_ns and (unserved or impact.diagnosis.lost_groups):
+        last_ms = math.inf  # one of the affected groups never serves again
     before_fault = range(window_of(world.settings).start_ns, impact.fault_ns)
     return msgspec.structs.replace(
         impact,

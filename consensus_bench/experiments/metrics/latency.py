@@ -64,6 +64,8 @@ class Window(msgspec.Struct, frozen=True):
     """Whether the workload is a recorded trace. A trace has a fixed end, so its latencies are not censored."""
     stalled: bool | None = None
     """Whether stalls account for the run's high latencies, which are then not censored. None if not yet determined."""
+    rising: bool = False
+    """Whether the backlog of the whole run grows. It is determined together with ``stalled``."""
 
     @property
     def seconds(self) -> float:
@@ -149,7 +151,8 @@ def with_stalls(window: Window, table: Table) -> Window:
     """Determine ``stalled``. Do so before selecting a site, whose operations may wait for another site's stall."""
     if window.stalled is not None:
         return window
-    return msgspec.structs.replace(window, stalled=only_stalled(table[due_within(table, window)], window.end_ns))
+    stalled = only_stalled(table[due_within(table, window)], window.end_ns)
+    return msgspec.structs.replace(window, stalled=stalled, rising=not stalled and _backlog_grows(table, window))
 
 
 def latency_samples(table: Table, window: Window, metric: Metric) -> LatencySamples:
@@ -194,7 +197,8 @@ def _is_steady(completed: Table) -> bool:
 def _backlog_grows(table: Table, window: Window) -> bool:
     """Whether the number of operations in flight grows significantly in each of the window's last three quarters.
 
-    The counts are treated as Poisson, so their variance equals their mean.
+    The counts are treated as Poisson, so their variance equals their mean. One site has few operations, so if the
+    whole run's backlog grows, only its growth over the three quarters together has to be significant.
     """
     import numpy as np
 
@@ -202,6 +206,8 @@ def _backlog_grows(table: Table, window: Window) -> bool:
     response_ns = np.sort(column(table, "answered_ns")[column(table, "answered_ns") != NEVER])
     ends = np.linspace(window.start_ns, window.end_ns, 5)[1:]
     in_flight = np.searchsorted(due, ends) - np.searchsorted(response_ns, ends)
+    if window.rising and (np.diff(in_flight) > 0).all():
+        return bool(in_flight[-1] - in_flight[0] > 2 * np.sqrt(in_flight[-1] + in_flight[0]))
     return bool((np.diff(in_flight) > 2 * np.sqrt(in_flight[1:] + in_flight[:-1])).all())
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 
-from consensus_bench.experiments.metrics.availability import response_gaps
+from consensus_bench.experiments.metrics.availability import _end_ns, response_gaps
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, is_of_kind, prefixed
 from consensus_bench.experiments.metrics.latency import (
     NS_PER_MS,
@@ -170,6 +170,17 @@ def _gaps(table: Table, window: Window, fault_ns: int) -> _Gaps:
         int((np.minimum(end, fault_ns) - begin).max(initial=0)) / NS_PER_MS,
         bool(len(length) and end[-1] == window.end_ns and length[-1] > ordinary_ns),
     )
+
+
+def _worst_interval_ns(table: Table, window: Window, fault_ns: int, *, by_gap: bool) -> tuple[int, int]:
+    """Return the start and end of the longest gap between responses after a fault, or else of the longest wait."""
+    begin, end = response_gaps(table, window) if by_gap else (column(table, "due_ns"), _end_ns(table))
+    end = end.clip(max=window.end_ns)
+    begin, end = begin[end > fault_ns], end[end > fault_ns]
+    if not len(end):
+        return fault_ns, fault_ns
+    longest = (end - begin).argmax()
+    return int(begin[longest]), int(end[longest])
 
 
 def _recovery_ns(table: Table, window: Window, fault_ns: int) -> int:

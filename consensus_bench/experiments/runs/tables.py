@@ -93,7 +93,7 @@ RESOURCES: Final = (
     "groups_hosted",
 )
 BOUNDS: Final = ("protocol", "site", "metric", "bound_ms", "floor_ms")
-FAULTS: Final = ("protocol", "seed", "kind", "target", "start_ms", "end_ms", "outcome", "fault")
+FAULTS: Final = ("protocol", "seed", "kind", "target", "start_ms", "end_ms", "outcome", "fault", "keys")
 RECORDED: Final = ("protocol", "seed", "time_s", "metric", "site", "value")
 
 _FORMULA: Final = re.compile(r"[=@]|[+-](?![\d.]*$)")
@@ -363,8 +363,9 @@ def _bounds(setup: Setup) -> Iterator[Row]:
 def _faults(done: list[tuple[Run, Numbers]]) -> Iterator[Row]:
     """The injected faults, in simulated time."""
     for run, numbers in done:
-        for start_ns, end_ns, kind, target, outcome, line in numbers.faults:
-            yield (run.protocol, run.seed, kind, target, start_ns / NS_PER_MS, end_ns / NS_PER_MS, outcome, line)
+        for number, (start_ns, end_ns, kind, target, outcome, line) in enumerate(numbers.faults):
+            times = (start_ns / NS_PER_MS, end_ns / NS_PER_MS)
+            yield (run.protocol, run.seed, kind, target, *times, outcome, line, numbers.diagnosis.keys.get(number))
 
 
 def _recorded(done: list[tuple[Run, Numbers]]) -> Iterator[Row]:

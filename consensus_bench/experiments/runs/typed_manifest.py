@@ -223,6 +223,8 @@ class Manifest(msgspec.Struct, frozen=True):
     crash: _Crash | None = None
     fault_kinds: dict[str, str] = {}
     faults_without_effect: list[str] = msgspec.field(default=[], name="struck_nobody")
+    not_injected: dict[str, dict[str, str]] = {}
+    """By protocol and fault, why the fault never began."""
     live: RecordedLive | None = None
     summary: dict[str, Any] = {}
     """The totals of a soak, or the statistics of election times."""

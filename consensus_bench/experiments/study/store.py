@@ -39,7 +39,10 @@ if TYPE_CHECKING:
 RESULTS: Final = "results"
 _PLAN: Final = f"{RESULTS}/.plan.msgpack"
 SHARD_TABLE: Final = re.compile(r"\d+-of-\d+\.parquet")
-_TEXT_COLUMNS: Final = ("protocol", "site", "metric", "fault", "bottleneck", "bottleneck_resource", "bottleneck_site")
+_TEXT_COLUMNS: Final = (
+    "protocol", "site", "metric", "fault", "bottleneck", "bottleneck_resource", "bottleneck_site", "cause",
+    "effective_faults",
+)  # fmt: skip
 _INTEGER_COLUMNS: Final = (
     "seed",
     "count",

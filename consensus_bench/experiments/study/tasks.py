@@ -13,6 +13,7 @@ import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol, user_digest
+from consensus_bench.experiments.comparison.scorecard import _has_unanswered
 from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.ignored import ignored_fields, ignored_settings
 from consensus_bench.experiments.config.resolve import split_entry
@@ -27,6 +28,7 @@ from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.failover.run import trial_command
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
 from consensus_bench.experiments.failover.trial import Trial, run_trial, trials
+from consensus_bench.experiments.metrics._treatment import effective_faults
 from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.runs.manifest import single_run_scenario
 from consensus_bench.experiments.runs.measure import NO_ERROR, measure
@@ -46,6 +48,8 @@ Rows: TypeAlias = list[tuple[Any, ...]]
 ELECTIONS: Final = "elections"
 ELECTION_COLUMNS: Final = ("protocol", "seed", "elections", "without_leader", *election_tables.TIMES)
 SEARCH_COLUMNS: Final = ("protocol", "seed", *Maximum._fields)
+_FAULT_COLUMNS: Final = ("cause", "effective_faults")
+"""The last cells of a ``Simulation``'s rows. The results have them only if the study has faults."""
 SAMPLE_OPERATIONS: Final = 1000
 """The approximate number of operations simulated to estimate a run's speed."""
 ELECTION: Final = 12
@@ -144,7 +148,11 @@ class Simulation(msgspec.Struct, frozen=True):
         result, table = measure(self.run, stop)
         if result.numbers and result.numbers.metrics:
             warn_once("a study does not store the metrics that processes record; use compare for those")
-        return [] if result.numbers is None else rows_of_run(self.run, table), result.checks
+        if result.numbers is None:
+            return [], result.checks
+        cause = result.numbers.diagnosis.cause if _has_unanswered(result) else None
+        faults = "; ".join(effective_faults(result.numbers.faults, self.run.settings.faults)) or None
+        return [(*row, cause, faults) for row in rows_of_run(self.run, table)], result.checks
 
     def shortened(self) -> Work:
         settings, share = _short(self.run.settings, self.weight)

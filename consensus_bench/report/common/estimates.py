@@ -20,6 +20,13 @@ def plus_minus(found: Interval, digits: int = 1) -> str:
 
 
 def mean_by_share(rows: Frame, measure: str, share: Series | float, by: list[str], sort: bool = False) -> Series:
-    """Return each group's mean of ``measure``, weighted by ``share``, or NaN if a value is missing."""
-    groups = rows.assign(share=share, weighted=rows[measure] * share).groupby(by, sort=sort)
+    """Return each group's mean of ``measure``, weighted by ``share``, or NaN if a value is missing.
+
+    A row for all sites has no weight, but makes the mean unbounded if it is. One site may have too few samples to tell.
+    """
+    rows = rows.assign(share=share, weighted=rows[measure] * share)
+    if "site" in rows and not (together := rows["site"] == "ALL").all():
+        rows.loc[together, "share"] = 0
+        rows.loc[together, "weighted"] = rows[measure].where(rows[measure] == math.inf, 0.0)
+    groups = rows.groupby(by, sort=sort)
     return (groups["weighted"].sum() / groups["share"].sum()).where(groups["weighted"].count() == groups.size())

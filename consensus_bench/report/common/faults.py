@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
-from consensus_bench.report.common.formatting import Places, display_name
+from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.frames import Frame, records, split_by
 from consensus_bench.report.load import Run
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
@@ -14,6 +15,7 @@ from consensus_bench.simulation.faults.kinds import KINDS, AdminCommand, Fault
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 
 FAULT: Final = "#B22222"
+MISSED: Final = "a fault missed"
 MAX_LABELS: Final = 10
 CHARACTER_INCHES: Final = 0.065
 SHORTEST_SHARE: Final = 0.004
@@ -97,8 +99,8 @@ def outcomes(faults: Frame) -> list[str]:
     for (kind, outcome, protocol), rows in split_by(notable, ["kind", "outcome", "protocol"]).items():
         first, times = rows.iloc[0], (rows["end_ms"] - rows["start_ms"]).sort_values()
         runs = "" if len(rows) == 1 else f" ({len(rows)} occurrences)"
-        took_effect = outcome == TOOK_EFFECT and times.iloc[-1] > 0
-        after = f" after {rounded(times.iloc[len(times) // 2])} ms" if took_effect else ""
+        took_time = outcome == TOOK_EFFECT and times.iloc[-1] > 0
+        after = f" after {rounded(times.iloc[len(times) // 2])} ms" if took_time else ""
         result = f"had {NO_EFFECT}" if outcome == NO_EFFECT else outcome
         preposition = "by" if is_admin[rows.index[0]] else "on"  # an admin command is executed by its target
         at = f"{first['start_ms'] / 1e3:.3f} s"
@@ -118,10 +120,35 @@ def without_target(run: Run) -> list[str]:
     for fault in run.recorded.scenario.faults:
         key, value = ("kind", fault["kind"]) if older else ("fault", fault_line(parse_fault(fault)))
         injected = set(rows[rows[key] == value]["protocol"]) if len(rows) else set()
-        not_injected = [display_name(protocol) for protocol in run.protocols if protocol not in injected]
-        if not_injected:
-            lines.append(f"{fault['kind']}:{fault['target']} was never injected under {', '.join(not_injected)}")
+        by_reason: dict[str, list[str]] = {}
+        for protocol in (protocol for protocol in run.protocols if protocol not in injected):
+            reason = run.recorded.not_injected.get(protocol, {}).get(value)
+            by_reason.setdefault(f": {reason}" if reason else "", []).append(display_name(protocol))
+        for why, names in by_reason.items():
+            lines.append(f"{fault['kind']}:{fault['target']} was never injected under {', '.join(names)}{why}")
     return lines
+
+
+def took_effect(faults: Frame) -> Frame:
+    """Select the rows of ``faults.csv`` that had an effect. Those of older releases, without an outcome, all count."""
+    return faults[faults["outcome"].isna() | (faults["outcome"] == TOOK_EFFECT)]
+
+
+def not_ranked(protocols: Sequence[str], reason: str, where: str = "") -> list[str]:
+    """Return a sentence on ``protocols``, if there are any. They are the object of ``reason``."""
+    if not protocols:
+        return []
+    verb, pronoun = ("is", "it") if len(protocols) == 1 else ("are", "them")
+    return [f"{joined(map(display_name, protocols))} {verb} not ranked{where}: {reason} {pronoun}."]
+
+
+def not_recovering(causes: Mapping[str, str], where: str = "") -> list[str]:
+    """Return a sentence for each distinct one of ``causes``, which are by protocol."""
+    sentences = []
+    for cause in dict.fromkeys(causes.values()):
+        names = [display_name(protocol) for protocol in causes if causes[protocol] == cause]
+        sentences.append(f"{joined(names)} {'does' if len(names) == 1 else 'do'} not recover{where}: {cause}.")
+    return sentences
 
 
 def effects(run: Run) -> list[str]:

@@ -15,7 +15,7 @@ from consensus_bench.report.frames import Frame, Series, indexed_rows
 
 LONGEST_WAIT: Final = (
     "While some groups have no leader, the others keep responding. All protocols are therefore compared by the longest "
-    "wait of an operation, with a write to every affected group at the fault."
+    "wait of an operation, with a write at the fault to every affected group that the site uses."
 )
 _IDLE_CPU: Final = (
     "Utilization counts each heartbeat as one ordinary message and timers as free, so it does not predict the idle CPU "

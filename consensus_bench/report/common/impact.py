@@ -171,7 +171,7 @@ def downtime(ms: float) -> str:
         return MISSING
     if math.isinf(ms):
         return "does not recover"
-    return f"{round(ms / 1000, 2):g}" if ms < 100 else rounded(ms / 1000)
+    return f"{round(ms / 1000, 3 if ms < 10 else 2):g}" if ms < 100 else rounded(ms / 1000)
 
 
 def crash_table(trials: Frame, sites: Mapping[str, str]) -> Table:

@@ -7,6 +7,7 @@ from collections.abc import Collection
 from typing import Final, Literal, NamedTuple
 
 from consensus_bench.experiments.metrics.intervals import difference
+from consensus_bench.report.compare._verdicts import growing, without_spared
 from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, MIN_SAMPLES
 from consensus_bench.report.compare.summary import (
     TIE_TOLERANCE,
@@ -47,9 +48,11 @@ def fastest(run: Run, values: Series, metric: str, name: str) -> str | None:
     A percentile needs enough samples, the protocol must not be less available than another, and with several seeds
     its lead over each other protocol must be significant.
     """
+    if not len((run := without_spared(run)).summary):
+        return None
     table = overall(run, metric)
-    best = lowest(values, TIE_TOLERANCE, resolution=0.1)
-    if best is None or (table["count"] < MIN_SAMPLES.get(name, 0)).any():
+    best = lowest(values.reindex(run.protocols), TIE_TOLERANCE, resolution=0.1)
+    if best is None or best in growing(run) or (table["count"] < MIN_SAMPLES.get(name, 0)).any():
         return None
     if table["in_time_share"][best] < table["in_time_share"].max() - MAX_AVAILABILITY_GAP:
         return None
@@ -59,6 +62,8 @@ def fastest(run: Run, values: Series, metric: str, name: str) -> str | None:
 
 def latency_leaders(run: Run) -> list[str]:
     """Return the protocols with the lowest mean latency, which tie with each other, or none if no other is slower."""
+    if not len((run := without_spared(run)).summary):
+        return []
     means, by_seed = overall(run)["sites_mean_ms"].dropna(), _by_seed(run, "execute", "mean_ms")
     ranking = rank_with_ties({str(name): ms for name, ms in means.items()})
     for count in range(1, len(ranking)):
@@ -80,7 +85,7 @@ def _by_seed(run: Run, metric: str, name: str) -> Frame:
     """Return the statistic with a row per seed and a column per protocol."""
     rows = run.summary[(run.summary["metric"] == metric) & (run.summary["seed"] != "ALL")]
     if name == "mean_ms":
-        return mean_over_sites(run, rows[rows["site"] != "ALL"], ["seed", "protocol"]).unstack("protocol")
+        return mean_over_sites(run, rows, ["seed", "protocol"]).unstack("protocol")
     return by_site_weights(rows[rows["site"] == "ALL"]).pivot(index="seed", columns="protocol", values=name)
 
 

@@ -10,6 +10,7 @@ from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAIT
 from consensus_bench.report.common.formatting import display_name, joined, under_each
 from consensus_bench.report.common.groups import has_several_groups
 from consensus_bench.report.common.impact import outage_text
+from consensus_bench.report.compare._verdicts import growing, without_spared
 from consensus_bench.report.compare.best import latency_leaders, throughput_leaders
 from consensus_bench.report.compare.lead_limits import LeadLimits, lead_limits
 from consensus_bench.report.compare.recovery import first_to_recover, has_recoveries, longer_tails
@@ -32,7 +33,9 @@ def conclusions(run: Run) -> list[_Conclusion]:
     """Return at most one conclusion per topic. A single protocol has none."""
     if len(run.protocols) < 2 or not len(run.summary):
         return []
-    return [*(_availability(run) or _latency(run)), *_throughput(run), *_failover(run)]
+    ranked = without_spared(run)
+    first = _availability(ranked) or _latency(ranked) if len(ranked.summary) else []
+    return [*first, *_throughput(run), *_failover(run)]
 
 
 def _names(protocols: Iterable[str]) -> str:
@@ -47,9 +50,11 @@ def _availability(run: Run) -> list[_Conclusion]:
     """If availability differs, it replaces latency: a protocol that rarely responds could otherwise appear fastest."""
     table = overall(run)
     behind = table["in_time_share"] < table["in_time_share"].max() - MAX_AVAILABILITY_GAP
+    winners = tuple(table.index[~behind & table["count"].notna() & ~table.index.isin(growing(run))])
     if not behind.any():
         return []
-    winners = tuple(table.index[~behind & table["count"].notna()])
+    if not winners:
+        return [_Conclusion("availability", "No protocol leads in availability.")]
     names = joined(labelled(run, name) for name in winners)
     return [_Conclusion("availability", f"Highest availability: {names}.", winners)]
 

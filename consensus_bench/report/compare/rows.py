@@ -10,10 +10,11 @@ from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAIT
 from consensus_bench.experiments.comparison.limits import FAILOVER_TAIL
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY, NOT_SATURATED, OUTAGE_MS, infinite_labels, peak
-from consensus_bench.report.common.formatting import percent
+from consensus_bench.report.common.formatting import Places, percent
 from consensus_bench.report.common.groups import has_several_groups, longest_waits_ms
 from consensus_bench.report.common.impact import outage_text
 from consensus_bench.report.common.page import MISSING, latency_cell, number
+from consensus_bench.report.compare._verdicts import growing, spared
 from consensus_bench.report.compare.best import SIMILAR, fastest, highest, lowest, throughput_leaders
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.recovery import first_to_recover, has_recoveries
@@ -90,13 +91,17 @@ def degraded(run: Run) -> bool:
 def _availability(run: Run) -> Iterator[ScoreRow]:
     if not degraded(run):
         return
-    table, comparable = overall(run), is_comparable(run)
+
+    def leader(values: Series, tolerance: float, resolution: float) -> str | None:
+        best = lowest(values.drop(spared(run)), tolerance, resolution)
+        return best if is_comparable(run) and best not in growing(run) else None
+
+    table = overall(run)
     shares = table["in_time_share"]
-    best = lowest(-shares, resolution=MAX_AVAILABILITY_GAP) if comparable else None
+    best = leader(-shares, 0.0, MAX_AVAILABILITY_GAP)
     yield _row("in_time_share", "availability", "Responses within 1 s", "", shares, percent, best)
     for key, label, ms in _outages(run):
-        best = lowest(ms, SIMILAR, _GAP_RESOLUTION_MS) if comparable else None
-        yield _row(key, "availability", label, "ms", ms, outage_text, best)
+        yield _row(key, "availability", label, "ms", ms, outage_text, leader(ms, SIMILAR, _GAP_RESOLUTION_MS))
     for key, label in (("unanswered", "Operations without a response"), ("given_up", "Abandoned operations")):
         if table[key].any():
             yield _row(key, "availability", label, "", table[key], lambda count: number(count, 0))
@@ -115,6 +120,13 @@ def _outages(run: Run) -> Iterator[tuple[str, str, Series]]:
         ("site_silence_ms", "  at any one client site", worst, ["seed", "site"]),
     ):
         yield key, label, gaps.mask(gaps.index.isin(_never_recovering(run, by)), math.inf)
+
+
+def _causes(run: Run) -> dict[str, str]:
+    """Return the cause for each protocol that a row of ``_outages`` shows as not recovering."""
+    down = {name for _, _, ms in _outages(run) for name in ms.index[ms == math.inf]} if degraded(run) else set()
+    causes = _scorecard_column(run, "cause").astype(object).fillna("this folder does not record why")
+    return {name: Places(run.recorded).named(causes[name]) for name in run.protocols if name in down}
 
 
 def _never_recovering(run: Run, by: list[str]) -> list[str]:

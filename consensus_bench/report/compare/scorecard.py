@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Collection
 from typing import Final
 
 import msgspec
@@ -11,15 +12,17 @@ from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import TOO_SHORT, coordinated_omission, too_short_for
 from consensus_bench.report.common.checks import alerts, safety
 from consensus_bench.report.common.conditions import conditions
-from consensus_bench.report.common.formatting import display_name, joined
+from consensus_bench.report.common.faults import not_recovering
+from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.common.lag import falling_behind
 from consensus_bench.report.common.members import member_lines
 from consensus_bench.report.common.page import MISSING, Section, Table, latency_cell
 from consensus_bench.report.common.roles import leadership_lines, role_lines
+from consensus_bench.report.compare._verdicts import spared_note
 from consensus_bench.report.compare.best import SIMILAR as SIMILAR
 from consensus_bench.report.compare.conclusions import conclusions
+from consensus_bench.report.compare.rows import _causes, _scorecard_column, score_rows
 from consensus_bench.report.compare.rows import degraded as degraded
-from consensus_bench.report.compare.rows import score_rows
 from consensus_bench.report.compare.stale_reads import stale_note
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.frames import indexed_rows
@@ -85,10 +88,18 @@ def first_paragraph(run: Run) -> str:
 def _problems(run: Run) -> list[str]:
     if not len(run.summary):
         return [*alerts(run), "No results: no latency run finished and passed its checks."]
-    return [*alerts(run), *_no_mean(run)]
+    return [*alerts(run), *_verdict_notes(run)]
 
 
-def _no_mean(run: Run) -> list[str]:
+def _verdict_notes(run: Run) -> list[str]:
+    """Say why protocols do not recover, lack a mean latency or are not ranked."""
+    causes, crashes = _causes(run), _scorecard_column(run, "failover_cause").dropna()
+    after_crash = {str(name): Places(run.recorded).named(cause) for name, cause in crashes.items()}
+    down = [*not_recovering(causes), *not_recovering(after_crash, " from a leader crash")]
+    return [*down, *_no_mean(run, explained=causes), *spared_note(run)]
+
+
+def _no_mean(run: Run, explained: Collection[str]) -> list[str]:
     """Explain why protocols have no finite mean latency, in one sentence per cause."""
     short, by_cause = too_short_for(run), dict[str, list[str]]()
     for protocol, row in indexed_rows(overall(run)).items():
@@ -96,7 +107,7 @@ def _no_mean(run: Run) -> list[str]:
             cause = "no run finished and passed its checks"
         elif math.isnan(row["sites_mean_ms"]):
             cause = "a site has no measured operation"
-        elif math.isinf(row["sites_mean_ms"]):
+        elif math.isinf(row["sites_mean_ms"]) and protocol not in explained:
             cause = f"{TOO_SHORT}, increase --duration" if protocol in short else "latency grows with the run length"
         else:
             continue

@@ -10,6 +10,7 @@ from consensus_bench.report.common.caveats import has_outage, infinite_labels
 from consensus_bench.report.common.estimates import NOT_SIGNIFICANT, plus_minus
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.page import Section, Table, number
+from consensus_bench.report.compare._verdicts import spared, without_spared
 from consensus_bench.report.compare.stale_reads import is_comparable, labelled, stale_protocols
 from consensus_bench.report.compare.summary import (
     by_site_weights,
@@ -45,7 +46,7 @@ def means_by_seed(run: Run) -> Frame:
     A seed is omitted unless every protocol has a value for it.
     """
     s = run.summary
-    s = s[(s["seed"] != "ALL") & (s["metric"] == "execute") & (s["site"] != "ALL")]
+    s = s[(s["seed"] != "ALL") & (s["metric"] == "execute")]
     return mean_over_sites(run, s, ["protocol", "seed"]).unstack("protocol").reindex(columns=run.protocols).dropna()
 
 
@@ -64,6 +65,8 @@ def speedup_summary(run: Run) -> str:
     the slowest one's. The result is "" if nothing is left to compare, there are fewer than two seeds, or the run had
     faults and an outage.
     """
+    if not len((run := without_spared(run)).summary):
+        return ""
     availability, means = overall(run)["in_time_share"], means_by_seed(run)
     weaker = () if is_comparable(run) else stale_protocols(run)
     means = means[[p for p in run.protocols if p not in weaker and means[p].map(math.isfinite).all()]]
@@ -142,7 +145,7 @@ def _pairs(run: Run, means: Frame) -> Table:
             verdict = NOT_SIGNIFICANT if low <= 0 <= high else f"{_names(run, faster)} is faster"
             if abs(availability[a] - availability[b]) > MAX_AVAILABILITY_GAP:
                 verdict = f"{_names(run, a if availability[a] > availability[b] else b)} is more available"
-            if len({a, b} & {*stale_protocols(run)}) == 1:
+            if len({a, b} & {*stale_protocols(run)}) == 1 or {a, b} & {*spared(run)}:
                 verdict = "not comparable"
             ratio_text = plus_minus(quotient(means[a].tolist(), means[b].tolist()), 2)
             span = f"{low:+.1f} … {high:+.1f}" if math.isfinite(high - low) else "too few seeds"

@@ -51,7 +51,7 @@ def overall(run: Run, metric: str = "execute") -> Frame:
     """
     s = run.summary[(run.summary["seed"] == "ALL") & (run.summary["metric"] == metric)]
     all_sites = by_site_weights(s[s["site"] == "ALL"]).set_index("protocol")
-    sites = mean_over_sites(run, s[s["site"] != "ALL"], ["protocol"])
+    sites = mean_over_sites(run, s, ["protocol"])
     return all_sites.assign(sites_mean_ms=sites, mean_ms=sites).reindex(run.protocols)
 
 

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Collection
 from typing import Final
 
 from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS
+from consensus_bench.experiments.metrics._treatment import missed_faults
 from consensus_bench.experiments.metrics.intervals import median_interval, quantile
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import with_local_reads
 from consensus_bench.report.common.conditions import conditions
-from consensus_bench.report.common.faults import outcomes
+from consensus_bench.report.common.faults import MISSED, not_ranked, not_recovering, outcomes, took_effect
 from consensus_bench.report.common.formatting import display_name, joined, plural
+from consensus_bench.report.common.groups import with_several_groups
 from consensus_bench.report.common.impact import (
     downtime,
     mixed_kinds,
@@ -43,17 +46,20 @@ def brief_of(run: FailoverResults) -> Brief:
     faults = run.faults  # first, so that a folder without tables is reported as such
     setup = f"{conditions(run.recorded)}."
     if len(faults) == 1:
-        [fault] = faults
+        [fault] = concluded = faults
         setup, table = f"{fault_title(run, fault)}. {setup}", fault_table(run, fault)
         conclusions = [fault_conclusion(run, fault), _client_timeout(run, fault)]
     else:
         table = _table_of_faults(run)
         worst = sorted(run.faults, key=lambda fault: -max(_medians(run, fault).values(), default=0))
-        conclusions = [fault_conclusion(run, fault, f"With {fault}, ") for fault in worst[:2]]
+        concluded = worst[:2]
+        conclusions = [fault_conclusion(run, fault, f"With {fault}, ") for fault in concluded]
     if not run.recorded.violations:
         conclusions.append(safety_verdict(run))
     violated = [safety_verdict(run)] if run.recorded.violations else []
-    return Brief(setup, table, [*filter(None, conclusions)], [*violated, *warnings_of(run)])
+    return Brief(
+        setup, table, [*filter(None, conclusions)], [*violated, *_verdict_notes(run, concluded), *warnings_of(run)]
+    )
 
 
 def fault_title(run: FailoverResults, fault: str) -> str:
@@ -108,7 +114,9 @@ def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str
     where, *_ = site_groups(trials, run.surviving_sites(fault))
     is_wait = outage_measure(trials)[0] != "downtime_ms"
     elections = {} if is_wait else _elections_before_timeouts(run, fault)
-    ranked = {name: times for name, times in _times(run, fault).items() if name not in elections}
+    left_out, causes = _unranked(run, fault), _causes(run, fault)
+    elections = {name: ms for name, ms in elections.items() if name not in left_out}
+    ranked = {name: times for name, times in _times(run, fault).items() if name not in (*elections, *left_out)}
     clauses = []
     for tied in _ties(ranked):
         own = [medians[name] for name in tied]
@@ -116,7 +124,7 @@ def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str
         is_one = len(tied) == 1
         span = _span(own)
         if math.isinf(high):
-            clauses.append(f"{names} {'does' if is_one else 'do'} not recover{_cause(run, fault)}")
+            clauses += [text.removesuffix(".") for text in not_recovering({name: causes[name] for name in tied})]
         elif not high:
             clauses.append(f"{names} {'has' if is_one else 'have'} no downtime")
         elif is_one:
@@ -132,6 +140,8 @@ def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str
             f"{names} {has} a new leader after {_span([*elections.values()])}, "
             f"but client timeouts extend the downtime to {waits}"
         )
+    if not clauses:
+        return ""
     sentence = "; ".join(clauses)
     if all(map(math.isinf, medians.values())):
         return f"{opening}{sentence}."
@@ -177,11 +187,44 @@ def _is_tie(faster: list[float], slower: list[float]) -> bool:
     return overlap or min(len(faster), len(slower)) == 1 or high - low < MIN_EXTRA_GAP_MS
 
 
-def _cause(run: FailoverResults, fault: str) -> str:
-    left, voters = run.voters_left(fault)
-    if 2 * left > voters:
-        return f" before the trial ends at {run.recorded.scenario.duration:g} s"
-    return f": {left} of {voters} voters {'is' if left == 1 else 'are'} left"
+def _causes(run: FailoverResults, fault: str) -> dict[str, str]:
+    """Return each protocol's most frequent cause of a lasting outage. Live runs and earlier releases record none."""
+    causes, (left, voters) = {}, run.voters_left(fault)
+    for name, trials in split_by(run.trials_of(fault), "protocol").items():
+        if trials["cause"].count():
+            causes[name] = run.places.named(trials["cause"].mode()[0])
+        elif 2 * left > voters or name in with_several_groups(run.recorded):
+            causes[name] = f"the trial ends at {run.recorded.scenario.duration:g} s"
+        else:
+            causes[name] = f"{left} of {voters} voters {'is' if left == 1 else 'are'} left"
+    return causes
+
+
+def _unranked(run: FailoverResults, fault: str) -> dict[str, str]:
+    """Return the reason for each protocol that cannot be ranked by the trials of ``fault``."""
+    kinds = took_effect(run.injected[run.injected["fault"] == fault]).groupby("protocol")["kind"].agg(set)
+    violated = {each.protocol for each in run.recorded.violations}
+    missed = missed_faults([{name: kinds.get(name, ()) for name in run.protocols if name not in violated}])
+    shares = run.trials_of(fault).groupby("protocol")["overloaded"].mean()
+    overloaded = shares.index[shares >= 0.5] if len(run.protocols) > 1 else ()
+    return dict.fromkeys(overloaded, "even before the fault, the load saturates") | dict.fromkeys(missed, MISSED)
+
+
+def _verdict_notes(run: FailoverResults, concluded: Collection[str] = ()) -> list[str]:
+    """Say why protocols are not ranked or do not recover, unless the conclusion on a ``concluded`` fault does."""
+    notes = []
+    for fault in run.faults:
+        where, left_out = f" with {fault}" * (len(run.faults) > 1), _unranked(run, fault)
+        for reason in dict.fromkeys(left_out.values()):
+            notes += not_ranked([name for name in left_out if left_out[name] == reason], reason, where)
+        trials, causes, medians = compared_trials(run, fault), _causes(run, fault), _medians(run, fault)
+        down = {*trials["protocol"][trials["ongoing"].eq(True) | trials["longest_wait_ms"].eq(math.inf)]}
+        stated = {name for name in medians if medians[name] == math.inf and fault in concluded and name not in left_out}
+        some = "" if all(medians.get(name) == math.inf for name in down - stated) else " for some clients"
+        notes += not_recovering({name: causes[name] for name in causes if name in down - stated}, some + where)
+        unused = {*trials["protocol"][trials["cause"].notna()]} - down  # no surviving site uses the lost groups
+        notes += [f"Under {display_name(name)}{where}, {causes[name]}." for name in causes if name in unused]
+    return notes
 
 
 def _client_timeout(run: FailoverResults, fault: str) -> str:

@@ -112,7 +112,7 @@ def _curves(folder: str | Path, manifest: Manifest, frame: Frame, keys: Sequence
     frame = frame.fillna({"recovered_ms": math.inf, "recovered90_ms": math.inf})  # never recovered
     averaged = "site" in frame and not spec.site and split_kind(spec.y)[1] == AVERAGED
     if "site" in frame:
-        frame = frame[(frame["site"] != "ALL") if averaged else (frame["site"] == (spec.site or "ALL"))]
+        frame = frame if averaged else frame[frame["site"] == (spec.site or "ALL")]
     if not len(frame):
         raise ConfigError(f"{folder}: no run matches site '{spec.site or 'ALL'}' and {dict(spec.where)}")
     unfixed = [key for key in keys if key not in (spec.x, spec.by) and frame[key].nunique() > 1]
@@ -171,14 +171,14 @@ def mean_latencies(folder: Path, kind: str = "") -> Frame | None:
     if shares is None or not {AVERAGED, "metric"} <= {*frame.columns}:
         return None
     keys = [*varied_columns(frame), "protocol"]
-    rows = frame[(frame["metric"] == "execute") & (frame["site"] != "ALL")]
+    rows = frame[frame["metric"] == "execute"]
     if not len(rows):
         return None
     share = rows["site"].map(shares).fillna(1.0)
     cells = mean_by_share(rows, AVERAGED, share, keys).map(lambda ms: f"{ms:.1f}" if math.isfinite(ms) else "unbounded")
     availability = mean_by_share(rows, "in_time_share", share, keys)
     cells = cells.where(~(availability < FULL_AVAILABILITY), cells + " (" + availability.map(percent) + " within 1 s)")
-    unbounded = rows.assign(short=short_runs(rows, manifest))[rows[AVERAGED].eq(math.inf)]
+    unbounded = rows.assign(short=short_runs(rows, manifest))[rows[AVERAGED].eq(math.inf) & (rows["site"] != "ALL")]
     cells = cells.mask(unbounded.groupby(keys)["short"].all().reindex(cells.index, fill_value=False), TOO_SHORT)
     return cells.unstack(sort=False).reset_index()
 

@@ -17,6 +17,7 @@ from consensus_bench.report.common.caveats import (
     TOO_SHORT,
     coordinated_omission,
 )
+from consensus_bench.report.common.faults import MISSED, not_ranked
 from consensus_bench.report.common.formatting import display_name, joined, percent, plural
 from consensus_bench.report.common.impact import outage_text
 from consensus_bench.report.common.page import MISSING, Section, Table, collapsed, number, print_lines, print_table
@@ -50,6 +51,7 @@ _SEEDS_FOR_MEDIANS: Final = 6
 """The smallest sample whose median has a confidence interval."""
 _SEEDS_FOR_MEANS: Final = 3
 _MAX_TABLES: Final = 5
+_MAX_CAUSES: Final = 4
 _MAX_SETTINGS: Final = 8
 _SECTION_KEYS: Final = {
     "Latency": "latency",
@@ -127,17 +129,28 @@ class StudyReport(StudyValues):
         sentences = []
         for measure, found in self.rankings.items():
             if found.at:
-                sentences += found.findings()
+                left_out = len(self.runs[measure]) - len(found.at)
+                others = f" ({plural(left_out, 'other combination')} cannot be ranked)" if left_out else ""
+                sentences += [f"{text.removesuffix('.')}{others}." for text in found.findings()]
             elif not sentences or self.kind != "failover":  # the longest wait only repeats a single downtime
                 sentences.append(self._range(measure))
         return sentences
 
-    def _lost_majorities(self) -> list[str]:
-        lost = self.without_majority()
-        if not lost:
-            return []
-        cases = self.results.groupby([*self.keys, "protocol"]).ngroups
-        return [f"In {len(lost):,} of {plural(cases, 'case')}, the fault leaves no majority of the voters running."]
+    def _verdict_notes(self) -> list[str]:
+        """Count the cases that do not recover by their cause, and say which protocols are not ranked."""
+        by, notes = [*self.keys, "protocol"], []
+        if "cause" in self.results:
+            causes = self.results.dropna(subset="cause").groupby(by)["cause"].agg(lambda texts: texts.mode()[0])
+            counts = Counter(causes).most_common()
+        else:  # an earlier release
+            counts = [("the fault leaves no majority of the voters running", len(self.without_majority()))]
+        if len(counts) > _MAX_CAUSES:
+            counts[_MAX_CAUSES:] = [("the column cause has another reason", sum(n for _, n in counts[_MAX_CAUSES:]))]
+        cases = plural(self.results.groupby(by).ngroups, "case")
+        notes += [f"In {count:,} of {cases}, {cause}." for cause, count in counts if count]
+        spared = [name for name in self.protocols if any(key[-1] == name for key in self.spared)]
+        points = {key[:-1] for key in self.spared}
+        return notes + not_ranked(spared, MISSED, f" in {plural(len(points), 'combination')}")
 
     def _range(self, measure: Measure) -> str:
         _, cells = self._cells(measure, with_unit=True)
@@ -207,7 +220,7 @@ class StudyReport(StudyValues):
         warnings = [self._verdict()] if self.recorded.violations else []
         if missing := unfinished_runs(self.folder):
             warnings.append(f"Incomplete: {missing:,} of {self.recorded.planned_runs:,} runs are missing.")
-        warnings += self._lost_majorities()
+        warnings += self._verdict_notes()
         return warnings + (coordinated_omission(self.recorded.settings) if self.kind == "study" else [])
 
     def cluster_notes(self) -> list[str]:

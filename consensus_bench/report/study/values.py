@@ -5,8 +5,10 @@ from __future__ import annotations
 import math
 from functools import cached_property
 from pathlib import Path
+from statistics import fmean, median
 from typing import Any, Final, NamedTuple
 
+from consensus_bench.experiments.metrics._treatment import missed_faults
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.study.store import read_results
@@ -153,6 +155,7 @@ class StudyValues(Folder):
         """Return one value per combination, protocol and seed."""
         rows, by = self._rows(measure), [*self.keys, "protocol", "seed"]
         if measure.sites == "mean":
+            rows = self.results[self.results["metric"] == measure.metric]
             return mean_by_share(rows, measure.column, rows["site"].map(self.recorded.shares or {}).fillna(1), by)
         if measure.sites == "max":
             rows = rows[rows["given_up"] == 0]  # clients that crashed with their site have no downtime
@@ -188,6 +191,28 @@ class StudyValues(Folder):
         shares = self.results.groupby([*self.keys, "protocol"])["majority_lost"].mean()
         return {*shares.index[shares >= 0.5]}
 
+    @cached_property
+    def spared(self) -> set[Any]:
+        """Each combination and protocol that a fault missed, although it hit another protocol."""
+        if "effective_faults" not in self.results or not self.results["effective_faults"].count():
+            return set()
+        seeds: dict[Any, dict[int, dict[str, list[str]]]] = {}
+        runs = self.results.groupby([*self.keys, "protocol", "seed"])["effective_faults"].first().fillna("")
+        for (*point, protocol, seed), cell in zip(runs.index, runs, strict=True):
+            seeds.setdefault((*point,), {}).setdefault(seed, {})[protocol] = cell.split("; ") if cell else []
+        return {(*point, name) for point, by_seed in seeds.items() for name in missed_faults(by_seed.values())}
+
+    @cached_property
+    def growing(self) -> set[Any]:
+        """Each combination and protocol whose median latency grows in most runs, or before most trials' faults."""
+        rows = self.results
+        if "metric" in rows and "p50_ms" in rows:
+            rows = rows.assign(overloaded=rows["p50_ms"].eq(math.inf)).query("site == 'ALL' and metric == 'execute'")
+        if "overloaded" not in rows:
+            return set()
+        shares = rows.groupby([*self.keys, "protocol"])["overloaded"].mean()
+        return {*shares.index[shares >= 0.5]}
+
     def by_combination(self, measure: Measure) -> Series:
         """Return one value per combination and protocol."""
         return self.by_run(measure).groupby([*self.keys, "protocol"], sort=False).agg(self.centre(measure))
@@ -212,14 +237,21 @@ class StudyValues(Folder):
         return found
 
     def _ranked(self, measure: Measure) -> dict[Combination, Ranking]:
-        """Rank the protocols wherever at least two have a value, and no run was too short."""
+        """Rank the protocols wherever at least two have a value, and no run was too short.
+
+        A protocol that a fault missed is left out. There is no ranking if the best value itself grows with the run.
+        """
         bounds, short = self.lower_bounds(measure), {key[:-1] for key in self.too_short(measure)}
         higher, medians = higher_is_better(measure.column), self.centre(measure) == "median"
         rankings = {}
-        for point, runs in self.runs[measure].items():
+        for point, measured in self.runs[measure].items():
+            runs = {name: values for name, values in measured.items() if (*point, name) not in self.spared}
             if len(runs) > 1 and point not in short:
                 at_least = [protocol for protocol in runs if (*point, protocol) in bounds]
-                rankings[point] = rank(runs, higher=higher, medians=medians, lower_bounds=at_least)
+                ranking = rank(runs, higher=higher, medians=medians, lower_bounds=at_least)
+                centres = {name: (median if medians else fmean)(runs[name].values()) for name in ranking.tiers[0]}
+                if any(value < math.inf and (*point, name) not in self.growing for name, value in centres.items()):
+                    rankings[point] = ranking
         return rankings
 
     @cached_property

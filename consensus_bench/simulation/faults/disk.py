@@ -38,6 +38,7 @@ class FaultyDisk(Disk):
         "_misdirection_detected",
         "_origins",
         "_records",
+        "corrupted",
         "failing",
         "hits",
         "lying",
@@ -58,6 +59,8 @@ class FaultyDisk(Disk):
         """Called once, at the next write, with the start and end time of the fsync that covers that write."""
         self.hits: Counter[type[Fault]] = Counter()
         """The number of writes and fsyncs affected by each kind of fault."""
+        self.corrupted: list[Hashable] = []
+        """The keys that the latest ``corrupt_records`` hit."""
         self._records = 0
         self._origins: dict[Hashable, int] = {}  # key -> number of the record that wrote it
         self._misdirected: list[Effect] | None = None
@@ -150,6 +153,7 @@ class FaultyDisk(Disk):
         chosen = readable[-records:] if newest else draw.sample(readable, min(records, len(readable)))
         for record in chosen:
             self._corrupt(record)
+        self.corrupted = [key for key, origin in self._origins.items() if origin in chosen]
         return len(chosen)
 
     def misdirect(self, detected: bool, draw: Random) -> None:

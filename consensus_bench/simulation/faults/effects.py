@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+import msgspec
+
 TOOK_EFFECT: Final = "took effect"
 NO_EFFECT: Final = "no effect"
 
@@ -25,3 +27,16 @@ class Injected(NamedTuple):
     target: str
     outcome: str
     line: str
+
+
+class Diagnosis(msgspec.Struct, frozen=True):
+    """What the faults had done when the load ended. A live run has none of these values."""
+
+    cause: str = ""
+    """Why clients would not recover."""
+    lost_groups: int = 0
+    """With several groups, how many have no majority."""
+    keys: dict[int, str] = {}
+    """The storage keys that were corrupted, by position in the fault log."""
+    not_injected: dict[str, str] = {}
+    """Why a fault never began, by its ``--fault`` spec."""

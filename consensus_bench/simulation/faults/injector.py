@@ -11,13 +11,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from random import Random
-from typing import cast
+from typing import Any, cast
 
 import msgspec
 import simpy
 
 from consensus_bench import contract
-from consensus_bench.contract import Message
+from consensus_bench.contract import CORRUPT, LOST, Message
 from consensus_bench.contract.replica import checked_view
 from consensus_bench.simulation.clock import ProcessGenerator
 from consensus_bench.simulation.events import NORMAL, Alarm
@@ -25,10 +25,18 @@ from consensus_bench.simulation.fault_free_world import FaultFreeWorld
 from consensus_bench.simulation.faults.disk import NEVER_NS
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
 from consensus_bench.simulation.faults.faulty_link import End, FaultyLink
-from consensus_bench.simulation.faults.kinds import AdminCommand, Fault, InstantaneousFault, LinkFault
+from consensus_bench.simulation.faults.kinds import (
+    AdminCommand,
+    ChangeMembers,
+    CorruptRecord,
+    Fault,
+    InstantaneousFault,
+    LinkFault,
+)
 from consensus_bench.simulation.faults.links import SelectedLinks, inject_into_links
 from consensus_bench.simulation.faults.log import LogEntry
 from consensus_bench.simulation.faults.machine import FaultyMachine
+from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.faults.replicas import ADMIN_MESSAGES, REPLICA_FAULTS, Injection
 from consensus_bench.simulation.faults.targets import Links, Selector, choose, needs_leader, parse_links, parse_selector
 from consensus_bench.simulation.faults.validation import ELECTED, REPAIRED, RESTARTED, check_faults
@@ -43,6 +51,15 @@ class _Plan(msgspec.Struct):
     times: int = 0
     entry: LogEntry | None = None
     cancelled: bool = False
+    obstacle: str = "its trigger never fired"
+    """Why it has no ``entry`` yet."""
+
+
+def _obstacle(fault: Fault) -> str:
+    """Return why ``fault`` applied to none of its targets."""
+    if isinstance(fault, CorruptRecord):
+        return "the disk held no record yet"
+    return "its target was down or " + ("lacks the command" if isinstance(fault, AdminCommand) else "already faulty")
 
 
 class Injector:
@@ -69,7 +86,9 @@ class Injector:
         self.leaderless = world.protocol.decides != "log"
         self.next_election = world.env.event()
         """The event behind ``Simulation.leader_elected``. Its value is the new leader's replica number."""
-        self._log: list[LogEntry] = []
+        self.entries: list[LogEntry] = []
+        self.unreadable: dict[int, list[Any]] = {}
+        """By replica, the damaged keys that it found at its last restart, until it has repaired them."""
         self.client_sites = client_sites
         self.faulty_links: list[FaultyLink] = []
         self._replace_links()
@@ -117,7 +136,19 @@ class Injector:
     def log(self) -> list[Injected]:
         """The faults injected so far, ordered by start time. Active faults are reported as ending now."""
         now = self._env.now
-        return [entry.report(now) for entry in self._log]
+        return [entry.report(now) for entry in self.entries]
+
+    def not_injected(self) -> dict[str, str]:
+        """Return why each fault that never began did not, by its ``--fault`` spec."""
+        return {fault_line(plan.fault): plan.obstacle for plan in self._plans if plan.entry is None}
+
+    def voters(self) -> tuple[int, ...]:
+        """Return the replicas that vote after the membership changes so far."""
+        members = [*range(getattr(self._world.options, "first_members", 0) or len(self.sites))]
+        for entry in self.entries:
+            if isinstance(entry.fault, ChangeMembers) and entry.outcome == TOOK_EFFECT:
+                members = [self.sites.index(site) for site in entry.fault.sites()]
+        return tuple(member for member in members if member not in self._learners)
 
     # Faults from user processes.
 
@@ -148,7 +179,7 @@ class Injector:
         if machine.alive:
             return
         self._world.restart(replica)
-        for entry in self._log:
+        for entry in self.entries:
             recovered = machine in entry.affected and all(m.alive and not m.paused for m in entry.affected)
             if entry.fault.stops and recovered:
                 self._end(entry)
@@ -191,6 +222,11 @@ class Injector:
             for plan in waiting:
                 env.spawn(self._begin_after(env.timeout(0), plan))
 
+    def restarting(self, replica: int) -> None:
+        """Record the damage that a replica is about to find."""
+        disk = self.machines[replica].disk.contents()
+        self.unreadable[replica] = [key for key, value in disk.items() if value is CORRUPT or key == LOST]
+
     def restarted(self, replica: int) -> None:
         """Notify faults and user processes of a restart."""
         self.trigger(RESTARTED)
@@ -228,6 +264,7 @@ class Injector:
                 if any(machine.me == replica for machine in entry.affected):
                     self._complete_command(entry, TOOK_EFFECT)
         elif fact == "repaired":
+            self.unreadable.pop(replica, None)
             self._repaired(replica)
         elif fact == "members_changed":
             for entry in self._pending_commands(contract.ChangeMembers)[-1:]:
@@ -243,7 +280,7 @@ class Injector:
         """Return the admin commands of this kind that have been delivered, and whose outcome is still unknown."""
         return [
             entry
-            for entry in self._log
+            for entry in self.entries
             if entry.end_ns < 0
             and ADMIN_MESSAGES.get(type(entry.fault)) is kind
             and not any(entry.start_ns in machine.undelivered_admin_ns for machine in entry.affected)
@@ -291,6 +328,7 @@ class Injector:
         )
         selectors = target.sides if isinstance(target, Links) else (target,)
         if leader is None and any(map(needs_leader, selectors)):
+            plan.obstacle = "there was no leader"
             self._awaiting_leader.append(plan)
             return
         now = self._env.now
@@ -304,9 +342,12 @@ class Injector:
         else:
             entry = self._inject_into_replicas(fault, target, leader, end_ns, plan.draw)
         if not entry.undo:
+            plan.obstacle = _obstacle(fault)
             return
+        if isinstance(fault, CorruptRecord):
+            entry.keys = [key for machine in entry.affected for key in machine.disk.corrupted]
         plan.entry = entry
-        self._log.append(entry)
+        self.entries.append(entry)
         self.trigger(f"{fault.kind} begins")
         if isinstance(fault, AdminCommand):
             return  # it ends when its outcome is known

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 
 import msgspec
 
@@ -31,6 +31,8 @@ class LogEntry(msgspec.Struct):
     hits_at_start: int = 0
     end_ns: int = -1
     outcome: str = ""
+    keys: list[Hashable] = []
+    """The storage keys that the fault corrupted."""
 
     def current_outcome(self) -> str:
         """Return the outcome so far: ``TOOK_EFFECT``, ``NO_EFFECT`` or the refusal of an admin command."""

@@ -1,16 +1,17 @@
-"""Writes to every group that a trial's fault affects, at the time of the fault.
+"""Writes to the groups that a trial's fault affects, at the time of the fault.
 
 Most groups are idle at any moment, so the workload alone would miss their outages. The writes come from one further
-client per site, and count only toward the longest wait.
+client per site, go only to the groups that the site's workload uses, and count only toward the longest wait.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from itertools import count
+from itertools import count, cycle, islice
 from typing import Final
 
 from consensus_bench.contract.registry import find_protocol, has_groups, parse_options
+from consensus_bench.simulation.clients import ClientSite, _new_client
 from consensus_bench.simulation.clock import ProcessGenerator
 from consensus_bench.simulation.groups.layout import Layout
 from consensus_bench.simulation.groups.state import Groups
@@ -19,6 +20,9 @@ from consensus_bench.simulation.world import SECOND_NS, Settings, World
 FIRST_KEY: Final = 1 << 60
 """No workload has keys as high as those of these writes."""
 _POLL_NS: Final = SECOND_NS // 100
+_DRAWS_PER_GROUP: Final = 500
+"""A site does not use a group if none of this many operations per group goes to it."""
+_MOST_DRAWS: Final = 100_000
 
 
 def has_several_groups(settings: Settings) -> bool:
@@ -41,7 +45,24 @@ def _write(world: World, groups: Groups) -> ProcessGenerator:
     while not any(entry.kind == fault.kind and entry.start_ns >= earliest_ns for entry in world.fault_log):
         yield env.at(env.now + _POLL_NS)
     if env.now < world.stop_ns:
-        world.write_once(_keys_in(groups.layout, _affected(world, groups)))
+        affected = set(_affected(world, groups))
+        for site in world.sites:
+            world.write_at(site, _keys_in(groups.layout, _used_by(world, site, groups.layout, affected)))
+
+
+def _used_by(world: World, site: ClientSite, layout: Layout, groups: set[int]) -> set[int]:
+    """Return those of ``groups`` that the site's workload uses, judging by fresh copies of its clients."""
+    clients = world.population.clients
+    own = [client.number for client in clients if client.site is site]
+    total = sum(client.enabled for client in clients)
+    streams = [_new_client(world, number, site, total).stream for number in own]
+    unused = set(groups)
+    for stream in islice(cycle(streams), min(_DRAWS_PER_GROUP * layout.count, _MOST_DRAWS)):
+        if not unused:
+            break
+        _, key, _, _ = next(stream)
+        unused.discard(layout.group_of(key))
+    return groups - unused
 
 
 def _affected(world: World, groups: Groups) -> Iterable[int]:

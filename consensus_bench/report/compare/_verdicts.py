@@ -1,0 +1,47 @@
+"""Which protocols a comparison may rank, and why some do not recover."""
+
+from __future__ import annotations
+
+import math
+
+from consensus_bench.experiments.metrics._treatment import missed_faults
+from consensus_bench.report.common.faults import MISSED, not_ranked, took_effect
+from consensus_bench.report.compare.summary import overall
+from consensus_bench.report.frames import split_by
+from consensus_bench.report.load import Run
+from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
+
+
+def spared(run: Run) -> list[str]:
+    """Return the protocols that a fault missed although it hit another. Unlisted faults count by their kind."""
+    if not len(run.faults) or not len(run.summary):
+        return []
+    listed = [fault_line(parse_fault(fault)) for fault in run.recorded.scenario.faults]
+    rows = took_effect(run.faults)
+    rows = rows.assign(fault=rows["fault"].where(rows["fault"].isin(listed), rows["kind"]))
+    effective = rows.groupby(["seed", "protocol"])["fault"].agg(set)
+    missed = missed_faults(
+        {name: effective.get((seed, name), ()) for name in runs["protocol"].unique()}
+        for seed, runs in split_by(run.summary, "seed").items()
+    )
+    return [name for name in run.protocols if name in missed]
+
+
+def without_spared(run: Run) -> Run:
+    """Return the run as if only the protocols that every fault hit had taken part. Its ``summary`` may be empty."""
+    if not (left_out := spared(run)):
+        return run
+    part = Run(run.folder, run.manifest | {"protocols": [name for name in run.protocols if name not in left_out]})
+    part.summary, part.operation_kind = run.summary[~run.summary["protocol"].isin(left_out)], run.operation_kind
+    return part
+
+
+def growing(run: Run) -> list[str]:
+    """Return the protocols whose median latency grows with the run. They cannot lead, even in availability."""
+    medians = overall(run)["p50_ms"]
+    return list(medians.index[medians == math.inf])
+
+
+def spared_note(run: Run) -> list[str]:
+    """Return a sentence on the protocols that are ``spared``, if there are any."""
+    return not_ranked(spared(run), MISSED)

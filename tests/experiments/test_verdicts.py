@@ -1,0 +1,191 @@
+"""A ranking needs equal treatment, and "does not recover" needs a cause."""
+
+from __future__ import annotations
+
+import math
+
+import pytest
+from small import SITES
+
+import consensus_bench as cb
+from consensus_bench.experiments.comparison.leader_crash import crash_runs
+from consensus_bench.experiments.comparison.run import run_prepared
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
+from consensus_bench.experiments.failover.trial import run_trial, trials
+from consensus_bench.experiments.metrics._treatment import faults_before_load, missed_faults
+from consensus_bench.report.compare.conclusions import conclusions
+from consensus_bench.report.compare.rows import score_rows
+from consensus_bench.report.failover.conclusions import brief_of
+from consensus_bench.report.load import load
+
+A, B, C = SITES
+SMALL = {"sites": SITES, "leader": A, "seeds": 1, "jobs": 1}
+CORRUPTIONS = [f"corrupt-record:{B}@0.5,which=newest", f"corrupt-record:{C}@0.6,which=newest", "crash:all@0.7+0.1"]
+IDLE = {**SMALL, "rate": 10, "warmup": 8, "duration": 10, "faults": CORRUPTIONS}
+REGIONS = {
+    "sites": ["Oregon:3", "Ohio:3"],
+    "client_sites": ["us-west-2a", "us-east-2a"],
+    "leader": "us-west-2a",
+    "protocols": ["raft+groups"],
+    "options": {"*": {"groups": 2, "group_size": 3, "survive": "zone", "leaders": "home"}},
+}
+
+
+def trial_of(*faults, **keys):
+    """The result of one trial, and its rows of ``failover.csv`` by site."""
+    data = {**SMALL, "protocols": ["raft"], "warmup": 0.5, "at": 1, "duration": 4, "workload": {"rate": 10}}
+    [trial] = trials(prepare_failover({**data, "faults": list(faults), **keys}))
+    result, _ = run_trial(trial, lambda: False)
+    rows = [dict(zip(FAILOVER, row, strict=True)) for row in rows_of_trial(trial, result.cost)]
+    return result, {row["site"]: row for row in rows}
+
+
+def test_a_fault_misses_a_protocol_only_if_it_hits_another():
+    seeds = [{"a": {"x"}, "b": {"x"}, "c": {"x"}}, {"a": {"x", "y"}, "b": {"x"}, "c": {"x", "y"}}]
+    assert missed_faults(seeds) == {"b": {"y"}}
+    assert missed_faults([{"a": (), "b": ()}]) == {}
+
+
+@pytest.mark.parametrize(
+    ("fault", "rate", "warns"),
+    [
+        ("crash:leader@1.9+1", 10, True),
+        ("crash:leader@2+1", 10, False),
+        ("crash:leader@1.9+1", 0, False),
+        ("pause:leader,when=leader elected", 10, True),
+        (f"corrupt-record:{B}@0", 10, True),
+        (f"slow-cpu:{B}@0,factor=2", 10, False),
+    ],
+)
+def test_a_fault_before_the_load_gets_a_warning(fault, rate, warns):
+    data = {**SMALL, "faults": [fault], "warmup": 4, "workload": {"rate": rate}}
+    run = next(run for run in plan(prepare(make_scenario(data))) if run.purpose == "main")
+    assert len(faults_before_load(run.settings)) == warns
+
+
+@pytest.mark.slow
+def test_a_comparison_explains_a_stall_and_does_not_rank_a_spared_protocol(tmp_path):
+    result = cb.compare(**IDLE, no_sweeps=True, out=tmp_path)
+    assert [each.winners for each in conclusions(result.run)] == [("raft",)]
+    assert "epaxos" not in {row.best for row in score_rows(result.run)}
+    assert list(result.faults.query("protocol == 'multi-paxos'")["keys"].dropna()) == ["promised"] * 2
+    causes = result.scorecard.set_index("protocol")["cause"].dropna()
+    assert list(causes.index) == ["multi-paxos"] and all(word in causes.iloc[0] for word in (B, C, "promised"))
+    early, stall, unranked, *never_injected = result.to_dict()["warnings"]
+    assert "4 s" in early and "Dublin" in stall and "EPaxos" in unranked
+    assert ["no record" in line for line in never_injected] == [True, True]
+    assert len(cb.diff(tmp_path, tmp_path).warnings) == 4
+
+
+@pytest.mark.slow
+def test_a_study_ranks_a_protocol_only_where_every_fault_hit_it(tmp_path):
+    fault = [f"corrupt-record:{B}@1.5"]
+    result = cb.study(**SMALL, rate=20, duration=6, faults=fault, vary={"warmup": [1, 4]}, out=tmp_path)
+    assert result.run.spared == {(4, "epaxos")}
+    ranked = {point: sum(map(len, each.tiers)) for point, each in next(iter(result.run.rankings.values())).at.items()}
+    assert ranked == {(1,): 3, (4,): 2}
+    assert len(result.to_dict()["warnings"]) == 2
+
+
+@pytest.mark.slow
+def test_latency_that_grows_has_no_mean_and_no_rank(tmp_path):
+    keys = {"protocols": ["raft", "epaxos"], "seeds": 1, "duration": 4, "profile": {"receive_us": 5000}, "jobs": 1}
+    run = cb.compare(**keys, rate=200, no_sweeps=True, out=tmp_path / "compare").run
+    assert run.summary["mean_ms"].eq(math.inf).all()
+    assert not any(each.winners for each in conclusions(run)) and not any(row.best for row in score_rows(run))
+    study = cb.study(**keys, vary={"rate": [5, 200]}, out=tmp_path / "study").run
+    assert [list(found.at) for found in study.rankings.values()] == [[(5,)], [(5,)]]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "keys", "unranked"),
+    [
+        (f"slow-link:{B}|{C},delay=50ms", {"protocols": ["raft", "epaxos"], "rate": 20}, "Raft"),
+        ("crash-leader", {"protocols": ["raft", "multi-paxos"], "rate": 300, "profile": {"receive_us": 9000}}, "Raft"),
+    ],
+)
+def test_failover_does_not_rank_a_spared_or_saturated_protocol(tmp_path, fault, keys, unranked):
+    brief = brief_of(cb.failover(**SMALL, **keys, faults=[fault], at=2, duration=3.5, out=tmp_path).run)
+    assert unranked in brief.warnings[0] and "not ranked" in brief.warnings[0]
+    assert not any(unranked in text for text in brief.conclusions)
+
+
+@pytest.mark.parametrize(
+    ("fault", "keys", "words"),
+    [
+        (f"crash:{B},{C}", {}, ["1 of 3"]),
+        (f"pause:{B},{C}", {}, ["1 of 3"]),
+        (f"partition:{A}|{B}|{C}", {}, ["connected"]),
+        (f"partition:{A}|*", {}, [A, "cut off"]),
+        (f"crash:{A}", {"client_timeout_ms": 8000, "duration": 7}, [A, "8 s"]),
+        (f"crash:{A}", {"options": {"*": {"election_timeout_ms": [4000, 5000]}}, "duration": 3.5}, ["no leader"]),
+        (f"stalling-disk:{A},{B}", {}, ["stalling-disk", A, B]),
+        (f"crash:{A},{B}@1+0.1,disk=lose", {}, ["repair", A, B, "lost the disk"]),
+        (f"crash:{B}", {"background": [f"change-members:{A}@0.3,members={A}+{B}"]}, ["1 of 2"]),
+        (
+            f"crash:{B}",
+            {"protocols": ["multi-paxos"], "options": {"*": {"phase1_quorum": 1, "phase2_quorum": 3}}},
+            ["2 of 3", "needs 3"],
+        ),
+    ],
+)
+def test_a_site_that_does_not_recover_has_a_cause(fault, keys, words):
+    _, rows = trial_of(fault, **keys)
+    assert rows[A]["downtime_ms"] == math.inf
+    assert all(word in rows[A]["cause"] for word in words), rows[A]["cause"]
+
+
+def test_a_site_that_recovers_has_no_cause():
+    _, rows = trial_of(f"crash:{C}@1+0.1,disk=lose", client_timeout_ms=500)
+    assert {row["cause"] for row in rows.values()} == {None}
+
+
+@pytest.mark.parametrize(
+    ("workload", "recovers"),
+    [
+        ({"locality": 100, "conflict": 0}, True),
+        ({"locality": 100, "keys": "uniform", "rate": 0, "clients": 1, "think_ms": 200}, True),
+        ({"locality": 100, "conflict": 2}, False),  # the shared key's home is Oregon
+        ({"locality": 99, "conflict": 0}, False),
+    ],
+)
+def test_a_site_is_measured_only_on_the_groups_that_it_uses(workload, recovers):
+    result, rows = trial_of("crash-site:Oregon", **REGIONS, duration=2.5, workload={"rate": 4, **workload})
+    wait_ms = rows["us-east-2a"]["longest_wait_ms"]
+    assert wait_ms < 10 if recovers else wait_ms == math.inf
+    assert result.cost.diagnosis.lost_groups == 1 and "1 of 2 groups" in rows["us-east-2a"]["cause"]
+
+
+@pytest.mark.slow
+def test_the_crash_trials_of_a_comparison_keep_the_locality():
+    data = {**SMALL, **REGIONS, "workload": {"locality": 100, "conflict": 0}}
+    probes = [run.settings.workload for run in crash_runs(prepare(make_scenario(data))) if run.settings.workload.rate]
+    assert {(each.locality, each.conflict) for each in probes} == {(100, 0), (100, 100)}
+
+
+@pytest.mark.slow
+def test_a_leader_crash_without_recovery_has_a_cause(tmp_path):
+    options = {"*": {"phase1_quorum": 3, "phase2_quorum": 1, "election_timeout_ms": [200, 250]}}
+    data = {**SMALL, "protocols": ["multi-paxos"], "options": options, "duration": 2, "conflict_levels": []}
+    slow = {"profile": {"receive_us": 15000}, "workload": {"clients": 1}, "out": str(tmp_path)}
+    run_prepared(prepare(make_scenario({**data, **slow})))
+    assert "needs 3" in load(tmp_path).scorecard["failover_cause"][0]
+
+
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+def test_detection_belongs_to_the_repetition_with_the_longest_outage(protocol):
+    options = {"*": {"election_timeout_ms": [300, 500], "heartbeat_ms": 50}}
+    keys = {"protocols": [protocol], "options": options, "duration": 7, "seeds": [6], "client_timeout_ms": 200}
+    result, rows = trial_of("crash:any 1@1+1,every=2s", **keys)
+    numbers = result.verdict.numbers
+    hit = next(each for each in numbers.faults if each.target == A)
+    assert hit != numbers.faults[0], "the first repetition hits a follower"
+    suspected_ns = next(at for at, _ in numbers.suspicions if at > hit.start_ns)
+    row = rows["ALL"]
+    assert row["detect_ms"] == (suspected_ns - hit.start_ns) / 1e6
+    assert row["detect_ms"] < row["last_leader_ms"] < row["elect_ms"] < 1000
