@@ -14,6 +14,11 @@ from consensus_bench.contract.registry import find_protocol
 from consensus_bench.protocols.common.health import Report
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.raft import Raft
+from consensus_bench.simulation.faults.parsing import parse_fault
+from consensus_bench.simulation.network import Geography
+from consensus_bench.simulation.profiles import find_profile
+from consensus_bench.simulation.workload import Workload
+from consensus_bench.simulation.world import Settings, World
 
 ROOT = Path(__file__).parents[2]
 PROTOCOLS = ROOT / "protocols"
@@ -43,6 +48,34 @@ def test_only_the_third_tier_tests_library_options(package, count):
     tested = {file.name: names_in(file) & {*options, "gives_way"} for file in files}  # gives_way tests one
     assert {name for name, found in tested.items() if found} == THIRD_TIER[package]
     assert set().union(*tested.values()) >= options
+
+
+def failover(protocol):
+    delays_ns = tuple(tuple(0 if a == b else 20_000_000 for b in range(3)) for a in range(3))
+    settings = Settings(
+        protocol=protocol,
+        geography=Geography(("a", "b", "c"), delays_ns, (0, 1, 2), (0, 1, 2)),
+        workload=Workload(rate=10.0),
+        profile=find_profile("m5-large"),
+        seed=1,
+        first_leader=0,
+        duration_s=3.0,
+        warmup_s=0.0,
+        faults=(parse_fault("disk-stall-leader@0.5+2"),),
+    )
+    world = World(settings)
+    world.run()
+    return world.elections, bytes(world.operations.table())
+
+
+@pytest.mark.parametrize(
+    ("protocol", "second_tier"),
+    [("raft", "raft.extended:ExtendedRaft"), ("multi-paxos", "multi_paxos.extended:ExtendedMultiPaxos")],
+)
+def test_the_third_tier_changes_nothing_by_default(protocol, second_tier):
+    elections, operations = failover(protocol)
+    assert len(elections) == 2
+    assert failover(f"consensus_bench.protocols.{second_tier}") == (elections, operations)
 
 
 @pytest.mark.parametrize("package", ["raft", "raft/repair", "multi_paxos", "multi_paxos/repair"])
