@@ -22,9 +22,10 @@ MODULES: Final = tuple(
             " round_trips sessions slots succession"
         ),
         "protocols.epaxos": (
-            "abstention attributes batching catch_up core delegation epaxos fences graph isolation late_votes messages"
-            " numbering payloads quorum_reads recovery recovery_queue repair retransmission snapshots"
+            "attributes batching catch_up core delegation epaxos graph isolation late_votes messages"
+            " numbering payloads quorum_reads recovery recovery_queue retransmission snapshots"
         ),
+        "protocols.epaxos.repair": "abstention fences repair",
         "protocols.multi_paxos": "core elections epochs extended health leases multi_paxos read_index thrifty transfer",
         "protocols.raft": (
             "_pre_vote core elections extended health inflights log membership raft reads snapshots thrifty transfer"

@@ -56,11 +56,12 @@ _CANDIDATES: Final = 2
 
 
 class Measure(Message, frozen=True, gc=False):
-    """Asks the receiver to take part in a round of a health check."""
+    """Health check: asks the receiver to take part in a round."""
 
 
 class Report(Message, frozen=True, gc=False):
-    """The sender's excess for each replica as of the previous round, and its CPU time for receiving a message."""
+    """Health check: the sender's excess for each replica as of the previous round, and its CPU time for receiving a
+    message."""
 
     excess_ns: tuple[int, ...]
     receive_ns: int
@@ -225,7 +226,7 @@ class Health(State):
         return max(2 * ROUNDS, _SLOW_LINKS_NS // self.round_trips.patience_ns)
 
     def _is_disk_slow(self, ctx: Context) -> bool:
-        """Return whether the latest probe of this replica's own disk was slow."""
+        """Return whether this replica's own disk was slow in the latest round."""
         return self.round_trips.at_least_ns(ctx, self.me) > self.allowed_ns(0)
 
     def forget_except(self, peers: Sequence[int]) -> None:
@@ -246,7 +247,7 @@ class LeaderHealth(Health):
         self.checked: list[int] = []
         """The peers in this round, the most desirable leader first."""
         self.end = self.idle_beats = 0
-        """The last log position sent, and the heartbeats since it changed or an idle leader last probed."""
+        """The last log position sent, and the heartbeats since it changed or an idle leader was last checked."""
         self.rounds = 0
         """The rounds of the health check in progress."""
         self.faster_cpus = 0
@@ -266,7 +267,7 @@ class LeaderHealth(Health):
         """Note the replicas that are late, given the log position that each has acknowledged and the last one sent."""
         self.idle_beats = self.idle_beats + 1 if end == self.end else 0
         self.end = end
-        if self.idle_beats >= _IDLE_ROUNDS * self.round_beats:  # there is nothing to time, so probe
+        if self.idle_beats >= _IDLE_ROUNDS * self.round_beats:  # there is nothing to time, so start a check
             self.idle_beats = 0
             self.late |= 1 << self.me
         for replica, position in enumerate(acknowledged):

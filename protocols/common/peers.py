@@ -21,7 +21,8 @@ clearing the penalty immediately would cause oscillation."""
 
 
 class Probe(Message, frozen=True):
-    """Measures the round-trip time. ``sent_ns`` is the send time on the sender's clock."""
+    """Thrifty quorums: measures the round-trip time. ``sent_ns`` is the send time on the sender's clock. Multi-Paxos'
+    health rule and Raft's ``dial_peers`` use this echo too. It is unrelated to Raft's probe of a log."""
 
     sent_ns: int
 

@@ -24,13 +24,14 @@ _RECORD: Final = "ping"
 
 
 class Ping(Message, frozen=True, gc=False):
-    """``leaves_ns`` is the time, on the sender's clock, at which the message gets through the sender's queues."""
+    """Health check: times a round trip with a disk write at both ends. ``leaves_ns`` is the time, on the sender's
+    clock, at which the message gets through the sender's queues."""
 
     leaves_ns: int
 
 
 class Pong(Message, frozen=True, gc=False):
-    """The response to Ping, which spends ``queued_ns`` in its sender's queues."""
+    """Health check: the response to Ping, which spends ``queued_ns`` in its sender's queues."""
 
     leaves_ns: int
     queued_ns: int

@@ -206,7 +206,8 @@ class Batching(State):
     def on_pre_accept(self, epaxos: EPaxos, ctx: Context, source: int, message: PreAcceptBatch) -> None:
         """Cast one vote for the whole batch (Figure 3, lines 11-18).
 
-        Handle the instances individually if one is already known, or if its PreAccept is below a fence (fences.py).
+        Handle the instances individually if one is already known, or if its PreAccept is below a fence, a promise made
+        in a disk repair (repair/fences.py).
         """
         if epaxos.isolation.peers >> source & 1:
             return

@@ -513,7 +513,7 @@ class EPaxosCore(Replica):
         if isinstance(stored, Instance):
             return stored
         if stored is None:
-            # No vote yet: use round 0, because a fence (fences.py) can raise ``_initial_ballot`` above it.
+            # No vote yet: use round 0, because a fence (repair/fences.py) can raise ``_initial_ballot`` above it.
             never_voted = (0, instance_id[0])
             instance = Instance(
                 INITIAL, self._initial_ballot(instance_id), never_voted, None, False, self.no_deps, 0, None, 0
@@ -808,7 +808,7 @@ class EPaxosCore(Replica):
             self.rules.record_waiting(message.instance, message.votes)
             self.rules.recheck_waiting(self, ctx)
 
-    # --- corrupt records (not in the paper; abstention.py). The core has none -----------------------------------------
+    # --- corrupt records (not in the paper; repair/abstention.py). The core has none ----------------------------------
 
     def _abstains(self, replica: int, instance_id: InstanceId) -> bool:
         """Whether ``replica`` is known to have lost its record of an uncommitted instance."""

@@ -31,7 +31,7 @@ _ROUND_TRIPS: Final = 2
 
 
 class Delegate(Message, frozen=True, gc=False):
-    """A client command that the receiver should propose and respond to."""
+    """Health rule: a client command that the receiver should propose and respond to."""
 
     is_request: ClassVar[bool] = True
     command: Command

@@ -1,33 +1,19 @@
 """EPaxos with all extensions.
 
-This file connects the core (core.py) to the extensions, each of which is a component in its own module. The handlers
-here delegate to those modules, which cite the lines of the paper that they implement.
-
-    published.py     the SOSP'13 rules, as an alternative to the corrected ones in recovery.py
-    late_votes.py    waiting for votes beyond a quorum where that lowers latency
-    batching.py      batching and the limit on commands in flight
-    payloads.py      Accept and Commit without the payload
-    queueing.py      timestamp-ordered queueing (Tollman et al., NSDI'21)
-    quorum_reads.py  quorum reads, which use no instance
-    delegation.py    a slow replica lets a peer propose its requests
-    snapshots.py     log compaction and snapshots
-    abstention.py    running with corrupt instance records
-    repair.py        the program that runs instead of the protocol after a disk loss
-    fences.py        the promises that invalidate the proposals of a replica that has lost its disk
-    numbering.py     instance numbers after a disk loss
+The replica holds one *part* per extension: an object with that extension's state and rules (``__init__.py`` lists
+them). The handlers here delegate to the parts, which cite the lines of the paper that they implement.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, ClassVar, Literal
+from typing import Any, ClassVar
 
-from consensus_bench.contract import Ballot, Cluster, Command, ConfigError, Context, Message, Snapshot, TimerName
+from consensus_bench.contract import Ballot, Cluster, Command, Context, Message, Snapshot, TimerName
 from consensus_bench.contract.state import slots
 from consensus_bench.protocols.common.health import Measure, Report
 from consensus_bench.protocols.common.peers import PeerRanking, Probe, ProbeReply
 from consensus_bench.protocols.common.round_trips import Ping, Pong
-from consensus_bench.protocols.epaxos.abstention import KnownCommand, LostInstances, Restored
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, union
 from consensus_bench.protocols.epaxos.batching import (
     AcceptBatch,
@@ -37,11 +23,11 @@ from consensus_bench.protocols.epaxos.batching import (
     PreAcceptBatch,
     PreAcceptBatchReply,
 )
-from consensus_bench.protocols.epaxos.core import CoreOptions, EPaxosCore
+from consensus_bench.protocols.epaxos.core import EPaxosCore
 from consensus_bench.protocols.epaxos.delegation import Delegate, Delegation
-from consensus_bench.protocols.epaxos.fences import RepairQuery, RepairReply
 from consensus_bench.protocols.epaxos.late_votes import LateVotes
 from consensus_bench.protocols.epaxos.messages import Accept, Commit, Leading, PreAccept, Recovery, Refused
+from consensus_bench.protocols.epaxos.options import EPaxosOptions
 from consensus_bench.protocols.epaxos.payloads import (
     AcceptShort,
     CommitShort,
@@ -55,72 +41,10 @@ from consensus_bench.protocols.epaxos.published import PublishedRules, TryPreAcc
 from consensus_bench.protocols.epaxos.queueing import QueuedRules, Queueing
 from consensus_bench.protocols.epaxos.quorum_reads import QuorumReads, ReadQuery, ReadReply
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules, ValidateOk
-from consensus_bench.protocols.epaxos.repair import Repair
+from consensus_bench.protocols.epaxos.repair.abstention import KnownCommand, LostInstances, Restored
+from consensus_bench.protocols.epaxos.repair.fences import RepairQuery, RepairReply
+from consensus_bench.protocols.epaxos.repair.repair import Repair
 from consensus_bench.protocols.epaxos.snapshots import Install, RepairFetch, Snapshots, Undecided
-
-
-class EPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Options of the core and the extensions."""
-
-    rules: Literal["star", "sosp13"] = "star"
-    """The protocol variant. "star": EPaxos* (Ryabinin, Gotsman, Sutra, OPODIS'25). "sosp13": the original EPaxos
-    (Moraru et al., SOSP'13), with sequence numbers, a fast quorum chosen in advance and recovery by TryPreAccept."""
-    unsafe_any_quorum: bool = False
-    """With ``rules = "sosp13"``, form the fast quorum from the first matching replies. Recovery then has to guess the
-    quorum's members, which SOSP'13 section 4.4 warns against."""
-    toq: bool = False
-    """Enable timestamp-ordered queueing (Tollman et al., NSDI'21): each replica, including the leader, delays a
-    PreAccept until the whole fast quorum should have received it. Requires ``rules = "sosp13"``."""
-    toq_slack_ms: float = 4.0
-    """Margin that ``toq`` adds to the expected delay to the farthest replica of the fast quorum."""
-    last_votes: bool = True
-    """Wait for the votes beyond the fast quorum if that is faster than a disk write, because a unanimous decision need
-    not be durable before the response. Applies only with ``rules = "star"`` and without ``thrifty``."""
-    wait_for_fast_quorum: bool = False
-    """Start the slow path only once the whole fast quorum has voted, as fantoch does, unless too many of its members
-    are suspected or overdue. Otherwise it starts once a majority has voted and one vote differs."""
-    reads: Literal["log", "quorum", "local"] = "log"
-    """How reads are served. "log": a read is replicated like any command. "quorum": the replica asks a majority for the
-    latest writes and reads locally after executing them. "local": it reads at once, so the value may be
-    stale. None depends on clocks."""
-    snapshot_every: int = 0
-    """Number of compacted instances after which a snapshot replaces them on disk. With 0, the disk keeps all
-    decisions."""
-    batch_size: int = 1
-    """Maximum number of commands per batch. The commands of a batch share one dependency set."""
-    batch_ms: float = 0.0
-    """Maximum time that a command waits for its batch to fill. With 0, it waits only while the CPU is busy."""
-    window: int = 100_000
-    """Maximum number of uncommitted commands per command leader. Further requests are queued."""
-    inline_bytes: int = 64
-    """Largest payload that Accept and Commit repeat. Larger or batched payloads are sent to each replica only once.
-    Repeating a small payload adds fewer bytes than the packet headers and saves a round trip if the PreAccept was
-    lost."""
-
-    def validate(self, size: int) -> None:
-        """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""
-        super().validate(size)
-        if self.toq and self.rules != "sosp13":
-            raise ConfigError(
-                'toq = true: needs rules = "sosp13" (the EPaxos* fast path compares votes with the initial '
-                "dependencies, which toq computes only after sending the PreAccept)"
-            )
-        if self.unsafe_any_quorum and self.rules != "sosp13":
-            raise ConfigError('unsafe_any_quorum = true: needs rules = "sosp13", not "star"')
-        if self.snapshot_every < 0:
-            raise ConfigError(f"snapshot_every = {self.snapshot_every}: must not be negative (0: no snapshots)")
-        if self.batch_size < 1:
-            raise ConfigError(f"batch_size = {self.batch_size}: must be at least 1 (1 turns batching off)")
-        if self.batch_ms < 0:
-            raise ConfigError(f"batch_ms = {self.batch_ms}: must not be negative")
-        if self.window < self.batch_size:
-            raise ConfigError(f"window = {self.window}: must hold at least one batch (batch_size = {self.batch_size})")
-        if self.toq and self.batch_size > 1:
-            raise ConfigError(f"batch_size = {self.batch_size}: cannot be combined with toq = true")
-        if self.inline_bytes < 0:
-            raise ConfigError(f"inline_bytes = {self.inline_bytes}: must not be negative")
-        if self.toq_slack_ms < 0:
-            raise ConfigError(f"toq_slack_ms = {self.toq_slack_ms}: must not be negative")
 
 
 class EPaxos(EPaxosCore):
@@ -407,7 +331,7 @@ class EPaxos(EPaxosCore):
         """Handle the reply in the same way as a ValidateOk (SOSP'13 TLA+: FinalizeTryPreAccept)."""
         self.on_validate_ok(ctx, source, ValidateOk(message.instance, message.ballot, message.conflicts))
 
-    # --- corrupt records (not in the papers; abstention.py) -----------------------------------------------------------
+    # --- corrupt records (not in the papers; repair/abstention.py) ----------------------------------------------------
 
     def _abstains(self, replica: int, instance_id: InstanceId) -> bool:
         if replica == self.me:

@@ -24,7 +24,8 @@ from consensus_bench.protocols.epaxos.core import EPaxosCore
 from consensus_bench.protocols.epaxos.messages import Leading
 
 if TYPE_CHECKING:
-    from consensus_bench.protocols.epaxos.epaxos import EPaxos, EPaxosOptions
+    from consensus_bench.protocols.epaxos.epaxos import EPaxos
+    from consensus_bench.protocols.epaxos.options import EPaxosOptions
 
 _MAX_MISSES: Final = 3
 """After this many missed deadlines in a row, the leader waits for the common replica only once per sweep."""

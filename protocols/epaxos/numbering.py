@@ -3,7 +3,7 @@
 The numbers of a row are divided into *epochs* of ``EPOCH_SIZE``. A replica starts in epoch 0 and persists each number
 before any message names it. After a disk loss it cannot know which numbers it has used: its peers may know some only as
 dependencies, in messages still in flight, or not at all. It therefore continues in a new epoch, that of the fence that
-all peers have confirmed (repair.py). The peers keep every confirmed fence and a new fence exceeds them all, so no epoch
+all peers have confirmed (repair/). The peers keep every confirmed fence and a new fence exceeds them all, so no epoch
 is used twice.
 
 This leaves a *gap* in the row, from the start of the fence to the base of the new epoch. All peers have promised the

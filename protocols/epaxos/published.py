@@ -51,7 +51,7 @@ if TYPE_CHECKING:
 
 
 class TryPreAccept(Message, frozen=True):
-    """Asks the receiver to pre-accept exactly these attributes unless it knows of a conflict."""
+    """SOSP'13 recovery: asks the receiver to pre-accept exactly these attributes unless it knows of a conflict."""
 
     instance: InstanceId
     ballot: Ballot
@@ -62,7 +62,8 @@ class TryPreAccept(Message, frozen=True):
 
 
 class TryPreAcceptReply(Message, frozen=True):
-    """Reports the conflicts that prevented pre-acceptance. If there are none, the sender has pre-accepted."""
+    """SOSP'13 recovery: reports the conflicts that prevented pre-acceptance. If there are none, the sender has
+    pre-accepted."""
 
     instance: InstanceId
     ballot: Ballot

@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 
 
 class ReadQuery(Message, frozen=True):
-    """Requests the latest known writes to ``key``. ``round`` numbers the queries of the incarnation ``process``."""
+    """Quorum reads: requests the latest known writes to ``key``. ``round`` numbers the queries of the incarnation
+    ``process``."""
 
     process: int
     round: int
@@ -32,7 +33,7 @@ class ReadQuery(Message, frozen=True):
 
 
 class ReadReply(Message, frozen=True):
-    """Reports, for each command leader, the latest instance known to the sender that writes the key."""
+    """Quorum reads: reports, for each command leader, the latest instance known to the sender that writes the key."""
 
     process: int
     round: int

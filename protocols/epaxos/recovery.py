@@ -184,7 +184,7 @@ class CorrectedRules(State):
         """Ask Q for the conflicts of ``candidate`` (Figure 5, lines 50-60).
 
         The members in ``alike`` have already voted for the candidate and are not asked. If this replica must reply
-        and cannot yet, the recovery goes on collecting (abstention.py).
+        and cannot yet, the recovery goes on collecting (repair/abstention.py).
         """
         assert candidate.command is not None, f"{instance_id}: candidate without a command"
         if self.rules_out(epaxos, recovery, candidate, epaxos._dissenters(instance_id, candidate.deps)):

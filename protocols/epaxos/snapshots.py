@@ -35,7 +35,7 @@ IMAGE: Final = "image"
 
 
 class RepairFetch(Message, frozen=True):
-    """A ``Fetch`` from a replica whose disk was lost or corrupted (repair.py). It may ask for compacted instances.
+    """A ``Fetch`` from a replica whose disk was lost or corrupted (repair/). It may ask for compacted instances.
 
     It goes to all peers so that they recover the instance if it is undecided. Only one is asked to ``transfer`` data.
     """
@@ -45,7 +45,7 @@ class RepairFetch(Message, frozen=True):
 
 
 class Undecided(Message, frozen=True):
-    """The sender was asked to transfer the decision of ``instance`` and does not have it."""
+    """Disk repair: the sender was asked to transfer the decision of ``instance`` and does not have it."""
 
     instance: InstanceId
 

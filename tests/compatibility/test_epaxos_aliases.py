@@ -7,7 +7,7 @@ from consensus_bench.contract import NOOP
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.epaxos.messages import PreAccept
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules
-from consensus_bench.protocols.epaxos.repair import Repair
+from consensus_bench.protocols.epaxos.repair.repair import Repair
 
 
 def test_a_replica_method_can_be_overridden_under_its_former_name():

@@ -28,7 +28,6 @@ from consensus_bench.protocols.epaxos.attributes import (
 from consensus_bench.protocols.epaxos.batching import Batching
 from consensus_bench.protocols.epaxos.core import EPaxosCore
 from consensus_bench.protocols.epaxos.epaxos import EPaxos, EPaxosOptions
-from consensus_bench.protocols.epaxos.fences import RepairReply
 from consensus_bench.protocols.epaxos.graph import DependencyGraph
 from consensus_bench.protocols.epaxos.messages import (
     ACCEPTED,
@@ -49,7 +48,8 @@ from consensus_bench.protocols.epaxos.published import PublishedRules, TryPreAcc
 from consensus_bench.protocols.epaxos.queueing import Queueing
 from consensus_bench.protocols.epaxos.quorum_reads import QuorumReads
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules, Validate
-from consensus_bench.protocols.epaxos.repair import Repair
+from consensus_bench.protocols.epaxos.repair.fences import RepairReply
+from consensus_bench.protocols.epaxos.repair.repair import Repair
 from consensus_bench.protocols.epaxos.snapshots import IMAGE, Image, Install, RepairFetch, Snapshots
 
 ABSTENTION: Final = "tests/protocols/test_epaxos_abstention.py::"

@@ -12,7 +12,6 @@ from consensus_bench.contract import CORRUPT, Context, interferes
 from consensus_bench.contract.steps import Deliver
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.protocols.epaxos import EPaxos
-from consensus_bench.protocols.epaxos.abstention import REPAIRING, KnownCommand, LostInstances
 from consensus_bench.protocols.epaxos.attributes import contains
 from consensus_bench.protocols.epaxos.batching import AcceptBatch
 from consensus_bench.protocols.epaxos.messages import (
@@ -27,6 +26,7 @@ from consensus_bench.protocols.epaxos.messages import (
     RecoverOk,
 )
 from consensus_bench.protocols.epaxos.recovery import Validate
+from consensus_bench.protocols.epaxos.repair.abstention import REPAIRING, KnownCommand, LostInstances
 from consensus_bench.protocols.epaxos.snapshots import IMAGE, Install
 
 STAR, SOSP13, TOQ = {}, {"rules": "sosp13"}, {"rules": "sosp13", "toq": True}

@@ -6,8 +6,8 @@ from epaxos_cluster import MS, EPaxosCluster, get, put
 
 from consensus_bench.contract import CORRUPT
 from consensus_bench.contract.steps import Deliver
-from consensus_bench.protocols.epaxos.fences import FENCE_STRIDE, fence_key
 from consensus_bench.protocols.epaxos.numbering import EPOCH_SIZE
+from consensus_bench.protocols.epaxos.repair.fences import FENCE_STRIDE, fence_key
 from consensus_bench.protocols.epaxos.snapshots import IMAGE
 
 OPTIONS = [

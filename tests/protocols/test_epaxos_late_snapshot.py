@@ -7,9 +7,9 @@ import pytest
 from consensus_bench.contract import LOST, NOOP, Cluster, Snapshot
 from consensus_bench.contract.steps import Deliver, Recover, Timer, step
 from consensus_bench.protocols.epaxos.epaxos import EPaxos, EPaxosOptions
-from consensus_bench.protocols.epaxos.fences import FENCE_STRIDE, RepairReply
 from consensus_bench.protocols.epaxos.messages import Commit
 from consensus_bench.protocols.epaxos.numbering import EPOCH_SIZE
+from consensus_bench.protocols.epaxos.repair.fences import FENCE_STRIDE, RepairReply
 from consensus_bench.protocols.epaxos.snapshots import Image, Install
 
 

@@ -13,7 +13,7 @@ from consensus_bench.contract.steps import Deliver
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.epaxos.messages import Commit, Executed, PreAccept, PreAcceptReply, Recover
 from consensus_bench.protocols.epaxos.numbering import EPOCH_SIZE, Numbering
-from consensus_bench.protocols.epaxos.repair import RepairQuery, RepairReply
+from consensus_bench.protocols.epaxos.repair.repair import RepairQuery, RepairReply
 
 
 def repair(cluster, r):

@@ -23,7 +23,7 @@ from consensus_bench.protocols.epaxos.messages import (
 )
 from consensus_bench.protocols.epaxos.numbering import EPOCH_SIZE
 from consensus_bench.protocols.epaxos.recovery import Validate
-from consensus_bench.protocols.epaxos.repair import LostInstances, RepairQuery, RepairReply
+from consensus_bench.protocols.epaxos.repair.repair import LostInstances, RepairQuery, RepairReply
 from consensus_bench.protocols.epaxos.snapshots import Install, RepairFetch
 
 NONE3 = (-1,) * 3

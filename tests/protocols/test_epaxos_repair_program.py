@@ -11,8 +11,8 @@ from consensus_bench.contract import LOST
 from consensus_bench.contract import steps as inputs
 from consensus_bench.contract.steps import Deliver, step
 from consensus_bench.protocols.epaxos import EPaxos
-from consensus_bench.protocols.epaxos.fences import fence_key
 from consensus_bench.protocols.epaxos.messages import Commit, PreAccept, Refused
+from consensus_bench.protocols.epaxos.repair.fences import fence_key
 from consensus_bench.protocols.epaxos.snapshots import RepairFetch
 
 LISTED = {

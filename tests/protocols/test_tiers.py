@@ -78,9 +78,10 @@ def test_the_third_tier_changes_nothing_by_default(protocol, second_tier):
     assert failover(f"consensus_bench.protocols.{second_tier}") == (elections, operations)
 
 
-@pytest.mark.parametrize("package", ["raft", "raft/repair", "multi_paxos", "multi_paxos/repair"])
-def test_a_reading_guide_names_every_module_and_no_other(package):
-    folder = PROTOCOLS / package
+@pytest.mark.parametrize("package", ["raft", "multi_paxos", "epaxos"])
+@pytest.mark.parametrize("subpackage", [".", "repair"])
+def test_a_reading_guide_names_every_module_and_no_other(package, subpackage):
+    folder = PROTOCOLS / package / subpackage
     named = set(re.findall(r"[\w/]+\.py", ast.get_docstring(ast.parse((folder / "__init__.py").read_text()))))
     assert {file.name for file in folder.glob("*.py")} - named <= {"__init__.py", "former_keywords.py"}
     places = (folder, folder.parent, ROOT / "consensus_bench")

@@ -96,17 +96,6 @@ ATTRIBUTES: Final = {
             "_plan": "_update_timing",
         }
     },
-    "protocols.epaxos.fences": {
-        "Fences": {
-            "guard": "update_filter",
-            "is_unwelcome": "rejects",
-            "first_ballot": "initial_ballot",
-            "highest_heard": "highest_seen",
-            "skip_named": "skip_used_numbers",
-        },
-        "RepairQuery": {"life": "process"},
-        "RepairReply": {"life": "process"},
-    },
     "protocols.epaxos.graph": {"DependencyGraph": {"know": "add_command", "_known": "_mark_known"}},
     "protocols.epaxos.late_votes": {
         "LateVotes": {
@@ -154,7 +143,18 @@ ATTRIBUTES: Final = {
             "beyond": "conflicting_outside",
         }
     },
-    "protocols.epaxos.repair": {
+    "protocols.epaxos.repair.fences": {
+        "Fences": {
+            "guard": "update_filter",
+            "is_unwelcome": "rejects",
+            "first_ballot": "initial_ballot",
+            "highest_heard": "highest_seen",
+            "skip_named": "skip_used_numbers",
+        },
+        "RepairQuery": {"life": "process"},
+        "RepairReply": {"life": "process"},
+    },
+    "protocols.epaxos.repair.repair": {
         "Repair": {"ask": "tick", "answers_needed": "replies_needed", "may_lead": "may_submit"}
     },
     "protocols.epaxos.snapshots": {

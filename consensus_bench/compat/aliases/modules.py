@@ -86,7 +86,9 @@ MODULES: Final = {
     "protocols.dependency_graph": "protocols.epaxos.graph,attributes",
     "protocols.epaxos_messages": "protocols.epaxos.messages,epaxos,published,quorum_reads,recovery,repair,snapshots",
     "protocols.epaxos_reads": "protocols.epaxos.quorum_reads",
-    **{f"protocols.epaxos_{m}": f"protocols.epaxos.{m}" for m in ("recovery", "repair")},
+    "protocols.epaxos_recovery": "protocols.epaxos.recovery",
+    "protocols.epaxos_repair": "protocols.epaxos.repair.repair",
+    **_grouped("protocols.epaxos.repair", "abstention", "fences"),
     "protocols.multi_paxos_election": "protocols.multi_paxos.elections",
     "protocols.multi_paxos_learner": "protocols.multi_paxos.core",
     "protocols.multi_paxos_messages": (
@@ -125,6 +127,7 @@ PACKAGES: Final = {
     "experiments.elections": "run",
     "experiments.failover": "trial",
     "experiments.study": "spec",
+    "protocols.epaxos.repair": "repair",
     "protocols.multi_paxos.repair": "repair",
     "protocols.raft.repair": "repair",
     "report.failover": "sections",

@@ -302,7 +302,7 @@ NAMES: Final = {
     },
     "protocols.epaxos.messages": {"begun": "pre_accepted", "GivenUp": "api.former:GivenUp"},
     "protocols.epaxos.recovery": {"MOST_ATTEMPTS": "protocols.epaxos.core:MAX_ATTEMPTS"},
-    "protocols.epaxos.repair": {**_REPAIR_MESSAGES, "Forgotten": "LostInstances", "Refetch": "RepairFetch"},
+    "protocols.epaxos.repair.repair": {**_REPAIR_MESSAGES, "Forgotten": "LostInstances", "Refetch": "RepairFetch"},
     "protocols.common.leadership": {"MAX_SILENCE": "ACTIVE_HEARTBEATS"},
     "protocols.multi_paxos.core": {
         "MAX_TAUGHT": "MAX_CHOSEN",

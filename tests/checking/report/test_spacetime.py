@@ -27,7 +27,7 @@ from consensus_bench.checking.soak.run import Recording, Verdict
 from consensus_bench.contract import Command
 from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.common.slots import CHOSEN
-from consensus_bench.protocols.epaxos.repair import FENCE_STRIDE
+from consensus_bench.protocols.epaxos.repair.repair import FENCE_STRIDE
 from consensus_bench.protocols.raft.repair.repair import UNKNOWN
 from consensus_bench.simulation.recorder import Recorded
 

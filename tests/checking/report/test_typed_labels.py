@@ -27,7 +27,7 @@ from consensus_bench.checking.report.trace_scene import trace_scene
 from consensus_bench.contract import CORRUPT, LOST, Ballot, Cluster, Command, ConfigError, Message
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.protocols.common.slots import CHOSEN
-from consensus_bench.protocols.epaxos.repair import FENCE_STRIDE
+from consensus_bench.protocols.epaxos.repair.repair import FENCE_STRIDE
 from consensus_bench.protocols.multi_paxos.core import Fetch, Prepare
 
 ROOT = Path(__file__).parents[3]

@@ -8,13 +8,13 @@ from typing import Any
 from consensus_bench.checking.attacks.rules import with_part
 from consensus_bench.checking.attacks.rules.retries import NoSessions
 from consensus_bench.contract import CORRUPT, Cluster, Command, Context
+from consensus_bench.protocols.epaxos import EPaxos, EPaxosOptions
 from consensus_bench.protocols.epaxos.attributes import Attributes, Dependencies, InstanceId, contains
-from consensus_bench.protocols.epaxos.epaxos import EPaxos, EPaxosOptions
 from consensus_bench.protocols.epaxos.graph import DependencyGraph
 from consensus_bench.protocols.epaxos.messages import Instance, Leading, PreAccept, pre_accepted
 from consensus_bench.protocols.epaxos.published import PublishedRules
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules
-from consensus_bench.protocols.epaxos.repair import Repair, is_instance
+from consensus_bench.protocols.epaxos.repair.repair import Repair, is_instance
 
 
 class UnsafePreAcceptanceNotOnDisk(EPaxos):

@@ -1,8 +1,7 @@
 """The program that an EPaxos replica runs instead of the protocol after it has lost its disk or its metadata.
 
-A replica must not act as if it had never cast the votes that it has lost (Alagappan et al., FAST 2018). If only
-instance records are corrupt, it knows where it may have voted and abstains there (abstention.py). If the disk is lost,
-or a fence or the snapshot is corrupt, ``Repair`` takes over all of the replica's inputs:
+If the disk is lost, or a fence or the snapshot is corrupt, ``Repair`` takes over all of the replica's inputs
+(``__init__.py`` has the overview):
 
 - It handles the messages that ``Repair.receive`` lists and ignores all others. It collects fences, decisions and a
   snapshot, and passes on decisions. It keeps no uncommitted instance, executes nothing and sends no heartbeat, so the
@@ -48,11 +47,18 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from consensus_bench.contract import CORRUPT, LOST, Ballot, Command, Context, Message, TimerName
-from consensus_bench.protocols.epaxos.abstention import REPAIRING, Abstention, LostInstances
 from consensus_bench.protocols.epaxos.attributes import InstanceId, contains
 from consensus_bench.protocols.epaxos.catch_up import first_missing
-from consensus_bench.protocols.epaxos.fences import FENCE_STRIDE, Fence, RepairQuery, RepairReply, epoch_of, fence_key
 from consensus_bench.protocols.epaxos.messages import Commit, Committed, Executed, Fetch, Recover
+from consensus_bench.protocols.epaxos.repair.abstention import REPAIRING, Abstention, LostInstances
+from consensus_bench.protocols.epaxos.repair.fences import (
+    FENCE_STRIDE,
+    Fence,
+    RepairQuery,
+    RepairReply,
+    epoch_of,
+    fence_key,
+)
 from consensus_bench.protocols.epaxos.snapshots import IMAGE, Install, RepairFetch, Undecided
 
 if TYPE_CHECKING:

@@ -34,8 +34,8 @@ from typing import TYPE_CHECKING, Final
 from consensus_bench.contract import Command, Context, Message, interferes
 from consensus_bench.protocols.common.flow_control import chunk_bytes, command_bytes
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, contains, including, union
-from consensus_bench.protocols.epaxos.fences import Fences
 from consensus_bench.protocols.epaxos.messages import INITIAL, PREACCEPTED, Recovery
+from consensus_bench.protocols.epaxos.repair.fences import Fences
 from consensus_bench.protocols.epaxos.snapshots import Undecided
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ records, so after a restart nothing else may show the repair."""
 
 
 class LostInstances(Message, frozen=True):
-    """Lists the instances whose records are corrupt on the sender.
+    """Abstention: lists the instances whose records are corrupt on the sender.
 
     Every receiver recovers the undecided ones. It sends back the decisions of the others only if ``transfer`` is set.
     ``floors`` has, for each instance, dependencies that the sender's lost vote included if it cast one. An entry is
@@ -60,7 +60,7 @@ class LostInstances(Message, frozen=True):
 
 
 class KnownCommand(Message, frozen=True):
-    """Tells a replica that abstains from an undecided instance its command and initial dependencies."""
+    """Abstention: tells a replica that abstains from an undecided instance its command and initial dependencies."""
 
     instance: InstanceId
     command: Command
@@ -68,7 +68,8 @@ class KnownCommand(Message, frozen=True):
 
 
 class Restored(Message, frozen=True):
-    """A repaired replica sends this to itself, to learn when local reads see its restored state machine."""
+    """Disk repair: a repaired replica sends this to itself, to learn when local reads see its restored state
+    machine."""
 
 
 class Abstention(Fences):

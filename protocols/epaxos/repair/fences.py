@@ -29,7 +29,7 @@ Fence: TypeAlias = tuple[int, Ballot]
 
 
 class RepairQuery(Message, frozen=True):
-    """Requests the repair bounds and a fence at (``start``, ``ballot``) in the sender's row.
+    """Disk repair: requests the repair bounds and a fence at (``start``, ``ballot``) in the sender's row.
 
     The receiver sets the fence only if it has seen no instance of that row from ``start`` onwards and has no fence
     above ``known``, the highest earlier fence ballot that the sender knows of. The second condition rejects queries
@@ -43,8 +43,8 @@ class RepairQuery(Message, frozen=True):
 
 
 class RepairReply(Message, frozen=True):
-    """Reports the highest instance number that the sender has seen or allocated in each row (``heard``), and the fences
-    of the receiver's row (``fences``) and of the sender's row (``own_fences``)."""
+    """Disk repair: reports the highest instance number that the sender has seen or allocated in each row (``heard``),
+    and the fences of the receiver's row (``fences``) and of the sender's row (``own_fences``)."""
 
     process: int
     heard: Dependencies
