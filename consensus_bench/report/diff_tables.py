@@ -125,7 +125,7 @@ def _scorecard(run: Run) -> Iterator[Series]:
     """Yield each metric of the scorecard (the summary table of ``compare``), indexed by protocol and seed."""
 
     def by_seed(rows: Frame, column: str, name: str) -> Series:
-        return rows.astype({"seed": int}).groupby(["protocol", "seed"], sort=False)[column].max().rename(name)
+        return rows[column].groupby([rows["protocol"], rows["seed"].astype(int)], sort=False).max().rename(name)
 
     samples, pooled = _samples(run), run.summary.query("site == 'ALL' and seed != 'ALL'")
     yield from (by_seed(rows, "value", name) for name, rows in samples.items())

@@ -8,6 +8,7 @@ tests/compatibility/ detects changed defaults.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import cache
 from typing import Any, Final, TypeAlias
 
 import msgspec
@@ -50,8 +51,13 @@ def former_profile(name: Any) -> Any:
 
 def default_values(protocol: type[Replica]) -> dict[str, Any]:
     """The current option defaults as JSON values."""
-    found = {field.name: field.default for field in msgspec.structs.fields(protocol.options_type)}
+    found = {field.name: field.default for field in _fields(protocol.options_type)}
     return storable({name: value for name, value in found.items() if value is not msgspec.NODEFAULT})
+
+
+@cache
+def _fields(options_type: type[msgspec.Struct]) -> tuple[msgspec.structs.FieldInfo, ...]:
+    return msgspec.structs.fields(options_type)  # evaluates every annotation
 
 
 def storable(options: Mapping[str, Any]) -> dict[str, Any]:
