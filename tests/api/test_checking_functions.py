@@ -8,8 +8,10 @@ import consensus_bench
 from consensus_bench import ConfigError
 
 
+@pytest.mark.slow
 def test_diff_separates_changes_from_regressions(tmp_path):
     small = {"protocols": ["raft"], "runs": 1, "clients": 1, "duration": 2, "no_sweeps": True, "jobs": 1}
+    small["sites"] = "Virginia,Oregon,Dublin"
     fast = consensus_bench.compare(**small, out=tmp_path / "fast").folder
     slow = consensus_bench.compare(**small, profile={"fsync_ms": 10}, out=tmp_path / "slow").folder
     worse = consensus_bench.diff(fast, slow)
@@ -25,7 +27,7 @@ def test_diff_separates_changes_from_regressions(tmp_path):
 
 def test_break_runs_each_named_variant_once():
     seen = []
-    result = consensus_bench.break_(["promise-not-on-disk", "promise-not-on-disk"], done=seen.append)
+    result = consensus_bench.break_(["one-vote", "one-vote"], done=seen.append)
     assert seen == result.outcomes
     assert (result.ok, len(result.results), result.report) == (True, 1, None)
 

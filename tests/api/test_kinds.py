@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 import pandas as pd
 import pytest
-from blank_figures import skip_rendering
+from blank_figures import skip_panels, skip_reports
 from click.testing import CliRunner
 
 import consensus_bench
@@ -61,7 +61,7 @@ def data_files(folder):
 
 @pytest.fixture(autouse=True)
 def without_figures(monkeypatch):
-    skip_rendering(monkeypatch)
+    skip_panels(monkeypatch)
 
 
 @pytest.fixture(scope="module")
@@ -167,7 +167,9 @@ def test_mypy_knows_the_tables_and_rejects_misspelled_ones(tmp_path):
     assert [lines[int(number) - 1] for number in errors] == lines[-len(misspelled) :], checked.stdout + checked.stderr
 
 
-def test_a_percentile_of_too_few_samples_gives_status_3(tmp_path):
+def test_a_percentile_of_too_few_samples_gives_status_3(tmp_path, monkeypatch):
+    skip_reports(monkeypatch)
+
     def status(runs, limit):
         return invoke(
             "elections", "--runs", runs, "--jobs", 1, "--out", tmp_path / str(runs), "--limit", limit

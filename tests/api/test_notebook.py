@@ -25,6 +25,16 @@ PASSES, FAILS = ("no violation", False), ("violated: agreement", True)
 DIAGRAM = ("no verdict", True)
 LESSON = [PASSES, ("chosen: nothing", False), DIAGRAM, FAILS, PASSES, FAILS, FAILS, PASSES, FAILS]
 """The results that the text of "Break Paxos" describes, in order."""
+SMALL_CLUSTER = """
+import functools, consensus_bench
+from consensus_bench.experiments.comparison import run as comparison
+every_search = comparison.scorecard_searches
+comparison.scorecard_searches = lambda setup: [each for each in every_search(setup) if each.loads]
+small = {"sites": "Virginia,Dublin,Tokyo", "jobs": 1}
+consensus_bench.compare = functools.partial(consensus_bench.compare, **small, clients=2, profile={"receive_us": 5000})
+consensus_bench.study = functools.partial(consensus_bench.study, **small)
+"""
+"""A first cell that gives the analysis three slow replicas, and only the searches that its load sweep needs."""
 
 
 @pytest.fixture(scope="module")
@@ -56,7 +66,9 @@ def verdicts(outputs: list[nbformat.NotebookNode]) -> list[tuple[str, bool]]:
 
 @pytest.mark.slow
 def test_the_analysis_computes_missing_data(wheel: Path, tmp_path: Path) -> None:
-    outputs = execute(jupytext.read(RESULTS / "analysis.py"), wheel, tmp_path)
+    notebook = jupytext.read(RESULTS / "analysis.py")
+    notebook.cells.insert(0, nbformat.v4.new_code_cell(SMALL_CLUSTER))
+    outputs = execute(notebook, wheel, tmp_path)
     assert set(load(tmp_path / "reference").protocols) == {"multi-paxos", "raft", "epaxos"}
     assert sum("image/png" in output.get("data", {}) for output in outputs) == 7
 
@@ -115,6 +127,7 @@ def test_a_study_plot_weights_sites_by_their_share_of_clients(tmp_path: Path) ->
     assert found.figure(width=5).get_size_inches()[0] == 5
 
 
+@pytest.mark.slow
 def test_figures_are_selected_by_name(tmp_path: Path) -> None:
     run = load(run_folder.write(tmp_path / "run"))
     run.figure("latency_by_site").savefig(tmp_path / "latency.pdf")

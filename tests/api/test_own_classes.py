@@ -11,6 +11,7 @@ from pathlib import Path
 import nbformat
 import pytest
 import run_folder
+from blank_figures import skip_rendering
 from nbclient import NotebookClient
 
 import consensus_bench
@@ -82,6 +83,7 @@ def test_a_script_needs_no_main_guard(tmp_path: Path) -> None:
     assert (done.stdout, done.stderr) == ("once\nTrue\n", "")
 
 
+@pytest.mark.slow
 def test_a_script_with_a_main_guard_can_define_worker_tasks(tmp_path: Path) -> None:
     script = tmp_path / "own.py"
     script.write_text(WORKER_SCRIPT, encoding="utf-8")
@@ -114,9 +116,10 @@ def test_registered_classes_are_identified_by_name_and_others_by_file() -> None:
 
 
 @pytest.mark.slow
-def test_every_kind_of_run_loads_and_displays_its_summary(tmp_path: Path) -> None:
+def test_every_kind_of_run_loads_and_displays_its_summary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
     run_elections(prepare(Elections(trials=20)), tmp_path / "elections", jobs=1)
-    run_soak(Soak(protocol="raft", runs=1), tmp_path / "soak", jobs=1)
+    run_soak(Soak(protocol="raft", runs=1, replicas=3), tmp_path / "soak", jobs=1)
     folders = {
         run_folder.write(tmp_path / "compare"): "passed",
         Path(shutil.copytree(OLDER / "failover", tmp_path / "failover")): "the leader crashes",

@@ -12,6 +12,7 @@ from xml.etree import ElementTree
 
 import pandas as pd
 import pytest
+from blank_figures import skip_rendering, skip_reports
 from click.testing import CliRunner
 
 import consensus_bench
@@ -20,7 +21,8 @@ from consensus_bench.cli import group
 
 ROOT = Path(__file__).parents[2]
 BROKEN = "consensus_bench.checking.attacks.rules.basic_paxos:UnsafeNoPhase1"
-TINY = {"protocols": ["raft"], "clients": 1, "runs": 1, "duration": 2, "no_sweeps": True}
+SITES = "Virginia,Oregon,Dublin"
+TINY = {"protocols": ["raft"], "sites": SITES, "clients": 1, "runs": 1, "duration": 2, "no_sweeps": True}
 
 
 @pytest.fixture(autouse=True)
@@ -41,16 +43,17 @@ def run_example(name):
 @pytest.mark.parametrize(
     ("name", "table", "column"),
     [
-        ("compare", "summary", "p99_ms"),
-        ("throughput", "summary", "bottleneck"),
-        ("failover", "failover", "unavailable_ms"),
+        pytest.param("compare", "summary", "p99_ms", marks=pytest.mark.slow),
+        pytest.param("throughput", "summary", "bottleneck", marks=pytest.mark.slow),
+        pytest.param("failover", "failover", "unavailable_ms", marks=pytest.mark.slow),
         ("elections", "results", "elect_ms"),
-        ("plan", "deployments", "mean_ms"),
-        ("study", "results", "mean_ms"),
+        pytest.param("plan", "deployments", "mean_ms", marks=pytest.mark.slow),
+        pytest.param("study", "results", "mean_ms", marks=pytest.mark.slow),
         ("explore", "steps", "event"),
     ],
 )
-def test_example_returns_a_frame_a_figure_and_html(name, table, column):
+def test_example_returns_a_frame_a_figure_and_html(name, table, column, monkeypatch):
+    skip_rendering(monkeypatch)
     result = run_example(name)
     assert getattr(result, table)[column].notna().any()
     assert result.figure().axes[0].has_data()
@@ -77,7 +80,7 @@ def test_plot_example_and_its_files():
 
 
 def test_the_cli_reuses_results_written_by_the_api(monkeypatch):
-    monkeypatch.setattr("consensus_bench.report.write_report", Path)
+    skip_reports(monkeypatch)
     result = consensus_bench.compare(**TINY, limits={"raft": {"p99_ms": 1}}, out="run")
     assert result.ok and result.exceeded
     Path("compare.toml").write_text("limits = ['p99_ms=1']\n" + Path("run/scenario.toml").read_text())

@@ -31,6 +31,7 @@ from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.study.tasks import work_at
 
 DECLARED = {**SETTINGS, "study": StudyOptions, "plan": Planning, "explore": Exploration, "liveness": Liveness}
+COMPARE_IS_FAST = [kind if kind == "compare" else pytest.param(kind, marks=pytest.mark.slow) for kind in SETTINGS]
 OTHERS = ("plot", "soak", "check-history")
 NOT_SETTINGS = {"json", "quiet", "details", "strict", "replay", "world"}
 """Flags without a Python keyword. They control the terminal output, or correspond to the function ``replay``."""
@@ -115,7 +116,7 @@ def invoke(*args):
 FORMS = (as_flag, as_keyword, as_key)
 
 
-@pytest.mark.parametrize("command", SETTINGS)
+@pytest.mark.parametrize("command", COMPARE_IS_FAST)
 def test_flag_keyword_and_key_give_the_same_scenario(command, scenario_of):
     default = scenario_of(getattr(consensus_bench, command))
     for name in sorted(flags(command).keys() - NOT_SETTINGS):
@@ -125,7 +126,7 @@ def test_flag_keyword_and_key_give_the_same_scenario(command, scenario_of):
         assert first != default and all(each == first for each in rest), name
 
 
-@pytest.mark.parametrize("kind", SETTINGS)
+@pytest.mark.parametrize("kind", COMPARE_IS_FAST)
 def test_every_setting_of_a_kind_works_in_run_and_study(kind, scenario_of):
     Path(f"{kind}.toml").write_text(f'version = 4\nkind = "{kind}"')
     default = scenario_of(invoke, "study", "--kind", kind)
@@ -159,7 +160,7 @@ def test_a_study_can_vary_every_setting_that_is_not_fixed(kind):
             assert ([*point], len(tasks)) == ([setting.name], 1)
 
 
-@pytest.mark.parametrize("kind", SETTINGS)
+@pytest.mark.parametrize("kind", COMPARE_IS_FAST)
 def test_the_recorded_command_gives_the_same_settings(kind, scenario_of):
     record = {"elections": elections_command}.get(kind, lambda given: command_line(given, kind, type(given)()))
     options = {"set", "read_by", "heartbeat", "election_timeout", "groups", "leaders"}
@@ -285,7 +286,7 @@ def test_a_study_varies_settings_by_their_names():
     assert setup.scenario.client_timeout_ms == 900
 
 
-@pytest.mark.parametrize("command", SETTINGS)
+@pytest.mark.parametrize("command", COMPARE_IS_FAST)
 @pytest.mark.parametrize("value", [5, -1.5, True, "?", [5], [[]], {"a": 5}], ids=repr)
 def test_a_value_of_the_wrong_type_is_never_an_internal_error(command, value, scenario_of):
     for name in (*VALUES, "options", "table", "limits"):

@@ -83,6 +83,9 @@ def instance_attributes(cls):
     return found
 
 
+_signature = cache(inspect.signature)
+
+
 def _accepts(target, keyword):
     constructors = (target.__init__, target.__new__) if inspect.isclass(target) else ()
     function = next(filter(inspect.isfunction, constructors), target)
@@ -90,7 +93,7 @@ def _accepts(target, keyword):
     if not keyword or keyword in getattr(target, "__struct_fields__", ()):
         return True
     try:
-        inspect.signature(function).bind_partial(**{keyword: None})
+        _signature(function).bind_partial(**{keyword: None})
     except (TypeError, ValueError):
         return False
     return True

@@ -5,6 +5,7 @@ import tarfile
 from functools import cache
 from pathlib import Path
 
+import pytest
 from click.testing import CliRunner
 
 from consensus_bench.cli import group
@@ -14,6 +15,8 @@ RELEASES = ("e1476ae", "7157d31", "0.2.0", "0.3.0", "0.4.0")
 """Oldest first. The first two share the version 0.1.0. docs/compatibility.md lists the commits of the others."""
 UNVERSIONED = RELEASES[:2]
 """The releases whose files record neither a format version nor the defaults that they ran with."""
+OLDEST_IS_FAST = [RELEASES[0], *(pytest.param(release, marks=pytest.mark.slow) for release in RELEASES[1:])]
+"""The releases as parameters of a test that is too costly to repeat for each in the fast tier."""
 SNAPSHOTS = {release: json.loads((HERE / f"{release}.json").read_bytes()) for release in RELEASES}
 
 
@@ -26,7 +29,7 @@ def files(release):
 def unpack(release, name, into):
     """Extract the file or folder ``name`` from the archive of ``release``, and return its path."""
     for member, content in files(release).items():
-        if Path(member).is_relative_to(name):
+        if not name or f"{member}/".startswith(f"{name}/"):
             (into / release / member).parent.mkdir(parents=True, exist_ok=True)
             (into / release / member).write_bytes(content)
     return into / release / name

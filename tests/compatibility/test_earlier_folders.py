@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
-from blank_figures import skip_rendering
+from blank_figures import skip_reports
 from released import HERE, RELEASES, SNAPSHOTS, invoke, unpack
 
 import consensus_bench
@@ -26,7 +26,7 @@ EXAMPLE = Path(__file__).parents[2] / "docs/examples/fixed_primary.py"
 @pytest.fixture(autouse=True)
 def _in_empty_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    skip_rendering(monkeypatch)
+    skip_reports(monkeypatch)
 
 
 def command(release, kind):

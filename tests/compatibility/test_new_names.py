@@ -5,6 +5,7 @@ import lzma
 import re
 from pathlib import Path
 
+import pytest
 from definitions import definitions
 from released import HERE, RELEASES
 
@@ -29,9 +30,10 @@ def local_names(texts, released):
     found = []
     for path in (path for path in texts if path.parts[0] in SOURCES and path.suffix == ".py"):
         module = path.parent.name if path.stem == "__init__" else path.stem
-        users = [each for other, each in words.items() if other != path and (module in each or other.suffix != ".py")]
-        candidates = set(re.findall(r"^(?:(?:async )?def |class )?([a-zA-Z]\w*)", texts[path], re.MULTILINE)) - released
-        unused = {name for name in candidates if not any(name in each for each in users)}
+        unused = set(re.findall(r"^(?:(?:async )?def |class )?([a-zA-Z]\w*)", texts[path], re.MULTILINE)) - released
+        for other, each in words.items():
+            if not unused.isdisjoint(each) and other != path and (module in each or other.suffix != ".py"):
+                unused -= each
         if unused:  # parsing is slow, so it only confirms
             found += [f"{path}: {name}" for name in definitions(texts[path]) if name in unused]
     return found
@@ -47,6 +49,7 @@ def test_only_new_local_names_are_reported():
     assert local_names({Path(name): text for name, text in texts.items()}, {"OLD"}) == ["protocols/a.py: LOCAL"]
 
 
+@pytest.mark.slow
 def test_new_module_local_names_start_with_an_underscore():
     files = [*ROOT.glob("*.md"), ROOT / "pyproject.toml", *ROOT.glob("results/*.py")]
     files += [path for folder in USERS for path in (ROOT / folder).rglob("*") if path.suffix in TEXT]

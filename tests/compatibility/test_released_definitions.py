@@ -6,6 +6,7 @@ import subprocess
 import sys
 
 import definitions
+import pytest
 from released import HERE, SNAPSHOTS
 
 from consensus_bench import compat
@@ -15,6 +16,7 @@ from consensus_bench.fast.loader import DISABLE
 from consensus_bench.report.study.curves import Curves, PlotSpec
 
 
+@pytest.mark.slow
 def test_only_the_listed_definitions_are_unsupported():
     listings = [HERE / f"{release}.definitions.xz" for release in SNAPSHOTS]
     environment = os.environ | {DISABLE: "1"}  # compiled classes cannot be fully inspected

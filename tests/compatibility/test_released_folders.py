@@ -7,9 +7,9 @@ import tomllib
 
 import pandas as pd
 import pytest
-from blank_figures import skip_rendering
+from blank_figures import skip_rendering, skip_reports
 from interface import columns
-from released import RELEASES, SNAPSHOTS, files, invoke, unpack
+from released import OLDEST_IS_FAST, RELEASES, SNAPSHOTS, files, invoke, unpack
 
 import consensus_bench
 from consensus_bench.contract.registry import find_protocol
@@ -129,6 +129,7 @@ def test_experiment_files_keep_their_cases(release, tmp_path):
         assert len(read_experiment(path).cases) == len(tomllib.loads(path.read_text())["case"]) > 0
 
 
+@pytest.mark.slow
 def test_diff_names_what_differs_between_releases(tmp_path):
     before, after = (unpack(release, "compare", tmp_path) for release in ("e1476ae", "7157d31"))
     found = json.loads(invoke("diff", before, after, "--json").stdout)
@@ -150,10 +151,10 @@ def test_diff_does_not_treat_a_missing_metric_as_unbounded(tmp_path):
     assert "unavailable_ms" in measures and not any(measure.startswith("recovered_ms") for measure in measures)
 
 
-@pytest.mark.parametrize("release", SNAPSHOTS)
+@pytest.mark.parametrize("release", OLDEST_IS_FAST)
 def test_example_protocol_runs(release, tmp_path):
     spec = f"{unpack(release, 'examples/fixed_primary.py', tmp_path)}:FixedPrimary"
-    small = {"duration": 2, "clients": 1, "runs": 1, "jobs": 1, "no_sweeps": True}
+    small = {"duration": 2, "clients": 1, "runs": 1, "jobs": 1, "no_sweeps": True, "sites": "Virginia,Oregon,Dublin"}
     result = consensus_bench.compare(protocols=[spec], out=tmp_path / "out", **small)
     assert result.ok and result.summary["count"].min() > 0
 
@@ -161,11 +162,13 @@ def test_example_protocol_runs(release, tmp_path):
 @pytest.mark.parametrize(
     "kind",
     [
-        *("compare", "failover", "elections", "soak", "study", "plan", "topology", "reproduce"),
+        *("elections", "plan", "topology", "reproduce"),
+        *(pytest.param(kind, marks=pytest.mark.slow) for kind in ("compare", "failover", "soak", "study")),
         *(pytest.param(kind, marks=pytest.mark.slow) for kind in ("throughput", "live-compare", "live-failover")),
     ],
 )
 def test_released_command_writes_the_released_columns(kind, tmp_path, monkeypatch):
+    skip_reports(monkeypatch)
     runs = {release: each["runs"][kind] for release, each in SNAPSHOTS.items() if kind in each["runs"]}
     (command,) = {run["command"] for run in runs.values()}
     if "etcd" in command and not shutil.which("etcd"):

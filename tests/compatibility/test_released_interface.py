@@ -144,6 +144,7 @@ def test_adapter():
     assert run.twin(Observer()).run() == run.run()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("former", "name"),
     [("latency_by_site",) * 2, ("distribution",) * 2, ("load_curve", "load"), ("conflict_curve", "conflict")],

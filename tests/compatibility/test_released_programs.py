@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from record import PROGRAMS
-from released import HERE, RELEASES, invoke
+from released import HERE, OLDEST_IS_FAST, RELEASES, invoke
 
 import consensus_bench
 from consensus_bench.compat.overrides import unused_overrides, warn_of_unused_overrides
@@ -63,7 +63,7 @@ def offered(file):
                 yield "consensus_bench", node.attr
 
 
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize("release", OLDEST_IS_FAST)
 def test_every_imported_name_exists(release, sources):
     names = {pair for file in programs(sources / release) for pair in offered(file)}
     ours = [(module, name) for module, name in names if module.split(".")[0] in ("consensus_bench", "protocols")]

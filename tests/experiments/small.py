@@ -5,6 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+import pytest
+
+from consensus_bench.experiments.comparison import run
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 
 HERE = Path(__file__).parent
@@ -28,3 +31,9 @@ def small(**changes: Any) -> Scenario:
         "jobs": 1,
     }
     return make_scenario({**data, **changes})
+
+
+def search_only(monkeypatch: pytest.MonkeyPatch, *variants: str) -> None:
+    """Let a comparison search for the maximum throughput of ``variants`` only. The searches take most of its time."""
+    every = run.scorecard_searches
+    monkeypatch.setattr(run, "scorecard_searches", lambda setup: [s for s in every(setup) if s.variant in variants])

@@ -10,6 +10,7 @@ from typing import Any
 import pandas as pd
 import pytest
 import tomli_w
+from blank_figures import skip_rendering
 from click.testing import CliRunner
 
 from consensus_bench.cli import group
@@ -32,6 +33,7 @@ SCENARIO = {
 @pytest.fixture(autouse=True)
 def in_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
+    skip_rendering(monkeypatch)
 
 
 def write(*cases: dict[str, Any], path: str = "mine.toml", **keys: Any) -> list[str]:

@@ -11,6 +11,7 @@ import pandas as pd
 import pytest
 from blank_figures import skip_rendering
 from click.testing import CliRunner
+from small import search_only
 
 import consensus_bench
 from consensus_bench import ConfigError, view
@@ -92,6 +93,7 @@ def test_paths_add_up_and_name_their_waits(name, tmp_path):
     assert "earlier events" not in parts
 
 
+@pytest.mark.slow
 def test_a_local_read_at_a_learner_needs_no_other_replica(tmp_path):
     settings = {"protocols": ["raft"], "learners": ["Tokyo"], "read_percent": 70, "think_ms": 50}
     table = operations(consensus_bench.compare(**SMALL | settings, options=["reads=local"], out=tmp_path).folder)
@@ -126,6 +128,8 @@ def test_the_export_has_a_slice_per_call_and_flows_that_go_forward(folder, tmp_p
 @pytest.mark.slow
 def test_the_report_shows_each_crash_with_its_stored_downtime(tmp_path, monkeypatch):
     skip_rendering(monkeypatch)
+    search_only(monkeypatch)
+    monkeypatch.setattr("consensus_bench.experiments.comparison.leader_crash._PROBES_PER_SEED", 5)
     settings = SMALL | {"no_sweeps": False, "conflict_levels": [], "profile": {"receive_us": 5000}}
     result = consensus_bench.compare(**settings, protocols=["raft", "epaxos"], out=tmp_path)
     page = result.write_report()
@@ -142,6 +146,7 @@ def test_the_report_shows_each_crash_with_its_stored_downtime(tmp_path, monkeypa
     assert view(tmp_path).scenes == [*scenes.values()]
 
 
+@pytest.mark.slow
 def test_the_figure_has_a_bar_for_each_part(folder):
     result = view(folder, percentile=50)
     totals = [sum(bars[0].get_width() for bars in axes.containers) for axes in result.figure().axes]
@@ -166,6 +171,7 @@ def test_a_rerun_that_differs_is_refused_and_the_report_says_so(copy):
     assert (section.player, len(section.text), "does not reproduce" in section.text[0]) == ("", 1, True)
 
 
+@pytest.mark.slow
 def test_a_comparison_of_another_release_that_differs_is_repeated(folder, copy):
     table = pd.read_parquet(copy / "operations.parquet")
     table.assign(answered_ns=table["answered_ns"] + 1).to_parquet(copy / "operations.parquet")

@@ -61,6 +61,7 @@ def test_an_unknown_fault_and_a_changed_scenario_are_refused(folder, tmp_path) -
         view(file.parent, between=(1, 1.1))
 
 
+@pytest.mark.slow
 def test_a_folder_of_another_release_that_differs_is_repeated_with_a_notice(tmp_path) -> None:
     folder = failover(tmp_path / "run", ["crash-leader"], seeds=1)
     expected = view(folder).scenes
@@ -140,6 +141,7 @@ def test_a_scenario_without_a_violation_says_so(tmp_path) -> None:
             view(file, **keywords)
 
 
+@pytest.mark.slow
 def test_a_scene_does_not_depend_on_the_addresses_of_its_calls(tmp_path, monkeypatch) -> None:
     """Without costs and jitter, many messages to one replica leave at the same time."""
     ties = {"profile": "zero", "jitter": "none", "protocols": ["multi-paxos"], "seeds": 1}

@@ -93,7 +93,14 @@ def test_two_replicas_do_not_survive_a_loss() -> None:
     assert found.after_ms == inf
 
 
-@pytest.mark.parametrize(("objective", "read_by"), [("mean", "lease"), ("worst", "quorum"), ("p99", "quorum")])
+@pytest.mark.parametrize(
+    ("objective", "read_by"),
+    [
+        ("mean", "lease"),
+        pytest.param("worst", "quorum", marks=pytest.mark.slow),
+        pytest.param("p99", "quorum", marks=pytest.mark.slow),
+    ],
+)
 def test_search_matches_brute_force(objective: str, read_by: str) -> None:
     candidates = SITES[::4]
     placement = Placement(AWS, Demand(users=USERS, reads=0.3, read_by=read_by, conflict=0.1), objective)  # type: ignore[arg-type]
@@ -212,6 +219,7 @@ def test_a_near_tie_is_broken_by_the_latency_after_a_failure():
     assert fastest.mean_ms < first.mean_ms < 1.01 * fastest.mean_ms and 2 * first.after_ms < fastest.after_ms
 
 
+@pytest.mark.slow
 @settings(max_examples=15, deadline=None, derandomize=True)
 @given(st.lists(st.sampled_from(SITES), min_size=8, max_size=8, unique=True), st.sampled_from(["mean", "p99", "worst"]))
 def test_no_nearly_tied_deployment_is_better_after_a_failure(sites, objective):

@@ -35,6 +35,8 @@ from consensus_bench.experiments.runs.tables import _busiest
 from consensus_bench.simulation.operations import COLUMNS
 from consensus_bench.simulation.world import Usage
 
+pytestmark = pytest.mark.usefixtures("unedited_checkout")
+
 LEADERS = ["multi-paxos", PRIMARY]
 TABLES = (
     "summary.csv", "load.csv", "conflict.csv", "costs.csv", "resources.csv", "bounds.csv", "operations.parquet",
@@ -333,7 +335,7 @@ def test_all_protocols_get_the_same_operations(tmp_path: Path) -> None:
             assert {len(first), *map(len, others)} == {len(first)}
 
 
-@pytest.mark.parametrize("leader", SITES)
+@pytest.mark.parametrize("leader", [SITES[0], *(pytest.param(site, marks=pytest.mark.slow) for site in SITES[1:])])
 def test_without_costs_the_median_is_the_closed_form(leader: str, tmp_path: Path) -> None:
     changes: dict[str, Any] = {"profile": "zero", "jitter": "none", "workload": {"clients": 1, "conflict": 0.0}}
     outcome = compare(small(protocols=["multi-paxos", "epaxos"], leader=leader, **changes), out=tmp_path / "run")

@@ -9,7 +9,7 @@ from typing import Any
 import pandas as pd
 import pytest
 from msgspec.structs import replace
-from small import SITES, small
+from small import SITES, search_only, small
 
 from consensus_bench.experiments.comparison.run import compare, early_scorecard
 from consensus_bench.experiments.config.resolve import prepare
@@ -24,7 +24,8 @@ from consensus_bench.report.load import Run
 
 
 @pytest.mark.slow
-def test_the_table_precedes_the_sweeps_and_changes_no_result(tmp_path: Path) -> None:
+def test_the_table_precedes_the_sweeps_and_changes_no_result(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    search_only(monkeypatch, "unbatched", "batched")
     scenario = small(protocols=["raft"], profile={"receive_us": 6666}, load_rates="auto", conflict_levels=[50])
     early, shares = [], []
 
@@ -66,6 +67,7 @@ def test_protocols_that_ignore_keys_share_one_conflict_run() -> None:
     assert (distinct(), distinct(reads=0.5)) == ({"raft": 1, "epaxos": 6}, {"raft": 6, "epaxos": 6})
 
 
+@pytest.mark.slow
 def test_leader_changes_are_counted_and_a_lost_majority_does_not_recover(tmp_path: Path) -> None:
     faults = ["crash:leader@1.5", "crash:leader@6"]
     run = load(

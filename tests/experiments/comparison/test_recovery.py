@@ -70,7 +70,10 @@ def test_the_downtime_of_the_other_sites_does_not_follow_the_load(tmp_path: Path
 
 
 @pytest.mark.parametrize(("clients", "rows"), [([SITES[0]], {CRASHED}), ([SITES[1]], {OTHER, CONTENDED})])
-def test_a_row_without_clients_has_no_value(tmp_path: Path, clients: list[str], rows: set[str]) -> None:
+def test_a_row_without_clients_has_no_value(
+    tmp_path: Path, clients: list[str], rows: set[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("consensus_bench.experiments.comparison.leader_crash._PROBES_PER_SEED", 1)
     assert set(measured(tmp_path / "run", "raft", client_sites=clients)) == rows
 
 
@@ -105,6 +108,7 @@ def test_a_site_counts_by_its_share(shares: tuple[int, int], percentile: float, 
     assert weighted_percentile_ms(sites, shares, percentile) == ms
 
 
+@pytest.mark.slow
 def test_the_scorecard_weights_sites_and_the_sweep_has_the_published_order(tmp_path: Path) -> None:
     clients = [SITES[0], f"{SITES[2]}=1000"]
     scenario = small(protocols=["epaxos"], client_sites=clients, seeds=1, load_rates=[], conflict_levels=[0, 100])

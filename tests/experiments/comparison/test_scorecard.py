@@ -14,8 +14,9 @@ from typing import Any
 
 import pandas as pd
 import pytest
+from blank_figures import skip_rendering
 from click.testing import CliRunner
-from small import BROKEN, HERE, PRIMARY, SITES, small
+from small import BROKEN, HERE, PRIMARY, SITES, search_only, small
 
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
@@ -46,11 +47,15 @@ SEARCH = {"sites": SITES, "protocols": ["raft"], "profile": SLOW, "load_rates": 
 @pytest.fixture(scope="module")
 def compared(tmp_path_factory: pytest.TempPathFactory) -> Path:
     protocols = ["raft", f"primary={PRIMARY}", f"raises={HERE}/limited_protocols.py:NoElections"]
-    outcome = compare(small(protocols=protocols, profile=SLOW, load_rates="auto"), out=tmp_path_factory.mktemp("run"))
+    scenario = small(protocols=protocols, profile=SLOW, load_rates="auto")
+    with pytest.MonkeyPatch.context() as patch:
+        search_only(patch, "unbatched", "batched")
+        outcome = compare(scenario, out=tmp_path_factory.mktemp("run"))
     assert outcome.ok
     return outcome.folder
 
 
+@pytest.mark.slow
 def test_the_scorecard(compared: Path) -> None:
     card = pd.read_csv(compared / "scorecard.csv", index_col="protocol")
     summary = pd.read_csv(compared / "summary.csv").query("seed == 'ALL' and site == 'ALL' and metric == 'commit'")
@@ -76,6 +81,7 @@ def test_the_median_downtime_is_that_of_a_trial(tmp_path: Path) -> None:
     assert (card["failover_ms"], card["failover_worst_site_ms"]) == (200, 200)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("limit", "count"),
     [
@@ -90,6 +96,7 @@ def test_limits_on_the_scorecard(compared: Path, limit: str, count: int) -> None
     assert len([*exceeded(compared, parse_limits([limit], OF_SCORECARD, ["raft"]))]) == count
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("factor", "worse"), [(0.8, True), (0.98, False), (1.3, False)])
 def test_diff_finds_lost_throughput(compared: Path, tmp_path: Path, factor: float, worse: bool) -> None:
     after = shutil.copytree(compared, tmp_path / "after")
@@ -137,7 +144,9 @@ def test_an_interrupted_search_repeats_no_probe(tmp_path: Path, monkeypatch: pyt
         assert (tmp_path / "a" / name).read_bytes() == (tmp_path / "b" / name).read_bytes()
 
 
-def test_the_command_reports_no_maximum_for_an_unsafe_protocol(tmp_path: Path) -> None:
+@pytest.mark.slow
+def test_the_command_reports_no_maximum_for_an_unsafe_protocol(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
     args = f"throughput --protocols raft,{BROKEN}:Selfish --set profile.receive_us=6666 --slo p50_ms=5000"
     result = CliRunner().invoke(group, [*args.split(), "--jobs", "1", "--json", "--out", str(tmp_path)])
     found = json.loads(result.stdout)

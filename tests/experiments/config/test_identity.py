@@ -2,11 +2,10 @@
 
 import tomllib
 from hashlib import sha256
+from random import Random
 
 import msgspec
 import pytest
-from hypothesis import HealthCheck, given, settings
-from hypothesis import strategies as st
 from small import SITES, small
 
 from consensus_bench.contract import ConfigError
@@ -24,6 +23,8 @@ from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.kinds import KINDS
 from consensus_bench.simulation.faults.nemesis import SAFE
 from consensus_bench.simulation.faults.parsing import fault_line
+
+pytestmark = pytest.mark.usefixtures("unedited_checkout")
 
 # Values that differ from the default and from each other, including empty, zero and false ones.
 COMMON = {
@@ -90,32 +91,31 @@ def test_the_property_test_covers_every_setting(kind):
     assert set(kind.__struct_fields__) - {"jobs", "out", "limits"} <= set(VALUES[kind]) | inherited
 
 
-@pytest.mark.parametrize("kind", VALUES)
-@pytest.mark.parametrize("examples", [10, pytest.param(300, marks=pytest.mark.slow)])
-def test_different_scenarios_have_different_identities_and_survive_saving(kind, examples, tmp_path):
-    values = VALUES[kind]
+def case(*arguments):
+    """The parameters of a test whose last one is a setting. The fast tier has three settings."""
+    return pytest.param(*arguments, marks=() if arguments[-1] in ("faults", "nemesis", "slo") else pytest.mark.slow)
 
-    @settings(max_examples=examples, derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow])
-    @given(
-        st.fixed_dictionaries({}, optional={key: st.sampled_from(each) for key, each in values.items()}),
-        st.sampled_from(list(values)),
-    )
-    def check(data, key):
-        data.pop(key, None)
-        if "reroute" in (*data, key):
-            data.pop("client_sites", None)
-        if "learners" in (*data, key):  # three replicas are too few
-            data.pop("sites" if key != "sites" else "learners", None)
+
+@pytest.mark.parametrize(("kind", "key"), [case(kind, key) for kind in VALUES for key in VALUES[kind]])
+def test_different_scenarios_have_different_identities_and_survive_saving(kind, key, tmp_path):
+    """Each value of ``key`` is tried alone, and with a random half of the other settings."""
+    values, rng = VALUES[kind], Random(f"{kind.__name__} {key}")
+    others = {name: rng.choice(each) for name, each in values.items() if name != key and rng.random() < 0.5}
+    if "reroute" in (*others, key):
+        others.pop("client_sites" if key != "client_sites" else "reroute", None)
+    if "learners" in (*others, key):  # three replicas are too few
+        others.pop("sites" if key != "sites" else "learners", None)
+    for data in ({}, others):
         scenarios = [PREPARE[kind](each).scenario for each in (data, *(data | {key: one} for one in values[key]))]
         identities = [scenario.identity() for scenario in scenarios]
         for scenario, identity in zip(scenarios, identities, strict=True):
             assert identities.count(identity) == scenarios.count(scenario)
             assert PREPARE[kind](saved_and_read(identity, tmp_path)).scenario == scenario
 
-    check()
 
-
-@pytest.mark.parametrize("key", sorted(VALUES[Scenario].keys() - {"name", "table", "precision", "zone_rtt_ms"}))
+@pytest.mark.parametrize(
+    "key", [case(key) for key in VALUES[Scenario] if key not in ("name", "table", "precision", "zone_rtt_ms")]
+)
 def test_a_study_caches_different_runs_under_different_keys_and_survives_saving(key, tmp_path):
     seen = {}
     for changes in ({}, *({key: value} for value in VALUES[Scenario][key])):

@@ -5,6 +5,7 @@ from functools import cache
 
 import msgspec
 import pytest
+from blank_figures import skip_panels
 from click.testing import CliRunner
 
 import consensus_bench
@@ -26,6 +27,8 @@ from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.simulation.workload import PRESETS, Workload
 from consensus_bench.simulation.world import World
 from consensus_bench.topology import load_topology
+
+pytestmark = pytest.mark.usefixtures("unedited_checkout")
 
 BASE = {
     "sites": "Virginia,Ohio,Montreal,Oregon", "protocols": "raft", "runs": 1, "no_sweeps": True, "duration": 0.3,
@@ -225,7 +228,8 @@ def test_a_study_warns_of_flat_curves(given, flags):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("command", ["compare", "study"])
-def test_the_warning_is_logged_and_opens_the_report(command, tmp_path, caplog):
+def test_the_warning_is_logged_and_opens_the_report(command, tmp_path, caplog, monkeypatch):
+    skip_panels(monkeypatch)
     settings = {"conflict": 50} if command == "compare" else {"vary": {"conflict": [0, 50]}}
     result = getattr(consensus_bench, command)(**BASE, **settings, workload="ycsb-a", clients=1, jobs=1, out="run")
     result.write_report()

@@ -12,6 +12,8 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, merged, read_toml, scenario_toml
 from consensus_bench.experiments.study.spec import prepare_study
 
+pytestmark = pytest.mark.usefixtures("unedited_checkout")
+
 
 @pytest.fixture
 def file(tmp_path):

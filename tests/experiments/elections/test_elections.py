@@ -92,6 +92,7 @@ def test_staggered_logs_make_no_difference_to_multi_paxos() -> None:
         assert elect_ns(both[0], number) == elect_ns(both[1], number)
 
 
+@pytest.mark.slow
 def test_measuring_from_the_crash_subtracts_up_to_one_heartbeat_interval() -> None:
     since = {s: prepared(logs="staggered", since=s) for s in ("last-heartbeat", "crash")}
     differences = []

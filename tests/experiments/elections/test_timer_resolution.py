@@ -15,19 +15,19 @@ from consensus_bench.reproduce.experiment import find_experiment, read_experimen
 from consensus_bench.reproduce.measures import simulate
 
 
-def timeouts_ms(low, high, resolution):
+def timeouts_ms(low, high, resolution, trials=200):
     """A single server is elected at its first timeout."""
     prepared = prepare(Elections(servers=1, down=0, election_timeout=(low, high), timer_resolution_ms=resolution))
-    return Counter(elect_ns(prepared, number) / 1e6 for number in range(200))
+    return Counter(elect_ns(prepared, number) / 1e6 for number in range(trials))
 
 
 @pytest.mark.parametrize(
     ("low", "high", "resolution", "shares"),
     [
-        (150, 151, 1, {150: 1 / 2, 151: 1 / 2}),
+        pytest.param(150, 151, 1, {150: 1 / 2, 151: 1 / 2}, marks=pytest.mark.slow),
         (150, 170, 10, {150: 1 / 4, 160: 1 / 2, 170: 1 / 4}),
-        (150, 151.9, 1, {150: 5 / 19, 151: 14 / 19}),
-        (150.5, 150.5, 1, {150.5: 1}),
+        pytest.param(150, 151.9, 1, {150: 5 / 19, 151: 14 / 19}, marks=pytest.mark.slow),
+        pytest.param(150.5, 150.5, 1, {150.5: 1}, marks=pytest.mark.slow),
     ],
 )
 def test_timeouts_are_rounded_to_the_nearest_step_in_their_range(low, high, resolution, shares):
@@ -36,7 +36,7 @@ def test_timeouts_are_rounded_to_the_nearest_step_in_their_range(low, high, reso
 
 
 def test_by_default_nothing_is_rounded_or_recorded():
-    assert len(timeouts_ms(150, 151, 0)) == 200
+    assert len(timeouts_ms(150, 151, 0, trials=20)) == 20
     assert "timer_resolution" not in scenario_text(prepare(Elections()))
     assert "timer_resolution_ms" not in resolved("m5-large")
     assert parse_profile({"timer_resolution_ms": 0}) == "m5-large"

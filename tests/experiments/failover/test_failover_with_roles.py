@@ -61,6 +61,7 @@ def test_the_move_to_a_preferred_leader_is_no_false_election(protocol):
     assert impact.elect_ms > 900  # Virginia was the leader
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 def test_the_leader_crash_of_a_comparison_lasts_until_the_next_preferred_leader_has_served(protocol):
     data = {"leader": "Dublin", "preferred_leaders": "Virginia,Tokyo", "protocols": protocol}
@@ -78,7 +79,7 @@ def test_the_leader_crash_of_a_comparison_lasts_until_the_next_preferred_leader_
     "changes",
     [
         {},
-        {"preferred_leaders": "Virginia,Ohio"},
+        pytest.param({"preferred_leaders": "Virginia,Ohio"}, marks=pytest.mark.slow),
         pytest.param({"preferred_leaders": "Virginia,Ohio", "route": "leader"}, marks=pytest.mark.slow),
         pytest.param({"preferred_leaders": "Ohio", "leader": "Virginia", "route": "direct"}, marks=pytest.mark.slow),
         pytest.param({"witnesses": "Oregon", "read_percent": 50, "read_by": "lease"}, marks=pytest.mark.slow),

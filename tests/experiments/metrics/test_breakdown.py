@@ -30,6 +30,7 @@ def test_the_parts_add_up(operations: list[tuple[int, int, bool]], minimum: int)
     assert sum(parts) == pytest.approx(median)
 
 
+@pytest.mark.slow
 def test_without_overhead_only_conflicts_add_to_the_network_minimum(tmp_path: Path) -> None:
     run = consensus_bench.compare(
         protocols=["raft", "epaxos"], profile="zero", jitter="none", workload={"conflict": 25, "clients": 4}, seeds=1,

@@ -19,6 +19,8 @@ from consensus_bench.experiments.throughput.search import meets
 from consensus_bench.report.diff import changes
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
 
+pytestmark = pytest.mark.usefixtures("unedited_checkout")
+
 MS = 1_000_000
 SMALL = {
     "protocols": ["raft"], "sites": ["Virginia", "Ohio", "Oregon"], "clients": 2, "duration": 2, "warmup": 0.5,
@@ -127,6 +129,7 @@ def test_an_earlier_folder_gets_the_columns_from_its_operations(mixed: Path, tmp
     pd.testing.assert_frame_equal(consensus_bench.load(folder).summary, expected, atol=1e-6)
 
 
+@pytest.mark.slow
 def test_diff_finds_a_regression_of_one_kind(mixed: Path, tmp_path: Path) -> None:
     folder = shutil.copytree(mixed, tmp_path / "after")
     pd.read_csv(folder / "summary.csv").eval("write_p50_ms = 2 * write_p50_ms").to_csv(
@@ -137,6 +140,7 @@ def test_diff_finds_a_regression_of_one_kind(mixed: Path, tmp_path: Path) -> Non
     assert [each.measure for each in found if each.is_worse(0.5)] == ["write_p50_ms"]
 
 
+@pytest.mark.slow
 def test_diff_does_not_repeat_the_only_kind(tmp_path: Path) -> None:
     folder = consensus_bench.compare(**SMALL | {"duration": 1}, out=tmp_path).folder
     assert not [each for each in changes(folder, folder)[0] if each.measure.startswith(("read_", "write_"))]

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from blank_figures import skip_rendering
+from blank_figures import skip_panels, skip_reports
 from released import invoke
 
 from consensus_bench.experiments.metrics.lag import Lag, lags
@@ -14,11 +14,13 @@ from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.simulation.fault_free_world import Progress
 
 STEP_NS = 100_000_000
+PROTOCOLS = {20: ["raft"], 300: ["multi-paxos", "raft", "epaxos"]}
+"""The protocols to run at each RTT of the third replica. The short one is only the control."""
 
 
 @pytest.fixture(autouse=True)
 def blank_figures(monkeypatch: pytest.MonkeyPatch) -> None:
-    skip_rendering(monkeypatch)
+    skip_panels(monkeypatch)
 
 
 def lag_of(executed: Callable[[int], int | None], queued_ns: Callable[[int], int] = lambda _: 0) -> Lag:
@@ -58,6 +60,7 @@ def run(folder: Path, command: str, far_ms: int, *flags: str) -> tuple[Path, str
     arguments = [
         command, "--topology", str(matrix), "--leader", "A", "--client-sites", "A", "--conflict", "0", "--size", "32KB",
         "--set", "profile.tcp_window_kb=337", "--no-sweeps", "--runs", "1", "--jobs", "1", "--out", str(out), *flags,
+        "--protocols", ",".join(PROTOCOLS[far_ms]),
     ]  # fmt: skip
     result = invoke(*arguments)
     assert result.exit_code == 0, result.output
@@ -65,7 +68,7 @@ def run(folder: Path, command: str, far_ms: int, *flags: str) -> tuple[Path, str
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("far_ms", [20, 300])
+@pytest.mark.parametrize("far_ms", PROTOCOLS)
 def test_compare_names_a_replica_that_falls_behind(tmp_path: Path, far_ms: int) -> None:
     out, terminal = run(tmp_path, "compare", far_ms, "--clients", "5", "--duration", "4")
     behind = [row["site"] for row in read_csv(out / "resources.csv") if row["falls_behind"] == "1"]
@@ -75,10 +78,13 @@ def test_compare_names_a_replica_that_falls_behind(tmp_path: Path, far_ms: int) 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("far_ms", [20, 300])
-def test_the_maximum_throughput_is_that_of_the_quorum(tmp_path: Path, far_ms: int) -> None:
+@pytest.mark.parametrize("far_ms", PROTOCOLS)
+def test_the_maximum_throughput_is_that_of_the_quorum(
+    tmp_path: Path, far_ms: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    skip_reports(monkeypatch)
     out, terminal = run(tmp_path, "throughput", far_ms)
     rows = read_csv(out / "throughput.csv")
-    assert [float(row["max_throughput_ops"]) for row in rows] == pytest.approx([535] * 3, rel=0.07)
+    assert [float(row["max_throughput_ops"]) for row in rows] == pytest.approx([535] * len(PROTOCOLS[far_ms]), rel=0.07)
     assert {(row["bottleneck"], row["all_up_to_date"]) for row in rows} == {("TCP window at A", str(int(far_ms == 20)))}
     assert ("Far falls behind" in terminal) == (far_ms == 300)

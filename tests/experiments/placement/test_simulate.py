@@ -15,13 +15,18 @@ from consensus_bench.topology import load_topology
 from consensus_bench.topology.placement import Demand, Placement
 
 
+@pytest.fixture(autouse=True)
+def _one_trial_per_fault(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("consensus_bench.experiments.placement.simulate.TRIALS", 1)
+
+
 @pytest.mark.slow
 def test_simulated_latency_matches_the_closed_form() -> None:
     demand = Demand(users={"eu-central-1": 3.0, "ap-south-1": 1.0})
     placement = Placement(load_topology("aws-2025"), demand)
     leader_based = placement.evaluate(("raft",), ["us-east-1", "eu-central-1", "eu-west-1"], 0)
     leaderless = placement.evaluate(("epaxos",), ["us-east-1", "eu-central-1", "eu-west-1"], None)
-    validation, other = validate(load_topology("aws-2025"), demand, [leader_based, leaderless], lambda *_: None)
+    validation, other = validate(load_topology("aws-2025"), demand, [leader_based, leaderless], lambda *_: None, jobs=1)
     assert validation.violated == other.violated == ()
     # EPaxos' two fsyncs are sequential: the command leader syncs before it sends PreAccept.
     assert leaderless.mean_ms + 2 < other.mean_ms == pytest.approx(leaderless.mean_ms + 2, rel=0.03)
@@ -38,7 +43,7 @@ def test_simulated_lease_reads_match_the_closed_form() -> None:
     leader_based = Placement(load_topology("aws-2025"), demand).evaluate(
         ("raft",), ["us-east-1", "eu-central-1", "eu-west-1"], 0
     )
-    (validation,) = validate(load_topology("aws-2025"), demand, [leader_based], lambda *_: None)
+    (validation,) = validate(load_topology("aws-2025"), demand, [leader_based], lambda *_: None, jobs=1)
     assert validation.mean_ms == pytest.approx(leader_based.mean_ms, rel=0.03)  # replicating the read would add 20 %
 
 
@@ -59,7 +64,7 @@ def test_worst_downtime_covers_every_region() -> None:
     spread = placement.evaluate(("epaxos",), ["eu-west-1", "us-east-1", "us-west-2"], None)
     spread = replace(spread, lost="us-west-2")
     zoned = placement.evaluate(("raft",), ["eu-west-1", "eu-west-1", "us-east-1"], 2)
-    one, other = validate(topology, demand, [spread, zoned], lambda *_: None)
+    one, other = validate(topology, demand, [spread, zoned], lambda *_: None, jobs=1)
     assert one.downtime_ms["us-west-2"] < 1000 < 3000 < one.region_dies_ms == one.downtime_ms["eu-west-1"]
     assert one.worst_region == other.worst_region == "eu-west-1"
     assert other.leader_dies_ms == other.downtime_ms["us-east-1"] < other.region_dies_ms == math.inf

@@ -30,6 +30,7 @@ def test_timeouts_are_one_and_ten_round_trips() -> None:
     assert DEFAULTS.farthest_ms == 100
 
 
+@pytest.mark.slow
 def test_election_time_with_the_recommended_timeouts() -> None:
     elections = tune_timeouts(load_topology("aws-2025"), DEMAND, deployed("us-east-1", "eu-central-1", "eu-west-1"))
     assert (elections.timeouts.heartbeat_ms, elections.needless) == (94, 0)
@@ -113,6 +114,7 @@ def test_downtime_is_measured_with_the_recommended_timeouts(tmp_path: Path, monk
     monkeypatch.setattr(planning, "tune_timeouts", lambda *_: Elections(longer, 0, [1.0]))
     monkeypatch.setattr(planning, "_write", lambda *_: None)
     monkeypatch.setattr("consensus_bench.experiments.placement.simulate.TRIALS", 1)
+    monkeypatch.setattr("consensus_bench.experiments.placement.system_downtime._TRIALS", 1)
     monkeypatch.setattr("consensus_bench.experiments.runs.runner.cores", lambda: 1)
     plan = planning.plan(sites[2:], candidates=sites, leader=sites[0], protocols=["raft"], out=tmp_path).plan
     assert plan.timeouts == Timeouts(800, (8000, 16_000))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -33,15 +34,20 @@ def traffic(
     return found
 
 
+@cache
+def from_site(site: str) -> Traffic:
+    return traffic({site: 1.0})
+
+
 def test_every_copy_of_a_value_is_counted() -> None:
     """The leader sends two copies. A request from Mumbai adds two: to Dublin, and from there to the leader."""
-    for users, copies in (({"eu-central-1": 1.0}, 2), ({"ap-south-1": 1.0}, 4)):
-        small, large = (traffic(users, size=size).total_gb for size in (100, 1100))
+    for site, copies in (("eu-central-1", 2), ("ap-south-1", 4)):
+        small, large = from_site(site).total_gb, traffic({site: 1.0}, size=1100).total_gb
         assert large - small == pytest.approx(copies, rel=0.01)
 
 
 def test_distant_clients_add_their_request_and_response() -> None:
-    near, far = traffic({"eu-central-1": 1.0}), traffic({"ap-south-1": 1.0})
+    near, far = from_site("eu-central-1"), from_site("ap-south-1")
     request_bytes = FRAME_BYTES + 33 + 100  # headers, command, and the value
     assert far.gigabytes["ap-south-1", "eu-west-1"] == pytest.approx(request_bytes / 1000, rel=0.01)
     assert far.gigabytes["eu-west-1", "ap-south-1"] == pytest.approx(RESPONSE_BYTES / 1000, rel=0.01)
@@ -53,10 +59,8 @@ def test_distant_clients_add_their_request_and_response() -> None:
 
 
 def test_sites_are_weighted_by_their_share() -> None:
-    near, far, both = (
-        traffic(users).total_gb
-        for users in ({"eu-central-1": 1.0}, {"ap-south-1": 1.0}, {"eu-central-1": 3.0, "ap-south-1": 1.0})
-    )
+    near, far = from_site("eu-central-1").total_gb, from_site("ap-south-1").total_gb
+    both = traffic({"eu-central-1": 3.0, "ap-south-1": 1.0}).total_gb
     assert both == pytest.approx(0.75 * near + 0.25 * far, rel=0.01)
 
 

@@ -128,7 +128,10 @@ def test_a_run_passes_every_checker() -> None:
     ],
     ids=["no fault", "a crash", "paused", "packets lost", "saturated"],
 )
-@pytest.mark.parametrize("protocol", ["multi-paxos", "raft", "epaxos", f"{BROKEN}:Selfish"])
+@pytest.mark.parametrize(
+    "protocol",
+    ["raft", f"{BROKEN}:Selfish", *(pytest.param(name, marks=pytest.mark.slow) for name in ("multi-paxos", "epaxos"))],
+)
 def test_a_finished_world_is_freed(protocol: str, changes: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
     """Scheduled and queued events refer to the world, and the garbage collector does not track them."""
     worlds: list[weakref.ref[World]] = []
@@ -140,8 +143,12 @@ def test_a_finished_world_is_freed(protocol: str, changes: dict[str, Any], monke
 
     monkeypatch.setattr("consensus_bench.experiments.runs.measure.World", Watched)
     run = plan(prepare(small(protocols=(protocol,), seeds=(1,), **changes)))[0]
-    measure(run)
-    gc.collect()
+    gc.disable()  # keeps the world in the youngest generation, which is far cheaper to collect than the whole heap
+    try:
+        measure(run)
+        gc.collect(0)
+    finally:
+        gc.enable()
     assert len(worlds) == 1 and worlds[0]() is None
 
 

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
+from blank_figures import skip_panels
 from small import SITES
 
 import consensus_bench
@@ -24,6 +25,8 @@ from consensus_bench.experiments.study.run import run_study
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.run import make_throughput, searches
 from consensus_bench.report.load import load
+
+pytestmark = pytest.mark.usefixtures("unedited_checkout")
 
 ROWS = [(50 * n, SITES[n % 4 // 3], ("put", "get", "swap")[n % 3], n % 7, 10 * n) for n in range(40)]
 DATA = {"workload": "t.csv", "sites": SITES, "protocols": ["raft"], "seeds": 1, "load_rates": [], "jobs": 1}
@@ -149,7 +152,8 @@ def test_a_planned_study_does_not_need_the_trace_file():
 
 
 @pytest.mark.slow
-def test_the_reading_is_saved_in_the_manifest_and_the_report():
+def test_the_reading_is_saved_in_the_manifest_and_the_report(monkeypatch):
+    skip_panels(monkeypatch)
     write([(*row, "x") for row in [*ROWS, (9, SITES[0], "scan", 1, 1)]], "when,site,operation,key,size,<b>tenant_id")
     result = consensus_bench.compare(**DATA, time_unit="ms", operation_map={"scan": "skip"})
     [reading] = load(result.folder).manifest["workload_reading"]

@@ -29,6 +29,8 @@ from consensus_bench.experiments.study.dask_executor import Cluster, ClusterFail
 from consensus_bench.experiments.study.run import run_study
 from consensus_bench.experiments.study.spec import Study, prepare_study
 
+pytestmark = pytest.mark.usefixtures("unedited_checkout")
+
 SPEC = "mine.py:Mine"
 DATA: dict[str, Any] = {"sites": SITES, "protocols": [SPEC], "seeds": 2, "duration": 0.6, "warmup": 0.1}
 PROTOCOL = """

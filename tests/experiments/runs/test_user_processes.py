@@ -10,6 +10,7 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 import pytest
+from blank_figures import skip_rendering
 from small import SITES, small
 
 from consensus_bench.contract import ConfigError
@@ -29,7 +30,9 @@ from consensus_bench.report.compare.metrics import draw_metrics
 from consensus_bench.report.compare.sections import sections
 from consensus_bench.report.load import load
 
-PROTOCOLS = ["multi-paxos", "raft", "epaxos"]
+pytestmark = pytest.mark.usefixtures("unedited_checkout")
+
+PROTOCOLS = ["raft", *(pytest.param(name, marks=pytest.mark.slow) for name in ("multi-paxos", "epaxos"))]
 SPEC = "probe.py:probe"
 SOURCE = """
 def probe(sim):
@@ -60,7 +63,9 @@ def compare(spec=SPEC):
     return run_prepared(prepare(small(protocols=["raft"], processes=[spec], out="out")))
 
 
-def test_metrics_and_faults_reach_the_folder_and_the_report():
+@pytest.mark.slow
+def test_metrics_and_faults_reach_the_folder_and_the_report(monkeypatch):
+    skip_rendering(monkeypatch)
     found = load(compare().folder)
     assert found.metrics.to_numpy().tolist() == [["raft", "1", 1.0, "NA", "", -1e-9]]
     assert found.faults[["kind", "target", "start_ms", "end_ms"]].to_numpy().tolist() == [

@@ -18,6 +18,7 @@ from typing import Any
 import msgspec
 import pandas as pd
 import pytest
+from blank_figures import skip_reports
 from click.testing import CliRunner
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -46,6 +47,8 @@ from consensus_bench.experiments.study.run import run_study
 from consensus_bench.experiments.study.spec import FIXED_OPERATIONS, Study, prepare_study
 from consensus_bench.experiments.study.store import unfinished_runs
 from consensus_bench.experiments.study.tasks import ElectionBatch
+
+pytestmark = pytest.mark.usefixtures("unedited_checkout")
 
 DATA = {"sites": SITES, "protocols": [f"primary={PRIMARY}", "raft"], "seeds": 2, "duration": 1.0, "warmup": 0.2}
 VARY = {"clients": [1, 2], "raft.batch_size": "1,8"}
@@ -112,7 +115,7 @@ def test_resuming_in_two_processes_writes_the_same_bytes(reference: ComparisonRe
     assert contents(tmp_path) == contents(reference.folder)
 
 
-@pytest.mark.parametrize("shared", [False, True])
+@pytest.mark.parametrize("shared", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_shards_are_merged_by_copying_their_folders_or_share_one(
     reference: ComparisonResult, tmp_path: Path, shared: bool
 ) -> None:
@@ -130,6 +133,7 @@ def test_shards_are_merged_by_copying_their_folders_or_share_one(
     assert contents(merged) == contents(reference.folder)
 
 
+@pytest.mark.slow
 def test_a_study_can_be_extended_in_place(reference: ComparisonResult, tmp_path: Path) -> None:
     shutil.copytree(reference.folder, tmp_path / "grown")
     finished: list[int] = []
@@ -275,9 +279,10 @@ def test_a_failover_study_matches_failover(tmp_path: Path) -> None:
     pd.testing.assert_frame_equal(rows.reset_index(drop=True), expected, check_dtype=False, atol=1e-6)
 
 
-def test_an_election_study_matches_elections(tmp_path: Path) -> None:
+def test_an_election_study_matches_elections(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_reports(monkeypatch)
     vary = {"election_timeout": "150,300;300,600", "down": [1, 2]}
-    data = {"kind": "elections", "protocols": ["raft"], "seeds": [7], "trials": 20, "vary": vary}
+    data = {"kind": "elections", "protocols": ["raft"], "seeds": [7], "trials": 6, "vary": vary}
     planned = prepare_study({**data, "options": {"*": {"pre_vote": True}}})
     run_study(planned, str(tmp_path), jobs=1)
     [row] = load(tmp_path).query("election_timeout == '150,300' and down == 2").to_dict("records")
@@ -395,6 +400,7 @@ def test_an_oversized_study_is_refused(changes: dict[str, Any], message: str) ->
         study(**changes)
 
 
+@pytest.mark.slow
 def test_concurrent_shards_leave_one_complete_manifest(tmp_path: Path) -> None:
     shared = study(protocols=["raft"], seeds=1)
     with ThreadPoolExecutor(4) as pool:

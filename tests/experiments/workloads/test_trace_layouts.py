@@ -313,7 +313,9 @@ SETTINGS = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("key", TRACE_KEYS)
+@pytest.mark.parametrize(
+    "key", [*TRACE_KEYS[:3], *(pytest.param(key, marks=pytest.mark.slow) for key in TRACE_KEYS[3:])]
+)
 def test_a_setting_is_part_of_the_identity_and_survives_saving(key):
     plain, scenario = setup(LOOSE).scenario, setup(LOOSE, **{key: SETTINGS[key]}).scenario
     assert scenario.identity()["workload"].keys() - plain.identity()["workload"].keys() == {key}
