@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+import tomllib
 from pathlib import Path
 from typing import Any
 
@@ -227,6 +228,11 @@ def test_shipped_experiments_match_the_committed_run_and_explain_their_misses(na
 
 @pytest.mark.slow
 def test_worker_processes_reproduce_the_committed_values() -> None:
-    fresh = Reproduction(reproduce(["epaxos-latency"], "out", 2).path).values
+    """The cases with three sites are the cheapest, and have a protocol with a leader and one without."""
+    data = tomllib.loads(shipped()["epaxos-latency"].read_text(encoding="utf-8"))
+    data["case"] = [case for case in data["case"] if "3 sites" in case["name"]]
+    Path("part.toml").write_text(tomli_w.dumps(data), encoding="utf-8")
+    fresh = Reproduction(reproduce(["part.toml"], "out", 2).path).values
     committed = pd.read_csv(COMMITTED / "reproduce.csv").query("experiment == 'epaxos-latency'")
-    assert fresh["simulated"].tolist() == pytest.approx(committed["simulated"].tolist(), rel=0.02)
+    expected = committed[committed["quantity"].str.contains("3 sites")]["simulated"].tolist()
+    assert len(expected) == 7 and fresh["simulated"].tolist() == pytest.approx(expected, rel=0.02)

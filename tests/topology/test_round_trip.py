@@ -126,7 +126,7 @@ def random_table(rng: Random) -> tuple[dict[tuple[str, str], float], Rows, list[
     return rtt_ms, [[row[column] for column in columns] for row in rows], notes
 
 
-@pytest.mark.parametrize("seeds", [10, pytest.param(80, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("seeds", [15, pytest.param(80, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("name", WRITERS)
 def test_a_random_matrix_reads_back_equal_or_is_rejected(tmp_path: Path, name: str, seeds: int) -> None:
     rejected = 0
