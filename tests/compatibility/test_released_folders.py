@@ -145,6 +145,7 @@ def test_diff_names_what_differs_between_releases(tmp_path):
     assert differences(before, again.folder) == {}
 
 
+@pytest.mark.slow
 def test_diff_does_not_treat_a_missing_metric_as_unbounded(tmp_path):
     result = invoke("diff", *(unpack(release, "failover", tmp_path) for release in ("7157d31", "e1476ae")), "--json")
     measures = {change["measure"] for change in json.loads(result.stdout)["changes"]}

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from checking_helpers import raft_trace
-from released import SNAPSHOTS, files, invoke, unpack
+from released import RELEASES, SNAPSHOTS, files, invoke, unpack
 
 import consensus_bench
 from consensus_bench.checking.harness.replay import rerun
@@ -25,6 +25,12 @@ CAUGHT_EARLIER = {
 """These traces recorded diverging execution orders. The checker detects each bug earlier, at commit."""
 
 
+def traces(keys):
+    """Parametrize a test by release and name. The fast tier has the traces of the oldest release."""
+    cases = [pytest.param(*key, marks=() if key[0] == RELEASES[0] else pytest.mark.slow) for key in keys]
+    return pytest.mark.parametrize(("release", "name"), cases)
+
+
 def edited(folder, release, name, **changes):
     path = unpack(release, f"traces/{name}.json", folder)
     path.write_text(json.dumps(json.loads(path.read_bytes()) | changes, sort_keys=True))
@@ -36,7 +42,7 @@ def replayed(path):
     return rerun(trace, find_protocol(trace.protocol))
 
 
-@pytest.mark.parametrize(("release", "name"), [key for key, violation in TRACES.items() if violation])
+@traces(key for key, violation in TRACES.items() if violation)
 def test_counterexample_reproduces(release, name, tmp_path):
     with pytest.raises(PropertyViolated) as found:
         invoke("explore", "--replay", unpack(release, name, tmp_path), "--strict")
@@ -49,7 +55,7 @@ def test_every_step_of_a_livelock_still_happens(release, name, tmp_path):
     assert (found.missed, found.execution.violation) == (0, None)
 
 
-@pytest.mark.parametrize(("release", "name"), TRACES)
+@traces(TRACES)
 def test_the_player_shows_every_step_and_the_final_disks(release, name, tmp_path):
     trace = read_trace(unpack(release, name, tmp_path))
     [panel] = consensus_bench.view(trace).scenes[0].panels

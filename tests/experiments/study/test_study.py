@@ -115,7 +115,8 @@ def test_resuming_in_two_processes_writes_the_same_bytes(reference: ComparisonRe
     assert contents(tmp_path) == contents(reference.folder)
 
 
-@pytest.mark.parametrize("shared", [False, pytest.param(True, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("shared", [False, True])
 def test_shards_are_merged_by_copying_their_folders_or_share_one(
     reference: ComparisonResult, tmp_path: Path, shared: bool
 ) -> None:
