@@ -26,6 +26,8 @@ from consensus_bench.report.failover.sections import (
 )
 from consensus_bench.report.failover.tables import delayed_table, impact_tables, phases_table, rows_of, sites_table
 
+pytestmark = pytest.mark.usefixtures("unedited_checkout")
+
 SITES = ["us-east-1", "us-west-2", "eu-west-1"]
 
 
@@ -150,6 +152,7 @@ def test_the_report_works_if_no_fault_had_an_effect(tmp_path: Path) -> None:
     )
 
 
+@pytest.mark.slow
 def test_operations_of_a_failed_site_count_as_abandoned(tmp_path: Path) -> None:
     """Dublin fails. Mumbai has no replica, so its clients were connected to Dublin."""
     clients = [*SITES, "ap-south-1"]
@@ -345,6 +348,7 @@ def test_the_99th_percentile_needs_a_hundred_trials(folder: Path) -> None:
     assert phases_table(found, "crash-leader").rows[0][1].count("/") == 2
 
 
+@pytest.mark.slow
 def test_a_run_that_ends_during_the_outage_has_no_downtime_and_no_latency(tmp_path: Path) -> None:
     data = settings(out=str(tmp_path / "run"), seeds=1, duration=6.0, protocols=["raft"])
     found = FailoverReport(run_failover(prepare_failover(data)).folder)
