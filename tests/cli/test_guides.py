@@ -27,7 +27,7 @@ FILES = {
     "chaos.py": ("workloads", "python"),
 }
 """The page and the language of each file that the guides show."""
-SHORT = ("--runs", "1", "--duration", "3", "--no-sweeps")
+SHORT = ("--runs", "1", "--duration", "3", "--no-sweeps", "--quiet")
 
 
 class Started(BaseException):
@@ -108,6 +108,8 @@ def test_a_long_example_starts(command, monkeypatch):
     monkeypatch.setattr(runner, "_serially", stop)
     if "--dask" in command:  # the example's scheduler does not exist
         command = command[: command.index("--dask")]
+    if command[0] == "study" and "--kind" not in command:  # test_study_command.py covers this kind's time estimate
+        command = [*command, "--quiet"]
     with pytest.raises(Started):
         invoke(*command, "--out", "run")
 

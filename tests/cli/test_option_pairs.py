@@ -31,6 +31,7 @@ CHEAP = {
     "experiments.placement.simulate.TRIALS": 1,
     "experiments.placement.simulate.CLIENTS": 1,
     "experiments.placement.simulate.CRASHES": 2,
+    "experiments.placement.system_downtime._TRIALS": 1,
     "report.placement.text.SHOWN": 1,
     "checking.soak.scenarios.MAX_OPERATIONS": 50,
     "checking.soak.schedules.SCHEDULES": 1,

@@ -33,7 +33,7 @@ WRITERS = {
     "failover": f"{SMALL} --fault crash-leader --clients 1",
     "study": f"{SHORT} --vary clients=1 --quiet",
     "elections": "--runs 5 --jobs 1",
-    "soak": "raft --runs 1 --jobs 1",
+    "soak": "raft --runs 1 --replicas 3 --jobs 1",
     "plan": f"--users Dublin --candidates {','.join(SITES)} --replicas 3 --protocols raft --no-proof",
     "break": "one-vote",
     "liveness": "epaxos",

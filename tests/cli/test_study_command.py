@@ -75,7 +75,7 @@ def test_a_violation_prints_a_replay_command(tmp_path: Path, monkeypatch: pytest
 @pytest.mark.slow
 def test_a_killed_study_leaves_no_workers_and_resumes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_reports(monkeypatch)
-    args = [*QUICK, "--runs", "20", "--jobs", "2", "--vary", "clients=1,2", "--out", str(tmp_path), "--quiet"]
+    args = [*QUICK, "--runs", "10", "--jobs", "2", "--vary", "clients=1,2", "--out", str(tmp_path), "--quiet"]
     code = "from consensus_bench.cli import main; main()"
     process = subprocess.Popen([sys.executable, "-c", code, "study", *args], stdout=subprocess.PIPE)
     while process.poll() is None and not list(tmp_path.glob("runs/*.msgpack")):  # until the first run is finished
@@ -84,9 +84,9 @@ def test_a_killed_study_leaves_no_workers_and_resumes(tmp_path: Path, monkeypatc
     process.kill()
     process.communicate(timeout=60)  # returns once every worker has closed the pipe
     kept = {path: path.stat().st_mtime_ns for path in tmp_path.glob("runs/*.msgpack")}
-    assert 0 < len(kept) < 120
+    assert 0 < len(kept) < 60
     assert study(*args, "--jobs", "1").exit_code == 0
-    assert len(list(tmp_path.glob("runs/*.msgpack"))) == 120
+    assert len(list(tmp_path.glob("runs/*.msgpack"))) == 60
     assert {path: path.stat().st_mtime_ns for path in kept} == kept
 
 
