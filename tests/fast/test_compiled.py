@@ -72,20 +72,30 @@ def meddle(sim):
     sim.crash(leader, restart_after=sim.seconds(0.3))
 """
 CLI = "from consensus_bench.cli import main; main()"
+# Rendering does not depend on the engine. Only Matplotlib is imported early, so the package loads as it does for users.
+BLANK_FIGURES = """
+from matplotlib.figure import Figure
+from matplotlib.layout_engine import ConstrainedLayoutEngine
+Figure.savefig, ConstrainedLayoutEngine.execute = Figure(figsize=(0.1, 0.1)).savefig, lambda *_: None
+"""
+WITH_MANY_FIGURES = ("compare", "report", "run", "throughput", "failover", "study")
 SMALL = "--sites us-east-1,us-west-2,eu-west-1 --runs 1 --jobs 1"
-STUDY = f"study {SMALL} --protocols epaxos --clients 1 --duration 2 --vary conflict=0,50 --out study"
-COMPARE = f"compare {SMALL} --clients 1 --duration 2 --no-sweeps --out compare"
-SOAK = "soak raft --runs 1 --replicas 3 --jobs 1 --out soak"
+# Commands that read a folder follow the one that writes it.
 COMMAND_LINES = {
     "plan": ["plan --users us-east-1 --candidates us-east-1,us-west-2,eu-west-1 --replicas 3 --protocols raft"],
-    "compare": [f"{COMPARE} --fault crash-leader@1.5+0.2"],
+    "compare": [
+        f"compare {SMALL} --clients 1 --duration 2 --no-sweeps --fault crash-leader@1.5+0.2 --out compare",
+        "report compare",
+        "view compare --out run.html",
+        "diff compare compare",
+    ],
     "throughput": [f"throughput {SMALL} --protocols raft --profile slow.toml --duration 2 --no-sweeps"],
-    "study": [STUDY],
+    "study": [
+        f"study {SMALL} --protocols epaxos --clients 1 --duration 2 --vary conflict=0,50 --out study",
+        "plot study --x conflict",
+    ],
     "run": [f"run {ROOT}/results/plan/plan.toml --runs 1 --duration 2 --no-sweeps --jobs 1", "run trace.json"],
-    "report": [COMPARE, "report compare"],
-    "plot": [STUDY, "plot study --x conflict"],
-    "view": [COMPARE, "view compare --out run.html", "view trace.json --out trace.html", "view raft --out raft.html"],
-    "diff": [COMPARE, "diff compare compare"],
+    "view": ["view trace.json --out trace.html", "view raft --out raft.html"],
     "failover": [f"failover {SMALL} --clients 1 --at 2 --duration 6"],
     "elections": ["elections --trials 3 --jobs 1"],
     "live": [
@@ -95,7 +105,7 @@ COMMAND_LINES = {
         * bool(shutil.which("etcd")),
     ],
     "reproduce": [f"reproduce {ROOT}/docs/examples/experiment.toml --jobs 1"],
-    "soak": [SOAK],
+    "soak": ["soak raft --runs 1 --replicas 3 --jobs 1 --out soak"],
     "topology": ["topology paxi-wan --no-figures"],
     "explore": ["explore basic-paxos --ballots 1 --jobs 1"],
     "liveness": ["liveness --network fifo --window 3"],
@@ -128,7 +138,7 @@ def test_a_host_gives_identical_results(tmp_path: Path) -> None:
     line = f"compare {SMALL} --clients 1 --duration 4 --no-sweeps --read-percent 50 --set snapshot_every=5"
     line += f" --fault crash:eu-west-1@1+1 --fault hand-over:leader@3 --protocols exec:{TESTS}/hosted/featured_host.py"
     for pure in (True, False):
-        python("-c", CLI, *line.split(), "--out", str(pure), pure=pure, cwd=tmp_path)
+        python("-c", BLANK_FIGURES + CLI, *line.split(), "--out", str(pure), pure=pure, cwd=tmp_path)
     for name in ("operations.parquet", "costs.csv"):
         assert (tmp_path / "True" / name).read_bytes() == (tmp_path / "False" / name).read_bytes()
 
@@ -142,14 +152,19 @@ def test_results_are_byte_identical(tmp_path: Path) -> None:
     assert simpy[1] == compiled[1]
 
 
+def test_every_command_is_listed() -> None:
+    assert {line.split()[0] for lines in COMMAND_LINES.values() for line in lines} == {*COMMANDS}
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("command", COMMANDS)
+@pytest.mark.parametrize("command", COMMAND_LINES)
 def test_every_command_succeeds(command: str, tmp_path: Path) -> None:
     for name, text in INPUTS.items():
         (tmp_path / name).write_text(text)
     write_trace(tmp_path / "trace.json", raft_trace())
     for line in COMMAND_LINES[command]:
-        assert python("-c", CLI, *line.split(), cwd=tmp_path)
+        script = BLANK_FIGURES + CLI if line.startswith(WITH_MANY_FIGURES) else CLI
+        assert python("-c", script, *line.split(), cwd=tmp_path)
 
 
 def test_a_build_whose_import_fails_halfway_is_replaced_by_simpy() -> None:
