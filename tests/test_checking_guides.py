@@ -9,10 +9,9 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
-from blank_figures import skip_rendering
+from blank_figures import skip_rendering, skip_reports
 from released import invoke
 
-import consensus_bench.report
 from consensus_bench.contract import PropertyViolated, Replica
 
 DOCS = Path(__file__).parents[1] / "docs"
@@ -38,7 +37,7 @@ def _folder_with_the_examples(tmp_path, monkeypatch):
     (tmp_path / "docs").symlink_to(DOCS)
     monkeypatch.chdir(tmp_path)
     skip_rendering(monkeypatch)
-    monkeypatch.setattr(consensus_bench.report, "write_report", lambda folder, **_: folder / "report.html")
+    skip_reports(monkeypatch)
 
 
 @pytest.mark.slow

@@ -23,7 +23,7 @@ from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.metrics.availability import SITE_METRICS, SiteMetric, mean
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs import tables
-from consensus_bench.report.compare.sections import sections
+from consensus_bench.report.compare.latency import latency_section
 from consensus_bench.report.failover.fault_names import describe_fault
 from consensus_bench.simulation.faults import Nemesis, parsing
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT
@@ -57,6 +57,7 @@ def test_the_guides_commands_succeed(line):
     assert result.exit_code == 0, result.output
 
 
+@pytest.mark.slow
 def test_the_guides_protocol_has_rafts_latency():
     small = {"clients": 1, "duration": 2, "warmup": 1, "runs": 1, "jobs": 1, "no_sweeps": True}
     run = consensus_bench.compare(protocols=["raft", "my.py:MiniRaft"], profile="zero", jitter="none", **small)
@@ -91,8 +92,7 @@ def test_a_registered_metric_appears_in_the_report_of_an_older_run(monkeypatch):
     metric = SiteMetric(lambda run: float((column(run.table, "attempts") > 1).mean()), mean, "retried", "Retries.")
     monkeypatch.setitem(SITE_METRICS, "retried_share", metric)
     monkeypatch.setattr(tables, "SUMMARY", (*tables.SUMMARY, "retried_share"))  # derived at import
-    parts = sections(consensus_bench.load(ROOT / "tests/report/older/compare"))
-    [section] = (part for part in parts if part.key == "sites")
+    section = latency_section(consensus_bench.load(ROOT / "tests/report/older/compare"))
     table = section.tables[0]
     assert {row[0]: row[table.columns.index("retried")] for row in table.rows}["epaxos"] == "1.1%"
     assert metric.meaning in " ".join(section.notes)

@@ -8,10 +8,10 @@ from pathlib import Path
 from textwrap import dedent
 
 import pytest
+from blank_figures import skip_reports
 from click.testing import CliRunner
 
 import consensus_bench
-import consensus_bench.report
 from consensus_bench.cli import group
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
@@ -82,7 +82,7 @@ def test_the_example_tables_are_read_as_shown(tmp_path, monkeypatch):
 @pytest.mark.slow
 @pytest.mark.parametrize("command", indented_blocks("measures.md"), ids=["reads", "staleness"])
 def test_the_example_limits_pass(command, tmp_path, monkeypatch):
-    monkeypatch.setattr(consensus_bench.report, "write_report", lambda folder, **_: folder / "report.html")
+    skip_reports(monkeypatch)
     arguments = [*command.split()[1:], "--protocols=raft", "--runs=1", "--duration=6", "--jobs=1", f"--out={tmp_path}"]
     assert CliRunner().invoke(group, arguments).exit_code == 0
     limits = json.loads((tmp_path / "manifest.json").read_bytes())["limits"]

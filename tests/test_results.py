@@ -125,6 +125,7 @@ def test_the_live_summary_counts_misses(tmp_path: Path) -> None:
     assert live.summary_of(tmp_path).endswith("| -2.0 to +10.0 % | 2 of 4 |")
 
 
+@pytest.mark.slow
 def test_mutation_scores_are_counted_from_the_csv_files(tmp_path: Path) -> None:
     safety = pd.read_csv(shutil.copy(RESULTS / "soak/track_record.csv", tmp_path)).query("guards == 'safety'")
     track_record.render(tmp_path)
@@ -208,6 +209,7 @@ def test_speed_page_has_a_row_per_point(tmp_path: Path, monkeypatch: pytest.Monk
     assert rows_of(tmp_path / "speed.md")[2:4] == [["SimPy", "5", "10", f"{cost:,}"], ["SimPy", "3", "10", "7"]]
 
 
+@pytest.mark.slow
 def test_the_sensitivity_table_marks_a_winner_that_changed() -> None:
     usual, changed = load(RESULTS / "reference"), load(RESULTS / "reference")
     changed.summary.loc[changed.summary["protocol"] == "raft", "mean_ms"] /= 10
@@ -215,6 +217,7 @@ def test_the_sensitivity_table_marks_a_winner_that_changed() -> None:
     assert re.findall(r"\*\*(.*?)\*\*", tables) == ["Raft"]
 
 
+@pytest.mark.slow
 def test_the_sensitivity_check_notices_a_lead_that_ends_at_another_kind_of_limit() -> None:
     usual, changed = load(RESULTS / "reference"), load(RESULTS / "reference")
     assert sensitivity.claims(usual) == sensitivity.claims(changed)

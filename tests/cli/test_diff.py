@@ -254,6 +254,7 @@ def test_rounding_is_no_change(tmp_path: Path) -> None:
     assert totals(diff(*folders)[1])["changed"] == 0
 
 
+@pytest.mark.slow
 def test_runs_that_have_nothing_in_common_are_rejected(before: Path, tmp_path: Path) -> None:
     other = run_folder.write(tmp_path / "other", ("basic",))
     with pytest.raises(ConfigError, match="in common"):

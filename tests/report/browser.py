@@ -11,6 +11,11 @@ from html import unescape
 from pathlib import Path
 
 BROWSER = shutil.which("chromium") or shutil.which("google-chrome") or shutil.which("chromium-browser")
+# Chromium would otherwise start renderers for its own toolbar and a spare one, which doubles the cost of a page.
+_UNUSED_FEATURES = (
+    "SpareRendererForSitePerProcess,PreloadTopChromeWebUI,WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI,"
+    "WebUIReloadButton"
+)
 _CATCH_ERRORS = "<head><script>var errors = []; addEventListener('error', (e) => errors.push(e.message));</script>"
 
 
@@ -23,6 +28,7 @@ def browse(address: str, *flags: str) -> str:
         "--headless",
         "--disable-gpu",
         "--disable-background-networking",
+        f"--disable-features={_UNUSED_FEATURES}",
         *flags,
         "--dump-dom",
         address,

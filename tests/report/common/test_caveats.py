@@ -15,6 +15,7 @@ from consensus_bench.report.study.query import mean_latencies
 SMALL: dict[str, Any] = {"sites": ["us-east-1", "ap-south-1", "sa-east-1"], "seeds": 1, "jobs": 1}
 
 
+@pytest.mark.slow
 def test_a_growing_backlog_is_saturation_and_any_other_peak_is_a_lower_bound(tmp_path: Path) -> None:
     consensus_bench.compare(
         protocols=["wide=raft", "narrow=raft"], options={"narrow": {"window": 8}}, workload={"rate": 200},

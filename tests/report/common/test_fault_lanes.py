@@ -14,7 +14,7 @@ from consensus_bench.experiments.config.catalogue import fault_meanings
 from consensus_bench.report.common.faults import effects, lanes, occurrences, outcomes, rows_of, without_target
 from consensus_bench.report.common.style import PANEL, drawing
 from consensus_bench.report.compare.figures import timeline
-from consensus_bench.report.compare.sections import sections
+from consensus_bench.report.compare.sections import _over_time, sections
 from consensus_bench.report.load import load
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
 
@@ -31,7 +31,7 @@ def test_faults_are_drawn_and_listed_with_their_run_counts(tmp_path: Path) -> No
     (folder / "faults.csv").write_text(ROWS)
     run = load(folder)
     assert occurrences(run.faults)[["kind", "runs"]].to_numpy().tolist() == [["crash", 3], ["corrupt-record", 1]]
-    section = next(s for s in sections(run) if s.key == "faults")
+    section = _over_time(run)
     assert section.tables[-1].rows == [
         ["crash", "us-east-1", "3.000", "5.000", "3", ""],
         ["corrupt-record", "eu-west-1", "7.000", "7.000", "1", ""],
@@ -111,10 +111,11 @@ def test_fault_descriptions_come_from_the_manifest(tmp_path: Path) -> None:
     for name, changes in (("run", {"fault_kinds": fault_meanings()}), ("older", {})):
         folder = run_folder.write(tmp_path / name, **changes)
         (folder / "faults.csv").write_text(rows)
-        shown.append([line for section in sections(load(folder)) for line in section.notes if "-link: " in line])
+        shown.append([line for line in _over_time(load(folder)).notes if "-link: " in line])
     assert shown == [[f"lossy-link: {fault_meanings()['lossy-link']}"], []]
 
 
+@pytest.mark.slow
 def test_a_run_without_faults_has_one_panel_and_no_table(tmp_path: Path) -> None:
     run = load(run_folder.write(tmp_path / "run"))
     assert len(timeline(run).axes) == 1

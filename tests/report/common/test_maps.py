@@ -39,6 +39,7 @@ def test_labels_stay_inside_the_map_without_overlapping(name: str) -> None:
         assert min(a.x1, b.x1) - max(a.x0, b.x0) < 1 or min(a.y1, b.y1) - max(a.y0, b.y0) < 1
 
 
+@pytest.mark.slow
 def test_labels_crowded_together_are_spread_without_overlap() -> None:
     # 12 points 8 px apart, labels of 60 x 10: the labels only fit away from their points.
     anchors = np.array([(400 + 8 * i, 300 + 8 * j) for i in range(4) for j in range(3)], dtype=float)
@@ -85,6 +86,7 @@ def test_a_great_circle_bends_towards_the_pole_and_is_cut_at_the_date_line() -> 
     assert great_circle(Location("a", 1, 1), Location("a", 1, 1)) == []
 
 
+@pytest.mark.slow
 def test_links_are_drawn_for_few_sites_only() -> None:
     five = load_topology("aws-2025").select(FIVE)
     # There are ten links. Tokyo's three links to the Americas cross the date line, so each is drawn as two lines.
@@ -92,6 +94,7 @@ def test_links_are_drawn_for_few_sites_only() -> None:
     assert len(drawn(load_topology("aws-2020")).lines) == 0
 
 
+@pytest.mark.slow
 def test_replicas_clients_and_the_leader_have_distinct_markers() -> None:
     aws = load_topology("aws-2025")
     axes = drawn(aws, sites=FIVE, client_sites=("us-east-1", "eu-central-1"), leader="us-east-1")
@@ -167,6 +170,7 @@ def test_without_any_known_location_there_is_no_world_map(tmp_path: Path) -> Non
     assert [path.name for path in paths] == ["heat-map.png", "heat-map.svg"]
 
 
+@pytest.mark.slow
 def test_the_svg_keeps_characters_that_the_font_lacks(tmp_path: Path) -> None:
     (tmp_path / "mine.csv").write_text(
         "source,destination,rtt_ms\n東京,ソウル,30\n東京,Zürich,240\nソウル,Zürich,250\n"

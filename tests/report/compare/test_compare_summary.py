@@ -21,7 +21,7 @@ from consensus_bench.report import load, print_summary, write_report
 from consensus_bench.report.common.formatting import Places, joined, percent
 from consensus_bench.report.common.variants import variants
 from consensus_bench.report.compare.scorecard import scorecard, sentences
-from consensus_bench.report.compare.sections import sections
+from consensus_bench.report.compare.sections import _conflict, sections
 from consensus_bench.report.compare.significance import differences
 from consensus_bench.report.compare.summary import rank_with_ties
 from consensus_bench.report.compare.terminal import print_details
@@ -110,6 +110,7 @@ def test_variants_follow_the_options_not_the_label() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_an_unavailable_protocol_is_not_ranked_fastest(tmp_path: Path) -> None:
     """Raft has by far the lowest latency, but an outage of 8 s."""
     folder = edit_summary(
@@ -129,13 +130,15 @@ def test_an_unavailable_protocol_is_not_ranked_fastest(tmp_path: Path) -> None:
     assert loaded.figure("distribution").axes[0].lines[0].get_label().startswith("Raft, 11.0%")
 
 
+@pytest.mark.slow
 def test_an_outage_at_one_site_adds_availability_rows(tmp_path: Path) -> None:
     folder = edit_summary(run_folder.write(tmp_path), "raft", ["eu-west-1"], silence_ms=3300)
     assert cells(folder)[1:3] == [["0.12 s", "0.12 s"], ["3.3 s", "0.12 s"]]
 
 
 @pytest.mark.slow
-def test_unbounded_latency_is_never_printed_as_a_number(tmp_path: Path) -> None:
+def test_unbounded_latency_is_never_printed_as_a_number(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
     workload = {**run_folder.manifest(("raft",), 1)["workload"], "rate": 5000.0}
     folder = run_folder.write(tmp_path, workload=workload)
     edit_summary(folder, "raft", mean_ms=math.inf, p50_ms=math.inf, p99_ms=math.inf)
@@ -155,11 +158,11 @@ def test_json_has_no_infinite_numbers() -> None:
 
 
 def test_identical_conflict_rows_are_merged(tmp_path: Path) -> None:
-    (table,) = next(s for s in sections(load(run_folder.write(tmp_path))) if s.key == "conflict").tables
+    (table,) = _conflict(load(run_folder.write(tmp_path))).tables
     assert [row[:2] for row in table.rows] == [["raft", "0"], ["raft", "50"], ["epaxos", "0"], ["epaxos", "50"]]
     flat = pd.read_csv(tmp_path / "conflict.csv").assign(mean_ms=90.0, p99_ms=200.0)
     flat.to_csv(tmp_path / "conflict.csv", index=False)
-    (table,) = next(s for s in sections(load(tmp_path)) if s.key == "conflict").tables
+    (table,) = _conflict(load(tmp_path)).tables
     assert [row[:2] for row in table.rows] == [["raft", "0 to 50"], ["epaxos", "0"], ["epaxos", "50"]]
 
 
@@ -224,6 +227,7 @@ def test_a_site_crash_that_loses_the_disk_says_so():
     assert all(word in describe_fault(f"{crash},disk=lose", ["us-east-1"]) for word in ("disk", "clients"))
 
 
+@pytest.mark.slow
 def test_a_notebook_shows_the_setup_once():
     run = consensus_bench.load(Path(__file__).parents[3] / "results/reference")
     assert [" ".join(shown.split()).count("hardware m5-large") for shown in (repr(run), run._repr_html_())] == [1, 1]

@@ -137,6 +137,7 @@ def test_the_setup_names_what_was_overridden() -> None:
     assert [word for word in words if "=" in word] == ["fsync_ms=15", "thrifty=true", "raft.reads=lease", "jitter=none"]
 
 
+@pytest.mark.slow
 def test_a_row_that_changes_after_it_was_printed_is_corrected(run: Run) -> None:
     printed = print_scores(run, Console(file=StringIO()))
     run.load["throughput_ops"] = 123.0
@@ -144,12 +145,14 @@ def test_a_row_that_changes_after_it_was_printed_is_corrected(run: Run) -> None:
     assert [line.split()[-1] for line in out.getvalue().splitlines() if line.endswith(("/s", " ms"))] == ["120/s"]
 
 
+@pytest.mark.slow
 def test_the_default_output_fits_a_terminal() -> None:
     print_summary(REFERENCE, Console(file=(out := StringIO()), width=80))
     lines = out.getvalue().splitlines()
     assert len(lines) + len(["Report", "Next"]) <= 24 and max(map(len, lines)) <= 80
 
 
+@pytest.mark.slow
 def test_every_figure_of_the_report_is_protected_from_overwriting() -> None:
     names = {name for part in sections(load(REFERENCE)) for name in part.figure_names}
     assert {f"figures/{name}.png" for name in (*names, *TIMELINES, "longest_wait")} <= set(FILES)

@@ -47,6 +47,7 @@ def test_a_workload_of_one_kind_is_not_split(tmp_path: Path) -> None:
     assert not run.by_kind and not [row for row in scorecard(run).rows if row[0].startswith(("Read", "Write"))]
 
 
+@pytest.mark.slow
 def test_stale_reads_are_not_ranked_as_equals(folder: Path) -> None:
     writes, note = sentences(load(folder))
     assert all(row.key.startswith("write") for row in score_rows(load(folder)) if row.best)
@@ -56,6 +57,7 @@ def test_stale_reads_are_not_ranked_as_equals(folder: Path) -> None:
     assert [verdict == "not comparable" for verdict in verdicts] == [True, True, False]
 
 
+@pytest.mark.slow
 def test_tables_and_bars_show_each_site_and_kind(folder: Path) -> None:
     run = load(folder)
     tables = {table.caption.split(" by site")[0]: table for table in latency_section(run).tables}
@@ -138,6 +140,7 @@ def test_the_breakdown_says_which_sites_it_omits(folder: Path) -> None:
     assert [text.xy for text in axes.texts if "too few" in text.get_text()] == [(0, 1)]
 
 
+@pytest.mark.slow
 def test_the_latency_tables_have_the_scorecards_weighting(folder: Path) -> None:
     run = load(folder)
     writes = next(table for table in latency_section(run).tables if table.collapsed == "Writes")

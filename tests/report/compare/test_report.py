@@ -16,7 +16,7 @@ import msgspec
 import pandas as pd
 import pytest
 import run_folder
-from blank_figures import skip_rendering
+from blank_figures import skip_panels, skip_rendering
 from click.testing import CliRunner
 from rich.console import Console
 
@@ -25,11 +25,14 @@ from consensus_bench.cli.report import command
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.intervals import interval
 from consensus_bench.report import load, print_summary, write_comparison, write_report
-from consensus_bench.report.common.markdown import page_markdown
+from consensus_bench.report.common.markdown import table_markdown
+from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.settings import settings
-from consensus_bench.report.compare.capacity import sweep_bottleneck
+from consensus_bench.report.compare.capacity import sweep_bottleneck, throughput_section
+from consensus_bench.report.compare.latency import latency_section
+from consensus_bench.report.compare.opening import opening
 from consensus_bench.report.compare.scorecard import scorecard
-from consensus_bench.report.compare.sections import sections
+from consensus_bench.report.compare.sections import _conflict, sections
 from consensus_bench.report.compare.significance import differences
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.compare.terminal import print_details
@@ -38,8 +41,11 @@ from consensus_bench.simulation.workload import PRESETS, preset
 
 @pytest.fixture(scope="module")
 def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A run and its report without charts."""
     folder = run_folder.write(tmp_path_factory.mktemp("run"))
-    write_report(folder)
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        skip_panels(monkeypatch)
+        write_report(folder)
     return folder
 
 
@@ -69,8 +75,10 @@ def test_the_report_matches_the_summary(written: Path) -> None:
     assert f"| Raft | 100% | 120 | {expected:.1f} |" in markdown
 
 
-def test_the_html_is_self_contained(written: Path) -> None:
-    html = (written / "report.html").read_text()
+@pytest.mark.slow
+def test_the_report_is_self_contained_and_byte_reproducible(tmp_path: Path) -> None:
+    first, other = (run_folder.write(tmp_path / name) for name in ("first", "again"))
+    html = write_report(first).read_text()
     assert html.count("<script") == html.count("<script>") == 1
     assert not re.search(r'(src|href)="(?!#|data:)', re.sub(r"<a [^>]*>", "", html))
     assert not re.search(r"url\((?!#)", html)
@@ -78,17 +86,12 @@ def test_the_html_is_self_contained(written: Path) -> None:
     assert len(ids) == len(set(ids))
     for target in re.findall(r'href="#([^"]+)"', html) + re.findall(r"url\(#([^)]+)\)", html):
         assert target in ids
-
-
-@pytest.mark.slow
-def test_the_report_is_byte_reproducible(written: Path, tmp_path: Path) -> None:
-    other = run_folder.write(tmp_path / "again")
     write_report(other)
-    files = sorted(p.relative_to(written) for p in written.rglob("*") if p.is_file())
+    files = sorted(p.relative_to(first) for p in first.rglob("*") if p.is_file())
     assert len(files) > 15
     for name in files:
         if name.suffix in (".html", ".md", ".svg", ".png"):
-            assert (written / name).read_bytes() == (other / name).read_bytes(), name
+            assert (first / name).read_bytes() == (other / name).read_bytes(), name
 
 
 @pytest.mark.slow
@@ -124,6 +127,7 @@ def test_a_violation_is_reported_first(tmp_path: Path) -> None:
     assert summary_text(folder).startswith("VIOLATED: 1 check ")
 
 
+@pytest.mark.slow
 def test_a_protocol_without_results_shows_na(tmp_path: Path) -> None:
     folder = run_folder.write(tmp_path)
     table = pd.read_csv(folder / "summary.csv", dtype={"seed": str})
@@ -133,8 +137,9 @@ def test_a_protocol_without_results_shows_na(tmp_path: Path) -> None:
     assert "nan" not in text
 
 
-def test_a_run_without_results_still_has_a_report(tmp_path: Path) -> None:
+def test_a_run_without_results_still_has_a_report(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Every run had a violation, so only the checks have rows."""
+    skip_rendering(monkeypatch)
     folder = run_folder.write(tmp_path / "run")
     for path in folder.glob("*.csv"):
         path.write_text(path.read_text().splitlines()[0] + "\n")
@@ -155,7 +160,7 @@ def test_a_run_without_results_still_has_a_report(tmp_path: Path) -> None:
 def test_tail_percentiles_are_blank_with_too_few_samples(written: Path) -> None:
     run = load(written)
     run.summary["count"] = 999
-    all_table, site_table, *_ = sections(run)[2].tables
+    all_table, site_table, *_ = latency_section(run).tables
     assert all(row[site_table.columns.index("p99 ms")] == "" for row in site_table.rows)
     assert all(row[all_table.columns.index("p99.9 ms")] == "" for row in all_table.rows)
 
@@ -202,6 +207,7 @@ def test_an_ascii_terminal_gets_substitute_characters(written: Path) -> None:
     assert "us-east-1 Raft   ####" in done.stdout
 
 
+@pytest.mark.slow
 def test_runs_side_by_side(written: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_rendering(monkeypatch)
     slower = run_folder.write(tmp_path / "slower", protocols=("epaxos", "raft"), name="slower")
@@ -217,7 +223,10 @@ def test_runs_side_by_side(written: Path, tmp_path: Path, monkeypatch: pytest.Mo
 
 
 @pytest.mark.slow
-def test_the_report_command_prints_its_path_and_validates_out(written: Path, tmp_path: Path) -> None:
+def test_the_report_command_prints_its_path_and_validates_out(
+    written: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    skip_panels(monkeypatch)
     result = CliRunner().invoke(command, [str(written), "--json"])
     assert json.loads(result.output)["report"] == str(written / "report.html")
     assert "--out" in str(CliRunner().invoke(command, [str(written), str(written)]).exception)
@@ -232,13 +241,19 @@ def test_a_missing_or_invalid_manifest_is_rejected(tmp_path: Path, content: str 
         consensus_bench.load(tmp_path)
 
 
+def sweep_tables(folder: Path) -> tuple[Table, Table]:
+    run = load(folder)
+    [by_load], [by_conflict] = throughput_section(run).tables, _conflict(run).tables
+    return by_load, by_conflict
+
+
 def summary_text(folder: Path) -> str:
-    section = sections(load(folder))[0]
+    section = opening(load(folder))
     return " ".join([*section.warnings, section.result, *section.text])
 
 
 @pytest.mark.slow
-def test_a_mean_over_sites_needs_every_site(tmp_path: Path) -> None:
+def test_a_mean_over_sites_needs_every_site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise a protocol that served only its nearest clients would rank fastest."""
     folder = run_folder.write(tmp_path)
     table = pd.read_csv(folder / "summary.csv", dtype={"seed": str})
@@ -247,13 +262,14 @@ def test_a_mean_over_sites_needs_every_site(tmp_path: Path) -> None:
     run = load(folder)
     assert pd.isna(overall(run).loc["raft", "sites_mean_ms"])
     assert overall(run).loc["epaxos", "sites_mean_ms"] > 0
-    table = sections(run)[0].cards[0].table
+    table = opening(run).cards[0].table
     [(number, (_, raft, epaxos))] = ((i, row) for i, row in enumerate(table.rows) if row[0].endswith("mean"))
     assert (raft, epaxos[-2:]) == ("n/a", "ms") and number not in {row for row, _, _ in table.best}
     assert "nan" not in write_report(folder).read_text(encoding="utf-8")
     out = StringIO()
     print_details(folder, Console(file=out, width=120))
     assert re.search(r"eu-west-1 Raft +no \D*\n", out.getvalue())
+    skip_rendering(monkeypatch)
     target = tmp_path / "both"
     write_comparison([folder, run_folder.write(tmp_path / "other")], target)
     assert "nan" not in (target / "report.md").read_text(encoding="utf-8")
@@ -267,10 +283,8 @@ def test_sweeps_with_several_seeds_keep_them_apart(tmp_path: Path, monkeypatch: 
         table = pd.read_csv(folder / name)
         again = table.assign(seed=2, p99_ms=table["p99_ms"] + 50)
         pd.concat([table, again]).to_csv(folder / name, index=False)
-    by_key = {section.key: section for section in sections(load(folder))}
-    for key, rows in (("load", 8), ("conflict", 8)):
-        (table,) = by_key[key].tables
-        assert len(table.rows) == rows
+    for table in sweep_tables(folder):
+        assert len(table.rows) == 8
         assert {row[table.columns.index("seed")] for row in table.rows} == {"1", "2"}
     write_report(folder)
 
@@ -280,18 +294,16 @@ def test_sweep_percentiles_are_blank_with_too_few_samples(tmp_path: Path) -> Non
     for name in ("load.csv", "conflict.csv"):
         table = pd.read_csv(folder / name)
         table.assign(count=999).to_csv(folder / name, index=False)
-    for section in sections(load(folder)):
-        if section.key in ("load", "conflict"):
-            (table,) = section.tables
-            for row in table.rows:
-                assert [cell for cell, column in zip(row, table.columns, strict=True) if "p99" in column and cell] == []
+    for table in sweep_tables(folder):
+        for row in table.rows:
+            assert [cell for cell, column in zip(row, table.columns, strict=True) if "p99" in column and cell] == []
 
 
 def test_older_sweeps_without_counts_keep_their_percentiles(tmp_path: Path) -> None:
     folder = run_folder.write(tmp_path)
     for name in ("load.csv", "conflict.csv"):
         pd.read_csv(folder / name).drop(columns="count").to_csv(folder / name, index=False)
-    assert "| 5,000 | 4,000 | 80.0 | 150.0 |" in page_markdown("", sections(load(folder)))
+    assert "| 5,000 | 4,000 | 80.0 | 150.0 |" in "\n".join(table_markdown(sweep_tables(folder)[0]))
 
 
 def test_an_unsaturated_peak_is_a_lower_bound(tmp_path: Path) -> None:
@@ -309,6 +321,7 @@ def test_an_unsaturated_peak_is_a_lower_bound(tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_an_interrupted_comparison_reports_its_run_count(tmp_path: Path) -> None:
     folder = run_folder.write(tmp_path)
     manifest = json.loads((folder / "manifest.json").read_text(encoding="utf-8"))
@@ -320,6 +333,7 @@ def test_an_interrupted_comparison_reports_its_run_count(tmp_path: Path) -> None
     assert "3 of 9 runs" in out.getvalue()
 
 
+@pytest.mark.slow
 def test_an_inconclusive_check_is_not_a_violation(tmp_path: Path) -> None:
     folder = run_folder.write(tmp_path)
     checks = json.loads((folder / "checks.json").read_text(encoding="utf-8"))
@@ -348,7 +362,7 @@ def test_a_single_client_is_singular(tmp_path: Path) -> None:
 def test_a_sweep_on_machines_without_overhead_has_no_busiest_resource(tmp_path: Path) -> None:
     path = run_folder.write(tmp_path) / "load.csv"
     pd.read_csv(path).assign(busiest_site="", busiest_resource="", utilisation=0.0).to_csv(path, index=False)
-    (table,) = next(each for each in sections(load(tmp_path)) if each.key == "load").tables
+    table, _ = sweep_tables(tmp_path)
     assert {row[-2] for row in table.rows} == {"none"}
 
 

@@ -29,6 +29,7 @@ def lines_of(run, name, number=0):
     return {line.get_label(): line.get_xydata() for line in figure.axes[number].lines}
 
 
+@pytest.mark.slow
 def test_the_cards_have_the_rows_of_the_scorecard(tmp_path):
     run = load(run_folder.write(tmp_path))
     cards = opening(run).cards
@@ -37,6 +38,7 @@ def test_the_cards_have_the_rows_of_the_scorecard(tmp_path):
     assert rows == scorecard(run).rows[: len(rows)]
 
 
+@pytest.mark.slow
 def test_a_card_of_many_protocols_has_a_row_for_each(tmp_path):
     run = load(run_folder.write(tmp_path, protocols=("a", "b", "c", "d")))
     table = opening(run).cards[0].table
@@ -44,12 +46,14 @@ def test_a_card_of_many_protocols_has_a_row_for_each(tmp_path):
     assert {row for row, _, _ in table.best} == {0}
 
 
+@pytest.mark.slow
 def test_each_section_opens_with_a_result_and_hides_its_tables(tmp_path):
     parts = [part for part in sections(load(run_folder.write(tmp_path))) if part.key not in ("why", "settings")]
     assert all(part.result for part in parts)
     assert all(table.collapsed and not table.footnote for part in parts for table in part.tables)
 
 
+@pytest.mark.slow
 def test_distributions_weigh_sites_equally_and_separate_the_contended_key(tmp_path):
     table = pd.read_parquet(run_folder.write(tmp_path) / "operations.parquet")
     is_far, is_hot = table["site"].eq("eu-west-1"), table["sequence"] % 30 == 0

@@ -101,6 +101,7 @@ def test_one_run_has_no_confidence_interval() -> None:
     assert plus_minus(Interval(1.4849, 1.4789, 1.4909), 2) == "1.48 ± 0.01"
 
 
+@pytest.mark.slow
 def test_speedup_is_reported_only_if_significant(tmp_path: Path) -> None:
     shown = speedup_summary(load(run_folder.write(tmp_path / "five", ("paxos", "raft"), seeds=5)))
     assert shown.startswith("paxos is 1.2")

@@ -62,6 +62,7 @@ def test_the_report_plays_the_trial_of_the_shown_downtime(crashed: Path, monkeyp
     assert f"{ms / 1000:.1f} s" == cells(crashed)["Downtime at other sites, median"]
 
 
+@pytest.mark.slow
 def test_a_lost_majority_is_no_number_of_seconds(tmp_path: Path) -> None:
     given = SMALL | {"protocols": ["raft"], "faults": [f"crash:{SITES[0]},{SITES[1]}"], "runs": 1}
     result = consensus_bench.failover(**given, out=tmp_path)

@@ -78,6 +78,7 @@ def test_a_folder_without_operations_has_the_throughput_of_each_second(tmp_path,
     assert len(draw_timeline(run, "crash-leader").axes) == 2
 
 
+@pytest.mark.slow
 def test_trials_that_end_at_different_times_show_no_dip_and_no_end_of_a_lasting_fault(tmp_path) -> None:
     run = failover(tmp_path, "crash-leader", duration=20.0, settle=1.0, client_timeout_ms=500)
     found, durations_s = timeline_of(run, "crash-leader"), run.durations_s("crash-leader")

@@ -131,6 +131,7 @@ def test_sites_without_coordinates_are_laid_out_by_rtt(tmp_path: Path) -> None:
     assert 29 < abs(fra1 - fra2) < abs(mad - office) < abs(fra1 - mad) < abs(fra1 - office)
 
 
+@pytest.mark.slow
 def test_the_page_counts_conflicts_and_reads_as_the_search_does(tmp_path: Path) -> None:
     topology, demand = load_topology("aws-2025"), Demand(users=USERS, conflict=0.3, reads=0.4, read_by="quorum")
     found = Placement(topology, demand).evaluate(("epaxos",), ["us-east-1", "eu-west-1", "sa-east-1"], None)

@@ -224,6 +224,7 @@ def test_a_failover_study_shows_medians_and_needs_six_trials_for_an_interval(fol
     assert curves(folder, PlotSpec("at", "failed")).intervals()["raft"][7] == (1 / 7, -math.inf, math.inf)
 
 
+@pytest.mark.slow
 def test_long_names_fit_the_figure_and_are_not_parsed_as_math(tmp_path: Path) -> None:
     names = [f"raft, sites $A_$B,{','.join(['ap-northeast-1'] * count)}" for count in (2, 4, 6)]
     found = Curves(PlotSpec("leader"), {name: {"$x_$": {1: 5.0}, "y": {1: 6.0}} for name in names}, {})

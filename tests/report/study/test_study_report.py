@@ -12,6 +12,7 @@ import msgspec
 import pandas as pd
 import pytest
 import run_folder
+from blank_figures import skip_rendering
 from click.testing import CliRunner
 from matplotlib.colors import to_hex
 from rich.console import Console
@@ -37,7 +38,8 @@ def study(folder: Path, kind: str, columns: str, rows: list[tuple[object, ...]],
     return StudyReport(folder)
 
 
-def test_throughput_by_two_keys(tmp_path: Path) -> None:
+def test_throughput_by_two_keys(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
     rows = [
         (n, size, "raft", seed, 9000 / n - size + 2 * seed, "not saturated" if n + size == 19 else "CPU at <a>", 1.0)
         for n in (3, 9)
@@ -158,6 +160,7 @@ def test_protocols_tie_unless_the_runs_tell_them_apart(runs, settings, tiers) ->
     assert rank(by_seed, **{"higher": False, "medians": False} | settings).tiers == tuple(map(tuple, tiers))
 
 
+@pytest.mark.slow
 def test_three_settings_have_a_chart_and_a_row_of_the_map_for_each_combination(tmp_path: Path) -> None:
     points = product(("<b>", "a,b"), (True, False), (1, 2, 3))
     found = latencies(tmp_path, points, lambda _x, _y, z: 45 * z, keys="x y z")
@@ -207,6 +210,7 @@ def test_a_study_whose_runs_all_failed(tmp_path: Path) -> None:
         write_study_report(tmp_path)
 
 
+@pytest.mark.slow
 def test_the_report_of_a_throughput_search(tmp_path: Path) -> None:
     run_folder.write(tmp_path, kind="throughput", options={"raft": {"batch_size": 8}, "epaxos": {}})
     (tmp_path / "summary.csv").unlink()
