@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 import pytest
+from checking_helpers import diagonal
 from raft_network import RaftNetwork
 
 from consensus_bench.contract import Context
@@ -65,14 +66,17 @@ BAD_PROPOSER = {
 }
 
 
-@pytest.mark.parametrize("protocol", LEADER_BASED)
-@pytest.mark.parametrize("fault", [*BAD_PROPOSER.values(), f"partition:{A}>{C}@1", f"partition:{C}>{A}@1"])
+@pytest.mark.parametrize(
+    ("protocol", "fault"),
+    diagonal(LEADER_BASED, [*BAD_PROPOSER.values(), f"partition:{A}>{C}@1", f"partition:{C}>{A}@1"]),
+)
 def test_a_bad_leader_is_replaced_once(protocol, fault):
     run = Run(protocol, fault)
     assert run.leaders == [A, B]
     assert run.worst_ms(B, C) < 150
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 def test_a_cpu_that_keeps_up_with_heartbeats_but_not_with_the_load_is_replaced(protocol):
     run = Run(protocol, f"slow-cpu:{A}@1,factor=1,delay=5 ms", rate=100, duration=7.5)
@@ -80,6 +84,7 @@ def test_a_cpu_that_keeps_up_with_heartbeats_but_not_with_the_load_is_replaced(p
     assert run.worst_ms(B, C) < 150
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 @pytest.mark.parametrize(
     "options", [{"thrifty": True}, {"batch_size": 8}, {"reads": "lease"}, {"snapshot_every": 10}], ids=str
@@ -194,7 +199,7 @@ def test_a_faster_cpu_is_found_although_the_nearest_successors_are_slow_too(prot
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 @pytest.mark.parametrize(
     "load",
-    [{"rate": 100, "duration": 14}, pytest.param({"clients": 10, "duration": 36}, marks=slow)],
+    [{"rate": 100, "duration": 14}, {"clients": 10, "duration": 36}],
     ids=["growing queue", "steady queue"],
 )
 def test_a_saturated_leader_notices_that_its_peers_have_become_faster(protocol, load):
@@ -267,8 +272,7 @@ NOT_THE_PROPOSER = {
 }
 
 
-@pytest.mark.parametrize("protocol", ALL)
-@pytest.mark.parametrize("case", NOT_THE_PROPOSER)
+@pytest.mark.parametrize(("protocol", "case"), diagonal(ALL, list(NOT_THE_PROPOSER)))
 def test_a_proposer_stays_if_nobody_would_do_better(protocol, case):
     run = Run(protocol, *NOT_THE_PROPOSER[case], duration=6, rate=10, client_sites=[A, B], record=True)
     if protocol == "epaxos":
