@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from checking_helpers import slow_except
 from recordings import EXAMPLE, MILD_FAULTS, SUBJECT_IDS, SUBJECTS, Incarnation, new_replica, record, scheduler
 
 from consensus_bench.checking.harness.durability import forgotten
@@ -285,7 +286,7 @@ def test_runs_do_not_depend_on_the_hash_seed() -> None:
 
 
 @subjects_fast_for(*MAIN)
-@pytest.mark.parametrize("size", [1, 2, 4, 7])
+@pytest.mark.parametrize("size", slow_except([1, 2, 4, 7], 1, 2))
 def test_clusters_of_unusual_size_work(spec: str, settings: dict[str, Any], size: int) -> None:
     for seed in SEEDS:
         scheduler(spec, settings, seed, size=size, faults=Faults(steps=400), load=SHORT).run()

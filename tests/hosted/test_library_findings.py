@@ -81,6 +81,7 @@ def test_default_schedules_find_the_stale_read_and_minimize_it(library):
     assert small is not None and small.trace(spec).violation is not None and len(small.events) < small.taken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("spec", ["lib-raft-rs", "lib-omnipaxos"])
 @pytest.mark.parametrize("missed", [1, 7], ids=["entries", "snapshot"])
 def test_a_follower_catches_up_and_restarts_with_all_writes(library, spec, missed):

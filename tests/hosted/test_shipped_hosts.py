@@ -50,6 +50,7 @@ def test_a_snapshot_that_fills_the_nic_causes_no_election(library, spec):
     assert (scenario.name, verdict.property, verdict.elections) == ("large-snapshot", "", 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("spec", ["lib-etcd-raft", "lib-raft-rs"])
 @pytest.mark.parametrize("lost", [False, True])
 def test_a_snapshot_is_sent_again_only_if_it_was_lost(library, spec, lost):

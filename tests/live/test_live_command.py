@@ -171,6 +171,7 @@ def test_the_simulation_takes_the_route_of_the_live_replicas(given, protocols, r
     assert "--route" not in _command(live)
 
 
+@pytest.mark.slow
 def test_output_compares_simulated_with_measured_and_warns_of_a_busy_host(tmp_path, monkeypatch):
     monkeypatch.setattr(run_module, "MAX_TIMER_LAG_MS", -1)
     scenario = {"protocols": ["raft"], "duration": 1, "warmup": 0.1, "profile": "zero", "workload": {"rate": 60}}

@@ -105,6 +105,7 @@ def test_random_schedules_with_batches(settings):
     run_seeds("epaxos", range(12), settings={"batch_size": 3, **settings}, load=Load(commands=24, clients=8))
 
 
+@pytest.mark.slow
 def test_the_model_checker_finds_no_violation_in_a_batch():
     report = explore("epaxos", Bounds(proposers=1, ballots=1, timeouts=0), {"batch_size": 2})
     assert (report.extent, report.trace, report.missing) == ("closed", None, [])

@@ -113,6 +113,7 @@ def test_recovery_of_large_commands_is_bounded_and_refills_as_they_commit():
     assert [len(executed) for executed in cluster.executed] == [30] * 3
 
 
+@pytest.mark.slow
 def test_a_returning_replica_catches_up_without_delaying_new_commands():
     workload = Workload(rate=40, size=300_000)
     world = loaded("epaxos", ["crash:p1@1+15"], geography=TRIANGLE, workload=workload, duration_s=24)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 import pytest
-from checking_helpers import diagonal
+from checking_helpers import diagonal, slow_except
 from raft_network import RaftNetwork
 
 from consensus_bench.contract import Context
@@ -76,7 +76,7 @@ def test_a_bad_leader_is_replaced_once(protocol, fault):
     assert run.worst_ms(B, C) < 150
 
 
-@pytest.mark.slow
+@slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 def test_a_cpu_that_keeps_up_with_heartbeats_but_not_with_the_load_is_replaced(protocol):
     run = Run(protocol, f"slow-cpu:{A}@1,factor=1,delay=5 ms", rate=100, duration=7.5)
@@ -84,7 +84,7 @@ def test_a_cpu_that_keeps_up_with_heartbeats_but_not_with_the_load_is_replaced(p
     assert run.worst_ms(B, C) < 150
 
 
-@pytest.mark.slow
+@slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 @pytest.mark.parametrize(
     "options", [{"thrifty": True}, {"batch_size": 8}, {"reads": "lease"}, {"snapshot_every": 10}], ids=str
@@ -111,6 +111,7 @@ def test_a_raft_leader_gives_way_however_long_its_backlog_is():
     assert run.world.elections[1][0] < 7e9
 
 
+@slow
 @pytest.mark.parametrize("seed", [1, 2, 3, 4])
 def test_the_successor_of_a_raft_leader_wins_although_a_voter_was_sent_entries_in_probes(seed):
     faults = f"slow-link:{B}>{A}@1,delay=400 ms", f"slow-link:{C}>{A}@1,delay=1800 ms"
@@ -132,6 +133,7 @@ def test_a_raft_leader_gives_way_only_to_a_follower_that_will_have_all_committed
     assert run.leaders == [A, B]
 
 
+@slow
 @pytest.mark.parametrize(
     ("slow_sites", "roles", "successor"),
     [((B, C, E), {"sites": FIVE}, D), ((B, C), {"sites": FIVE[:4], "learners": [D]}, B)],
@@ -164,6 +166,7 @@ def test_the_successor_of_a_raft_leader_that_writes_before_it_sends_wins(seed):
     assert run.world.elections[1][0] < 3.5e9  # sooner than an election timeout after the resignation
 
 
+@slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 @pytest.mark.parametrize("fault", [f"partition:{A}>{D}@1", f"slow-link:{A}>{D}@1,delay=400 ms"])
 def test_a_learner_counts_like_any_site(protocol, fault):
@@ -184,18 +187,21 @@ def test_further_successors_are_checked_if_the_nearest_would_be_worse(protocol):
     assert run.leaders in ([A, C], [A, E])
 
 
+@slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 def test_a_leader_resigns_before_its_cpu_queue_holds_back_the_resignation(protocol):
     run = Run(protocol, BAD_PROPOSER["cpu"], sites=FIVE, options={"thrifty": True}, rate=10)
     assert len(run.leaders) == 2 and run.world.elections[1][0] < 5e9
 
 
+@slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 def test_a_faster_cpu_is_found_although_the_nearest_successors_are_slow_too(protocol):
     run = Run(protocol, f"slow-cpu:{A},{B},{D}@1,factor=1,delay=20 ms", sites=FIVE, rate=10, duration=15)
     assert run.leaders in ([A, C], [A, E])
 
 
+@slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 @pytest.mark.parametrize(
     "load",
@@ -305,7 +311,7 @@ def test_only_epaxos_gives_way_to_a_peer_that_cannot_reach_one_replica(protocol)
     assert (run.aside if protocol == "epaxos" else run.leaders) == [A]
 
 
-@pytest.mark.parametrize("protocol", LEADER_BASED)
+@pytest.mark.parametrize("protocol", slow_except(LEADER_BASED, "raft"))
 @pytest.mark.parametrize("fault", [f"slow-fsync:{B}@1,factor=1,delay=800 ms", f"slow-cpu:{B}@1,factor=1,delay=50 ms"])
 def test_a_slow_follower_does_not_depose_the_leader(protocol, fault):
     assert Run(protocol, fault, duration=6).leaders == [A]
@@ -333,6 +339,7 @@ def test_a_saturated_proposer_stays(protocol, profile, size):
         assert run.leaders == [A]
 
 
+@slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 def test_a_saturated_leader_stops_probing_once_it_knows_that_no_cpu_is_faster(protocol):
     run = Run(protocol, profile={"base": "m5-large", "receive_us": 5000.0}, clients=20, duration=5, record=True)
@@ -355,6 +362,7 @@ def test_a_healthy_cluster_sends_no_probes(protocol):
 # --- preferred leaders ------------------------------------------------------------------------------------------------
 
 
+@slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 @pytest.mark.parametrize("fault", [*BAD_PROPOSER.values(), f"partition:{A}>{C}@1", f"partition:{C}>{A}@1"])
 def test_a_bad_preferred_leader_does_not_take_over(protocol, fault):
@@ -404,6 +412,7 @@ def test_a_bad_epaxos_replica_delegates_its_requests(fault, options):
     assert run.worst_ms(*FIVE, since=8.5) < 450
 
 
+@slow
 def test_an_epaxos_replica_that_hears_and_reaches_different_peers_stands_aside():
     run = Run("epaxos", f"partition:{A}>{B},{C}@1", f"partition:{D},{E}>{A}@1", sites=FIVE, duration=10, rate=10)
     assert run.aside == [A]
@@ -416,6 +425,7 @@ def test_an_epaxos_replica_leaves_a_delegate_that_stands_aside_too():
     assert run.worst_ms(*FIVE, since=9) < 450
 
 
+@slow
 @pytest.mark.parametrize("cut_at", [1, 6])
 def test_a_slow_epaxos_replica_stands_aside_although_only_it_reaches_another_bad_one(cut_at):
     faults = f"slow-fsync:{A}@1,factor=1,delay=800 ms", f"partition:{B}>{C},{D},{E}@{cut_at}"

@@ -129,6 +129,7 @@ def test_random_schedules() -> None:
     assert summary.messages["Outdated"] > 20
 
 
+@pytest.mark.slow
 def test_clients_retry_after_a_leader_change() -> None:
     faults = ["crash:p0@2+2", "hand-over:leader@6"]
     world = loaded("multi-paxos", faults, options={"epochs": True}, client_timeout_ms=700.0)

@@ -107,6 +107,7 @@ def simulated_read_medians_ms(protocol, reads, fsync_ms, conflict):
     return [np.median(latencies_ns(table[column(table, "site") == site], "execute")) / 1e6 for site in range(3)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("protocol", "reads", "conflict"), [*((*mode, 100) for mode in MODES), (EPaxos, "quorum", 0)])
 def test_simulated_reads_take_no_longer_with_a_slow_disk(protocol, reads, conflict):
     fast, slow = (simulated_read_medians_ms(protocol, reads, fsync_ms, conflict) for fsync_ms in (0, 15))

@@ -90,6 +90,7 @@ def test_a_witness_keeps_trying_to_hand_over(fault: str, check_quorum: bool) -> 
     assert len(world.fault_log) == 3 and longest_wait(world, 16) < 0.5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["hand-over:leader@1", "partition:replicas>leader@1+3", "stalling-disk:leader@1+3"])
 @each_protocol
 def test_no_transfer_goes_to_the_nearest_replica_if_it_cannot_lead(protocol: str, fault: str) -> None:
@@ -149,6 +150,7 @@ def test_the_preferred_leader_returns_after_its_probation(protocol: str, fault: 
     assert longest_wait(world, 7.8) < 0.6
 
 
+@pytest.mark.slow
 @each_protocol
 def test_leadership_goes_straight_to_the_first_healthy_replica_of_the_list(protocol: str) -> None:
     assert leaders(run(protocol, [], 6, preferred_leaders=(4, 1))) == [0, 4]

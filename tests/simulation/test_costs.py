@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from checking_helpers import slow_except
 from worlds import MS, Ping, Toy, toy_world, uniform
 
 from consensus_bench.contract import NOOP, Command, Context, Message
@@ -61,7 +62,7 @@ def test_conflicts_cost_cpu_once_per_batch_and_exclude_noops() -> None:
     assert world.machines[0].cpu_ns() == (1 + 2) * 3 * US
 
 
-@pytest.mark.parametrize("protocol", ["multi-paxos", "raft", "epaxos"])
+@pytest.mark.parametrize("protocol", slow_except(["multi-paxos", "raft", "epaxos"], "raft"))
 @pytest.mark.parametrize(("cost", "times"), [("request_us", 1), ("batch_us", 3 / 10), ("execute_us", 3)])
 def test_costs_per_request_batch_and_command(protocol: str, cost: str, times: float) -> None:
     """Three replicas pay the cost ``times`` times per operation, with batches of ten and a few partial ones."""

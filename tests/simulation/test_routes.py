@@ -7,6 +7,7 @@ from typing import Any
 
 import numpy as np
 import pytest
+from checking_helpers import slow_except
 from fault_worlds import MATRIX, PROTOCOLS, fsync, loaded
 from worlds import MS, geography
 
@@ -168,7 +169,7 @@ def test_the_view_is_read_only_when_the_leader_changes(monkeypatch: pytest.Monke
 
 @pytest.mark.parametrize("route", ["nearest", "direct"])
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
-@pytest.mark.parametrize("at", [0.5, 0.52, 0.54, 0.56])
+@pytest.mark.parametrize("at", slow_except([0.5, 0.52, 0.54, 0.56], 0.5, 0.54))
 def test_a_closed_connection_is_retried_after_one_network_delay(protocol: str, route: str, at: float) -> None:
     """Depending on the time of the crash, a request is waiting at the replica or arrives later."""
     changes = {

@@ -129,7 +129,7 @@ def test_crash_and_restart_under_load(protocol: str, victim: int) -> None:
     assert w.machines[victim].counters().executed > 0
 
 
-@pytest.mark.parametrize("protocol", ["multi-paxos", "raft"])
+@pytest.mark.parametrize("protocol", slow_except(["multi-paxos", "raft"], "raft"))
 def test_forwarded_requests_are_resent_to_the_new_leader(protocol: str) -> None:
     """Clients of surviving replicas do not have to time out."""
     w = world(protocol, crashable=True, client_timeout_ms=20_000.0, duration_s=4.0, workload=Workload(clients=3))

@@ -72,6 +72,7 @@ def test_a_single_patient_proposer_always_decides() -> None:
     assert livelocks_under(graph) == set()
 
 
+@pytest.mark.slow
 def test_a_single_impatient_proposer_can_preempt_itself_forever(impatient: tuple[LivenessSearch, Graph]) -> None:
     _, graph = impatient
     assert livelocks_under(graph) == {"none", "weak-delivery", "weak", "strong-delivery", "strong"}
@@ -82,6 +83,7 @@ def test_bounded_ballots_run_out_without_a_cycle() -> None:
     assert livelocks_under(paxos_graph(timers="any", rounds=2)) == set()
 
 
+@pytest.mark.slow
 def test_a_lasso_is_a_closed_path_with_deliveries_and_timeouts(impatient: tuple[LivenessSearch, Graph]) -> None:
     _, graph = impatient
     lasso = fair_lasso(graph, FAIRNESS["strong"])
@@ -245,6 +247,7 @@ def test_the_chain_is_written_as_a_trace_and_a_diagram(tmp_path: Path) -> None:
     assert numbers(changed) == [1] and changed in (tmp_path / "lasso.svg").read_text()
 
 
+@pytest.mark.slow
 def test_the_listed_cycle_has_the_step_numbers_and_ballots_of_the_trace(
     impatient: tuple[LivenessSearch, Graph],
 ) -> None:

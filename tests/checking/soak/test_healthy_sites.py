@@ -55,7 +55,7 @@ def bad_leader(fault: str, protocol: str = "raft", **options: Any) -> Scenario:
     return replace(saved(BAD_MACHINE, protocol, fault, **options), duration=14.0)
 
 
-@pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos"])
+@pytest.mark.parametrize("protocol", slow_except(["raft", "multi-paxos", "epaxos"], "raft"))
 @pytest.mark.parametrize(("name", "fault"), [("deaf-replica", DEAF), ("slow-replica", SLOW)])
 def test_correct_protocols_pass_the_kinds_that_are_no_longer_drawn(name: str, fault: str, protocol: str) -> None:
     verdict = run_scenario(saved(name, protocol, fault))

@@ -79,6 +79,7 @@ def test_no_repair_is_required_while_a_member_is_down() -> None:
     )
 
 
+@pytest.mark.slow
 def test_a_connected_majority_must_serve_under_a_lasting_partition() -> None:
     """The leader can reach only one follower. Until it steps down, its heartbeats make that follower reject
     PreVotes."""

@@ -120,6 +120,7 @@ class Poisson(Toy):
         ctx.set_timer(0, round(self.draw.expovariate(100) * 1e9))
 
 
+@pytest.mark.slow
 def test_latencies_are_close_to_real_tcp() -> None:
     """Measured with Linux 6.18 at 35 ms one way, 1 % loss, 100 messages/s: mean 43.3 ms, 99 % below 126 ms, 14 % above
     50 ms. The model is slightly faster: it has no congestion window."""

@@ -119,7 +119,7 @@ def test_a_paused_process_keeps_its_state_and_its_messages_and_timers_wait() -> 
     assert sum(at == 505 for at, _ in received) == 20, "messages received during the pause are handled on resume"
 
 
-@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+@pytest.mark.parametrize("protocol", slow_except(["raft", "multi-paxos"], "raft"))
 @pytest.mark.parametrize(("pause", "handled_ms"), [("p1@1+0.5", 1500), ("p1@1+0.1", 1200), ("p2@1+0.5", 1200)])
 def test_an_admin_command_waits_for_the_end_of_a_pause(protocol: str, pause: str, handled_ms: int) -> None:
     """A follower refuses a leadership transfer as soon as it handles the command."""
@@ -187,6 +187,7 @@ def test_links_stay_fifo_across_a_sender_pause() -> None:
         assert numbers == sorted(numbers)
 
 
+@pytest.mark.slow
 def test_a_short_leader_pause_only_delays_responses() -> None:
     """The pause is shorter than the election timeout."""
     world = loaded("raft", ["pause:leader@3+0.6"])
