@@ -1,4 +1,4 @@
-"""Makes the helper modules in tests/*/ importable by name, and provides golden files.
+"""Makes the helper modules in tests/*/ importable by name, provides golden files, and reports CPU time.
 
 Tests run uncompiled code even if the compiled engine is installed. Set CONSENSUS_BENCH_PURE to "" to use it.
 """
@@ -15,6 +15,10 @@ import pytest
 os.environ.setdefault("CONSENSUS_BENCH_PURE", "1")
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # the test workers already use every core
 
+SLOWEST = 10
+FAST_TEST_S = 0.2
+STARTED = pytest.StashKey()
+
 for folder in sorted(Path(__file__).parent.iterdir()):
     if folder.is_dir():
         sys.path.append(str(folder))
@@ -27,6 +31,33 @@ def pytest_addoption(parser):
 def pytest_collection_finish():
     gc.freeze()  # otherwise every full garbage collection traverses all collected tests
     gc.set_threshold(50_000)  # searches allocate millions of acyclic objects, so frequent collections find nothing
+
+
+def cpu_seconds():
+    """The CPU time of this process and of its children that have ended."""
+    return sum(os.times()[:4])
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_setup(item):
+    item.stash[STARTED] = cpu_seconds()
+    return (yield)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    report = yield
+    report.cpu_seconds = cpu_seconds() - item.stash[STARTED]  # includes the fixtures that this test built
+    return report
+
+
+def pytest_terminal_summary(terminalreporter):
+    """Show the costliest tests and the total, so that growth is seen."""
+    passed = sorted(terminalreporter.stats.get("passed", []), key=lambda report: -report.cpu_seconds)
+    terminalreporter.section(f"{cpu_seconds():.0f} CPU seconds in all")
+    for report in passed[:SLOWEST]:
+        if report.cpu_seconds > FAST_TEST_S:
+            terminalreporter.line(f"{report.cpu_seconds:6.1f} s  {report.nodeid[:110]}")
 
 
 @pytest.fixture
