@@ -4,11 +4,13 @@ $(error run make in the top-level folder)
 endif
 
 GENERATE := $(BIN)/python -m tools.results
-COMPRESS := $(GENERATE).compress
+COMPRESS = $(GENERATE).compress $@
+# With ARGS, only a part of the result was generated.
+RECORD = $(if $(ARGS),,@$(GENERATE).outdated --generated $@)
 RESULTS := reference break-even notebook plan reproduce live failover reads groups protection break liveness speed \
 	soak track-record explored state-counts libraries hashicorp sensitivity
 
-.PHONY: results elections quepaxa throughput conflicts $(RESULTS)
+.PHONY: results outdated verify elections quepaxa throughput conflicts $(RESULTS)
 
 ##@ Regenerate results/
 
@@ -16,54 +18,71 @@ results: ## Regenerate by name: make results NAME="reads plan" [ARGS=...]
 	$(if $(filter-out $(RESULTS),$(or $(NAME),none)),$(error NAME must be one or more of: $(RESULTS)))
 	@$(MAKE) --no-print-directory $(NAME)
 
+outdated: $(STAMP) ## List the results whose inputs have changed
+	@$(GENERATE).outdated
+
+verify: $(STAMP) ## Keep results if a sample of their runs is unchanged: make verify NAME="reads" SAMPLE="COMMAND"
+	@$(GENERATE).outdated --verify $(NAME) --sample "$$SAMPLE"
+
 reference: $(STAMP) ## The default comparison
 	rm -rf results/reference
 	$(BIN)/consensus-bench compare --out results/reference
 	$(COMPRESS)
+	$(RECORD)
 
 break-even: $(STAMP) ## The conflict rate at which EPaxos loses its latency advantage
 	rm -rf results/break-even/runs
 	$(BIN)/consensus-bench study results/break-even/scenario.toml --out results/break-even
 	$(COMPRESS)
+	$(RECORD)
 
 notebook: $(STAMP) ## Execute the notebooks, which read reference and break-even
 	$(GENERATE).notebook $(ARGS)
+	$(RECORD)
 
 plan: $(STAMP) ## An example replica placement and its map
 	rm -rf results/plan
 	$(BIN)/consensus-bench plan --users Frankfurt,Virginia,Tokyo --today Frankfurt,Virginia,Tokyo --replicas 3 \
 		--protocols raft --out results/plan
 	$(COMPRESS)
+	$(RECORD)
 
 reproduce: $(STAMP) ## Published against simulated results, and their tables in docs/validation.md
 	test -d results/reproduce/.parts || rm -rf results/reproduce
 	$(BIN)/consensus-bench reproduce --all --out results/reproduce
 	$(GENERATE).validation
 	$(COMPRESS)
+	$(RECORD)
 
 live: $(STAMP) ## Simulated against measured results (needs etcd)
 	$(GENERATE).live $(ARGS)
 	$(COMPRESS)
+	$(RECORD)
 
 failover: $(STAMP) ## Leader crashes, gray failures and election timeouts
 	$(GENERATE).failover $(ARGS)
 	$(COMPRESS)
+	$(RECORD)
 
 reads: $(STAMP) ## Log reads, ReadIndex, leases and quorum reads
 	$(GENERATE).reads $(ARGS)
 	$(COMPRESS)
+	$(RECORD)
 
 groups: $(STAMP) ## EPaxos or sharded Raft, and its tables in docs/groups.md
 	$(GENERATE).groups $(ARGS)
 	$(COMPRESS)
+	$(RECORD)
 
 protection: $(STAMP) ## The cost of each safety rule
 	$(GENERATE).protection $(ARGS)
+	$(RECORD)
 
 break: $(STAMP) ## Every broken variant with its counterexample and control
 	rm -rf results/break
 	$(BIN)/consensus-bench break --all --out results/break
 	$(COMPRESS)
+	$(RECORD)
 
 liveness: $(STAMP) ## Livelocks, and how backoff ends them
 	$(GENERATE).liveness $(ARGS)
@@ -72,31 +91,40 @@ liveness: $(STAMP) ## Livelocks, and how backoff ends them
 	$(BIN)/consensus-bench liveness raft --proposers 3 --out results/liveness/split-vote
 	$(BIN)/consensus-bench liveness epaxos --out results/liveness/chain
 	$(COMPRESS)
+	$(RECORD)
 
 speed: $(STAMP) ## CPU time of the simulator and the checkers
 	$(GENERATE).speed $(ARGS)
 	$(COMPRESS)
+	$(RECORD)
 
 soak: $(STAMP) ## Randomized fault injection, 2,000 runs per protocol
 	$(GENERATE).soak $(ARGS)
+	$(RECORD)
 
 track-record: $(STAMP) ## Mutation score of randomized fault injection
 	$(GENERATE).track_record $(ARGS)
+	$(RECORD)
 
 explored: $(STAMP) ## Mutation score of the model checker
 	$(GENERATE).explored $(ARGS)
+	$(RECORD)
 
 state-counts: $(STAMP) ## State counts of the correct protocols
 	$(GENERATE).state_counts $(ARGS)
+	$(RECORD)
 
 libraries: $(STAMP) ## The libraries' scorecard and soaks (needs Go and Rust)
 	$(GENERATE).libraries $(ARGS)
+	$(RECORD)
 
 hashicorp: $(STAMP) ## raft-hashicorp against hashicorp/raft (needs Go)
 	$(GENERATE).hashicorp $(ARGS)
+	$(RECORD)
 
 sensitivity: $(STAMP) ## The scorecard under other client settings, in docs/measures.md
 	$(GENERATE).sensitivity
+	$(RECORD)
 
 # These subclass or inspect the protocols, so they need the uncompiled code even after `make fast`.
 protection soak explored state-counts track-record libraries: export CONSENSUS_BENCH_PURE = 1

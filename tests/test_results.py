@@ -76,7 +76,7 @@ def test_compressed_files_pass_the_output_guard(tmp_path: Path) -> None:
         (stage / "report.md").write_text("![a](figures/own-value.png) ![b](figures/other.png)")
         for name in ("own-value", "other"):
             Image.new("RGBA", (8, 8), "red").save(stage / f"figures/{name}.png")
-    compress(tmp_path)
+    compress(folder)
     check_output(folder, "report.md", "figures/*")
     (kept,) = folder.glob("figures/*")
     assert re.findall(r"[\w-]+\.png", (folder / "report.md").read_text()) == [kept.name]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from io import BytesIO
 from pathlib import Path
 from typing import Final
@@ -28,12 +29,12 @@ def palette_png(png: bytes) -> bytes:
         return output.getvalue()
 
 
-def compress(results: Path) -> None:
-    """Shrink everything in ``results`` except the user's runs. A second call changes nothing."""
-    if (report := results / "break" / "report.md").exists():
-        _drop_diagrams(report)
-    for path in sorted(results.rglob("*.png")):
-        if "runs" not in path.relative_to(results).parts:
+def compress(folder: Path) -> None:
+    """Shrink the figures of one result, except those of its runs. A second call changes nothing."""
+    if folder.name == "break":
+        _drop_diagrams(folder / "report.md")
+    for path in sorted(folder.rglob("*.png")):
+        if "runs" not in path.relative_to(folder).parts:
             _replace(path, palette_png(path.read_bytes()))
 
 
@@ -66,4 +67,4 @@ def _replace(path: Path, data: bytes) -> None:
 
 
 if __name__ == "__main__":
-    compress(RESULTS)
+    compress(RESULTS / sys.argv[1])

@@ -30,6 +30,7 @@ PROTOCOLS: Final = ("multi-paxos", "raft", "epaxos")
 POINTS: Final = ((1, 5), (10, 5), (100, 5), (1000, 5), (10, 3), (10, 9), (10, 25))
 """The (clients per site, replicas) pairs to measure."""
 COMMITS: Final = 2000
+ROUNDS: Final = 3
 OPERATIONS_PER_CLIENT: Final = 5
 """The minimum number of operations per client, which lengthens runs with many clients."""
 COLUMNS: Final = ("protocol", "clients_per_site", "replicas", "engine", "us_per_commit")
@@ -37,11 +38,17 @@ ENGINES: Final = {"pure": "SimPy", "compiled": "compiled"}
 """An engine's name in costs.csv -> its name on the page."""
 
 
-def measure(protocol: str, clients: int, replicas: int) -> float:
-    """Return the CPU time per commit in µs: the best of three runs. A long case runs only once."""
+def measure(clients: int, replicas: int) -> dict[str, float]:
+    """Return each protocol's CPU time per commit in µs, in its best round.
+
+    The protocols take turns in every round, so a host whose speed changes does not distort their ratios.
+    """
     commits = max(COMMITS, OPERATIONS_PER_CLIENT * 5 * clients)
-    case = Case(protocol=protocol, conflict=2.0, clients=clients, replicas=replicas)
-    return min(_cost(world_of(case, commits), 5 * clients) for _ in range(3 if commits < 2 * COMMITS else 1))
+    costs: dict[str, list[float]] = {protocol: [] for protocol in PROTOCOLS}
+    for _, protocol in product(range(ROUNDS), PROTOCOLS):
+        case = Case(protocol=protocol, conflict=2.0, clients=clients, replicas=replicas)
+        costs[protocol].append(_cost(world_of(case, commits), 5 * clients))
+    return {protocol: min(rounds) for protocol, rounds in costs.items()}
 
 
 def _cost(world: World, clients: int) -> float:
@@ -124,8 +131,9 @@ def draw(folder: Path) -> None:
 
 if __name__ == "__main__":
     if sys.argv[1:] == ["--worker"]:
-        for name, point in product(PROTOCOLS, POINTS):
-            print(name, *point, "compiled" if IS_COMPILED else "pure", round(measure(name, *point), 1))
+        for point in POINTS:
+            for name, cost_us in measure(*point).items():
+                print(name, *point, "compiled" if IS_COMPILED else "pure", round(cost_us, 1))
     else:
         parts = {
             "simulator": simulator,
