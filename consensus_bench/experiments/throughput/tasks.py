@@ -131,14 +131,9 @@ class Search(msgspec.Struct, frozen=True):
     def needs_batch_timeout(self) -> bool:
         """Whether the capacity with full batches is reached only if a timeout fills them.
 
-        Otherwise a busy CPU does. Followers that batch for a leader are rarely busy. Thrifty replicas without a leader
-        must not be: they would take each other for slow, and change their quorums until throughput collapses.
+        Otherwise a busy CPU does. Followers that batch for a leader are rarely busy.
         """
-        if self.batch_size == 1:
-            return False
-        if self.has_leader:
-            return self.variant in ("forwarded", "tuned")
-        return self.variant != "configured" and bool(self.option("thrifty", False))
+        return self.batch_size > 1 and self.has_leader and self.variant in ("forwarded", "tuned")
 
     def fill_ms(self, ops: float) -> float:
         """Return the time in which a client site fills a batch at the total rate ``ops``."""

@@ -78,16 +78,16 @@ def test_leader_changes_are_counted_and_a_lost_majority_does_not_recover(tmp_pat
     assert 2.5 < run.leader_changes["time_s"].item() < 6 and not warm_up(run)
 
 
-def test_a_timeout_fills_the_batches_of_followers_and_of_thrifty_replicas_without_a_leader() -> None:
+def test_a_timeout_fills_only_the_batches_of_followers() -> None:
     def with_timeout(**changes: Any) -> set[tuple[str, str]]:
         searches = scorecard_searches(prepare(small(protocols=["raft", "epaxos"], load_rates="auto", **changes)))
         return {
             (each.entry.label, each.variant) for each in searches if each.batch_size > 1 and each.needs_batch_timeout
         }
 
-    assert with_timeout() == {("raft", "forwarded"), ("raft", "tuned"), ("epaxos", "tuned")}
+    assert with_timeout() == {("raft", "forwarded"), ("raft", "tuned")}
     thrifty = with_timeout(options={"*": {"thrifty": True}})
-    assert thrifty == {("raft", "forwarded"), ("epaxos", "batched"), ("epaxos", "forwarded")}
+    assert thrifty == {("raft", "forwarded")}
 
 
 @pytest.mark.slow
