@@ -15,8 +15,9 @@ from consensus_bench.contract import CORRUPT, LOST, Cluster, Replica
 from consensus_bench.contract.context import PERSIST
 from consensus_bench.contract.steps import Deliver, Recover, Timer, step
 from consensus_bench.protocols.common.slots import CHOSEN
-from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions, repair
+from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
 from consensus_bench.protocols.multi_paxos.core import Accept, Accepted, Chosen, Heartbeat, Prepare, Promise
+from consensus_bench.protocols.multi_paxos.repair import repair
 from consensus_bench.protocols.multi_paxos.repair.repair import RepairQuery, RepairReply
 from consensus_bench.simulation.workload import Workload
 
