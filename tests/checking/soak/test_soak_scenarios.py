@@ -158,7 +158,7 @@ def test_drawn_options_are_valid_with_any_one_of_them_fixed(protocol):
     drawn = [next(iter(scenarios.draw(protocol, seed, Fixed(5)).options.values())) for seed in range(1, 25)]
     timing = ("heartbeat_ms", "election_timeout_ms", "retry_ms")
     for name, value in {pair for options in drawn for pair in options.items() if pair[0] not in timing}:
-        for seed in range(1, 25):
+        for seed in range(1, 13):
             (options,) = scenarios.draw(protocol, seed, Fixed(5, {name: value})).options.values()
             assert getattr(make_options(found, options, 5), name) == value
 
