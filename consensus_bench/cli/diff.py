@@ -88,7 +88,8 @@ def _change(ratio: Interval) -> str:
     from consensus_bench.report.common.estimates import plus_minus
 
     change = type(ratio)(*(100 * (value - 1) for value in ratio))
-    return f"{'+' * (change.mean > 0)}{plus_minus(change)} %" if math.isfinite(change.mean) else ""
+    sign = "+" if change.mean > 0 else ""
+    return f"{sign}{plus_minus(change)} %" if math.isfinite(change.mean) else ""
 
 
 def _json(value: float) -> float | str:

@@ -211,7 +211,7 @@ class Run:
 
     @cached_property
     def by_kind(self) -> dict[str, Run]:
-        """The run as its "read" and its "write" operations saw it. Empty unless the workload has both.
+        """The run restricted to its "read" and to its "write" operations. Empty unless the workload has both.
 
         ``by_kind["write"].summary["p99_ms"]`` is ``summary["write_p99_ms"]``, and likewise for the other latencies.
         """

@@ -71,7 +71,7 @@ def _watch(world: World, settle_ns: int) -> ProcessGenerator:
 
 
 def _next_poll_ns(now_ns: int) -> int:
-    """Polls are at round times, so that a table can state the end exactly."""
+    """Return the time of the next poll. It is a round number, so that a table can state the end exactly."""
     return (now_ns // _POLL_NS + 1) * _POLL_NS
 
 

@@ -61,7 +61,7 @@ class Usage(msgspec.Struct, frozen=True):
 
 
 class Progress(msgspec.Struct, frozen=True):
-    """How far each replica has come at one time."""
+    """The progress of each replica at one instant."""
 
     at_ns: int
     executed: list[int | None]

@@ -247,7 +247,7 @@ def _stops_for_good(entry: Injected, settings: Settings) -> bool:
 
 
 def _over_groups(impact: FaultImpact, world: ObservedRun, table: Table, reported: range) -> FaultImpact:
-    """Replace what follows one leader by the elections of all groups."""
+    """Replace the measurements that assume a single leader with those from the elections of all groups."""
     elections = _group_elections(world)
     leaders: dict[int, int] = {}
     first_ns: dict[int, int] = {}

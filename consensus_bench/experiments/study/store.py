@@ -91,7 +91,7 @@ class StudyFolder:
 
 
 class _Plan(msgspec.Struct, frozen=True):
-    """What the runs' files do not say: the ``columns`` of their rows, and the keys of each combination's runs."""
+    """The metadata needed to read the runs' files: their columns, and the keys of each combination's runs."""
 
     columns: tuple[str, ...]
     points: list[tuple[dict[str, Any], list[str]]]

@@ -44,7 +44,7 @@ def has_several_groups(manifest: Manifest) -> bool:
 
 
 def tolerance_lines(manifest: Manifest) -> list[str]:
-    """Say so if smaller groups make the protocols tolerate different failures, because their latencies then differ."""
+    """Return a note if the protocols tolerate different failures because of smaller groups, which affects latency."""
     grouped, by_text = _group_options(manifest), dict[str, list[str]]()
     for label in manifest.protocols:
         options = grouped.get(label, {})
@@ -55,7 +55,7 @@ def tolerance_lines(manifest: Manifest) -> list[str]:
         by_text.setdefault(text, []).append(display_name(label))
     if len(by_text) < 2:
         return []
-    clauses = (f"{joined(names)} tolerate{'s' * (len(names) == 1)} {text}" for text, names in by_text.items())
+    clauses = (f"{joined(names)} tolerate{'s' if len(names) == 1 else ''} {text}" for text, names in by_text.items())
     return [f"Fault tolerance differs: {'; '.join(clauses)}."]
 
 

@@ -47,7 +47,7 @@ def _with_verb(protocols: Sequence[str], singular: str, plural: str) -> str:
 
 
 def _availability(run: Run) -> list[_Conclusion]:
-    """If availability differs, it replaces latency: a protocol that rarely responds could otherwise appear fastest."""
+    """Compare availability. A difference replaces latency, which would favour a protocol that rarely responds."""
     table = overall(run)
     behind = table["in_time_share"] < table["in_time_share"].max() - MAX_AVAILABILITY_GAP
     winners = tuple(table.index[~behind & table["count"].notna() & ~table.index.isin(growing(run))])
@@ -60,7 +60,7 @@ def _availability(run: Run) -> list[_Conclusion]:
 
 
 def _latency(run: Run) -> list[_Conclusion]:
-    """With reads and writes, judge each kind. Stale and linearizable reads are not ranked."""
+    """Compare latency, for reads and writes separately. Stale and linearizable reads are not ranked."""
     clauses, leaders, tied = [], [], []
     for part in kinds_of(run) or [run]:
         means = overall(part)["sites_mean_ms"].dropna()

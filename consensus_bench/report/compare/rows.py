@@ -152,7 +152,7 @@ def _leader_changes(run: Run) -> Iterator[ScoreRow]:
 
 
 def _latency(run: Run) -> Iterator[ScoreRow]:
-    """Reads are not commits, so a workload with reads has rows for each kind of operation instead."""
+    """Yield the latency rows. A workload with reads has rows for each kind of operation instead of commit latency."""
     if run.recorded.workload.reads:
         for part in kinds_of(run) or [run]:
             kind = part.operation_kind or ("read" if run.recorded.workload.reads == 1 else "execution")

@@ -79,7 +79,7 @@ def _has_local_reads(run: FailoverResults) -> bool:
 def fault_table(run: FailoverResults, fault: str) -> Table:
     """Tabulate the downtime and the latency around one fault."""
     table = overview("", compared_trials(run, fault), run.surviving_sites(fault), shares=run.recorded.shares)
-    return Table("", ["Downtime of writes" * _has_local_reads(run), *table.columns[1:]], table.rows)
+    return Table("", ["Downtime of writes" if _has_local_reads(run) else "", *table.columns[1:]], table.rows)
 
 
 def _table_of_faults(run: FailoverResults) -> Table:
@@ -90,7 +90,7 @@ def _table_of_faults(run: FailoverResults) -> Table:
             cells = quantile_cells(worst_per_trial(trials, measure), measure, 0.5)
             label = f"  at {where}" if number else f"{fault}, at {where}"
             rows.append([label, *(cells.get(protocol, NO_EFFECT) for protocol in run.protocols)])
-    heading = f"Median {name.lower()}" + " of writes" * _has_local_reads(run)
+    heading = f"Median {name.lower()} of writes" if _has_local_reads(run) else f"Median {name.lower()}"
     return Table("", [heading, *map(display_name, run.protocols)], rows)
 
 
@@ -154,7 +154,7 @@ def _span(times_ms: list[float]) -> str:
 
 
 def _elections_before_timeouts(run: FailoverResults, fault: str) -> dict[str, float]:
-    """Return the median election time of each protocol whose downtime measures the client timeout, so has no rank."""
+    """Return the median election time of each protocol that is not ranked because client timeouts set its downtime."""
     main, *_ = site_groups(compared_trials(run, fault), run.surviving_sites(fault)).values()
     by_protocol = split_by(worst_per_trial(main, "downtime_ms"), "protocol")
     elections = {}
@@ -214,7 +214,8 @@ def _verdict_notes(run: FailoverResults, concluded: Collection[str] = ()) -> lis
     """Say why protocols are not ranked or do not recover, unless the conclusion on a ``concluded`` fault does."""
     notes = []
     for fault in run.faults:
-        where, left_out = f" with {fault}" * (len(run.faults) > 1), _unranked(run, fault)
+        where = f" with {fault}" if len(run.faults) > 1 else ""
+        left_out = _unranked(run, fault)
         for reason in dict.fromkeys(left_out.values()):
             notes += not_ranked([name for name in left_out if left_out[name] == reason], reason, where)
         trials, causes, medians = compared_trials(run, fault), _causes(run, fault), _medians(run, fault)

@@ -50,7 +50,7 @@ def mixed_categories(layout: Layout, rtt_ms: Sequence[float], has_samples: bool,
             if medians and max(medians) > min(medians) * (_ALIKE if has_samples else 1):
                 title = layout.header.cells[column] or str(column + 1)
                 values = list(dict.fromkeys(each.row.cell(column) for each in layout.entries))
-                choice = shlex.quote(f"{where}{',' * bool(where)}{title}={values[0]}")
+                choice = shlex.quote(f"{where},{title}={values[0]}" if where else f"{title}={values[0]}")
                 return (
                     f"{entry.row.where}: the rows of {entry.source},{entry.destination} differ in the column '{title}' "
                     f"({format_sites(values, 10)}): keep one value, as with --table-where {choice}"
