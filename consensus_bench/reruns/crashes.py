@@ -124,7 +124,9 @@ def failover_scene(stored: StoredTrials, protocol: str, seed: int | None) -> Sce
     if not row["downtime_ms"]:
         panel.result = f"An ordinary gap of {row['unavailable_ms']:,.0f} ms"
     if not any(step.mark in ("crash", "partition") and step.t == 0 for step in panel.steps):
-        targets = [entry.target for entry in trial.world.fault_log if entry.start_ns == fault_ns]
+        assert world.injector is not None
+        logged = zip(world.fault_log, world.injector.logged_sites, strict=True)
+        targets = [sites for entry, sites in logged if entry.start_ns == fault_ns]
         lanes = (lane for target in targets for lane, site in enumerate(stored.setup.sites) if site in target)
         insort_left(panel.steps, Step(0, next(lanes, 0), f"{title}.", tag="fault"), key=lambda step: step.t)
     which = "The trial" if seed is not None else "A trial of median downtime,"

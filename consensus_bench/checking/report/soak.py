@@ -52,7 +52,7 @@ class Soak(Folder):
     def summary_section(self) -> Section:
         """Return the summary, and each violation with the command that reproduces it."""
         violated = [
-            f"{each.property}: {show_detail(each.detail)}; {how_to_repeat(each.replay, each.reproducible)}"
+            f"{each.property}: {show_detail(each.explanation)}; {how_to_repeat(each.replay, each.reproducible)}"
             f"{_view_hint(each.file)}"
             for each in self.recorded.violations
         ]

@@ -120,7 +120,8 @@ def record(scenario: Scenario) -> Recording:
     verdict = _verdict(scenario, world, result, table)
     faults = [(fault.start_ns, fault.end_ns, fault.kind, fault.target) for fault in world.fault_log]
     found = Recording(setup.sites, recorder.messages, faults, world.elections, world.env.now, verdict, world.stop_ns)
-    return msgspec.structs.replace(found, disputed=world.disputed)
+    fault_sites = world.injector.logged_sites if world.injector else ()
+    return msgspec.structs.replace(found, disputed=world.disputed, fault_sites=fault_sites)
 
 
 def _world(scenario: Scenario, settings: Settings) -> SoakWorld:

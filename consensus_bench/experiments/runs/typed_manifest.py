@@ -13,6 +13,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from consensus_bench.contract import ConfigError, readable_error
+from consensus_bench.contract._text import Explained
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.topology.matrix import Location
@@ -152,7 +153,7 @@ class _Crash(msgspec.Struct, frozen=True):
     probe_trials: int = 0
 
 
-class _Violation(msgspec.Struct, frozen=True):
+class _Violation(Explained, frozen=True):
     protocol: str = ""
     seed: int = 0
     property: str = ""

@@ -150,6 +150,11 @@ class Injector:
                 members = [self.sites.index(site) for site in entry.fault.sites()]
         return tuple(member for member in members if member not in self._learners)
 
+    @property
+    def logged_sites(self) -> list[frozenset[str]]:
+        """The sites that the target of each entry of ``log`` names."""
+        return [entry.sites for entry in self.entries]
+
     # Faults from user processes.
 
     def check(self, fault: Fault) -> None:
@@ -338,7 +343,7 @@ class Injector:
             assert isinstance(fault, LinkFault)
             chosen = SelectedLinks(target, self.faulty_links, self.sites, leader, plan.draw, self._learners)
             impairment, undo = inject_into_links(self._world, fault, chosen, end_ns, plan.draw)
-            entry = LogEntry(now, fault, chosen.text, [undo], impairment=impairment)
+            entry = LogEntry(now, fault, chosen.text, [undo], impairment=impairment, sites=chosen.sites)
         else:
             entry = self._inject_into_replicas(fault, target, leader, end_ns, plan.draw)
         if not entry.undo:
@@ -377,6 +382,7 @@ class Injector:
             undo,
             affected,
             hits_at_start=hits_at_start,
+            sites=frozenset(self.sites[machine.me] for machine in affected),
         )
 
     def _end(self, entry: LogEntry) -> None:

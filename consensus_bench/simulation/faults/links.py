@@ -55,6 +55,7 @@ class SelectedLinks:
         # "all" selects the links between every pair of sites
         selects_all = any(side.role == "all" for side in links.sides)
         excluded = set() if selects_all else {site for names in named.values() for site in names}
+        self.sites = frozenset(excluded)
         sides: list[tuple[str, Side]] = []
         for position, side in enumerate(links.sides):
             if position in named:

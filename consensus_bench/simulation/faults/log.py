@@ -33,6 +33,8 @@ class LogEntry(msgspec.Struct):
     outcome: str = ""
     keys: list[Hashable] = []
     """The storage keys that the fault corrupted."""
+    sites: frozenset[str] = frozenset()
+    """The sites that ``text`` names."""
 
     def current_outcome(self) -> str:
         """Return the outcome so far: ``TOOK_EFFECT``, ``NO_EFFECT`` or the refusal of an admin command."""

@@ -13,10 +13,12 @@ from consensus_bench.checking.harness.formatting import show_detail
 from consensus_bench.checking.harness.manual import ManualNetwork, ViolationFound
 from consensus_bench.checking.harness.older_traces import upgraded
 from consensus_bench.checking.harness.trace import Violation, read_trace, write_trace
-from consensus_bench.checking.report import scenario_view
+from consensus_bench.checking.report import scenario_view, soak
 from consensus_bench.checking.report.trace_scene import trace_scene
+from consensus_bench.checking.soak.run import record
 from consensus_bench.contract import NOOP, Command, Entry, PropertyViolated
 from consensus_bench.contract._text import explain
+from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.player import stored
@@ -124,6 +126,13 @@ def test_a_scenario_shows_its_sites_and_passes_their_roles(scenario):
     [panel] = scenario_view.scenario_scene(scenario, Selection()).panels
     assert panel.lanes == ["A (x) (witness)", "a / b", "c, d (witness)"]
     assert panel.roles == {0: ("A (x)", "witness")}
+    assert ": a / b executes " in panel.violation
+
+
+@pytest.mark.slow
+def test_the_diagram_of_a_soak_marks_the_faulty_sites(scenario):
+    [axes] = soak.space_time(record(load_scenario(scenario))).axes
+    assert [line.get_ydata()[0] for line in axes.lines if line.get_linewidth() == 6] == [0, 1, 2]
 
 
 @pytest.mark.parametrize(("version", "roles", "name"), [(1, {1: ("A (x)", "learner")}, "waiting"), (2, {}, "")])
