@@ -115,7 +115,7 @@ def draw(folder: Path) -> None:
                 for engine, dashes in (("pure", "-"), ("compiled", "--")):
                     chosen = [r for r in rows if (r["protocol"], r["engine"], r[fixed]) == (protocol, engine, value)]
                     line = sorted((int(row[x]), float(row["us_per_commit"])) for row in chosen)
-                    name = display_name(protocol) + ", compiled" * (engine != "pure")
+                    name = display_name(protocol) if engine == "pure" else f"{display_name(protocol)}, compiled"
                     if line:
                         panel.plot(*zip(*line, strict=True), dashes, label=name, **Looks(PROTOCOLS).marks(protocol, 4))
             panel.set(xscale="log", yscale="log", xlabel=label)
