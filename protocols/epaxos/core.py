@@ -350,7 +350,7 @@ class EPaxosCore(Replica):
     def _recipients(self, first: InstanceId, count: int = 1) -> int:
         """Return the bit mask of the peers that were sent the commands of all ``count`` consecutive instances.
 
-        Retransmissions do not count. A thrifty leader knows of no recipient from before its last restart.
+        A retransmission counts once its receiver has voted. A thrifty leader forgets the recipients when it restarts.
         """
         row, start = first
         recipients = (1 << self.cluster.size) - 1 - (1 << self.me)
@@ -390,6 +390,8 @@ class EPaxosCore(Replica):
         if leading.voters >> source & 1:
             return
         leading.voters |= 1 << source
+        if self.options.thrifty:
+            self._add_recipients(leading.proposal.instance, 1, (source,))
         if vote is not leading.attributes:
             leading.attributes = leading.attributes.union(vote)
         if leading.unanimous and not self.rules.agrees(leading, source, vote):

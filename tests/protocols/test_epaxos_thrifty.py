@@ -127,6 +127,28 @@ def test_the_accept_of_a_batch_avoids_a_recipient_that_fails_after_its_vote():
     assert list(cluster.committed[4].values()) == commands
 
 
+def time_out_after_a_crash(shape, path):
+    """Crash recipient 1 before its vote, and let replica 0 retransmit. The vote of replica 2 is still on its way."""
+    cluster, commands = in_flight(shape, path)
+    cluster.crash(1)
+    cluster.settle(keep=lambda source, to, message: to == 0)
+    demote(cluster, 1)
+    cluster.timer(0, "tick", cluster.replicas[0].retry_ticks - 2)
+    cluster.deliver(PreAccept, to=3)
+    cluster.drop(PreAccept)
+    cluster.deliver(PreAcceptOk, source=3)
+    return cluster, commands
+
+
+@pytest.mark.parametrize("path", ["fast", "slow"])
+@pytest.mark.parametrize("shape", ["large batch", "large"])
+def test_a_replica_that_votes_on_a_retransmission_replaces_a_crashed_recipient(shape, path):
+    cluster, commands = time_out_after_a_crash(shape, path)
+    receivers = {to for _, to in copies(traffic(cluster))}
+    assert list(cluster.committed[3].values()) == commands  # without a second timeout
+    assert receivers == {4}
+
+
 @pytest.mark.parametrize("shape", SHAPES)
 def test_a_restarted_leader_presumes_no_recipient(shape):
     cluster = EPaxosCluster(5, thrifty=True, **SHAPES[shape][0])
