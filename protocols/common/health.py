@@ -149,10 +149,13 @@ class Health(State):
         """Return whether the last round is over."""
         return self.beats >= self.round_beats
 
+    def _end_round(self, ctx: Context) -> None:
+        """Count the last round's probe of this replica's own disk."""
+        self._slow_disk_rounds = self._slow_disk_rounds + 1 if self._is_disk_slow(ctx) else 0
+
     def begin_round(self, ctx: Context, load: Load) -> None:
         """Measure the round trips again."""
         self.fruitless += 1
-        self._slow_disk_rounds = self._slow_disk_rounds + 1 if self._is_disk_slow(ctx) else 0
         self.beats = self.late = self.judged = 0
         self.message_gap_ns = (ctx.clock_ns - self.round_ns) // max(1, load.received - self.received)
         self.round_ns, self.received = ctx.clock_ns, load.received
@@ -309,6 +312,7 @@ class LeaderHealth(Health):
         self.checked = peers
         self.forget_except(peers)
         ctx.broadcast_unsynced(peers, Measure())
+        self._end_round(ctx)
         self.begin_round(ctx, load)
 
     def _candidates(self, successors: Sequence[int]) -> list[int]:
