@@ -61,6 +61,13 @@ def test_a_different_empty_or_failing_sample_verifies_nothing(repository, sample
     assert list(outdated.outdated()) == ["mine"]
 
 
+def test_a_result_of_uncommitted_code_cannot_be_verified(repository):
+    (repository / "protocols").write_text("edited")
+    outdated.record_generated("mine")
+    with pytest.raises(SystemExit, match="uncommitted"):
+        outdated.verify(["mine"], SAMPLE)
+
+
 @pytest.mark.parametrize("after", [{}, {"t": pd.DataFrame({"b": [1]})}, {"t": pd.DataFrame({"a": [1, 1]})}])
 def test_a_lost_table_or_column_and_an_added_row_are_differences(after):
     assert outdated.first_difference({"t": pd.DataFrame({"a": [1]})}, after) == "t (a)"

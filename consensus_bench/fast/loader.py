@@ -69,7 +69,8 @@ def activate() -> bool:
         problem = f"cannot be loaded ({reason})"
     else:
         return True
-    sys.stderr.write(f"note: the compiled engine {problem}; using SimPy until you run `consensus-bench compile`\n")
+    remedy = "run `consensus-bench compile` or reinstall its wheel"
+    sys.stderr.write(f"note: the compiled engine {problem}; using SimPy until you {remedy}\n")
     os.environ[DISABLE] = "1"  # worker processes use the same engine and do not repeat the note
     return False
 

@@ -23,7 +23,7 @@ from consensus_bench.experiments.failover.run import run_failover, run_trials
 from consensus_bench.experiments.failover.scenario import KIND, Failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, cost
 from consensus_bench.experiments.metrics.intervals import more_seeds
-from consensus_bench.experiments.runs._hashed_code import LIVE, hash_modules
+from consensus_bench.experiments.runs._hashed_code import LIVE, hash_running
 from consensus_bench.experiments.runs.checkpoints import Checkpoints, write_atomically
 from consensus_bench.experiments.runs.job import run_tasks
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, ComparisonResult, manifest_of, result_in
@@ -66,7 +66,7 @@ def run_live(live: LiveSetup, progress: Progress = silent) -> ComparisonResult:
     scenario = live.simulated.scenario
     identity = {**scenario.identity(), "protocols": list(live.protocols), "live": True}
     programs = f"{code_hash(live.simulated)} {_etcd_version(live)} {live.etcd_path}"
-    code = code_state_of(hash_modules(LIVE, programs))
+    code = code_state_of(hash_running(LIVE, programs))
     kind, files = (TrialResult, FAILOVER_FILES) if isinstance(scenario, Failover) else (Result, comparison.FILES)
     outputs = [*files, DEVIATION_FILE, *(f"{SIMULATED}/{name}" for name in (*files, "manifest.json"))]
     run_all = partial(_run_all, live, progress)

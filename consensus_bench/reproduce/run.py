@@ -18,7 +18,7 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import REPORT, images
 from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.runs._hashed_code import REPRODUCE, hash_modules
+from consensus_bench.experiments.runs._hashed_code import REPRODUCE, hash_running
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import run_tasks
 from consensus_bench.experiments.runs.provenance import code_hash, code_state_of, sources_hash
@@ -80,7 +80,7 @@ def _code_hash(tasks: Sequence[Task]) -> str:
     """Hash the package and the user's protocols, processes and workload traces."""
     setups = [task.settings for task in tasks if isinstance(task.settings, Setup)]
     inputs = [code_hash(setup) for setup in setups if setup.replay or setup.scenario.processes]
-    return hash_modules(REPRODUCE, " ".join([sources_hash({task.protocol for task in tasks}), *inputs]))
+    return hash_running(REPRODUCE, " ".join([sources_hash({task.protocol for task in tasks}), *inputs]))
 
 
 def _run_case(task: Task, parts: Checkpoints[Simulated], stop: Callable[[], bool]) -> None:

@@ -102,18 +102,13 @@ def test_no_transfer_goes_to_the_nearest_replica_if_it_cannot_lead(protocol: str
 
 
 @pytest.mark.parametrize(
-    ("fault", "reads"),
+    "fault",
     [
-        ("crash:p0@2", "index"),
-        slow("crash:p0@2", "lease"),
-        slow("crash:p3@1+2", "lease"),
-        ("crash:p3@1+2,disk=lose", "index"),
-        slow("crash:p3@1+2,disk=lose", "local"),
-        slow("partition:p0>p3@1+2", "local"),
-        slow("partition:p3>p0@1+2", "index"),
-        slow("clock-skew:p3@1+3,offset=-5 s", "lease"),
+        "crash:p0@2", slow("crash:p3@1+2"), "crash:p3@1+2,disk=lose", slow("partition:p0>p3@1+2"),
+        slow("partition:p3>p0@1+2"), slow("clock-skew:p3@1+3,offset=-5 s"),
     ],
-)
+)  # fmt: skip
+@pytest.mark.parametrize("reads", slow_except(["index", "lease", "local"], "index"))
 @each_protocol
 def test_a_learner_keeps_up_and_serves_reads(protocol: str, reads: str, fault: str) -> None:
     world = run(protocol, [fault], 8, 4, learners=(3,), reads=reads, snapshot_every=4)

@@ -1,7 +1,7 @@
 """Lists the results whose inputs have changed, and records in results/inputs.json that a result is current.
 
-The inputs of a result are the code that determines its numbers, the latency matrices, its generator and its data
-files. Reports are not among them.
+The inputs of a result are the code that determines its numbers, the latency matrices, its recipe, its generator
+and its data files. A report is among them only if the result consists of what that report concludes.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import re
 import subprocess
 import sys
 from hashlib import sha256
@@ -22,6 +23,7 @@ from consensus_bench.experiments.runs._hashed_code import CHECKERS, EVERY_RUN, L
 from tools.results.pages import RESULTS, ROOT
 
 RECORD: Final = RESULTS / "inputs.json"
+UNCOMMITTED: Final = "uncommitted code"
 
 
 class Inputs(NamedTuple):
@@ -42,7 +44,7 @@ INPUTS: Final = {
     "reference": Inputs(),
     "break-even": Inputs(files=("results/break-even/scenario.toml",)),
     "notebook": Inputs(_ATTACKS, ("results/*.py", "results/reference/*.csv", "results/break-even/results/*")),
-    "plan": Inputs(("api.planning",)),
+    "plan": Inputs(("api.planning", "api.plan_inputs", "report.placement")),
     "reproduce": Inputs(REPRODUCE, ("consensus_bench/reproduce/published/*.toml",)),
     "live": Inputs(LIVE, _generators("live")),
     "failover": Inputs(files=_generators("failover", "runs")),
@@ -58,7 +60,7 @@ INPUTS: Final = {
     "state-counts": Inputs(CHECKERS, _generators("state_counts")),
     "libraries": Inputs(CHECKERS, (*_generators("libraries", "runs"), *_HOSTS)),
     "hashicorp": Inputs(files=(*_generators("hashicorp"), "tools/hashicorp/*")),
-    "sensitivity": Inputs(files=_generators("sensitivity", "runs")),
+    "sensitivity": Inputs(("report.compare",), _generators("sensitivity", "runs")),
 }
 
 
@@ -66,7 +68,9 @@ def inputs_hash(name: str) -> str:
     modules, patterns = INPUTS[name]
     paths = sorted(path for pattern in ("topologies/*.csv", *patterns) for path in ROOT.glob(pattern))
     files = [f"{path.relative_to(ROOT).as_posix()} {sha256(path.read_bytes()).hexdigest()}" for path in paths]
-    return hash_modules((*EVERY_RUN, *modules), "\n".join(files))
+    makefile = (RESULTS / "Makefile").read_text(encoding="utf-8")
+    recipe = re.findall(rf"^{name}: .*\n((?:\t.*\n)+)", makefile, re.MULTILINE)
+    return hash_modules((*EVERY_RUN, *modules), "\n".join([*files, *recipe]))
 
 
 def _read() -> dict[str, dict[str, str]]:
@@ -85,13 +89,19 @@ def outdated() -> dict[str, str]:
 
 
 def record_generated(name: str) -> None:
-    commit = subprocess.check_output(["git", "rev-parse", "--short=8", "HEAD"], cwd=ROOT, text=True).strip()
-    _write(name, commit=commit)
+    is_dirty = _git("status", "--porcelain", "--", "consensus_bench", "protocols", "topologies")
+    _write(name, commit=UNCOMMITTED if is_dirty else _git("rev-parse", "--short=8", "HEAD"))
+
+
+def _git(*arguments: str) -> str:
+    return subprocess.check_output(["git", *arguments], cwd=ROOT, text=True).strip()
 
 
 def verify(names: list[str], sample: str) -> None:
     """Record ``names`` as current if the shell command ``sample`` has the same outcome as under their commits."""
     commits = {name: _read()[name]["commit"] for name in names}
+    if UNCOMMITTED in commits.values():
+        sys.exit(f"not verified: the {UNCOMMITTED} that generated a result cannot be run again")
     now = _outcome(sample, ROOT)
     for commit in set(commits.values()):
         with TemporaryDirectory() as sources:

@@ -35,7 +35,7 @@ from consensus_bench.contract.registry import display_name, find_protocol
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import MAX_SEED, Scenario, load_scenario
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.runs._hashed_code import CHECKERS, hash_modules
+from consensus_bench.experiments.runs._hashed_code import CHECKERS, hash_running
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.provenance import code_state
 from consensus_bench.experiments.runs.run_folder import SOAK_FILES, Done, Interrupted, run_in_folder
@@ -192,7 +192,7 @@ def run_soak(soak: Soak, out: Path | None = None, jobs: int = 0, progress: Progr
     check(soak)
     soak = msgspec.structs.replace(soak, options=soak.fixed.parsed(find_protocol(soak.protocol)).options)
     code = code_state(prepare(draw(soak.protocol, soak.seed, soak.fixed)))
-    code["sha256"] = hash_modules(CHECKERS, code["sha256"])
+    code["sha256"] = hash_running(CHECKERS, code["sha256"])
     announce = progress is not silent
 
     def run_all(parts: Checkpoints[Verdict]) -> Done:

@@ -12,6 +12,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Final
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.fast.loader import PACKAGE
 
 _LOADED_BY_NAME: Final = ("protocols", "hosted", "checking.attacks.rules", "examples", "fast")
@@ -31,12 +32,22 @@ REPRODUCE: Final = (
     "reproduce.values",
 )
 
+_first_hashes: dict[tuple[str, ...], str] = {}
+
 
 def hash_modules(names: Iterable[str], other_inputs: str = "") -> str:
     """SHA-256 over the Python files of ``names`` and ``other_inputs``. A wheel and a checkout have the same hash."""
     files = dict(file for name in names for file in _files(name))
     lines = (f"{name}\0{sha256(files[name].read_bytes()).hexdigest()}\n" for name in sorted(files))
     return sha256("".join([*lines, other_inputs]).encode()).hexdigest()
+
+
+def hash_running(names: tuple[str, ...], other_inputs: str) -> str:
+    """Like ``hash_modules``, for code that this process runs. Raises ``ConfigError`` if it has since been edited."""
+    on_disk = hash_modules(names)
+    if _first_hashes.setdefault(names, on_disk) != on_disk:
+        raise ConfigError("consensus-bench was edited after its import; restart Python")
+    return sha256(f"{on_disk} {other_inputs}".encode()).hexdigest()
 
 
 def _files(name: str) -> Iterator[tuple[str, Path]]:

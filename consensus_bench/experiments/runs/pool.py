@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Generator, Iterable, Iterator
 from concurrent.futures import Future, ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 from functools import lru_cache
 from types import ModuleType
@@ -40,6 +40,13 @@ class _Pool:
         """Whether it runs as many of ``tasks`` at once as a pool of size ``jobs`` would."""
         return min(self.size, tasks) == min(jobs, tasks)
 
+    def is_intact(self) -> bool:
+        """Whether no worker has died, for example for lack of memory while it waited."""
+        with suppress(BrokenProcessPool), _sigint_deferred(), _main_module_hidden():
+            self.executor.submit(int).result()
+            return True
+        return False
+
     def close(self) -> None:
         self.stop.set()
         self.executor.shutdown(wait=True, cancel_futures=True)
@@ -65,10 +72,9 @@ def reusing_workers() -> Iterator[None]:
 def _take_idle_pool(jobs: int, tasks: int) -> _Pool | None:
     if not (idle := _idle_pools.get()):
         return None
-    pool = idle.pop()
-    if pool.suits(jobs, tasks):
-        return pool
-    pool.close()
+    if idle[0].suits(jobs, tasks) and idle[0].is_intact():
+        return idle.pop()
+    idle.pop().close()
     return None
 
 

@@ -20,7 +20,6 @@ from consensus_bench.simulation.faults.parsing import parse_fault
 
 PROTOCOLS = ("multi-paxos", "raft", "epaxos")
 SEEDS = range(2001, 2040, EVERY)
-"""One seed for each kind of liveness scenario."""
 """These seeds lie beyond those of the published soak, and cover each kind of liveness scenario."""
 
 

@@ -17,8 +17,6 @@ from consensus_bench.simulation.world import SECOND_NS
 
 DURATION_S = 1.2
 PARTS = 4
-CRASH_POINTS = 60
-"""Consecutive fsyncs to crash after. The load is steady, so later ones repeat their situations."""
 """The crash points are split over this many tests."""
 
 
@@ -61,7 +59,7 @@ def fsync_end_times(protocol: str, replica: int | None) -> tuple[int, ...]:
 
 @pytest.mark.parametrize(
     "part",
-    [slice(20, 21), *(pytest.param(slice(n, CRASH_POINTS, PARTS), marks=pytest.mark.slow) for n in range(PARTS))],
+    [slice(20, 21), *(pytest.param(slice(n, None, PARTS), marks=pytest.mark.slow) for n in range(PARTS))],
     ids=str,
 )
 @pytest.mark.parametrize(("target", "replica"), [("all", None), ("leader", 0)])

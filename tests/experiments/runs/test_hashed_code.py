@@ -9,8 +9,16 @@ from pathlib import Path
 
 import pytest
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs import _hashed_code
-from consensus_bench.experiments.runs._hashed_code import CHECKERS, EVERY_RUN, LIVE, REPRODUCE, hash_modules
+from consensus_bench.experiments.runs._hashed_code import (
+    CHECKERS,
+    EVERY_RUN,
+    LIVE,
+    REPRODUCE,
+    hash_modules,
+    hash_running,
+)
 
 ROOT = Path(__file__).parents[3]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
@@ -71,6 +79,15 @@ def test_the_hash_follows_contents_and_names_of_the_listed_files_only(tmp_path, 
     assert hash_modules(["module", "package"], "input") not in hashes
     (tmp_path / "module.py").write_text("edited")
     assert hash_modules(["module", "package"]) not in hashes
+
+
+def test_an_edit_of_a_commands_own_modules_asks_for_a_restart(tmp_path, monkeypatch):
+    monkeypatch.setattr(_hashed_code, "PACKAGE", tmp_path)
+    (tmp_path / "running.py").write_text("")
+    assert hash_running(("running",), "a") == hash_running(("running",), "a") != hash_running(("running",), "b")
+    (tmp_path / "running.py").write_text("edited")
+    with pytest.raises(ConfigError, match="restart Python"):
+        hash_running(("running",), "a")
 
 
 @pytest.mark.slow

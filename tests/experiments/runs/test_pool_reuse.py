@@ -2,6 +2,7 @@
 
 import multiprocessing
 import os
+import signal
 
 import pytest
 
@@ -47,3 +48,11 @@ def test_a_worker_is_replaced_after_a_stop_an_error_or_its_death():
             call(os._exit, 1)
         workers.append(call(os.getpid))
     assert len(set(workers)) == 4
+
+
+@pytest.mark.slow
+def test_a_worker_that_dies_while_idle_fails_no_task():
+    with reusing_workers():
+        worker = call(os.getpid)
+        os.kill(worker, signal.SIGKILL)
+        assert call(os.getpid) != worker
