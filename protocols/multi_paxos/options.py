@@ -1,7 +1,4 @@
-"""The options of Multi-Paxos, grouped by the tier that tests them. core.py has those of the first tier.
-
-Saved runs list the options in this order, so new ones go at the end of their group and none moves.
-"""
+"""The options of Multi-Paxos, grouped by the tier that tests them. core.py has those of the first tier."""
 
 from __future__ import annotations
 
@@ -17,7 +14,7 @@ from consensus_bench.protocols.multi_paxos.core import CoreOptions
 class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Options of Multi-Paxos. ``election_timeout_ms`` is also a candidate's back-off before its next ballot."""
 
-    # --- extensions (extended.py): quorums and batching ---------------------------------------------------------------
+    # --- extensions (extended.py) -------------------------------------------------------------------------------------
 
     phase1_quorum: int = 0
     """Number of promises needed to become leader, including the candidate's own; 0 means a majority. The two quorum
@@ -33,15 +30,6 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
     """Maximum time that a command waits for its batch to fill. With 0 it waits only while the CPU is busy."""
     thrifty: bool = False
     """Send Accept only to the nearest responsive phase-2 quorum; the other replicas get the chosen commands."""
-
-    # --- library option (multi_paxos.py): the commit index ------------------------------------------------------------
-
-    broadcast_commit: bool = False
-    """Send a heartbeat whenever more slots are executed, as etcd broadcasts its commit index. With ``check_quorum`` it
-    is acknowledged, which doubles the messages per write. Otherwise followers wait for the next Accept or heartbeat."""
-
-    # --- extensions (extended.py): reads ------------------------------------------------------------------------------
-
     reads: Literal["log", "lease", "quorum", "index", "local"] = "log"
     """How reads are served. "log": in a slot, like writes. "lease": by the leader while it holds a lease. "quorum": by
     any replica, once it has executed every slot that a phase-1 quorum reports. "index": by the leader, after
@@ -49,15 +37,6 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
     follower_reads: bool = False
     """With ``reads`` set to "index" or "lease", the contacted replica serves a read itself, once it has executed the
     log up to an index that it gets from the leader. Otherwise it forwards the read."""
-
-    # --- library option (multi_paxos.py): reads -----------------------------------------------------------------------
-
-    one_read_batch: bool = False
-    """With ``follower_reads``, each replica has one request for a read index in flight, as in etcd. Reads that arrive
-    meanwhile share the next one, which saves messages and can double their latency."""
-
-    # --- extensions (extended.py): leases and leadership --------------------------------------------------------------
-
     lease_ms: float = 1000.0
     """Lease duration on the grantor's clock. A replica makes no promise to another candidate for this long after
     granting a lease or restarting."""
@@ -70,24 +49,6 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
     check_quorum: bool = True
     """A leader steps down if a phase-2 quorum or its own disk has not responded for the minimum election timeout.
     Followers acknowledge heartbeats for this purpose."""
-
-    # --- library options (multi_paxos.py): leadership -----------------------------------------------------------------
-
-    periodic_quorum_check: bool = False
-    """Run the quorum check once per minimum election timeout, as etcd does, instead of at every heartbeat."""
-    transfer_on_step_down: bool = True
-    """A leader that fails the quorum check asks a follower to campaign at once, and so does one that is clearly slower
-    than a follower would be. Otherwise the followers wait for their election timeouts and a slow leader stays, as in
-    etcd."""
-    tick_timeouts: bool = False
-    """Count election timeouts in heartbeat intervals, as etcd does. This shifts the range of timeouts down by up to one
-    interval."""
-    whole_ticks: bool = False
-    """With ``tick_timeouts``, first round the minimum election timeout down to whole heartbeat intervals, as etcd does.
-    The maximum shrinks in proportion."""
-
-    # --- extensions (extended.py): epochs, snapshots and roles --------------------------------------------------------
-
     epochs: bool = False
     """Reject or drop requests made to an earlier leader, so that their clients must retry. Otherwise the next leader
     serves them."""
@@ -100,6 +61,27 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
     """Replicas that store the log and serve reads as with ``follower_reads``, but never vote or lead."""
     preferred_leaders: tuple[int, ...] = ()
     """Leadership moves to the first of these replicas that has been healthy for three election timeouts."""
+
+    # --- library options (multi_paxos.py) -----------------------------------------------------------------------------
+
+    broadcast_commit: bool = False
+    """Send a heartbeat whenever more slots are executed, as etcd broadcasts its commit index. With ``check_quorum`` it
+    is acknowledged, which doubles the messages per write. Otherwise followers wait for the next Accept or heartbeat."""
+    one_read_batch: bool = False
+    """With ``follower_reads``, each replica has one request for a read index in flight, as in etcd. Reads that arrive
+    meanwhile share the next one, which saves messages and can double their latency."""
+    periodic_quorum_check: bool = False
+    """Run the quorum check once per minimum election timeout, as etcd does, instead of at every heartbeat."""
+    transfer_on_step_down: bool = True
+    """A leader that fails the quorum check asks a follower to campaign at once, and so does one that is clearly slower
+    than a follower would be. Otherwise the followers wait for their election timeouts and a slow leader stays, as in
+    etcd."""
+    tick_timeouts: bool = False
+    """Count election timeouts in heartbeat intervals, as etcd does. This shifts the range of timeouts down by up to one
+    interval."""
+    whole_ticks: bool = False
+    """With ``tick_timeouts``, first round the minimum election timeout down to whole heartbeat intervals, as etcd does.
+    The maximum shrinks in proportion."""
 
     def validate(self, size: int) -> None:
         """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""

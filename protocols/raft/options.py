@@ -1,7 +1,4 @@
-"""The options of Raft, grouped by the tier that tests them. ``CoreOptions`` in core.py has those of the first tier.
-
-Saved runs list the options in this order, so new ones go at the end of their group and none moves.
-"""
+"""The options of Raft, grouped by the tier that tests them. ``CoreOptions`` in core.py has those of the first tier."""
 
 from __future__ import annotations
 
@@ -22,7 +19,7 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     from electing another.
     """
 
-    # --- extensions (extended.py): leadership -------------------------------------------------------------------------
+    # --- extensions (extended.py) -------------------------------------------------------------------------------------
 
     pre_vote: bool = True
     """Check that a majority would grant its vote before incrementing the term (thesis section 9.6). Adds one round trip
@@ -30,8 +27,36 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     check_quorum: bool = True
     """A leader steps down if a majority or its own disk has not responded for the minimum election timeout (thesis
     section 6.2). A server that has heard from a leader within that time ignores RequestVote (thesis section 4.2.3)."""
+    batch_size: int = 1
+    """Maximum number of commands in one batch. A value of 1 disables batching."""
+    batch_ms: float = 0.0
+    """Maximum time that a command waits for its batch to fill. With 0 it waits only while the CPU is busy."""
+    thrifty: bool = False
+    """Only the nearest responsive majority acknowledges each entry; the other followers do so once per heartbeat."""
+    reads: Literal["log", "index", "lease", "local"] = "log"
+    """How reads are served. "log": as log entries. "index": by the leader, after a majority has confirmed its
+    leadership (ReadIndex, thesis section 6.4). "lease": by the leader, without a round trip while the last confirmation
+    is more recent than the minimum election timeout. "local": by the contacted replica at once, possibly stale."""
+    follower_reads: bool = False
+    """With ``reads`` set to "index" or "lease", the contacted replica serves a read itself, once it has executed the
+    log up to an index that it gets from the leader. Otherwise it forwards the read."""
+    clock_drift_bound: float = 0.01
+    """Maximum relative difference between clock rates that leases tolerate (0.01 is 1 %). Reads can be stale if it is
+    exceeded, or if a clock steps forward or back."""
+    first_members: int = 0
+    """Number of initial members, counted from the first replica; 0 means all. The other replicas only receive the log
+    until a membership change adds them (section 6)."""
+    snapshot_every: int = 0
+    """Number of entries between snapshots (section 7); 0 disables them. Compaction keeps this many entries before the
+    snapshot index, so that slow followers can catch up from the log."""
+    witnesses: tuple[int, ...] = ()
+    """Replicas, by number, that vote and store the log, but serve no clients and do not keep the leadership."""
+    learners: tuple[int, ...] = ()
+    """Replicas that store the log and serve reads as with ``follower_reads``, but never vote or lead."""
+    preferred_leaders: tuple[int, ...] = ()
+    """Leadership moves to the first of these replicas that has been healthy for three election timeouts."""
 
-    # --- library options (raft.py): leadership and replication --------------------------------------------------------
+    # --- library options (raft.py) ------------------------------------------------------------------------------------
 
     periodic_quorum_check: bool = False
     """Run the quorum check once per minimum election timeout, as etcd does, instead of at every heartbeat."""
@@ -79,46 +104,9 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     broadcast_commit: bool = False
     """Send each new commit index to the followers at once, as etcd does. They acknowledge it, so this doubles the
     messages per write. Otherwise they learn it from the next entry or heartbeat."""
-
-    # --- extensions (extended.py): batching and reads -----------------------------------------------------------------
-
-    batch_size: int = 1
-    """Maximum number of commands in one batch. A value of 1 disables batching."""
-    batch_ms: float = 0.0
-    """Maximum time that a command waits for its batch to fill. With 0 it waits only while the CPU is busy."""
-    thrifty: bool = False
-    """Only the nearest responsive majority acknowledges each entry; the other followers do so once per heartbeat."""
-    reads: Literal["log", "index", "lease", "local"] = "log"
-    """How reads are served. "log": as log entries. "index": by the leader, after a majority has confirmed its
-    leadership (ReadIndex, thesis section 6.4). "lease": by the leader, without a round trip while the last confirmation
-    is more recent than the minimum election timeout. "local": by the contacted replica at once, possibly stale."""
-    follower_reads: bool = False
-    """With ``reads`` set to "index" or "lease", the contacted replica serves a read itself, once it has executed the
-    log up to an index that it gets from the leader. Otherwise it forwards the read."""
-
-    # --- library option (raft.py): reads ------------------------------------------------------------------------------
-
     one_read_batch: bool = False
     """With ``follower_reads``, each replica has one request for a read index in flight, as in etcd. Reads that arrive
     meanwhile share the next one, which saves messages and can double their latency."""
-
-    # --- extensions (extended.py): leases, membership, snapshots and roles --------------------------------------------
-
-    clock_drift_bound: float = 0.01
-    """Maximum relative difference between clock rates that leases tolerate (0.01 is 1 %). Reads can be stale if it is
-    exceeded, or if a clock steps forward or back."""
-    first_members: int = 0
-    """Number of initial members, counted from the first replica; 0 means all. The other replicas only receive the log
-    until a membership change adds them (section 6)."""
-    snapshot_every: int = 0
-    """Number of entries between snapshots (section 7); 0 disables them. Compaction keeps this many entries before the
-    snapshot index, so that slow followers can catch up from the log."""
-    witnesses: tuple[int, ...] = ()
-    """Replicas, by number, that vote and store the log, but serve no clients and do not keep the leadership."""
-    learners: tuple[int, ...] = ()
-    """Replicas that store the log and serve reads as with ``follower_reads``, but never vote or lead."""
-    preferred_leaders: tuple[int, ...] = ()
-    """Leadership moves to the first of these replicas that has been healthy for three election timeouts."""
 
     def validate(self, size: int) -> None:
         """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""

@@ -125,7 +125,9 @@ pytestmark = pytest.mark.skipif(installed_build() is None, reason="the compiled 
 
 def python(*arguments: str, pure: bool = False, cwd: Path = ROOT) -> str:
     """Run Python under one of the engines and return its output."""
-    path = os.pathsep.join((str(ROOT), str(TESTS / "simulation"), str(TESTS / "checking"), os.environ.get("PYTHONPATH", "")))
+    path = os.pathsep.join(
+        (str(ROOT), str(TESTS / "simulation"), str(TESTS / "checking"), os.environ.get("PYTHONPATH", ""))
+    )
     environment = os.environ | {"PYTHONPATH": path, "CONSENSUS_BENCH_PURE": "1" if pure else ""}
     done = subprocess.run([sys.executable, *arguments], env=environment, cwd=cwd, capture_output=True, text=True)
     assert done.returncode == 0 and "using SimPy" not in done.stderr, done.stdout + done.stderr
