@@ -37,8 +37,9 @@ jobs:
           python -m venv installed
           installed/bin/pip install "$GITHUB_WORKSPACE"/dist/*.whl
           installed/bin/consensus-bench --version | grep compiled
-          installed/bin/consensus-bench compare --no-sweeps
-          installed/bin/consensus-bench soak raft --runs 2
+          PATH=$PWD/installed/bin consensus-bench compare --no-sweeps
+          PATH=$PWD/installed/bin consensus-bench soak raft --runs 2
+          { timeout 15 installed/bin/consensus-bench break --play 2>&1 || true; } | grep http://127.0.0.1
       - uses: actions/upload-artifact@v4
         with:
           name: wheel
