@@ -17,7 +17,7 @@ from consensus_bench.api.settings import PlanSettings
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import check_output, images, writing
 from consensus_bench.contract.phases import phase
-from consensus_bench.experiments.config._contradictions import warn_of_contradictions
+from consensus_bench.experiments.config._contradictions import warn_of_contradictions, with_lower_rtts
 from consensus_bench.experiments.config.ignored import ignored_fields, warn_of
 from consensus_bench.experiments.config.scenario import MIN_REPLICAS, merged, scenario_toml
 from consensus_bench.experiments.placement.results import Plan, Validation
@@ -205,8 +205,15 @@ def plan(
         calculated_limits=closed_form_verdicts(placement, best, limits),
         not_applicable=dict.fromkeys(excluded, _NO_ROLES_REASON),
     )
-    for each in (raft, *(deployment for deployment, _ in ranked.shown)):
-        warn_of_contradictions(matrix, each.replicas, list(demand.users))
+    relevant = [raft, *(deployment for deployment, _ in ranked.shown)]
+    if lowered := with_lower_rtts(matrix):  # a round trip that is too high may have kept a better deployment out
+        otherwise = Placement(lowered, demand, objective, loss, placement.limits)
+        relevant += otherwise.search(candidates, sizes, protocols, leader, per_region, max_rtt_ms, roles=roles).choices(
+            1
+        )
+    doubts = (text for each in relevant for text in warn_of_contradictions(matrix, each.replicas, list(demand.users)))
+    warnings = tuple(dict.fromkeys([*matrix.warnings, *doubts]))
+    ranked = msgspec.structs.replace(ranked, topology=msgspec.structs.replace(matrix, warnings=warnings))
     if roles.witnesses or roles.learners:
         effects = list(role_effects(placement, best, None if given.no_proof else given.size))
         ranked = msgspec.structs.replace(ranked, role_effects=effects)

@@ -92,7 +92,7 @@ class BenchmarkResult(ComparisonResult, frozen=True, dict=True):
             "not_decided": self.undecided,
             "limits": msgspec.to_builtins(list(self.limits)),
         }
-        if warnings := [*manifest.ignored_settings, *_verdict_notes(self.folder)]:
+        if warnings := [*manifest.warnings, *_verdict_notes(self.folder)]:
             data["warnings"] = warnings
         for name in self._json_tables:
             rows = (row for row in read_csv(self.folder / f"{name}.csv") if row.get("seed", ALL) == ALL)

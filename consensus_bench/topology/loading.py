@@ -65,9 +65,6 @@ class _Metadata(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class _LoadedTopology(Topology, frozen=True, kw_only=True):
     """A matrix whose errors can refer to the built-in data."""
 
-    is_one_way: bool = False
-    """Whether the file has one-way latencies, which were doubled."""
-
     def _elsewhere(self, name: str) -> str:
         """Return the hint for a real region or city that this matrix lacks, or "" if ``name`` may be a typo.
 
@@ -79,11 +76,6 @@ class _LoadedTopology(Topology, frozen=True, kw_only=True):
                 return f"; use --topology {' or '.join(holders)}"
         place = known_locations().get(name)
         return f": that region is in {place.name}; choose from {format_sites(self.sites)}" if place else ""
-
-
-def has_one_way_latencies(topology: Topology) -> bool:
-    """Whether ``topology`` was loaded from a table of one-way latencies."""
-    return isinstance(topology, _LoadedTopology) and topology.is_one_way
 
 
 def shipped_folder() -> Traversable:

@@ -131,6 +131,8 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True):
     """A one-line description of how the file was parsed."""
     warnings: tuple[str, ...] = ()
     """Warnings about implausible values."""
+    is_one_way: bool = False
+    """Whether the file has one-way latencies, which were doubled."""
 
     @property
     def base(self) -> str:

@@ -16,11 +16,13 @@ from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
 from consensus_bench.experiments.failover.trial import run_trial, trials
-from consensus_bench.experiments.metrics._treatment import faults_before_load, missed_faults
+from consensus_bench.experiments.metrics._treatment import faults_before_load, injected_faults, missed
+from consensus_bench.report.compare._verdicts import spared
 from consensus_bench.report.compare.conclusions import conclusions
 from consensus_bench.report.compare.rows import score_rows
 from consensus_bench.report.failover.conclusions import brief_of
 from consensus_bench.report.load import load
+from consensus_bench.simulation.faults.effects import Injected
 
 A, B, C = SITES
 SMALL = {"sites": SITES, "leader": A, "seeds": 1, "jobs": 1}
@@ -45,9 +47,32 @@ def trial_of(*faults, **keys):
 
 
 def test_a_fault_misses_a_protocol_only_if_it_hits_another():
-    seeds = [{"a": {"x"}, "b": {"x"}, "c": {"x"}}, {"a": {"x", "y"}, "b": {"x"}, "c": {"x", "y"}}]
-    assert missed_faults(seeds) == {"b": {"y"}}
-    assert missed_faults([{"a": (), "b": ()}]) == {}
+    assert missed({"a": {"x", "y"}, "b": {"x"}, "c": {"x", "y"}}) == {"b"}
+    assert missed({"a": (), "b": ()}) == set()
+
+
+@pytest.mark.parametrize(
+    ("outcome", "end_s", "counts"),
+    [("took effect", 1, True), ("no effect", 3, True), ("no effect", 1, False), ("refused: not the leader", 3, False)],
+)
+def test_a_harmless_fault_counts_unless_it_precedes_the_load(outcome, end_s, counts):
+    run = plan(prepare(make_scenario({**SMALL, "warmup": 4, "workload": {"rate": 10}})))[0]
+    assert len(injected_faults([Injected(0, end_s * 10**9, "slow-fsync", B, outcome, "")], run.settings)) == counts
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "effect", "left_out"),
+    [(f"slow-link:{B}|{C}@3.5,delay=50ms", "epaxos", []), (f"torn-crash:{B}@0+2", "raft", ["epaxos"])],
+)
+def test_a_comparison_ranks_a_protocol_that_a_fault_does_not_hurt(tmp_path, fault, effect, left_out):
+    data = {**SMALL, "protocols": ["raft", "epaxos"], "warmup": 6, "duration": 8, "faults": [fault], "rate": 20}
+    run = cb.compare(**data, no_sweeps=True, out=tmp_path).run
+    assert dict(run.faults[["protocol", "outcome"]].values) == {"raft": "no effect", "epaxos": "no effect"} | {
+        effect: "took effect"
+    }
+    assert spared(run) == left_out
+    assert any(each.winners for each in conclusions(run)) == (not left_out)
 
 
 @pytest.mark.parametrize(
@@ -105,7 +130,7 @@ def test_latency_that_grows_has_no_mean_and_no_rank(tmp_path):
 @pytest.mark.parametrize(
     ("fault", "keys", "unranked"),
     [
-        (f"slow-link:{B}|{C},delay=50ms", {"protocols": ["raft", "epaxos"], "rate": 20}, "Raft"),
+        ("hand-over:leader", {"protocols": ["raft", "epaxos"], "rate": 20}, "EPaxos"),
         ("crash-leader", {"protocols": ["raft", "multi-paxos"], "rate": 300, "profile": {"receive_us": 9000}}, "Raft"),
     ],
 )
@@ -113,6 +138,13 @@ def test_failover_does_not_rank_a_spared_or_saturated_protocol(tmp_path, fault, 
     brief = brief_of(cb.failover(**SMALL, **keys, faults=[fault], at=2, duration=3.5, out=tmp_path).run)
     assert unranked in brief.warnings[0] and "not ranked" in brief.warnings[0]
     assert not any(unranked in text for text in brief.conclusions)
+
+
+@pytest.mark.slow
+def test_failover_ranks_a_protocol_that_the_fault_does_not_hurt(tmp_path):
+    keys = {"protocols": ["raft", "epaxos"], "rate": 20, "faults": [f"slow-link:{B}|{C},delay=50ms"]}
+    brief = brief_of(cb.failover(**SMALL, **keys, at=2, duration=3.5, out=tmp_path).run)
+    assert "Raft" in brief.conclusions[0] and not any("Raft" in text for text in brief.warnings)
 
 
 @pytest.mark.parametrize(

@@ -6,10 +6,11 @@ import shlex
 from collections.abc import Collection, Iterator, Sequence
 from itertools import permutations
 from multiprocessing import parent_process
-from typing import Final
+from typing import Any, Final
+
+import msgspec
 
 from consensus_bench.experiments.notices import warn_once
-from consensus_bench.topology.loading import has_one_way_latencies
 from consensus_bench.topology.matrix import Topology, split_zone
 
 _GROSS_FACTOR: Final = 1.5
@@ -35,14 +36,31 @@ def warn_of_contradictions(topology: Topology, replicas: Sequence[str], client_s
     return warnings
 
 
-def _is_gross(high_ms: float, low_ms: float) -> bool:
-    return high_ms > _GROSS_FACTOR * low_ms and high_ms > low_ms + _GROSS_MS
+def with_lower_rtts(topology: Topology) -> Topology | None:
+    """Lower each round trip that its reverse or a detour contradicts to that time. Return None if there is none."""
+    import numpy as np
+
+    rtt = np.array(topology.rtt_ms)
+    lowest = rtt if topology.is_one_way else np.fmin(rtt, rtt.T)
+    slower = np.fmax(rtt, rtt.T)
+    for via in range(len(rtt)):
+        lowest = np.fmin(lowest, slower[:, [via]] + slower[via])
+    too_high = _is_gross(rtt, lowest) & ~np.eye(len(rtt), dtype=bool)
+    if not too_high.any():
+        return None
+    lowered = tuple(np.where(too_high, lowest, rtt).tolist())
+    return msgspec.structs.replace(topology, columns=(topology.base,), values=(lowered,))
+
+
+def _is_gross(high_ms: Any, low_ms: Any) -> Any:
+    """Compare two times, or two arrays of them."""
+    return (high_ms > _GROSS_FACTOR * low_ms) & (high_ms > low_ms + _GROSS_MS)
 
 
 def _asymmetries(topology: Topology, used: Collection[tuple[int, int]]) -> Iterator[str]:
     """Both directions of a round trip measure the same loop, unlike those of a one-way latency."""
     rtt, sites = topology.rtt_ms, topology.sites
-    for a, b in () if has_one_way_latencies(topology) else sorted(used):
+    for a, b in () if topology.is_one_way else sorted(used):
         if _is_gross(rtt[a][b], rtt[b][a]) or _is_gross(rtt[b][a], rtt[a][b]):
             yield f"the round trip from {sites[a]} to {sites[b]} is {rtt[a][b]:g} ms, but {rtt[b][a]:g} ms in reverse"
 

@@ -34,6 +34,7 @@ class Prepared(msgspec.Struct, frozen=True):
     """
     trials: int
     seed: int
+    warnings: tuple[str, ...] = ()
 
 
 def prepare(e: Elections) -> Prepared:
@@ -46,7 +47,7 @@ def prepare(e: Elections) -> Prepared:
         raise ConfigError(f"--election-timeout {_pair(e.election_timeout)}: must be above 0")
     if e.timer_resolution_ms > e.election_timeout[1]:
         raise ConfigError(f"--timer-resolution {e.timer_resolution_ms:g}: must not exceed the election timeout")
-    sites, delay_ns, one_way = _delays(e)
+    sites, delay_ns, one_way, warnings = _delays(e)
     size = len(delay_ns)
     if size - e.down < size // 2 + 1:
         max_down = size - (size // 2 + 1)
@@ -72,7 +73,7 @@ def prepare(e: Elections) -> Prepared:
         timer_resolution_ms=e.timer_resolution_ms,
     )
     window = round(options["heartbeat_ms"] * 1e6) if since == "crash" else 0
-    return Prepared(identity, trial, window, e.trials, e.seed)
+    return Prepared(identity, trial, window, e.trials, e.seed, tuple(warnings))
 
 
 def scenario_text(prepared: Prepared) -> str:
@@ -99,13 +100,13 @@ def _check_range(name: str, bounds: Range) -> None:
         raise ConfigError(f"{name} {_pair(bounds)}: the lower bound must come first, as in {_pair((high, low))}")
 
 
-def _delays(e: Elections) -> tuple[tuple[str, ...], tuple[tuple[int, ...], ...], Range | None]:
-    """Return the sites, the matrix of one-way delays in ns, and the range of random delays that overrides it."""
+def _delays(e: Elections) -> tuple[tuple[str, ...], tuple[tuple[int, ...], ...], Range | None, list[str]]:
+    """Return the sites, the one-way delays in ns, the range of random delays that overrides them, and warnings."""
     if e.topology is None and not e.sites and not e.table:
         size = 5 if e.servers is None else e.servers
         bounds = _one_way(e.one_way or DEFAULT_ONE_WAY)
         mean = round((bounds[0] + bounds[1]) / 2 * 1e6)
-        return (), tuple(tuple(0 if a == b else mean for b in range(size)) for a in range(size)), bounds
+        return (), tuple(tuple(0 if a == b else mean for b in range(size)) for a in range(size)), bounds, []
     if e.one_way is not None:
         raise ConfigError(f"--one-way {e.one_way}: give either this or --topology and --sites")
     topology = load_topology(e.topology or "aws-2025", ZONE_RTT_MS if e.zone_rtt_ms is None else e.zone_rtt_ms, e.table)
@@ -115,8 +116,7 @@ def _delays(e: Elections) -> tuple[tuple[str, ...], tuple[tuple[int, ...], ...],
     if e.servers is not None and e.servers != len(sites):
         raise ConfigError(f"--replicas {e.servers}: {len(sites)} sites are given; omit --replicas")
     delays_ns = topology.select(sites).delays_ns()
-    warn_of_contradictions(topology, sites)
-    return sites, delays_ns, None
+    return sites, delays_ns, None, [*topology.warnings, *warn_of_contradictions(topology, sites)]
 
 
 def _one_way(text: str) -> Range:

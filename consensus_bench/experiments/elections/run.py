@@ -110,7 +110,8 @@ def _run(
             return Done(len(elect_ms), prepared.trials, None)
         write_elections(parts.folder, elect_ms)
         (parts.folder / SCENARIO_FILE).write_text(scenario_text(prepared), encoding="utf-8")
-        manifest = {"kind": "elections", "command": command, "violations": [], "undecided": [], **for_manifest(ignored)}
+        warnings = for_manifest([*ignored, *prepared.warnings])
+        manifest = {"kind": "elections", "command": command, "violations": [], "undecided": [], **warnings}
         return Done(len(elect_ms), prepared.trials, manifest | {"summary": summary(elect_ms)})
 
     do = partial(run_tasks, [chunks], _run_chunk, jobs, progress, write)

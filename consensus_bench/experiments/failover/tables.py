@@ -22,7 +22,7 @@ from consensus_bench.experiments.runs.tables import Row, read_csv, write_csv
 FAILOVER: Final = (
     "protocol", "seed", "fault", "site", "detect_ms", "elect_ms", "unavailable_ms", "recovered_ms", "failed",
     "given_up", "retried", "duplicates", "recovered90_ms", "downtime_ms", "longest_wait_ms", "delayed_share",
-    "leader_changes", "last_leader_ms", "majority_lost", "overloaded", "cause", "effective_faults",
+    "leader_changes", "last_leader_ms", "majority_lost", "overloaded", "cause", "injected_faults",
 )  # fmt: skip
 _OUTAGE_ONLY_COLUMNS: Final = tuple(name for name in Outage.__struct_fields__ if name not in FAILOVER)
 OUTAGES: Final = (
@@ -99,7 +99,7 @@ def rows_of_trial(trial: Trial, cost: FaultImpact) -> Iterator[tuple[Any, ...]]:
             o.recovered_ms, o.failed, o.given_up, o.retried, cost.duplicates, o.recovered_ms,
             None if o.unavailable_ms is None else downtime_of(o), o.longest_wait_ms, o.delayed_share,
             cost.leader_changes, cost.last_leader_ms, int(_has_lost_majority(trial, cost)), int(cost.overloaded),
-            cost.diagnosis.cause if needs_cause else None, "; ".join(cost.effective) or None,
+            cost.diagnosis.cause if needs_cause else None, "; ".join(cost.injected) or None,
         )  # fmt: skip
 
 
@@ -143,16 +143,8 @@ def _faults(planned: list[Trial], results: dict[str, TrialResult]) -> Iterator[R
             continue
         for number, (start_ns, end_ns, kind, target, outcome, _) in enumerate(numbers.faults):
             times = (start_ns / NS_PER_MS, end_ns / NS_PER_MS)
-            yield (
-                trial.protocol,
-                trial.seed,
-                trial.fault,
-                kind,
-                target,
-                *times,
-                outcome,
-                numbers.diagnosis.keys.get(number),
-            )
+            keys = numbers.diagnosis.keys.get(number)
+            yield (trial.protocol, trial.seed, trial.fault, kind, target, *times, outcome, keys)
 
 
 def _timeline(planned: list[Trial], results: dict[str, TrialResult], several_faults: bool) -> Iterator[Row]:

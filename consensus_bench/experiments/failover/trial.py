@@ -20,7 +20,7 @@ from consensus_bench.experiments.config.run_list import TYPICAL_LATENCY_S, main_
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.scenario import Failover, reroute_pairs
-from consensus_bench.experiments.metrics._treatment import effective_faults
+from consensus_bench.experiments.metrics._treatment import injected_faults
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, with_stalls
 from consensus_bench.experiments.metrics.outage import Outage, _worst_interval_ns, outage
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
@@ -91,8 +91,7 @@ class FaultImpact(msgspec.Struct, frozen=True):
     diagnosis: Diagnosis = Diagnosis()
     overloaded: bool = False
     """Whether the backlog was already growing before the fault."""
-    effective: tuple[str, ...] = ()
-    """The kinds of the faults that took effect."""
+    injected: tuple[str, ...] = ()
 
 
 class TrialResult(msgspec.Struct, frozen=True):
@@ -222,7 +221,7 @@ def cost(world: ObservedRun, table: Table, sites: tuple[str, ...]) -> FaultImpac
         stopped=tuple(entry.target for entry in world.fault_log if _stops_for_good(entry, world.settings)),
         diagnosis=getattr(world, "diagnosis", Diagnosis()),  # a live run has none
         overloaded=with_stalls(Window(before_fault.start, fault_ns), table).rising,
-        effective=tuple(effective_faults(world.fault_log)),
+        injected=tuple(injected_faults(world.fault_log, world.settings)),
     )
     return _over_groups(impact, world, table, reported) if has_several_groups(world.settings) else impact
 

@@ -2,36 +2,46 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
+from typing import Final
 
-from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
-from consensus_bench.simulation.faults.kinds import Fault, InstantaneousFault
+from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT, Injected
+from consensus_bench.simulation.faults.kinds import InstantaneousFault
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.faults.validation import ELECTED
 from consensus_bench.simulation.world import SECOND_NS, Settings
 
-
-def effective_faults(log: Iterable[Injected], faults: Iterable[Fault] = ()) -> list[str]:
-    """Return the faults that took effect in a run. Those that are not among ``faults`` count by their kind."""
-    listed = {fault_line(fault) for fault in faults}
-    return sorted({each.line if each.line in listed else each.kind for each in log if each.outcome == TOOK_EFFECT})
+FAULT_COLUMNS: Final = ("cause", "injected_faults")
+"""The last cells of a row in a study of comparisons. The results have them only if the study has faults."""
 
 
-def missed_faults(seeds: Iterable[Mapping[str, Collection[Hashable]]]) -> dict[str, set[Hashable]]:
-    """Return the faults that missed a protocol but hit another. Each seed has the effective faults by protocol."""
-    missed: dict[str, set[Hashable]] = {}
-    for effective in seeds:
-        anywhere = set[Hashable]().union(*effective.values())
-        for protocol, own in effective.items():
-            if lacking := anywhere.difference(own):
-                missed.setdefault(protocol, set()).update(lacking)
-    return missed
+def load_start_s(keys: str, rate: float, warmup_s: float) -> float:
+    """Return when the clients send their first request."""
+    return warmup_s if keys == "trace" else warmup_s / 2 if rate else 0
+
+
+def counts_as_injected(outcome: str, is_before_load: bool = False) -> bool:
+    """A fault without an effect counts, unless an idle cluster gave it nothing to act on. A refusal never counts."""
+    return outcome == TOOK_EFFECT or (outcome == NO_EFFECT and not is_before_load)
+
+
+def injected_faults(log: Iterable[Injected], settings: Settings) -> list[str]:
+    """Return the faults that were injected in a run. Those that ``settings`` do not list count by their kind."""
+    listed = {fault_line(fault) for fault in settings.faults}
+    load_ns = SECOND_NS * load_start_s(settings.workload.keys, settings.workload.rate, settings.warmup_s)
+    injected = (each for each in log if counts_as_injected(each.outcome, each.end_ns < load_ns))
+    return sorted({each.line if each.line in listed else each.kind for each in injected})
+
+
+def missed(injected: Mapping[str, Collection[str]]) -> set[str]:
+    """Return the protocols that lack a fault of another. ``injected`` has the faults of one seed, by protocol."""
+    anywhere = set[str]().union(*injected.values())
+    return {protocol for protocol, own in injected.items() if anywhere.difference(own)}
 
 
 def faults_before_load(settings: Settings) -> list[str]:
     """Warn of the faults that begin before an open loop does, except those that are a condition of the whole run."""
-    is_trace = settings.workload.keys == "trace"
-    load_s = settings.warmup_s if is_trace else settings.warmup_s / 2 if settings.workload.rate else 0
+    load_s = load_start_s(settings.workload.keys, settings.workload.rate, settings.warmup_s)
     early = []
     for fault in settings.faults:
         begin_ns = fault.time_ns("at") + fault.time_ns("after")

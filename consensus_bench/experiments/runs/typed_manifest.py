@@ -107,6 +107,7 @@ class RecordedTopology(msgspec.Struct, frozen=True):
     date: str = ""
     licence: str = ""
     statistic: str = ""
+    warnings: list[str] = []
     sites: dict[str, _Site] = {}
     rtt_ms: _Matrix = msgspec.field(default_factory=_Matrix)
 
@@ -245,6 +246,11 @@ class Manifest(msgspec.Struct, frozen=True):
         if missing and "format" in manifest:  # otherwise the caller passed only the keys that a function needs
             raise ConfigError(f"manifest.json: missing {', '.join(missing)}; repeat the run")
         return typed
+
+    @property
+    def warnings(self) -> list[str]:
+        """The warnings about the settings and the latency table."""
+        return [*self.ignored_settings, *self.topology.warnings]
 
     def sites_with(self, role: str) -> list[str]:
         """Return the sites of the "witnesses", "learners" or "preferred_leaders"."""

@@ -15,7 +15,7 @@ from consensus_bench.experiments.config.resolve import split_entry
 from consensus_bench.experiments.config.roles import study_roles
 from consensus_bench.experiments.config.scenario import LOCAL_THINK_MS, Scenario
 from consensus_bench.experiments.failover import scenario as failover
-from consensus_bench.experiments.metrics._treatment import faults_before_load
+from consensus_bench.experiments.metrics._treatment import FAULT_COLUMNS, faults_before_load
 from consensus_bench.experiments.metrics.intervals import more_seeds, runs_for
 from consensus_bench.experiments.runs.manifest import Violation
 from consensus_bench.experiments.runs.provenance import code_state_of, hosts_state, process_snapshots, sources_hash
@@ -29,15 +29,7 @@ from consensus_bench.experiments.study.grid import (
     parse_vary,
 )
 from consensus_bench.experiments.study.ignored import ignored_in_study
-from consensus_bench.experiments.study.tasks import (
-    _FAULT_COLUMNS,
-    ELECTIONS,
-    Simulation,
-    Work,
-    columns,
-    shares_of,
-    work_at,
-)
+from consensus_bench.experiments.study.tasks import ELECTIONS, Simulation, Work, columns, shares_of, work_at
 from consensus_bench.experiments.throughput import settings as throughput
 from consensus_bench.experiments.upgrades.scenarios import without_version
 from consensus_bench.experiments.workloads.reading import collected_readings
@@ -176,15 +168,16 @@ def prepare_study(given: Mapping[str, Any], where: str = "", announce: Callable[
     processes: dict[str, Snapshot] = {}
     by_point: list[dict[str, str]] = []
     early_faults: list[str] = []
+    doubts: list[str] = []
     with pinned(sources), collected_readings() as reading:
-        for point, tasks in work_at(data, grid, where, by_point):
+        for point, tasks in work_at(data, grid, where, by_point, doubts):
             if not points:
                 _check_size(len(grid), len(tasks), announce)
             if tasks and isinstance(first := tasks[0], Simulation):
                 processes |= process_snapshots(first.scenario.processes)
                 early_faults = early_faults or faults_before_load(first.run.settings)
                 if first.run.settings.has_faults:
-                    measured = (*columns(""), *_FAULT_COLUMNS)
+                    measured = (*columns(""), *FAULT_COLUMNS)
             by_key = {work.name(): work for work in tasks}
             points.append((point, list(by_key)))
             for key, work in by_key.items():
@@ -195,6 +188,7 @@ def prepare_study(given: Mapping[str, Any], where: str = "", announce: Callable[
         roles = study_roles(data | design, {label: find_protocol(spec) for label, spec in labelled.items()})
         ignored = ignored_in_study(data | design, grid[0], by_point) + early_faults
         warn_of(ignored)
+        ignored += dict.fromkeys(doubts)  # these have been printed
         return Study(data, design, measured, runs, points, code, sources | processes, (*reading,), roles, (*ignored,))
 
 

@@ -28,7 +28,7 @@ from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.failover.run import trial_command
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
 from consensus_bench.experiments.failover.trial import Trial, run_trial, trials
-from consensus_bench.experiments.metrics._treatment import effective_faults
+from consensus_bench.experiments.metrics._treatment import injected_faults
 from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.runs.manifest import single_run_scenario
 from consensus_bench.experiments.runs.measure import NO_ERROR, measure
@@ -48,8 +48,6 @@ Rows: TypeAlias = list[tuple[Any, ...]]
 ELECTIONS: Final = "elections"
 ELECTION_COLUMNS: Final = ("protocol", "seed", "elections", "without_leader", *election_tables.TIMES)
 SEARCH_COLUMNS: Final = ("protocol", "seed", *Maximum._fields)
-_FAULT_COLUMNS: Final = ("cause", "effective_faults")
-"""The last cells of a ``Simulation``'s rows. The results have them only if the study has faults."""
 SAMPLE_OPERATIONS: Final = 1000
 """The approximate number of operations simulated to estimate a run's speed."""
 ELECTION: Final = 12
@@ -151,7 +149,7 @@ class Simulation(msgspec.Struct, frozen=True):
         if result.numbers is None:
             return [], result.checks
         cause = result.numbers.diagnosis.cause if _has_unanswered(result) else None
-        faults = "; ".join(effective_faults(result.numbers.faults, self.run.settings.faults)) or None
+        faults = "; ".join(injected_faults(result.numbers.faults, self.run.settings)) or None
         return [(*row, cause, faults) for row in rows_of_run(self.run, table)], result.checks
 
     def shortened(self) -> Work:
@@ -312,19 +310,24 @@ def columns(kind: str) -> tuple[str, ...]:
 
 
 def work_at(
-    data: Mapping[str, Any], points: Iterable[Point], where: str, ignored: list[dict[str, str]] | None = None
+    data: Mapping[str, Any],
+    points: Iterable[Point],
+    where: str,
+    ignored: list[dict[str, str]] | None = None,
+    doubts: list[str] | None = None,
 ) -> Iterator[tuple[Point, list[Work]]]:
     """Yield each combination of settings in ``points`` with its tasks. ``data`` is the base scenario.
 
-    The ``ignored_settings`` of each combination are appended to ``ignored``. Raises ``ConfigError`` if a combination is
-    invalid.
+    The ``ignored_settings`` of each combination are appended to ``ignored``, and the warnings about its latency table
+    to ``doubts``. Raises ``ConfigError`` if a combination is invalid.
     """
-    ignored = [] if ignored is None else ignored
+    ignored, doubts = [] if ignored is None else ignored, [] if doubts is None else doubts
     if data.get("kind") == ELECTIONS:
         for point in points:
             try:
                 batches = _elections_at(data, point)
                 ignored += [ignored_fields(batch.settings, batch.prepared) for batch in batches[:1]]
+                doubts += [text for batch in batches[:1] for text in batch.prepared.warnings]
                 yield point, [*batches]
             except ConfigError as error:
                 raise ConfigError(f"{f'{where}: ' if where else ''}at {format_point(point)}: {error}") from error
@@ -332,11 +335,13 @@ def work_at(
     if data.get("kind") == throughput.KIND:
         for point, setup in setups(data, points, where, throughput.Throughput.of):
             ignored.append(ignored_settings(setup))
+            doubts += setup.topology.warnings
             yield point, [CapacitySearch(search) for search in searches(setup)]
         return
     for point, setup in setups(data, points, where):
         scenario = setup.scenario
         ignored.append(ignored_settings(setup))
+        doubts += setup.topology.warnings
         if isinstance(scenario, failover.Failover):
             yield point, [FaultTrial(trial, scenario) for trial in trials(setup)]
         else:

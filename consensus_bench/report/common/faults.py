@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
-from consensus_bench.report.common.formatting import Places, display_name, joined
+from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.frames import Frame, records, split_by
 from consensus_bench.report.load import Run
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
@@ -15,7 +14,6 @@ from consensus_bench.simulation.faults.kinds import KINDS, AdminCommand, Fault
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 
 FAULT: Final = "#B22222"
-MISSED: Final = "a fault missed"
 MAX_LABELS: Final = 10
 CHARACTER_INCHES: Final = 0.065
 SHORTEST_SHARE: Final = 0.004
@@ -127,28 +125,6 @@ def without_target(run: Run) -> list[str]:
         for why, names in by_reason.items():
             lines.append(f"{fault['kind']}:{fault['target']} was never injected under {', '.join(names)}{why}")
     return lines
-
-
-def took_effect(faults: Frame) -> Frame:
-    """Select the rows of ``faults.csv`` that had an effect. Those of older releases, without an outcome, all count."""
-    return faults[faults["outcome"].isna() | (faults["outcome"] == TOOK_EFFECT)]
-
-
-def not_ranked(protocols: Sequence[str], reason: str, where: str = "") -> list[str]:
-    """Return a sentence on ``protocols``, if there are any. They are the object of ``reason``."""
-    if not protocols:
-        return []
-    verb, pronoun = ("is", "it") if len(protocols) == 1 else ("are", "them")
-    return [f"{joined(map(display_name, protocols))} {verb} not ranked{where}: {reason} {pronoun}."]
-
-
-def not_recovering(causes: Mapping[str, str], where: str = "") -> list[str]:
-    """Return a sentence for each distinct one of ``causes``, which are by protocol."""
-    sentences = []
-    for cause in dict.fromkeys(causes.values()):
-        names = [display_name(protocol) for protocol in causes if causes[protocol] == cause]
-        sentences.append(f"{joined(names)} {'does' if len(names) == 1 else 'do'} not recover{where}: {cause}.")
-    return sentences
 
 
 def effects(run: Run) -> list[str]:

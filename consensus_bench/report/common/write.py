@@ -35,13 +35,13 @@ def write_run_report(
     """
     check_output(run.folder, *REPORT)
     with phase("writing the report"), writing(run.folder) as stage:
-        write_page(stage, title, [*_ignored_sections(run.recorded), *limit_sections(run.recorded), *parts], draw(stage))
+        write_page(stage, title, [*_warning_sections(run.recorded), *limit_sections(run.recorded), *parts], draw(stage))
     return run.folder / "report.html"
 
 
-def _ignored_sections(recorded: Manifest) -> list[Section]:
-    warnings = [f"Warning: {sentence}." for sentence in recorded.ignored_settings]
-    return [Section("ignored", "Ignored settings", warnings=warnings)] if warnings else []
+def _warning_sections(recorded: Manifest) -> list[Section]:
+    warnings = [f"Warning: {sentence}." for sentence in recorded.warnings]
+    return [Section("ignored", "Warnings", warnings=warnings)] if warnings else []
 
 
 def write_summary(run: Folder) -> Path:

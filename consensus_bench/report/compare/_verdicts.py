@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import math
 
-from consensus_bench.experiments.metrics._treatment import missed_faults
-from consensus_bench.report.common.faults import MISSED, not_ranked, took_effect
+from consensus_bench.experiments.metrics._treatment import load_start_s, missed
+from consensus_bench.report.common._verdicts import injected_rows
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.frames import split_by
 from consensus_bench.report.load import Run
@@ -16,15 +16,14 @@ def spared(run: Run) -> list[str]:
     """Return the protocols that a fault missed although it hit another. Unlisted faults count by their kind."""
     if not len(run.faults) or not len(run.summary):
         return []
-    listed = [fault_line(parse_fault(fault)) for fault in run.recorded.scenario.faults]
-    rows = took_effect(run.faults)
+    scenario, workload = run.recorded.scenario, run.recorded.workload
+    listed = [fault_line(parse_fault(fault)) for fault in scenario.faults]
+    rows = injected_rows(run.faults, load_start_s(workload.keys, workload.rate, scenario.warmup))
     rows = rows.assign(fault=rows["fault"].where(rows["fault"].isin(listed), rows["kind"]))
-    effective = rows.groupby(["seed", "protocol"])["fault"].agg(set)
-    missed = missed_faults(
-        {name: effective.get((seed, name), ()) for name in runs["protocol"].unique()}
-        for seed, runs in split_by(run.summary, "seed").items()
-    )
-    return [name for name in run.protocols if name in missed]
+    injected, found = rows.groupby(["seed", "protocol"])["fault"].agg(set), set[str]()
+    for seed, runs in split_by(run.summary, "seed").items():
+        found |= missed({name: injected.get((seed, name), ()) for name in runs["protocol"].unique()})
+    return [name for name in run.protocols if name in found]
 
 
 def without_spared(run: Run) -> Run:
@@ -40,8 +39,3 @@ def growing(run: Run) -> list[str]:
     """Return the protocols whose median latency grows with the run. They cannot lead, even in availability."""
     medians = overall(run)["p50_ms"]
     return list(medians.index[medians == math.inf])
-
-
-def spared_note(run: Run) -> list[str]:
-    """Return a sentence on the protocols that are ``spared``, if there are any."""
-    return not_ranked(spared(run), MISSED)

@@ -8,17 +8,17 @@ from typing import Final
 
 import msgspec
 
+from consensus_bench.report.common._verdicts import MISSED, not_ranked, not_recovering
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import TOO_SHORT, coordinated_omission, too_short_for
 from consensus_bench.report.common.checks import alerts, safety
 from consensus_bench.report.common.conditions import conditions
-from consensus_bench.report.common.faults import not_recovering
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.common.lag import falling_behind
 from consensus_bench.report.common.members import member_lines
 from consensus_bench.report.common.page import MISSING, Section, Table, latency_cell
 from consensus_bench.report.common.roles import leadership_lines, role_lines
-from consensus_bench.report.compare._verdicts import spared_note
+from consensus_bench.report.compare._verdicts import spared
 from consensus_bench.report.compare.best import SIMILAR as SIMILAR
 from consensus_bench.report.compare.conclusions import conclusions
 from consensus_bench.report.compare.rows import _causes, _scorecard_column, score_rows
@@ -96,7 +96,7 @@ def _verdict_notes(run: Run) -> list[str]:
     causes, crashes = _causes(run), _scorecard_column(run, "failover_cause").dropna()
     after_crash = {str(name): Places(run.recorded).named(cause) for name, cause in crashes.items()}
     down = [*not_recovering(causes), *not_recovering(after_crash, " from a leader crash")]
-    return [*down, *_no_mean(run, explained=causes), *spared_note(run)]
+    return [*down, *_no_mean(run, explained=causes), *not_ranked(spared(run), MISSED)]
 
 
 def _no_mean(run: Run, explained: Collection[str]) -> list[str]:

@@ -7,13 +7,14 @@ from collections.abc import Collection
 from typing import Final
 
 from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS
-from consensus_bench.experiments.metrics._treatment import missed_faults
+from consensus_bench.experiments.metrics._treatment import missed
 from consensus_bench.experiments.metrics.intervals import median_interval, quantile
 from consensus_bench.experiments.runs.tables import ALL
+from consensus_bench.report.common._verdicts import MISSED, injected_rows, not_ranked, not_recovering
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import with_local_reads
 from consensus_bench.report.common.conditions import conditions
-from consensus_bench.report.common.faults import MISSED, not_ranked, not_recovering, outcomes, took_effect
+from consensus_bench.report.common.faults import outcomes
 from consensus_bench.report.common.formatting import display_name, joined, plural
 from consensus_bench.report.common.groups import with_several_groups
 from consensus_bench.report.common.impact import (
@@ -117,6 +118,8 @@ def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str
     left_out, causes = _unranked(run, fault), _causes(run, fault)
     elections = {name: ms for name, ms in elections.items() if name not in left_out}
     ranked = {name: times for name, times in _times(run, fault).items() if name not in (*elections, *left_out)}
+    ranked |= {name: [0.0] for name in _unaffected(run, fault) if name not in left_out}
+    medians = {name: quantile(times, 0.5) for name, times in ranked.items()} | medians
     clauses = []
     for tied in _ties(ranked):
         own = [medians[name] for name in tied]
@@ -200,14 +203,22 @@ def _causes(run: FailoverResults, fault: str) -> dict[str, str]:
     return causes
 
 
+def _unaffected(run: FailoverResults, fault: str) -> list[str]:
+    """Return the protocols under which ``fault`` was injected, but never had an effect. They have no trials."""
+    rows = run.injected[(run.injected["fault"] == fault) & (run.injected["kind"] == run.definition(fault).kind)]
+    names = {*rows["protocol"]} - {*run.trials_of(fault)["protocol"], *(v.protocol for v in run.recorded.violations)}
+    return [name for name in run.protocols if name in names]
+
+
 def _unranked(run: FailoverResults, fault: str) -> dict[str, str]:
     """Return the reason for each protocol that cannot be ranked by the trials of ``fault``."""
-    kinds = took_effect(run.injected[run.injected["fault"] == fault]).groupby("protocol")["kind"].agg(set)
+    kinds = injected_rows(run.injected[run.injected["fault"] == fault]).groupby("protocol")["kind"].agg(set)
     violated = {each.protocol for each in run.recorded.violations}
-    missed = missed_faults([{name: kinds.get(name, ()) for name in run.protocols if name not in violated}])
+    spared = missed({name: kinds.get(name, ()) for name in run.protocols if name not in violated})
     shares = run.trials_of(fault).groupby("protocol")["overloaded"].mean()
     overloaded = shares.index[shares >= 0.5] if len(run.protocols) > 1 else ()
-    return dict.fromkeys(overloaded, "even before the fault, the load saturates") | dict.fromkeys(missed, MISSED)
+    reasons = dict.fromkeys(overloaded, "even before the fault, the load saturates")
+    return reasons | {name: MISSED for name in run.protocols if name in spared}
 
 
 def _verdict_notes(run: FailoverResults, concluded: Collection[str] = ()) -> list[str]:

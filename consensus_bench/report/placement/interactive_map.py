@@ -60,6 +60,7 @@ def write_planner(
         title="Replica placement",
         source=", ".join(text for text in (topology.name, topology.date) if text != NOT_STATED),
         ranking=_ranking(topology, choices, today),
+        warnings=topology.warnings,
         sections=sections,
         settings=settings,
         downtime_sentence=downtime_sentence,

@@ -235,6 +235,7 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
         "limits": msgspec.to_builtins(plan.limits),
         "role_effects": [_effect_as_data(each, plan.prices) for each in plan.role_effects],
         "not_applicable": plan.not_applicable,
+        **({"warnings": list(plan.topology.warnings)} if plan.topology.warnings else {}),
         "traffic": [
             {
                 "protocol": each.protocol,

@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from consensus_bench.experiments.study.grid import has_local_reads
 from consensus_bench.experiments.study.store import RESULTS, unfinished_runs
+from consensus_bench.report.common._verdicts import MISSED, not_ranked
 from consensus_bench.report.common.brief import Brief, print_brief
 from consensus_bench.report.common.caveats import (
     TOO_SHORT,
     coordinated_omission,
 )
-from consensus_bench.report.common.faults import MISSED, not_ranked
 from consensus_bench.report.common.formatting import display_name, joined, percent, plural
 from consensus_bench.report.common.impact import outage_text
 from consensus_bench.report.common.page import MISSING, Section, Table, collapsed, number, print_lines, print_table

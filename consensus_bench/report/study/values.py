@@ -8,7 +8,7 @@ from pathlib import Path
 from statistics import fmean, median
 from typing import Any, Final, NamedTuple
 
-from consensus_bench.experiments.metrics._treatment import missed_faults
+from consensus_bench.experiments.metrics._treatment import missed
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.study.store import read_results
@@ -194,13 +194,13 @@ class StudyValues(Folder):
     @cached_property
     def spared(self) -> set[Any]:
         """Each combination and protocol that a fault missed, although it hit another protocol."""
-        if "effective_faults" not in self.results or not self.results["effective_faults"].count():
+        if "injected_faults" not in self.results or not self.results["injected_faults"].count():
             return set()
-        seeds: dict[Any, dict[int, dict[str, list[str]]]] = {}
-        runs = self.results.groupby([*self.keys, "protocol", "seed"])["effective_faults"].first().fillna("")
+        seeds: dict[Any, dict[str, list[str]]] = {}
+        runs = self.results.groupby([*self.keys, "protocol", "seed"])["injected_faults"].first().fillna("")
         for (*point, protocol, seed), cell in zip(runs.index, runs, strict=True):
-            seeds.setdefault((*point,), {}).setdefault(seed, {})[protocol] = cell.split("; ") if cell else []
-        return {(*point, name) for point, by_seed in seeds.items() for name in missed_faults(by_seed.values())}
+            seeds.setdefault((*point, seed), {})[protocol] = cell.split("; ") if cell else []
+        return {(*point, name) for (*point, _), injected in seeds.items() for name in missed(injected)}
 
     @cached_property
     def growing(self) -> set[Any]:

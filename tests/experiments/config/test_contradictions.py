@@ -73,6 +73,42 @@ def test_only_gross_contradictions_in_use_count(times, replicas, clients, warnin
     assert len(warn_of_contradictions(load_topology(table(*times)), replicas, clients)) == warnings
 
 
+def line_with_a_high_row(both_ways):
+    """Five sites, 10 ms apart on a line. The row from a to b is 300 ms instead of 10."""
+    times = {(a, b): 10 * abs(i - j) for i, a in enumerate("abcde") for j, b in enumerate("abcde") if a != b}
+    times |= {("a", "b"): 300, ("b", "a"): 300 if both_ways else 10}
+    Path("rtt.csv").write_text("from,to,rtt_ms\n" + "".join(f"{a}1,{b}1,{ms}\n" for (a, b), ms in times.items()))
+    return "rtt.csv"
+
+
+@pytest.mark.parametrize("both_ways", [False, True])
+@pytest.mark.parametrize(("user", "warns"), [("a1", True), ("e1", False)])
+def test_plan_warns_of_a_high_row_only_if_it_kept_a_candidate_out(both_ways, user, warns, monkeypatch):
+    monkeypatch.setattr(planning, "_write", lambda *_: None)
+    file = line_with_a_high_row(both_ways)
+    result = consensus_bench.plan([user], topology=file, replicas=3, protocols=["raft"], no_proof=True)
+    assert not any("b1" in each.replicas for each in result.plan.rows)
+    assert any("300 ms" in text and "b1" in text for text in result.to_dict().get("warnings", ())) == warns
+
+
+SHORT = {"protocols": ["raft"], "seeds": 1, "jobs": 1, "duration": 1.5, "clients": 1}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "command",
+    [
+        lambda **keys: consensus_bench.compare(**keys, **SHORT, no_sweeps=True).write_report(),
+        lambda **keys: consensus_bench.study(**keys, **SHORT, vary={"size": [8]}).write_report(),
+        lambda **keys: consensus_bench.elections(**keys, sites="elm,fir,oak", trials=5, jobs=1).write_report(),
+        lambda **keys: consensus_bench.plan(["elm", "oak"], **keys, replicas=3, no_proof=True).folder / "plan.html",
+    ],
+    ids=["compare", "study", "elections", "plan"],
+)
+def test_the_report_repeats_the_warning(command):
+    assert "is 154 ms, but 60 ms in reverse" in command(topology=table(), out="run").read_text()
+
+
 def test_a_run_records_the_warning():
     assert len(prepare(make_scenario({"topology": table()})).topology.warnings) == 1
 
