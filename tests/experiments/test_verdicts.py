@@ -145,6 +145,7 @@ def test_failover_ranks_a_protocol_that_the_fault_does_not_hurt(tmp_path):
     keys = {"protocols": ["raft", "epaxos"], "rate": 20, "faults": [f"slow-link:{B}|{C},delay=50ms"]}
     brief = brief_of(cb.failover(**SMALL, **keys, at=2, duration=3.5, out=tmp_path).run)
     assert "Raft" in brief.conclusions[0] and not any("Raft" in text for text in brief.warnings)
+    assert (brief.table.columns[-1], brief.table.rows[0][-1]) == ("Raft", "no effect")
 
 
 @pytest.mark.parametrize(

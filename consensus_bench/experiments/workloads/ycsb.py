@@ -34,7 +34,7 @@ _VARIANTS: Final = {
     r"limit\.ops": "target",
 }
 """Maps the names that YCSB-cpp and other variants of YCSB use to the supported ones."""
-_MAY_BE_SKEW: Final = re.compile(r"zipf|^[^.]*(?:theta|skew)[^.]*$", re.I)
+_MAY_BE_SKEW: Final = re.compile(r"zipf|^(?!.*clock)[^.]*(?:theta|skew)[^.]*$", re.I)
 _USED_ONLY_BY: Final = {
     "zipfianconstant": ("scrambled", "latest"), "hotspotdatafraction": ("hotspot",), "hotspotopnfraction": ("hotspot",)
 }  # fmt: skip

@@ -80,7 +80,9 @@ def _has_local_reads(run: FailoverResults) -> bool:
 def fault_table(run: FailoverResults, fault: str) -> Table:
     """Tabulate the downtime and the latency around one fault."""
     table = overview("", compared_trials(run, fault), run.surviving_sites(fault), shares=run.recorded.shares)
-    return Table("", ["Downtime of writes" if _has_local_reads(run) else "", *table.columns[1:]], table.rows)
+    unaffected = [display_name(name) for name in _unaffected(run, fault)]
+    rows = [[*row, *("" if number else NO_EFFECT for _ in unaffected)] for number, row in enumerate(table.rows)]
+    return Table("", ["Downtime of writes" if _has_local_reads(run) else "", *table.columns[1:], *unaffected], rows)
 
 
 def _table_of_faults(run: FailoverResults) -> Table:

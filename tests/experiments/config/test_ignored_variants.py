@@ -84,3 +84,7 @@ def test_the_setup_line_shows_the_constant():
         )
 
     assert "Zipfian constant 0.3" in conditions._workload(Run)
+
+
+def test_clock_skew_is_not_taken_for_the_skew_of_keys():
+    assert parse_ycsb("recordcount=10\nreadproportion=1\nupdateproportion=0\nclockskew=5", "w")[1] == ["clockskew"]
