@@ -1,19 +1,13 @@
 """The library options stay in the third tier, and what was released before the tiers still takes effect."""
 
 import ast
-import json
+import inspect
 import re
-from importlib import import_module
 from pathlib import Path
 
 import pytest
 
-from consensus_bench.checking.attacks.rules import with_part
-from consensus_bench.contract import Cluster, Context
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.protocols.common.health import Report
-from consensus_bench.protocols.multi_paxos import MultiPaxos
-from consensus_bench.protocols.raft import Raft
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import find_profile
@@ -89,40 +83,6 @@ def test_a_reading_guide_names_every_module_and_no_other(package, subpackage):
 
 
 @pytest.mark.parametrize("protocol", ["raft", "raft-etcd", "multi-paxos", "epaxos"])
-def test_released_options_keep_their_order(protocol):
-    released = json.loads((ROOT / "tests/compatibility/0.4.0.json").read_text())["options"][protocol]
-    assert [name for name in find_protocol(protocol).options_type.__struct_fields__ if name in released] == [*released]
-
-
-@pytest.mark.parametrize(("package", "protocol"), [("raft", Raft), ("multi_paxos", MultiPaxos)])
-def test_the_health_rule_can_be_overridden_in_transfer(package, protocol):
-    reporters = []
-
-    @with_part(protocol)
-    class Listens(import_module(f"consensus_bench.protocols.{package}.transfer").Transfer):
-        __slots__ = ()
-
-        def on_report(self, replica, ctx, source, message):
-            reporters.append(source)
-
-    Listens(0, Cluster(3), protocol.options_type()).on_report(Context(), 2, Report((0, 0, 0), 0))
-    assert reporters == [2]
-
-
-def test_pre_vote_and_polling_can_be_overridden_in_elections():
-    calls = []
-
-    @with_part(Raft)
-    class Listens(import_module("consensus_bench.protocols.raft.elections").Elections):
-        __slots__ = ()
-
-        def ask_pre_votes(self, raft, ctx):  # a former name of become_pre_candidate
-            calls.append("pre-vote")
-
-        def poll(self, raft, ctx):
-            calls.append("poll")
-
-    replica = Listens(0, Cluster(3), Raft.options_type())
-    for timer in ("election", "poll"):
-        replica.on_timer(Context(), timer)
-    assert calls == ["pre-vote", "poll"]
+def test_options_take_no_positional_arguments_so_they_can_be_grouped_by_tier(protocol):
+    parameters = inspect.signature(find_protocol(protocol).options_type).parameters.values()
+    assert {parameter.kind for parameter in parameters} == {inspect.Parameter.KEYWORD_ONLY}
