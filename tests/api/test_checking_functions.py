@@ -47,6 +47,7 @@ def test_liveness_returns_what_it_writes(tmp_path):
     assert consensus_bench.replay(tmp_path / "lasso.json").ok
 
 
+@pytest.mark.slow
 def test_the_schedule_of_epaxos_is_a_livelock():
     assert consensus_bench.liveness("epaxos").livelocks == {"schedule": True}
 

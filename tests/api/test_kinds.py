@@ -89,6 +89,7 @@ def test_an_interrupted_experiment_resumes_and_writes_the_same_tables(kind, fini
     assert data_files(tmp_path) == data_files(finished(kind).folder)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", EVERY_KIND)
 def test_the_saved_scenario_repeats_the_experiment(kind, finished, tmp_path):
     first = finished(kind)
@@ -99,6 +100,7 @@ def test_the_saved_scenario_repeats_the_experiment(kind, finished, tmp_path):
     assert data_files(tmp_path) == data_files(first.folder)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", EVERY_KIND)
 def test_limits_are_in_the_result_the_manifest_and_at_the_top_of_the_report(kind, finished):
     result = finished(kind, limits=LIMITS[kind])
@@ -167,6 +169,7 @@ def test_mypy_knows_the_tables_and_rejects_misspelled_ones(tmp_path):
     assert [lines[int(number) - 1] for number in errors] == lines[-len(misspelled) :], checked.stdout + checked.stderr
 
 
+@pytest.mark.slow
 def test_a_percentile_of_too_few_samples_gives_status_3(tmp_path, monkeypatch):
     skip_reports(monkeypatch)
 

@@ -13,6 +13,7 @@ from xml.etree import ElementTree
 import pandas as pd
 import pytest
 from blank_figures import skip_rendering, skip_reports
+from checking_helpers import slow_except
 from click.testing import CliRunner
 
 import consensus_bench
@@ -79,6 +80,7 @@ def test_plot_example_and_its_files():
     assert {file.suffix for file in plot.files if file.is_file()} == {".pdf", ".svg", ".png", ".tex"}
 
 
+@pytest.mark.slow
 def test_the_cli_reuses_results_written_by_the_api(monkeypatch):
     skip_reports(monkeypatch)
     result = consensus_bench.compare(**TINY, limits={"raft": {"p99_ms": 1}}, out="run")
@@ -162,11 +164,15 @@ def test_invalid_arguments_are_rejected_before_any_work(name, arguments, cause):
     assert not list(Path().iterdir())
 
 
-@pytest.mark.parametrize("options", [{"thrifty": True}, {"raft": {"thrifty": True}}, ["raft.thrifty=true"]])
+@pytest.mark.parametrize(
+    "options",
+    slow_except([{"thrifty": True}, {"raft": {"thrifty": True}}, ["raft.thrifty=true"]], {"raft": {"thrifty": True}}),
+)
 def test_compare_accepts_options_in_the_same_forms_as_soak(options):
     assert consensus_bench.compare(**TINY, options=options).manifest["options"]["raft"]["thrifty"] is True
 
 
+@pytest.mark.slow
 def test_plan_accepts_shares_as_a_series():
     shares, candidates = pd.Series({"Frankfurt": 1, "London": 9}), ["Frankfurt", "Dublin", "London"]
     result = consensus_bench.plan(shares, protocols=["raft"], candidates=candidates, no_proof=True)

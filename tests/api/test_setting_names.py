@@ -9,6 +9,7 @@ import click
 import numpy as np
 import pytest
 import tomli_w
+from checking_helpers import slow_except
 from click.testing import CliRunner
 
 import consensus_bench
@@ -126,6 +127,7 @@ def test_flag_keyword_and_key_give_the_same_scenario(command, scenario_of):
         assert first != default and all(each == first for each in rest), name
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", COMPARE_IS_FAST)
 def test_every_setting_of_a_kind_works_in_run_and_study(kind, scenario_of):
     Path(f"{kind}.toml").write_text(f'version = 4\nkind = "{kind}"')
@@ -160,6 +162,7 @@ def test_a_study_can_vary_every_setting_that_is_not_fixed(kind):
             assert ([*point], len(tasks)) == ([setting.name], 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", COMPARE_IS_FAST)
 def test_the_recorded_command_gives_the_same_settings(kind, scenario_of):
     record = {"elections": elections_command}.get(kind, lambda given: command_line(given, kind, type(given)()))
@@ -287,7 +290,7 @@ def test_a_study_varies_settings_by_their_names():
 
 
 @pytest.mark.parametrize("command", COMPARE_IS_FAST)
-@pytest.mark.parametrize("value", [5, -1.5, True, "?", [5], [[]], {"a": 5}], ids=repr)
+@pytest.mark.parametrize("value", slow_except([5, -1.5, True, "?", [5], [[]], {"a": 5}], "?", [[]]), ids=repr)
 def test_a_value_of_the_wrong_type_is_never_an_internal_error(command, value, scenario_of):
     for name in (*VALUES, "options", "table", "limits"):
         for form in (as_keyword, as_key):

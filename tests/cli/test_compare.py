@@ -196,6 +196,7 @@ _scenarios = st.fixed_dictionaries(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=25, deadline=None)
 @given(_scenarios)
 def test_the_manifest_command_reproduces_the_scenario(data: dict[str, Any]) -> None:
@@ -215,12 +216,14 @@ def test_output_is_the_summary_and_the_report_path(tmp_path: Path) -> None:
     assert result.stderr == ""  # no progress bar in a pipe
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_no_report")
 def test_the_details_are_not_suggested_after_the_details(tmp_path: Path) -> None:
     result = invoke(*QUICK, "--details", "--out", str(tmp_path / "run"))
     assert shlex.split(result.stdout.splitlines()[-1])[2:] == ["view", str(tmp_path / "run")]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_no_report")
 def test_quiet_prints_the_path_alone(tmp_path: Path) -> None:
     assert invoke(*QUICK, "--out", str(tmp_path / "run"), "--quiet").stdout == f"{tmp_path / 'run' / 'report.html'}\n"
@@ -259,6 +262,7 @@ def test_a_violation_exits_with_1_and_prints_a_replay_command(tmp_path: Path) ->
     assert again.exit_code == 1
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_no_report")
 def test_a_file_matches_the_flags_and_flags_override_it(tmp_path: Path) -> None:
     invoke(*QUICK, "--out", str(tmp_path / "flags"))

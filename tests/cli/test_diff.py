@@ -11,6 +11,7 @@ import numpy as np
 import pandas as pd
 import pytest
 import run_folder
+from checking_helpers import slow_if
 from click.testing import CliRunner
 from released import unpack
 from scipy.stats import ttest_rel
@@ -64,12 +65,12 @@ def scaled(tmp_path: Path, measure: str, factors: list[float]) -> str:
 @pytest.mark.parametrize(
     ("measure", "factors", "threshold", "status"),
     [
-        ("mean_ms", [1, 1, 1, 1], "0", 0),
+        slow_if(True, "mean_ms", [1, 1, 1, 1], "0", 0),
         ("mean_ms", [1.05, 1.06, 1.05, 1.06], "1%", 1),
-        ("mean_ms", [1.05, 1.06, 1.05, 1.06], "10%", 0),
-        ("mean_ms", [0.9, 0.9, 0.91, 0.9], "1%", 0),  # faster
-        ("throughput_ops", [0.9, 0.9, 0.91, 0.9], "1%", 1),
-        ("mean_ms", [1.5, 0.8, 1.3, 0.9], "1%", 0),  # not significant
+        slow_if(True, "mean_ms", [1.05, 1.06, 1.05, 1.06], "10%", 0),
+        slow_if(True, "mean_ms", [0.9, 0.9, 0.91, 0.9], "1%", 0),  # faster
+        slow_if(True, "throughput_ops", [0.9, 0.9, 0.91, 0.9], "1%", 1),
+        slow_if(True, "mean_ms", [1.5, 0.8, 1.3, 0.9], "1%", 0),  # not significant
     ],
 )
 def test_a_regression_beyond_the_threshold_exits_with_1(
@@ -141,6 +142,7 @@ def test_failover_is_compared_at_the_worst_site(tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_slower_elections_are_a_regression(tmp_path: Path) -> None:
     for name, low in (("a", 300), ("b", 330)):
         settings = Elections(election_timeout=(low, 600), trials=30)
@@ -197,6 +199,7 @@ def test_every_declared_metric_can_regress(tmp_path: Path, table: str) -> None:
     assert worse(*reversed(folders)) == set()
 
 
+@pytest.mark.slow
 def test_every_declared_metric_of_a_study_of_elections_can_regress(tmp_path: Path) -> None:
     names, common = experiment("elections").measurements[0].metrics, {"down": [1], "protocol": "raft", "seed": 1}
     before, after = (study(tmp_path / str(value), common | dict.fromkeys(names, value)) for value in (1.0, 2.0))

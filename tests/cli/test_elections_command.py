@@ -35,6 +35,7 @@ def test_the_folder_holds_trials_quantiles_figure_and_report(tmp_path: Path) -> 
         assert (out / name).stat().st_size > 0
 
 
+@pytest.mark.slow
 def test_the_report_names_the_protocol_and_the_cities(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_rendering(monkeypatch)
     arguments = ["--sites", "us-east-2:2,Dublin", "--runs", "3", "--jobs", "1", "--out", str(tmp_path / "run")]

@@ -54,6 +54,7 @@ def test_json_and_limits(tmp_path: Path) -> None:
     assert invoke("failover", *QUICK, "--out", str(tmp_path / "run"), "--limit", "unavailable_ms=100")[0] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("no_report")
 def test_report_names_a_missing_table(tmp_path: Path) -> None:
     invoke("failover", *QUICK, "--quiet", "--out", str(tmp_path / "run"))
@@ -97,6 +98,7 @@ def test_the_manifest_command_and_the_saved_file_repeat_the_run(tmp_path: Path) 
         assert "nothing was run" in invoke(command, str(saved), "--out", str(tmp_path / "run"))[1]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("no_report")
 def test_a_scenario_file_matches_the_flags(tmp_path: Path) -> None:
     """A handwritten file needs no ``kind``."""

@@ -44,6 +44,7 @@ def test_an_undocumented_option_has_an_empty_description() -> None:
     assert option_table(Plain)["heartbeat_ms"]["about"] == option_table(Options)["heartbeat_ms"]["about"] != ""
 
 
+@pytest.mark.slow
 def test_text_output_shows_defaults() -> None:
     text = CliRunner().invoke(list_command, ["protocols"]).stdout
     assert text.startswith("protocols:\n")
@@ -57,6 +58,7 @@ def test_text_output_shows_defaults() -> None:
     assert f"\n  dropping-link: {description}\n    rate=0.1\n" in text
 
 
+@pytest.mark.slow
 def test_lines_wrap_at_the_terminal_width(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     monkeypatch.setenv("COLUMNS", "78")

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 from blank_figures import skip_rendering
+from checking_helpers import slow_if
 from matplotlib.figure import Figure
 from released import SNAPSHOTS, invoke, unpack
 from small import SITES
@@ -104,7 +105,7 @@ def test_user_file_with_an_output_name_stops_the_command_before_any_work(command
         assert files(str(number)) == {name: b"mine"}
 
 
-@pytest.mark.parametrize("command", OTHER_WRITERS)
+@pytest.mark.parametrize("command", [slow_if(name in ("plot", "topology"), name) for name in OTHER_WRITERS])
 def test_other_commands_do_not_overwrite_user_files(command: str) -> None:
     arguments, name = OTHER_WRITERS[command]
     write_user_file(name)
@@ -133,8 +134,8 @@ CALIBRATED = 'base = "zero"\nname = "calibrated"\nreceive_us = 5.0\n'
     "writer",
     [
         "view compare --out",
-        "view compare --format perfetto --out",
-        f"{LIVE} --calibrate",
+        slow_if(True, "view compare --format perfetto --out"),
+        slow_if(True, f"{LIVE} --calibrate"),
         "explore basic-paxos --trace",
     ],
 )

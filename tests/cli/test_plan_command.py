@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 from blank_figures import skip_rendering, skip_reports
+from checking_helpers import slow_except
 from click.testing import CliRunner
 from rich.console import Console
 from text_checks import in_order, mentions
@@ -102,7 +103,7 @@ NEAR = {("a", "b"): 15.5, ("a", "c"): 16.5, ("b", "c"): 28}
 SETTING_OF = {"etcd": "--election-timeout=", "Consul": "raft_multiplier", "CockroachDB": "COCKROACH_RAFT"}
 
 
-@pytest.mark.parametrize("system", SETTING_OF)
+@pytest.mark.parametrize("system", slow_except(SETTING_OF, "etcd"))
 def test_the_terminal_shows_the_chosen_system_and_the_files_all(system, tmp_path):
     output = plan(tmp_path, "--topology", write_table(tmp_path, NEAR), "--users", "a", "--system", system)
     assert [name for name, setting in SETTING_OF.items() if setting in output] == [system]
@@ -110,6 +111,7 @@ def test_the_terminal_shows_the_chosen_system_and_the_files_all(system, tmp_path
         assert all(setting in (tmp_path / name).read_text(encoding="utf-8") for setting in SETTING_OF.values())
 
 
+@pytest.mark.slow
 def test_the_settings_follow_the_protocol(tmp_path):
     args = ["--topology", write_table(tmp_path, NEAR), "--users", "a", "--protocols"]
     output = plan(tmp_path, *args, "raft-hashicorp")
@@ -151,6 +153,7 @@ def test_downtime_target_limits_the_distance_between_replicas(tmp_path: Path) ->
     assert anywhere["plans"][0]["mean_ms"] < near["plans"][0]["mean_ms"]
 
 
+@pytest.mark.slow
 def test_zone_rtt_is_applied(tmp_path: Path) -> None:
     """The value reaches the search, plan.html and plan.toml."""
     args = "--users Virginia --replicas 3 --per-region 3 --candidates Virginia,Dublin --protocols raft --json".split()
@@ -179,6 +182,7 @@ def write_table(tmp_path: Path, rtt_ms: dict[tuple[str, str], float]) -> str:
     return str(tmp_path / "rtt.csv")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("share", "replicas"), [(0.001, 3), (0.1, 5)])
 def test_fewer_replicas_win_a_near_tie(tmp_path: Path, share: float, replicas: int) -> None:
     """With equal round trips, more replicas help only the few users at the fourth site."""
@@ -211,6 +215,7 @@ def test_a_name_with_a_comma_is_one_site_in_flags_and_simulations(tmp_path: Path
     assert 3000 < simulated["region_dies_ms"] < 3350, "the client timeout and at most two round trips"
 
 
+@pytest.mark.slow
 def test_timeouts_are_in_the_scenario(tmp_path: Path) -> None:
     args = (
         "--users",
@@ -253,6 +258,7 @@ def test_simulated_mean_matches_the_planned_mean(tmp_path: Path) -> None:
     assert f"Raft {overall(run).loc['raft', 'sites_mean_ms']:.0f} ms" in first_paragraph(run)
 
 
+@pytest.mark.slow
 def test_sites_with_missing_rtts_get_no_replica(tmp_path: Path) -> None:
     (table := tmp_path / "mine.csv").write_text(
         ";Frankfurt (eu-central-1);Virginia;Irland;Berlin;Lima\nFrankfurt (eu-central-1);;92,4;25,1;14,5;201,9\n"
@@ -311,7 +317,11 @@ def test_invalid_input_is_rejected_before_any_work(tmp_path: Path, args: list[st
 
 
 @pytest.mark.parametrize(
-    "flags", ["--protocols epaxos", "--protocols multi-paxos", "--read-by quorum --read-percent 50", "--read-by quorum"]
+    "flags",
+    slow_except(
+        ["--protocols epaxos", "--protocols multi-paxos", "--read-by quorum --read-percent 50", "--read-by quorum"],
+        "--protocols epaxos",
+    ),
 )
 def test_a_runnable_raft_plan_is_always_written(tmp_path, flags):
     table = write_table(tmp_path, dict.fromkeys(combinations(["oak", "elm", "fir"], 2), 40))

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from blank_figures import skip_reports
+from checking_helpers import slow_if
 from click.testing import CliRunner
 
 from consensus_bench.cli import group
@@ -47,7 +48,9 @@ def test_plan_saves_the_overrides() -> None:
     assert prepare(load_scenario(Path("out/plan.toml"))).topology.rtt("elm", "oak") == 50
 
 
-@pytest.mark.parametrize("command", [f"compare {SHORT} --duration 2 --no-sweeps", "elections --runs 3 --jobs 1"])
+@pytest.mark.parametrize(
+    "command", [slow_if(True, f"compare {SHORT} --duration 2 --no-sweeps"), "elections --runs 3 --jobs 1"]
+)
 def test_a_run_saves_the_overrides(command: str) -> None:
     run(f"{command} {TABLE} {SITES}")
     again = json.loads(Path("out/manifest.json").read_text())["command"]

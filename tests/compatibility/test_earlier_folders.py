@@ -98,6 +98,7 @@ def test_the_advice_for_a_killed_study_can_be_followed(release):
     assert len(consensus_bench.load(f"old study-{this_release()}")) == len(table)
 
 
+@pytest.mark.slow
 def test_a_killed_study_is_read_without_its_code(monkeypatch):
     def killed(*_):
         raise SystemExit

@@ -8,6 +8,7 @@ import tomllib
 import pandas as pd
 import pytest
 from blank_figures import skip_rendering, skip_reports
+from checking_helpers import slow_except
 from interface import columns
 from released import OLDEST_IS_FAST, RELEASES, SNAPSHOTS, files, invoke, unpack
 
@@ -56,7 +57,7 @@ def _no_rendering(monkeypatch):
     skip_rendering(monkeypatch)
 
 
-@folders(*TABLES, "elections", "study")
+@folders(*TABLES, "elections", "study", slow=["live-compare"])
 def test_folder_loads_without_losing_values(release, kind, tmp_path):
     folder = unpack(release, kind, tmp_path)
     loaded = consensus_bench.load(folder)
@@ -106,7 +107,7 @@ def test_saved_scenario_resolves_to_the_options_that_it_ran_with(release, kind, 
         ]
 
 
-@pytest.mark.parametrize("release", RELEASES[1:])
+@pytest.mark.parametrize("release", slow_except(RELEASES[1:], RELEASES[1]))
 def test_saved_study_and_plan(release, tmp_path):
     assert len(prepare_study(read_toml(unpack(release, "study", tmp_path) / "scenario.toml")).runs) == 6
     assert prepare(load_scenario(unpack(release, "plan/plan.toml", tmp_path))).leader_site == "us-east-1"
@@ -120,7 +121,7 @@ def test_profile_file_keeps_its_costs(release, tmp_path):
     assert costs and {key: getattr(profile, key) for key in costs} == costs
 
 
-@pytest.mark.parametrize("release", RELEASES[2:])
+@pytest.mark.parametrize("release", slow_except(RELEASES[2:], RELEASES[2]))
 def test_experiment_files_keep_their_cases(release, tmp_path):
     for path in (
         *unpack(release, "published", tmp_path).iterdir(),
@@ -163,7 +164,7 @@ def test_example_protocol_runs(release, tmp_path):
 @pytest.mark.parametrize(
     "kind",
     [
-        *("elections", "plan", "topology", "reproduce"),
+        *slow_except(("elections", "plan", "topology", "reproduce"), "elections", "topology"),
         *(pytest.param(kind, marks=pytest.mark.slow) for kind in ("compare", "failover", "soak", "study")),
         *(pytest.param(kind, marks=pytest.mark.slow) for kind in ("throughput", "live-compare", "live-failover")),
     ],

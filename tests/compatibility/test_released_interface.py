@@ -11,6 +11,7 @@ from pathlib import Path
 from pkgutil import iter_modules
 
 import pytest
+from checking_helpers import slow_except
 from interface import commands, defaults, flags, parameters
 from released import HERE, SNAPSHOTS, UNVERSIONED, unpack
 
@@ -184,7 +185,7 @@ def test_a_subclass_may_override_a_method_under_its_former_name():
     assert [(each.former(), each.current()) for each in (Base(), Old(), New())] == [(1, 1), (11, 11), (111, 111)]
 
 
-@pytest.mark.parametrize("own", ["nothing", "folder", "package"])
+@pytest.mark.parametrize("own", slow_except(["nothing", "folder", "package"], "package"))
 def test_top_level_protocols_without_a_clone(own, tmp_path):
     """As in an installation from a wheel, only consensus_bench and its dependencies are on the path."""
     (tmp_path / "consensus_bench").symlink_to(Path(consensus_bench.__file__).parent)

@@ -204,7 +204,7 @@ def test_cluster_survives_a_crash_at_any_write(spec: str, settings: dict[str, An
     assert unwritten > 10
 
 
-@subjects_fast_for(*MAIN)
+@subjects_fast_for("raft")
 def test_durable_attributes_are_restored(spec: str, settings: dict[str, Any]) -> None:
     """After each step, a replica recovered from the writes so far must have the same durable attributes.
 
@@ -231,7 +231,7 @@ def test_durable_attributes_are_restored(spec: str, settings: dict[str, Any]) ->
     assert compared > 20
 
 
-@subjects_fast_for(*MAIN)
+@subjects_fast_for("raft")
 def test_views_are_well_formed(spec: str, settings: dict[str, Any]) -> None:
     protocol = find_protocol(spec)
     statuses = set()

@@ -45,6 +45,7 @@ def test_only_the_affected_groups_share_of_operations_is_delayed():
     assert sum(rows[site]["delayed_share"] for site in OTHER_SITES) / 4 == pytest.approx(0.2, abs=0.08)
 
 
+@pytest.mark.slow
 def test_groups_without_a_majority_never_recover():
     fault = {"kind": "crash", "target": "us-east-1,us-west-2"}
     options = {"raft+groups": {"groups": 5, "group_size": 3}}
@@ -71,6 +72,7 @@ def test_a_trial_ends_early_only_when_every_group_has_recovered(seed):
             assert early[site][column] == full[site][column]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settle", [0, 1.5])
 def test_one_group_has_the_downtime_of_the_plain_protocol(settle):
     keys = {"workload": {"rate": 30}, "settle": settle}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 
 import pytest
+from checking_helpers import slow_if
 from small import SITES
 
 import consensus_bench as cb
@@ -182,9 +183,9 @@ def test_a_site_that_recovers_has_no_cause():
     ("workload", "recovers"),
     [
         ({"locality": 100, "conflict": 0}, True),
-        ({"locality": 100, "keys": "uniform", "rate": 0, "clients": 1, "think_ms": 200}, True),
+        slow_if(True, {"locality": 100, "keys": "uniform", "rate": 0, "clients": 1, "think_ms": 200}, True),
         ({"locality": 100, "conflict": 2}, False),  # the shared key's home is Oregon
-        ({"locality": 99, "conflict": 0}, False),
+        slow_if(True, {"locality": 99, "conflict": 0}, False),
     ],
 )
 def test_a_site_is_measured_only_on_the_groups_that_it_uses(workload, recovers):

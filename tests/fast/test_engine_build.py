@@ -11,6 +11,7 @@ from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 
 import pytest
+from checking_helpers import slow_except
 from click.testing import CliRunner
 
 from consensus_bench.cli.compile import command
@@ -49,7 +50,9 @@ def test_a_stale_build_is_reported_once_and_not_used(folder, monkeypatch, capsys
     assert "stale" in line and cause in line
 
 
-@pytest.mark.parametrize("damage", ["not a library", "missing import", "error", "truncated", "deleted"])
+@pytest.mark.parametrize(
+    "damage", slow_except(["not a library", "missing import", "error", "truncated", "deleted"], "truncated")
+)
 def test_a_broken_build_falls_back_to_simpy_with_one_note(folder, damage):
     library = folder / f"consensus_bench.simulation.clock{EXTENSION_SUFFIXES[0]}"
     library.write_bytes(b"0" * 100)

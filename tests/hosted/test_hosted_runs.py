@@ -169,6 +169,7 @@ def test_an_edited_host_has_another_hash_and_description(edited):
     assert find_protocol(spec).implementation().version == "2.0"
 
 
+@pytest.mark.slow
 def test_a_subclass_of_a_host_is_identified_by_its_own_code_too(tmp_path):
     text = f"from consensus_bench.contract.registry import find_protocol\nclass Mine(find_protocol({EXAMPLE!r})):\n"
     (tmp_path / "sub.py").write_text(f"{text}    __slots__ = ()\n")

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import psutil
 import pytest
+from checking_helpers import slow_if
 from click.testing import CliRunner
 from live_support import ZONES, live_run, needs_etcd, no_leaks, running  # noqa: F401
 
@@ -78,6 +79,7 @@ def test_bad_input_is_rejected_before_any_work(flags, cause, tmp_path, failing_e
     assert not (tmp_path / "out").exists()
 
 
+@pytest.mark.slow
 def test_etcd_that_cannot_start_is_reported(tmp_path, failing_etcd):
     with pytest.raises(ConfigError, match="no space left"):
         invoke("live", *SMALL, "--protocols", "etcd", "--duration", "0.2", "--out", tmp_path / "out")
@@ -90,9 +92,13 @@ def test_etcd_that_cannot_start_is_reported(tmp_path, failing_etcd):
             '{"level":"panic","msg":"failed to create WAL","error":"no space left on device"}\npanic: failed',
             "failed to create WAL: no space left on device; set TMPDIR",
         ),
-        ('{"level":"warn","msg":"slow"}\n{"level":"fatal","msg":"listener failed"}', "status 2: listener failed$"),
-        ("panic: runtime error", "status 2: panic: runtime error$"),
-        ("flag provided but not defined: -logger", "-logger$"),
+        slow_if(
+            True,
+            '{"level":"warn","msg":"slow"}\n{"level":"fatal","msg":"listener failed"}',
+            "status 2: listener failed$",
+        ),
+        slow_if(True, "panic: runtime error", "status 2: panic: runtime error$"),
+        slow_if(True, "flag provided but not defined: -logger", "-logger$"),
     ],
 )
 def test_the_cause_of_etcds_exit_is_found_above_its_stack_trace(log, cause, tmp_path, failing_etcd):

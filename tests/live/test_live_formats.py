@@ -98,6 +98,7 @@ def test_codec_preserves_types_and_rejects_truncation(value):
             CODEC.decode(data[:length])
 
 
+@pytest.mark.slow
 @seeded
 @given(relays, st.binary(min_size=1, max_size=4))
 def test_codec_returns_an_immutable_value_or_a_format_error(relay, noise):

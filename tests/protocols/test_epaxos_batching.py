@@ -3,6 +3,7 @@
 from collections import Counter
 
 import pytest
+from checking_helpers import slow_except
 from epaxos_cluster import EPaxosCluster, put
 from fault_worlds import MATRIX, loaded
 from test_epaxos_flow import large, latencies_ms
@@ -116,7 +117,9 @@ def test_thrifty_quorums_spread_evenly_over_equally_near_peers():
     assert Counter(peer for replica in cluster.replicas for peer in replica.targets) == dict.fromkeys(range(7), 4)
 
 
-@pytest.mark.parametrize("fault", ["crash:p1@1", "stalling-disk:p1@1+9", "slow-cpu:p1@1+9,factor=3000"])
+@pytest.mark.parametrize(
+    "fault", slow_except(["crash:p1@1", "stalling-disk:p1@1+9", "slow-cpu:p1@1+9,factor=3000"], "crash:p1@1")
+)
 def test_a_thrifty_replica_routes_around_a_bad_peer(fault):
     world = loaded(
         "epaxos", [fault], options={"thrifty": True}, geography=geography(MATRIX, (0,)), duration_s=3,

@@ -240,6 +240,7 @@ def test_reads_after_a_write_precede_the_next_write() -> None:
     assert done[0] == 0 and done[-1] == 10 and sorted(done[1:3]) == [1, 2]
 
 
+@pytest.mark.slow
 def test_a_long_chain_needs_no_recursion_and_little_work() -> None:
     """10,000 writes to one key commit in reverse order, so the final commit executes them all."""
     graph = DependencyGraph(ROWS)
@@ -394,6 +395,7 @@ def test_skipping_stretches_does_not_change_the_order(seed, disorder):
     assert skipping.comparisons <= scanning.comparisons
 
 
+@pytest.mark.slow
 def test_the_comparisons_per_commit_grow_slowly_with_the_commands_in_flight():
     few, many = ComparingGraph(ROWS), ComparingGraph(ROWS)
     hot_key_order(few, 32, 1, 0)

@@ -143,6 +143,7 @@ def test_each_proposal_has_its_own_deadline_for_the_common_replica():
     assert cluster.timers[0]["common"] == (2 * MS, 2 * MS)
 
 
+@pytest.mark.slow
 def test_one_fetch_covers_a_chunk_of_small_commands_except_those_held():
     cluster = EPaxosCluster(3)
     for number in range(1000):

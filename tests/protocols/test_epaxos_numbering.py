@@ -185,6 +185,7 @@ def test_a_corrupt_fence_does_not_turn_its_gap_into_missing_instances(protocol):
     assert (replica.repair.lost_state, replica.graph.executed_upto[1]) == (False, EPOCH_SIZE + 1)
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(0, 3), st.booleans()), max_size=5), st.integers(0, 3))
 def test_the_numbers_outside_the_gaps_are_those_that_were_used(repairs, last_count):
     numbering, used, start = Numbering(), [], 0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 import pytest
-from checking_helpers import diagonal, slow_except
+from checking_helpers import diagonal, slow_except, slow_if
 from raft_network import RaftNetwork
 
 from consensus_bench.contract import Context
@@ -95,7 +95,11 @@ def test_the_rule_works_with_other_options(protocol, options):
 
 @pytest.mark.parametrize(
     "limit",
-    [{"max_inflight": 1}, {"max_inflight": 2, "max_append_entries": 16, "commit_notice_ms": 50}, {"window": 5}],
+    [
+        {"max_inflight": 1},
+        slow_if(True, {"max_inflight": 2, "max_append_entries": 16, "commit_notice_ms": 50}),
+        slow_if(True, {"window": 5}),
+    ],
     ids=str,
 )
 def test_a_raft_leader_gives_way_although_flow_control_holds_back_entries(limit):
@@ -176,7 +180,7 @@ def test_a_learner_counts_like_any_site(protocol, fault):
 
 
 @pytest.mark.parametrize("protocol", LEADER_BASED)
-@pytest.mark.parametrize("fault", [BAD_PROPOSER["disk"], f"stalling-disk:{A}@1"])
+@pytest.mark.parametrize("fault", [BAD_PROPOSER["disk"], slow_if(True, f"stalling-disk:{A}@1")])
 def test_a_leader_without_writes_probes_its_disk(protocol, fault):
     assert Run(protocol, fault, read_percent=100, read_by="lease", client_sites=[B]).leaders == [A, B]
 
@@ -233,6 +237,7 @@ def test_a_removed_raft_server_does_not_count(faults, leaders):
     assert Run("raft", shrink, *faults, sites=FIVE, client_sites=list(THREE), duration=12, rate=10).leaders == leaders
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 def test_the_only_fast_disk_is_the_better_leader_although_its_quorum_is_slow(protocol):
     fault = f"slow-fsync:{A},{B}@1,factor=1,delay=300 ms"
@@ -254,6 +259,7 @@ def test_the_rule_can_be_off(protocol, options):
     assert Run(protocol, BAD_PROPOSER["disk"], options=options, duration=5).leaders == [A]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 @pytest.mark.parametrize(("delay_ms", "leaders"), [(100, [A]), (400, [A, C])])
 def test_the_ends_of_one_slow_link_do_not_take_turns(protocol, delay_ms, leaders):
@@ -312,7 +318,9 @@ def test_only_epaxos_gives_way_to_a_peer_that_cannot_reach_one_replica(protocol)
 
 
 @pytest.mark.parametrize("protocol", slow_except(LEADER_BASED, "raft"))
-@pytest.mark.parametrize("fault", [f"slow-fsync:{B}@1,factor=1,delay=800 ms", f"slow-cpu:{B}@1,factor=1,delay=50 ms"])
+@pytest.mark.parametrize(
+    "fault", [f"slow-fsync:{B}@1,factor=1,delay=800 ms", slow_if(True, f"slow-cpu:{B}@1,factor=1,delay=50 ms")]
+)
 def test_a_slow_follower_does_not_depose_the_leader(protocol, fault):
     assert Run(protocol, fault, duration=6).leaders == [A]
 
@@ -375,6 +383,7 @@ def test_the_disk_of_a_preferred_leader_is_tested_even_without_writes(protocol):
     assert Run(protocol, fault, leader=B, preferred_leaders=[A], read_percent=100, read_by="lease").leaders == [B]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 @pytest.mark.parametrize("case", ["a follower is down", "all disks"])
 def test_a_preferred_leader_need_only_be_as_good_as_the_leader(protocol, case):
@@ -401,7 +410,7 @@ def test_a_preferred_leader_returns_only_once_it_is_healthy(protocol):
     [
         f"partition:{A}>{C},{D},{E}@1",
         pytest.param(f"partition:{A}>{D},{E}@1", marks=slow),
-        f"slow-fsync:{A}@1,factor=1,delay=800 ms",
+        pytest.param(f"slow-fsync:{A}@1,factor=1,delay=800 ms", marks=slow),
         pytest.param(f"stalling-disk:{A}@1", marks=slow),
         pytest.param(f"slow-link:{A}>{C},{D},{E}@1,delay=600 ms", marks=slow),
     ],
@@ -418,6 +427,7 @@ def test_an_epaxos_replica_that_hears_and_reaches_different_peers_stands_aside()
     assert run.aside == [A]
 
 
+@pytest.mark.slow
 def test_an_epaxos_replica_leaves_a_delegate_that_stands_aside_too():
     faults = f"slow-fsync:{A}@1,factor=1,delay=800 ms", f"slow-fsync:{D}@5,factor=1,delay=200 ms"
     run = Run("epaxos", *faults, sites=FIVE, duration=12, rate=10, client_timeout=3000)

@@ -1,6 +1,7 @@
 """At an offered load of twice their capacity, Raft and Multi-Paxos sustain their goodput without a leader change."""
 
 import pytest
+from checking_helpers import slow_except
 from fault_worlds import loaded
 
 from consensus_bench.experiments.metrics.latency import column
@@ -40,6 +41,6 @@ def test_goodput_at_twice_the_capacity(protocol, profile, options, capacity):
     assert goodput(protocol, profile, options, 2 * capacity) == pytest.approx(capacity, rel=0.2)
 
 
-@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+@pytest.mark.parametrize("protocol", slow_except(["raft", "multi-paxos"], "raft"))
 def test_batching_raises_goodput_above_the_leaders_message_rate_limit(protocol):
     assert goodput(protocol, CPU, {"batch_size": 100}, 700) > 550

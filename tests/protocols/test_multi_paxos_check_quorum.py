@@ -216,6 +216,7 @@ def test_random_schedules(settings: dict[str, Any]) -> None:
     assert summary.messages["PreVoteReply"] > 0
 
 
+@pytest.mark.slow
 def test_disabled_options_send_no_messages() -> None:
     kinds = {kind.__name__ for kind in MultiPaxos.messages}
     seen = run_seeds("multi-paxos", range(6), settings=PLAIN).messages

@@ -345,6 +345,7 @@ def test_excessive_clock_drift_causes_detected_stale_reads() -> None:
     assert violations(world("quorum", [SLOW_CLOCK, ISOLATE_LEADER])) == set(), "this read mode uses no clock"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("reads", "round_trip_ms"), [("log", 40.0), ("quorum", 40.0), ("lease", 0.0)])
 def test_read_latency_at_the_leader(reads: str, round_trip_ms: float) -> None:
     """The round trip from p0 to a majority is 40 ms; CPU and disk costs add less than 2 ms. The load is light because a

@@ -256,6 +256,7 @@ def run_checked(faults: list[str], protocol: str = "multi-paxos", **settings: An
     return world
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reads", ["log", "lease"])
 def test_a_transfer_completes_within_a_few_round_trips(reads: str) -> None:
     world = run_checked(["hand-over:leader@1,to=p1"], duration_s=3.5, options={"reads": reads})
@@ -266,6 +267,7 @@ def test_a_transfer_completes_within_a_few_round_trips(reads: str) -> None:
     assert latencies.max() < 500 * MS
 
 
+@pytest.mark.slow
 def test_a_dead_transferee_costs_one_timeout() -> None:
     """The transferee crashes just before the transfer, so the leader still considers it active."""
     world = run_checked(["crash:p1@0.9+4", "hand-over:leader@1,to=p1"], duration_s=5.5)

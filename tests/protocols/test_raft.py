@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 import raft_mutants as mutants
+from checking_helpers import slow_except
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from paxos_network import put
@@ -438,6 +439,7 @@ def test_raft_5_3_backing_up_takes_at_most_one_rejection_per_conflicting_term(fo
     assert rejections <= conflicting_terms
 
 
+@pytest.mark.slow
 def test_raft_5_3_a_long_divergence_of_one_term_is_skipped_at_once() -> None:
     """One rejection skips 1,000 entries of term 2 where the leader has entries of term 3."""
     network = RaftNetwork(size=3, **PLAIN)
@@ -576,7 +578,7 @@ def test_raft_5_4_2_an_entry_of_an_earlier_term_is_not_committed_by_counting() -
     assert arguments_of(COMMIT, step(raft, Deliver(0, Appended(3, 3)))) == [1, 2, 3]
 
 
-@pytest.mark.parametrize("size", [2, 3, 4, 5, 7])
+@pytest.mark.parametrize("size", slow_except([2, 3, 4, 5, 7], 4))
 @settings(max_examples=20)
 @given(data=st.data())
 def test_commit_index_is_independent_of_acknowledgement_order(size: int, data: st.DataObject) -> None:
@@ -742,7 +744,7 @@ class CoreComparison(Observer):
         self.steps += 1
 
 
-@pytest.mark.parametrize("size", [3, 5])
+@pytest.mark.parametrize("size", slow_except([3, 5], 3))
 def test_raft_without_extensions_matches_the_core(size: int) -> None:
     """Compare every effect in random runs with crashes, message loss and partitions."""
     comparison = CoreComparison()
@@ -936,7 +938,7 @@ def test_up_to_date_followers_share_one_broadcast() -> None:
     assert raft.commit_index == 4
 
 
-@pytest.mark.parametrize("window", [1, 2, 5])
+@pytest.mark.parametrize("window", slow_except([1, 2, 5], 2))
 @settings(max_examples=20)
 @given(data=st.data())
 def test_thesis_10_2_2_the_window_limits_entries_in_flight(window: int, data: st.DataObject) -> None:
@@ -1041,6 +1043,7 @@ def test_invalid_options_are_rejected(settings: dict[str, Any], message: str) ->
     assert "\n" not in str(caught.value)
 
 
+@pytest.mark.slow
 @given(
     base=st.integers(0, 3), terms=st.lists(st.integers(1, 6), max_size=12).map(sorted), index=st.integers(0, 16),
     term=st.integers(0, 7),

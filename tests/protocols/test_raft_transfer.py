@@ -188,6 +188,7 @@ def test_a_transfer_completes_within_a_few_round_trips() -> None:
     assert latencies.max() < 0.5 * SECOND_NS
 
 
+@pytest.mark.slow
 def test_a_dead_transferee_costs_one_timeout() -> None:
     """The transferee crashes just before the transfer, so the leader still considers it active."""
     world = run_checked(["crash:p1@0.9+4", "hand-over:leader@1,to=p1"], duration_s=5.5)

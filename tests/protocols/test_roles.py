@@ -265,6 +265,7 @@ def preferred_leader_takes_over(protocol: Any) -> None:
         raise PropertyViolated("leadership", f"leaders {early}, then {cluster.leaders()}")
 
 
+@pytest.mark.slow
 @both
 def test_failed_transfers_back_off_and_are_forgotten_in_the_end(protocol: Any) -> None:
     cluster, offer = Cluster(protocol, preferred_leaders=(2,)), TimeoutNow if protocol is Raft else TakeOver

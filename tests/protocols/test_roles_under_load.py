@@ -170,7 +170,7 @@ def test_leadership_goes_straight_to_the_first_healthy_replica_of_the_list(proto
         "slow-fsync:p4@0.5+14,delay=700 ms",
     ),
 )
-@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+@pytest.mark.parametrize("protocol", slow_except(["raft", "multi-paxos"], "raft"))
 def test_an_unhealthy_preferred_replica_is_not_tried(protocol: str, fault: str) -> None:
     world = run(protocol, [fault], 12, preferred_leaders=(4,), rate=10)
     only_the_leader_is_cut = fault.startswith(("partition:p4>p0@", "partition:p0>p4@"))  # so p1 serves more sites
@@ -180,7 +180,8 @@ def test_an_unhealthy_preferred_replica_is_not_tried(protocol: str, fault: str) 
 
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
 @pytest.mark.parametrize(
-    ("faults", "options"), [(["slow-link:p0,p1,p4|p2,p3@0+9,delay=1500 ms"], {}), ([], {"heartbeat_ms": 20.0})]
+    ("faults", "options"),
+    [(["slow-link:p0,p1,p4|p2,p3@0+9,delay=1500 ms"], {}), slow_if(True, [], {"heartbeat_ms": 20.0})],
 )
 def test_rehearsals_may_overlap(protocol: str, faults: list[str], options: dict[str, Any]) -> None:
     assert leaders(run(protocol, faults, 4, preferred_leaders=(4,), rate=2, **options)) == [0, 4]
@@ -196,6 +197,7 @@ def test_the_probation_doubles_if_the_preferred_leader_fails_again(protocol: str
     assert len(gaps) == 3 and all(0 < gap - probation < 8 for gap, probation in zip(gaps, (6, 12, 24), strict=True))
 
 
+@pytest.mark.slow
 @each_protocol
 def test_a_jumping_clock_does_not_shorten_the_probation(protocol: str) -> None:
     world = run(protocol, ["clock-skew:p0@1+5,offset=100 s"], 5, preferred_leaders=(4,))
@@ -219,6 +221,7 @@ def test_leadership_returns_in_the_end_to_a_replica_that_is_not_stopped(protocol
     assert leaders(world) == [0, 3, 0] and 34 <= times(world, 0)[1] < 35
 
 
+@pytest.mark.slow
 def test_a_preferred_replica_leads_only_while_it_is_a_member() -> None:
     changes = ["change-members:leader@5,members=p0+p1+p4", "change-members:leader@11,members=p0+p1+p2"]
     world = run("raft", changes, 17, first_members=3, preferred_leaders=(4,), witnesses=(1,), learners=(3,))

@@ -12,6 +12,7 @@ import pandas as pd
 import pytest
 import tomli_w
 from blank_figures import skip_rendering
+from checking_helpers import slow_except, slow_if
 from click.testing import CliRunner
 
 from consensus_bench.cli import group
@@ -52,11 +53,12 @@ def simulated(*cases: dict[str, Any], **keys: Any) -> list[float | None]:
     ("case", "expected"),
     [
         ({}, {"commit_p50_ms@VA": 170, "execute_p99_ms": 241, "throughput_ops@CA": 1000 / 85, "read_p50_ms": None}),
-        ({"operations_per_client": 8, "scenario": {"warmup": 0, "protocols": ["epaxos"], "workload": {"conflict": 0}}},
-         {"execute_mean_ms": (85 + 85 + 90) / 3, "fast_path_percent": 100}),
-        ({"operations_per_client": 30}, {"execute_mean_ms": None, "execute_mean_ms@CA": 85}),
-        ({"scenario": {"workload": {"reads": 0.5}, "options": {"raft": {"reads": "lease"}}}},
-         {"read_p50_ms@EU": 156, "write_p50_ms@EU": 241}),
+        slow_if(True, {"operations_per_client": 8,
+                       "scenario": {"warmup": 0, "protocols": ["epaxos"], "workload": {"conflict": 0}}},
+                {"execute_mean_ms": (85 + 85 + 90) / 3, "fast_path_percent": 100}),
+        slow_if(True, {"operations_per_client": 30}, {"execute_mean_ms": None, "execute_mean_ms@CA": 85}),
+        slow_if(True, {"scenario": {"workload": {"reads": 0.5}, "options": {"raft": {"reads": "lease"}}}},
+                {"read_p50_ms@EU": 156, "write_p50_ms@EU": 241}),
         ({"kind": "failover", "scenario": {"faults": ["crash:majority"], "at": 2}},
          {"downtime_ms": None, "recovery_ms": None}),
     ],
@@ -66,6 +68,7 @@ def test_measures_match_closed_forms(case: dict[str, Any], expected: dict[str, f
     assert values == [value and pytest.approx(value, rel=0.01) for value in expected.values()]
 
 
+@pytest.mark.slow
 def test_availability_is_per_site() -> None:
     published = {"available": True, "available@EU": True}
     assert simulated({"scenario": {"faults": ["partition:EU|*@2"]}, "published": published}) == [1, 0]
@@ -134,6 +137,7 @@ def test_paths_are_relative_to_the_file() -> None:
     assert simulated({"scenario": scenario}, path="sub/mine.toml") == [32]
 
 
+@pytest.mark.slow
 def test_an_interrupted_run_resumes_and_edited_values_need_no_run(monkeypatch: pytest.MonkeyPatch) -> None:
     started, simulate = [], run.simulate
 
@@ -185,6 +189,7 @@ def test_a_miss_is_reported_with_its_cause_as_text() -> None:
     assert Path("out/figures/experiment-1.png").exists()
 
 
+@pytest.mark.slow
 def test_only_measurements_of_real_systems_count_toward_the_total() -> None:
     published = {"commit_p50_ms@CA": 85, "commit_p50_ms@VA": 85, "throughput_ops@CA": 12, "available": True}
     case = {"published": published, "fitted": ["throughput_ops@CA"]}
@@ -215,7 +220,7 @@ def test_without_arguments_the_experiments_are_listed() -> None:
     assert list(json.loads(CliRunner().invoke(group, ["reproduce", "--json"]).stdout)) == list(shipped())
 
 
-@pytest.mark.parametrize("name", shipped())
+@pytest.mark.parametrize("name", slow_except(shipped(), "epaxos-latency", "raft-elections-wan"))
 def test_shipped_experiments_match_the_committed_run_and_explain_their_misses(name: str) -> None:
     experiment, committed = read_experiment(shipped()[name]), Reproduction(COMMITTED)
     assert experiment == committed.experiments[name]

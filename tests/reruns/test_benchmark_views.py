@@ -103,6 +103,7 @@ def test_a_local_read_at_a_learner_needs_no_other_replica(tmp_path):
     assert "stale" in panel.summary
 
 
+@pytest.mark.slow
 def test_a_window_has_every_stored_response(folder):
     table = operations(folder).query("1e9 <= answered_ns <= 1.2e9")
     for scene in view(folder, between="1:1200ms").scenes:
@@ -192,6 +193,7 @@ def test_a_live_run_is_not_rerun(copy):
     assert "live run" in step_by_step(load(copy)).text[0]
 
 
+@pytest.mark.slow
 def test_the_scenes_of_a_report_share_a_budget_that_shrinks_with_the_cluster(copy, monkeypatch):
     monkeypatch.setattr(selection, "expected_operations", lambda *_: 0.3 * selection.MAX_REPORT_OPERATIONS)
     monkeypatch.setattr(selection, "_USUAL_REPLICAS", 2.5)

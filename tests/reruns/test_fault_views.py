@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
+from checking_helpers import slow_if
 
 from consensus_bench import ConfigError, view
 from consensus_bench.checking.soak.run import run_scenario
@@ -33,7 +34,7 @@ def folder(tmp_path_factory) -> Path:
     return failover(tmp_path_factory.mktemp("run"), ["crash-leader", "pause:leader@1+3"])
 
 
-@pytest.mark.parametrize(("fault", "tag"), [("crash-leader", "crash"), ("pause-leader", "fault")])
+@pytest.mark.parametrize(("fault", "tag"), [("crash-leader", "crash"), slow_if(True, "pause-leader", "fault")])
 def test_the_trial_with_the_median_downtime_leads_from_the_fault_through_the_election(folder, fault, tag) -> None:
     rows = pd.read_csv(folder / "failover.csv").query("fault == @fault")
     leader = pd.read_csv(folder / "faults.csv")["target"][0]
@@ -45,6 +46,7 @@ def test_the_trial_with_the_median_downtime_leads_from_the_fault_through_the_ele
     assert all(a.t1 == b.t0 for a, b in pairwise(panel.path))
 
 
+@pytest.mark.slow
 def test_an_operation_of_a_trial_takes_the_stored_time(folder) -> None:
     rows = pd.read_parquet(folder / "operations.parquet").query("seed == 2 and fault == 'pause-leader'")
     row = rows.loc[(rows["answered_ns"] - rows["due_ns"]).idxmax()]
@@ -132,6 +134,7 @@ def test_the_cards_hold_an_old_position_that_the_violation_names(tmp_path) -> No
     assert f"{panel.lanes[int(me)]} commits {client}:{sequence} " in panel.violation
 
 
+@pytest.mark.slow
 def test_a_scenario_without_a_violation_says_so(tmp_path) -> None:
     file = scenario(tmp_path, "raft")
     [scene] = view(file).scenes

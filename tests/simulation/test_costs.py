@@ -159,6 +159,7 @@ def test_a_slow_state_machine_under_overload_causes_no_election(protocol: str) -
     assert sum(goodput) > 100
 
 
+@pytest.mark.slow
 def test_backpressure_costs_no_throughput_below_capacity() -> None:
     profile = msgspec.structs.replace(find_profile("m5-large"), execute_us=2000)
     assert sum(run_open_loop("raft", profile, 420, 16)[0]) == pytest.approx(420, rel=0.07)

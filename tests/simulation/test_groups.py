@@ -61,6 +61,7 @@ def test_one_group_of_other_protocols(protocol, options):
     assert_identical(run(protocol, options, **keys), run(f"{protocol}+groups", {**options, "groups": 1}, **keys))
 
 
+@pytest.mark.slow
 def test_one_group_at_one_site_has_a_preferred_leader():
     keys = {"duration": 8, "clients": 1, "leader": "us-east-1", **CRASH}
     grouped = run("raft+groups", {"groups": 1, "leaders": "one-site"}, **keys)
@@ -141,6 +142,7 @@ def test_a_nemesis_leaves_every_group_a_majority():
     assert setup.geography.tolerated() == 1
 
 
+@pytest.mark.slow
 def test_machines_in_fewer_groups_do_not_count_as_lagging():
     outcome = run("raft+groups", {"groups": 5, "group_size": 3, "leaders": "one-site"}, duration=4, clients=3)
     assert [lag.grows for lag in outcome.result.numbers.lags] == [False] * 5

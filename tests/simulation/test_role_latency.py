@@ -110,7 +110,7 @@ def test_the_closed_forms_of_reads(setup_of):
     }
 
 
-@pytest.mark.parametrize("protocol", LEADER_BASED)
+@pytest.mark.parametrize("protocol", slow_except(LEADER_BASED, "raft"))
 @pytest.mark.parametrize("first", ["A", slow("none")])
 def test_latency_after_the_move_to_a_preferred_leader(protocol, first, setup_of):
     setup = setup_of(protocol, preferred_leaders="B,C", leader=first, duration=7.5)

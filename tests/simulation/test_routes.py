@@ -78,6 +78,7 @@ def test_each_route_takes_its_path(protocol: str, route: str, expected: float) -
     assert set(latencies_ms(run(protocol, route, geography=where), 0)) == {expected}
 
 
+@pytest.mark.slow
 def test_the_best_leader_depends_on_the_route() -> None:
     scenario = {"sites": ["Virginia", "Oregon", "Dublin", "Tokyo", "Singapore"], "client_sites": ["Mumbai"]}
     for route in ROUTES:
@@ -88,7 +89,7 @@ def test_the_best_leader_depends_on_the_route() -> None:
         assert latency["best"] == min(latency.values())
 
 
-@pytest.mark.parametrize("route", ["nearest", "leader"])
+@pytest.mark.parametrize("route", slow_except(["nearest", "leader"], "leader"))
 def test_the_route_does_not_affect_a_leaderless_protocol(route: str) -> None:
     changes = {"faults": ("crash:p1@0.7",), "profile": find_profile("m5-large"), "client_timeout_ms": 300.0}
     direct, routed = (run("epaxos", each, **changes).operations.table() for each in ("direct", route))
@@ -138,7 +139,7 @@ def test_the_results_of_a_batch_share_a_message(protocol: str) -> None:
     assert saved == pytest.approx(0.9 * len(direct.operations), rel=0.05)
 
 
-@pytest.mark.parametrize("protocol", ["raft", "multi-paxos", MINI_RAFT])
+@pytest.mark.parametrize("protocol", slow_except(["raft", "multi-paxos", MINI_RAFT], "raft", MINI_RAFT))
 def test_clients_find_a_new_leader_through_a_timeout(protocol: str) -> None:
     world = run(protocol, "leader", ("crash:p0@1",), duration_s=6.0, client_timeout_ms=3000.0)
     leader = world.elections[-1][1]

@@ -97,6 +97,7 @@ def test_an_injected_fault_equals_the_scheduled_one(process, kind):
     assert results(world) == results(run(faults=[parse_fault(fault.line)], **small))
 
 
+@pytest.mark.slow
 def test_faults_end_on_request_and_never_begin_in_the_drain(process):
     spec = process("""
         cut = sim.inject({"kind": "partition", "target": "p3"}, sim.seconds(1.5))

@@ -21,6 +21,7 @@ PING_BYTES = 74
 PROTOCOLS = ["multi-paxos", "raft", "epaxos"]
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(0, 30), st.integers(1, 25)), max_size=30))
 def test_a_byte_leaves_once_the_byte_a_window_before_it_is_acknowledged(messages: list[tuple[int, int]]) -> None:
     window, now, left = TcpWindow(), 0, []

@@ -149,7 +149,7 @@ def catch_up(
         slow("raft-etcd", "keep", SLOW_LINKS),
         slow("raft-etcd", "lose", SLOW_NIC),
         slow("multi-paxos", "keep", SLOW_NIC),
-        ("multi-paxos", "lose", SLOW_LINKS),
+        slow("multi-paxos", "lose", SLOW_LINKS),
         slow("epaxos", "lose", SLOW_NIC),
         slow("epaxos", "lose", SLOW_LINKS),
     ],

@@ -8,7 +8,7 @@ from itertools import islice, pairwise
 
 import numpy as np
 import pytest
-from checking_helpers import slow
+from checking_helpers import slow, slow_except
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from text_checks import in_order
@@ -33,7 +33,7 @@ def take(workload: Workload, count: int, seed: int = 1, client: int = 0, clients
     return list(islice(operations(workload, seed, client, clients), count))
 
 
-@pytest.mark.parametrize("name", PRESETS)
+@pytest.mark.parametrize("name", slow_except(PRESETS, "conflict", "ycsb-a"))
 @settings(max_examples=10, deadline=None)
 @given(seed=st.integers(0, 2**32), client=st.integers(0, 500))
 def test_operations_depend_on_seed_and_client_alone(name: str, seed: int, client: int) -> None:
@@ -128,6 +128,7 @@ def ycsb_reference(records: int, u: float) -> int:
     return abs(digest - 2**64 if digest >= 2**63 else digest) % records
 
 
+@pytest.mark.slow
 def test_scrambled_keys_match_the_ycsb_generator() -> None:
     count = 40_000
     ours = Counter(key for _, key, _, _ in take(preset("ycsb-c"), count))
@@ -200,6 +201,7 @@ def test_skewed_keys_equal_those_of_a_full_table(keys: str, records: int) -> Non
     assert [key for _, key, _, _ in drawn] == tabulated_keys(keys, records, 5000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keys", ["zipf", "scrambled", "latest"])
 def test_memory_does_not_grow_with_the_number_of_records(keys: str) -> None:
     tracemalloc.start()

@@ -147,6 +147,7 @@ def test_forwarded_requests_are_resent_to_the_new_leader(protocol: str) -> None:
     assert 1 * SECOND_NS < latency[elsewhere].max() < 5 * SECOND_NS
 
 
+@pytest.mark.slow
 def test_clients_return_to_their_own_replica() -> None:
     """Clients fail over while their replica is down and return when it restarts."""
     w = world("raft", crashable=True, client_timeout_ms=500.0, duration_s=12.0, workload=Workload(clients=2))

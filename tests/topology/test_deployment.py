@@ -45,6 +45,7 @@ def test_clients_prefer_zones_with_a_replica(clients: str, expected: str) -> Non
     assert ",".join(names) == expected
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.sampled_from(AWS.sites), st.integers(1, 4)), min_size=1, max_size=6))
 def test_abbreviated_zones_resolve_to_the_same_sites(wanted: list[tuple[str, int]]) -> None:
     names, _ = resolve_sites(AWS, [f"{region}:{count}" for region, count in wanted])

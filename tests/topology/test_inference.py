@@ -189,6 +189,7 @@ def test_delimited_text_is_parsed_row_by_row() -> None:
         next(found.rows)
 
 
+@pytest.mark.slow
 def test_thousands_of_probes_against_a_few_sites(tmp_path: Path) -> None:
     probes = "".join(f"\np{n},{site},{10 + n % 50}" for n in range(2000) for site in ("elm", "fir", "oak"))
     topology = load(tmp_path, pairs("from,to,rtt", "{a},{b},{ms}") + probes)

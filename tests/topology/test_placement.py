@@ -51,6 +51,7 @@ def test_leader_based_latency_matches_the_closed_form(case: tuple[list[str], str
     assert (found.worst_ms, found.worst_site) == pytest.approx(max((ms, site) for site, ms in expected.items()))
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(_deployments(), st.sampled_from([0.0, 0.25, 1.0]))
 def test_epaxos_conflicts_take_the_slow_path(case: tuple[list[str], str], conflict: float) -> None:
@@ -75,6 +76,7 @@ def _after_loss(replicas: list[str], leader: str, dead: str, route: Route) -> fl
     return min(map(mean, alive)) if dead == leader else mean(AWS.index(leader))
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(_deployments(), st.sampled_from(ROUTES))
 def test_quorums_after_a_failure_use_the_surviving_replicas(case: tuple[list[str], str], route: Route) -> None:

@@ -23,6 +23,7 @@ RAFT = ("raft",)
 MODES = ("log", "index", "lease", "quorum", "local")
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(
     st.permutations(FEW),
@@ -106,6 +107,7 @@ def test_each_preferred_leader_is_the_best_after_the_earlier_ones_fail(replicas)
         assert means[found.preferred_leaders[failed]] == pytest.approx(min(means.values()))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit_ms", [260, 100])
 def test_limits_select_the_best_that_meets_them_or_else_the_closest(limit_ms, monkeypatch):
     monkeypatch.setattr("consensus_bench.topology.placement.CHUNK", 3)

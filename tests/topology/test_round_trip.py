@@ -15,6 +15,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from checking_helpers import slow_except
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.topology import load_topology
@@ -127,7 +128,7 @@ def random_table(rng: Random) -> tuple[dict[tuple[str, str], float], Rows, list[
 
 
 @pytest.mark.parametrize("seeds", [15, pytest.param(80, marks=pytest.mark.slow)])
-@pytest.mark.parametrize("name", WRITERS)
+@pytest.mark.parametrize("name", slow_except(WRITERS, "titles.csv", "page.html", "records.json", "book.ods"))
 def test_a_random_matrix_reads_back_equal_or_is_rejected(tmp_path: Path, name: str, seeds: int) -> None:
     rejected = 0
     for seed in range(seeds):

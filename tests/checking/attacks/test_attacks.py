@@ -191,6 +191,7 @@ def test_the_methods_named_in_attack_descriptions_exist() -> None:
             assert f" {method}(" in source, f"{attack.name}: there is no {method}"
 
 
+@pytest.mark.slow
 def test_the_report_has_a_diagram_and_a_replayable_trace(tmp_path: Path, golden: Any) -> None:
     broken, passed = outcome_of("no-phase-1"), Finding(verdict=HOLDS, detail="checked 10 states")
     harmless = AttackResult(attack=ATTACKS["flexible-quorums"], found=passed, control=passed, seconds=0)

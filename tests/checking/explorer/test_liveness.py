@@ -135,6 +135,7 @@ def test_unsupported_arguments_are_rejected() -> None:
         assert isinstance(CliRunner().invoke(command, arguments).exception, ConfigError)
 
 
+@pytest.mark.slow
 def test_the_command_prints_a_verdict_for_each_assumption() -> None:
     result = CliRunner().invoke(command, ["--proposers", "1", "--timers", "any"])
     assert result.exit_code == 0, result.output

@@ -48,6 +48,7 @@ def test_a_prefix_does_not_count_against_the_bounds(counterexample: Trace) -> No
     assert report.states >= 500
 
 
+@pytest.mark.slow
 def test_random_walks_start_after_the_prefix(counterexample: Trace) -> None:
     report = explore(
         counterexample.protocol,

@@ -8,7 +8,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from checking_helpers import slow_if
+from checking_helpers import slow_except
 from released import invoke
 
 import consensus_bench
@@ -54,7 +54,7 @@ def test_a_solution_wins_and_is_harmless_on_the_intact_protocol(name):
 
 
 @pytest.mark.parametrize("seconds", [0, pytest.param(AMPLE, marks=pytest.mark.slow)])
-@pytest.mark.parametrize("name", [slow_if(name in ("raft-figure-8", "dueling-proposers"), name) for name in LEVELS])
+@pytest.mark.parametrize("name", slow_except(LEVELS, "one-vote", "own-value"))
 def test_following_the_hints_wins(name, seconds):
     game = Game(STAGES[name])
     for _ in find_hint(game, seconds).moves:
@@ -102,7 +102,9 @@ def test_withholding_replies_does_not_win_the_duel():
     assert not Game(STAGES["dueling-proposers"], moves_in("request 0 x=1" + "; timeout 0 retry; inbox 1" * 6)).is_won
 
 
-@pytest.mark.parametrize("name", [name for name in STAGES if name not in LEVELS])
+@pytest.mark.parametrize(
+    "name", slow_except([name for name in STAGES if name not in LEVELS], "basic-paxos", "multi-paxos")
+)
 def test_random_moves_do_not_break_an_intact_protocol(name):
     for seed in range(2):
         game, draw = Game(STAGES[name]), Random(seed)
@@ -135,6 +137,7 @@ def test_break_ends_with_a_page_and_an_invitation(tmp_path, monkeypatch):
     assert Path(page.split()[-1]).read_bytes() == viewed.read_bytes()
 
 
+@pytest.mark.slow
 def test_break_succeeds_where_it_cannot_write_its_page(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("results").touch()

@@ -58,6 +58,7 @@ def test_a_leader_that_can_still_be_confirmed_may_serve_reads() -> None:
     run_seeds("raft", [15775786], size=5, settings={**timing, "batch_size": 2, "reads": "index"}, style=Episodes)
 
 
+@pytest.mark.slow
 def test_an_unannounced_decision_may_be_lost_in_a_crash() -> None:
     """EPaxos: a leader has a fast quorum, but its record of that is not on disk yet."""
     settings = {"heartbeat_ms": 61.0, "election_timeout_ms": (189.9, 340.7), "retry_ms": 126.1}

@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 import pytest
 from broken_primaries import BROKEN, EXAMPLE
+from checking_helpers import slow_except
 
 from consensus_bench.checking.random_runs import (
     EpisodeFaults,
@@ -57,7 +58,9 @@ def test_correct_protocols_pass(campaign: tuple[str, dict[str, Any]], size: int,
         assert getattr(summary, field) > 0, f"vacuous: no {field} in these runs"
 
 
-@pytest.mark.parametrize("name", [name for name in protocol_names() if not is_hosted(name)])
+@pytest.mark.parametrize(
+    "name", slow_except([name for name in protocol_names() if not is_hosted(name)], "multi-paxos", "raft")
+)
 def test_every_protocol_passes_a_few_seeds(name: str) -> None:
     assert run_seeds(name, range(2), style=Episodes).executions > 0
 

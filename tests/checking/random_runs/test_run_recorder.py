@@ -68,6 +68,7 @@ def test_a_recorded_run_replays_to_the_same_replicas_and_disks(
         assert [server.disk for server in execution.servers] == [server.disk for server in run.world.servers]
 
 
+@pytest.mark.slow
 def test_steps_whose_writes_are_lost_are_not_durable() -> None:
     protocol = find_protocol("raft")
     lost = 0

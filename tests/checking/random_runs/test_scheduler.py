@@ -150,7 +150,7 @@ def transcript_of(seed: int, style: Any = Scheduler) -> list[str]:
     return transcript.lines
 
 
-@pytest.mark.parametrize("style", [Scheduler, Episodes])
+@pytest.mark.parametrize("style", slow_except([Scheduler, Episodes], Episodes))
 def test_a_run_is_determined_by_its_seed(style: Any) -> None:
     assert transcript_of(7, style) == transcript_of(7, style)
     assert transcript_of(7, style) != transcript_of(8, style)

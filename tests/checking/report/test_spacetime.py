@@ -33,7 +33,7 @@ from consensus_bench.simulation.recorder import Recorded
 
 FIVE, SEVEN = Command(1, 1, "put", "x", 5), Command(2, 1, "put", "x", 7)
 TRACES = Path(__file__).parents[3] / "results" / "break" / "traces"
-FAST = ("new-leader-serves-early", "raft-early-acknowledgement", "epaxos-pre-acceptance-not-on-disk")
+FAST = ("raft-early-acknowledgement",)
 SENTINEL = re.compile(r"\d{10}|(?<!\w)-1\b|\bNone\b|Command\(|promised 0\.")
 
 

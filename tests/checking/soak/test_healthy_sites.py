@@ -6,7 +6,7 @@ import tomllib
 from typing import Any
 
 import pytest
-from checking_helpers import slow_except
+from checking_helpers import slow_except, slow_if
 from msgspec.structs import replace
 
 from consensus_bench.checking.soak import failures
@@ -63,14 +63,15 @@ def test_correct_protocols_pass_the_kinds_that_are_no_longer_drawn(name: str, fa
 
 
 @pytest.mark.parametrize(
-    "fault", ["slow-fsync:us-east-1@1+13,factor=1,delay=300 ms", "partition:us-east-1>us-west-2@1+13"]
+    "fault", ["slow-fsync:us-east-1@1+13,factor=1,delay=300 ms", slow_if(True, "partition:us-east-1>us-west-2@1+13")]
 )
 def test_a_bad_leader_must_not_slow_the_others_more_than_a_dead_one(fault: str) -> None:
     assert run_scenario(bad_leader(fault)).property == ""
     assert run_scenario(bad_leader(fault, transfer_on_step_down=False)).property == HEALTHY_SITES
 
 
-@pytest.mark.parametrize("one_read_batch", slow_except([True, False], True))
+@pytest.mark.slow
+@pytest.mark.parametrize("one_read_batch", [True, False])
 @pytest.mark.parametrize(("delay_ms", "violated"), [(120, ""), (300, HEALTHY_SITES)])
 def test_the_tolerated_delay_does_not_depend_on_read_batches(delay_ms, one_read_batch, violated) -> None:
     fault = f"slow-link:us-east-2,us-west-2>us-east-1@0.5+14,delay={delay_ms} ms"

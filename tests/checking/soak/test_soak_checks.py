@@ -65,6 +65,7 @@ def test_a_liveness_scenario_finds_its_kind_of_bug(kind: str, correct: str, brok
     assert run_scenario(first_of(kind, correct, 7)).property == ""
 
 
+@pytest.mark.slow
 def test_the_load_continues_until_a_repair_has_finished() -> None:
     faults = ["crash:us-west-2@1.3+0.1,disk=lose"]
     starved, repaired = (run_scenario(scenario(each, faults)) for each in (f"{SUBJECTS}:RepairsOnlyWhenIdle", "epaxos"))
@@ -73,6 +74,7 @@ def test_the_load_continues_until_a_repair_has_finished() -> None:
     assert starved.operations > 2 * repaired.operations
 
 
+@pytest.mark.slow
 def test_no_repair_is_required_while_a_member_is_down() -> None:
     assert (
         run_scenario(scenario("epaxos", ["crash:us-west-1@0.5", "crash:us-west-2@1+0.1,disk=lose"])).property != REPAIR

@@ -29,6 +29,7 @@ def test_pairs_that_never_occur_together_are_listed() -> None:
     assert never_reached(counts) == {"pause": ["b"], "swizzle": ["any setting"]}
 
 
+@pytest.mark.slow
 def test_a_seed_does_not_depend_on_the_seeds_drawn_before_it() -> None:
     drawn = []
     for seeds in (range(1, 6), (5,), (101, 3, 5)):

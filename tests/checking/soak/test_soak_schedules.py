@@ -13,6 +13,7 @@ from consensus_bench.checking.soak.schedules import SCHEDULES, campaign, schedul
 from consensus_bench.contract.registry import find_protocol, make_options
 
 
+@pytest.mark.slow
 def test_schedules_have_the_size_and_the_options_of_the_scenario() -> None:
     for seed in range(1, 9):
         scenario = draw("raft", seed)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import msgspec
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -12,6 +13,7 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.simulation.faults.parsing import parse_fault
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(st.integers(1, 40), st.data())
 def test_shrinking_keeps_exactly_the_needed_items(size: int, data: st.DataObject) -> None:

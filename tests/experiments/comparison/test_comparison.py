@@ -227,6 +227,7 @@ def test_output_is_independent_of_the_hash_seed(tmp_path: Path) -> None:
     assert found[0] == found[1]
 
 
+@pytest.mark.slow
 def test_an_interrupted_comparison_resumes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = small(protocols=LEADERS, seeds=2, out=str(tmp_path / "run"))
 
@@ -272,6 +273,7 @@ def test_without_an_out_folder_an_interrupted_run_is_found_again(
     assert compare(small()).folder != stop.value.folder  # a finished run is not resumed
 
 
+@pytest.mark.slow
 def test_a_code_change_discards_checkpoints(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = small(out=str(tmp_path / "run"), seeds=2)
 
@@ -288,6 +290,7 @@ def test_a_code_change_discards_checkpoints(tmp_path: Path, monkeypatch: pytest.
     assert finished == [0, 1, 2]
 
 
+@pytest.mark.slow
 def test_a_violation_excludes_only_its_own_run(tmp_path: Path) -> None:
     protocols = [PRIMARY, f"{BROKEN}:Selfish", f"{BROKEN}:Crashes"]
     workload = {"conflict": 0.0}  # with a shared key, a different check would fail first
@@ -308,6 +311,7 @@ def test_a_violation_excludes_only_its_own_run(tmp_path: Path) -> None:
     assert "ZeroDivisionError: planted" in trace.read_text(encoding="utf-8")
 
 
+@pytest.mark.slow
 def test_the_replay_command_reproduces_the_violation(tmp_path: Path) -> None:
     first = compare(small(protocols=[PRIMARY, f"{BROKEN}:Selfish"], load_rates=[50], seeds=2), out=tmp_path / "run")
     assert len(first.violations) == 3
@@ -318,6 +322,7 @@ def test_the_replay_command_reproduces_the_violation(tmp_path: Path) -> None:
         assert [v.detail for v in again.violations] == [violation.detail]
 
 
+@pytest.mark.slow
 def test_all_protocols_get_the_same_operations(tmp_path: Path) -> None:
     """Each client's n-th operation has the same kind, key, value and, in an open loop, arrival time."""
     for number, workload in enumerate(({"clients": 3, "reads": 0.4}, {"rate": 60.0, "reads": 0.4})):

@@ -137,6 +137,7 @@ def test_the_folder_records_the_injected_faults(tmp_path: Path) -> None:
     assert "--fault crash:us-west-2@1+500ms" in manifest["command"]
 
 
+@pytest.mark.slow
 def test_operations_of_crashed_clients_do_not_fail_the_liveness_check(tmp_path: Path) -> None:
     scenario = small(faults=["crash-site:us-west-2@1+0.5"], protocols=["raft"], out=str(tmp_path / "a"))
     outcome = run_prepared(prepare(scenario))

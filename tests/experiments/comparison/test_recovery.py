@@ -69,6 +69,7 @@ def test_the_downtime_of_the_other_sites_does_not_follow_the_load(tmp_path: Path
     assert len(light[OTHER]) == 25
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("clients", "rows"), [([SITES[0]], {CRASHED}), ([SITES[1]], {OTHER, CONTENDED})])
 def test_a_row_without_clients_has_no_value(
     tmp_path: Path, clients: list[str], rows: set[str], monkeypatch: pytest.MonkeyPatch

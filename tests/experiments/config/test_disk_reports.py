@@ -124,6 +124,7 @@ def test_the_sum_gives_the_times_within_the_first_bucket(caplog, mean_ms):
     assert warnings(caplog) == []
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None, derandomize=True)
 @given(st.lists(st.integers(0, 500), min_size=6, max_size=6).filter(any), st.floats(0.1, 0.9))
 def test_any_mean_within_the_buckets_is_reached(buckets, position):

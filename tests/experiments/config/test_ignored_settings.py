@@ -6,6 +6,7 @@ from functools import cache
 import msgspec
 import pytest
 from blank_figures import skip_panels
+from checking_helpers import slow_if
 from click.testing import CliRunner
 
 import consensus_bench
@@ -146,12 +147,12 @@ def test_conflict_under_ycsb():
     ("change", "name"),
     [
         ({"protocols": "epaxos", "leader": "Oregon"}, "leader"),
-        ({"protocols": "epaxos", "preferred_leaders": "Oregon"}, "preferred_leaders"),
-        ({"protocols": "epaxos", "route": "direct"}, "route"),
-        ({"client_sites": "Tokyo", "local_rtt_ms": 3}, "local_rtt_ms"),
+        slow_if(True, {"protocols": "epaxos", "preferred_leaders": "Oregon"}, "preferred_leaders"),
+        slow_if(True, {"protocols": "epaxos", "route": "direct"}, "route"),
+        slow_if(True, {"client_sites": "Tokyo", "local_rtt_ms": 3}, "local_rtt_ms"),
         ({"profile": {"base": "zero", "fsync_cv": 2}}, "profile.fsync_cv"),
-        ({"profile": {"conflict_us": 50}}, "profile.conflict_us"),
-        ({"profile": {"dependency_us": 50}}, "profile.dependency_us"),
+        slow_if(True, {"profile": {"conflict_us": 50}}, "profile.conflict_us"),
+        slow_if(True, {"profile": {"dependency_us": 50}}, "profile.dependency_us"),
     ],
 )
 def test_a_setting_that_the_cluster_ignores(change, name):

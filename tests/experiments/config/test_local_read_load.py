@@ -3,6 +3,7 @@
 import shlex
 
 import pytest
+from checking_helpers import slow_except
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
@@ -39,7 +40,7 @@ def test_the_command_line_keeps_a_think_time_of_zero():
     assert "workload.think_ms=0" in shlex.split(command_line(make_scenario(LOCAL | {"think_ms": 0})))
 
 
-@pytest.mark.parametrize("key", ["reads", "raft.reads", "read_by"])
+@pytest.mark.parametrize("key", slow_except(["reads", "raft.reads", "read_by"], "reads"))
 def test_all_combinations_of_a_study_get_the_same_think_time(key):
     study = prepare_study({"protocols": ["raft"], "workload": {"reads": 0.9}, "vary": {key: "log,local"}})
     assert {run.work.run.settings.workload.think_ms for run in study.runs.values()} == {10}

@@ -39,6 +39,7 @@ def test_backoff_ends_the_livelock() -> None:
     assert all(run.chosen_ns is not None for run in runs)
 
 
+@pytest.mark.slow
 def test_a_run_is_a_function_of_its_seed() -> None:
     backoff = Backoff(delay_ns=delays(), proposers=ALL, backoff_ms=(0.0, 300.0))
     runs = decide(backoff, range(40))

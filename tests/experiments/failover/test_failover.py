@@ -10,6 +10,7 @@ from typing import Any
 import pandas as pd
 import pytest
 from blank_figures import skip_rendering
+from checking_helpers import slow_if
 from rich.console import Console
 
 from consensus_bench.contract import ConfigError
@@ -141,6 +142,7 @@ def test_an_untriggered_fault_is_reported_and_its_operations_are_kept(tmp_path: 
     assert f"{untriggered} had no effect" in console.export_text()
 
 
+@pytest.mark.slow
 def test_the_report_works_if_no_fault_had_an_effect(tmp_path: Path) -> None:
     untriggered = "crash:eu-west-1,when=replica restarted"
     setup = prepare_failover(
@@ -324,6 +326,7 @@ def test_fault_names_match_the_flag() -> None:
     assert fault_names(twice) == ["crash:leader@3", "pause-leader", "crash:leader@6"]
 
 
+@pytest.mark.slow
 def test_spurious_elections_are_counted(tmp_path: Path) -> None:
     """Timeouts that are too short for the links' jitter and loss cause elections before the fault."""
     short_timeouts = settings(
@@ -341,6 +344,7 @@ def test_spurious_elections_are_counted(tmp_path: Path) -> None:
     assert rows(tmp_path / "calm", "outages.csv")[0]["false_alarms"] == "0"
 
 
+@pytest.mark.slow
 def test_the_99th_percentile_needs_a_hundred_trials(folder: Path) -> None:
     found = FailoverReport(folder)
     assert phases_table(found, "crash-leader").rows[0][1].count("/") == 1
@@ -369,11 +373,11 @@ def test_faults_on_one_site_have_separate_trials() -> None:
     ("fault", "changes", "is_lost"),
     [
         ("crash:any 2", {}, True),
-        ("crash:any 2@1+0.2", {}, False),
+        slow_if(True, "crash:any 2@1+0.2", {}, False),
         ("crash:any 1", {}, False),
-        ("partition:leader|*", {}, False),
-        (f"crash:{SITES[0]},Tokyo", {"sites": [*SITES, "Tokyo"], "learners": ["Tokyo"]}, False),
-        (f"crash:{SITES[0]},Tokyo", {"sites": [*SITES, "Tokyo"]}, True),
+        slow_if(True, "partition:leader|*", {}, False),
+        slow_if(True, f"crash:{SITES[0]},Tokyo", {"sites": [*SITES, "Tokyo"], "learners": ["Tokyo"]}, False),
+        slow_if(True, f"crash:{SITES[0]},Tokyo", {"sites": [*SITES, "Tokyo"]}, True),
     ],
 )
 def test_a_trial_records_whether_a_majority_is_left(tmp_path: Path, fault: str, changes: Any, is_lost: bool) -> None:

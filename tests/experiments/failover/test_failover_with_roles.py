@@ -3,6 +3,7 @@
 from itertools import pairwise
 
 import pytest
+from checking_helpers import slow_except, slow_if
 
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.config.resolve import prepare
@@ -32,7 +33,7 @@ def rtt_ms(setup, a, b):
 
 
 @pytest.mark.parametrize("protocol", LEADER_BASED)
-@pytest.mark.parametrize(("lost", "left"), [("Virginia", (2, 3)), ("Ohio", (0, 1))])
+@pytest.mark.parametrize(("lost", "left"), [("Virginia", (2, 3)), slow_if(True, "Ohio", (0, 1))])
 def test_the_other_data_centre_leads_and_commits_with_the_witness(protocol, lost, left):
     centres = {"sites": "Virginia:2,Ohio:2,Oregon", "witnesses": "Oregon", "leader": lost, **EXACT}
     setup, impact = impact_of(**centres, protocols=protocol, faults=[f"crash-site:{lost}"], at=1.1, duration=8)
@@ -42,6 +43,7 @@ def test_the_other_data_centre_leads_and_commits_with_the_witness(protocol, lost
     assert 900 < outage.unavailable_ms < 2200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", LEADER_BASED)
 def test_latency_afterwards_is_that_under_the_preferred_leader_that_returned(protocol):
     """It returns in the second half of the time after the crash."""
@@ -74,7 +76,7 @@ def test_the_leader_crash_of_a_comparison_lasts_until_the_next_preferred_leader_
         assert not impact.outages[ALL].ongoing
 
 
-@pytest.mark.parametrize("protocol", LEADER_BASED)
+@pytest.mark.parametrize("protocol", slow_except(LEADER_BASED, "raft"))
 @pytest.mark.parametrize(
     "changes",
     [

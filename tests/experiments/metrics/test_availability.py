@@ -93,6 +93,7 @@ def test_think_time_and_crashed_clients_are_not_gaps() -> None:
     assert (empty["in_time_share"], empty["silence_ms"]) == (None, 0)
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(st.lists(st.tuples(st.integers(0, 60), st.integers(1, 30), st.sampled_from("answered given-up".split()))))
 def test_gaps_match_a_brute_force_scan(drawn: list[tuple[int, int, str]]) -> None:
@@ -169,6 +170,7 @@ def test_beyond_capacity_every_percentile_grows(seconds: int, excess: float) -> 
     assert numbers.count > 5000
 
 
+@pytest.mark.slow
 @settings(max_examples=30, deadline=None)
 @given(st.integers(0, 10**6), st.sampled_from([5, 50, 1000]), st.sampled_from([0.05, 0.4]))
 def test_a_steady_load_has_finite_percentiles(seed: int, rate: float, spread: float) -> None:

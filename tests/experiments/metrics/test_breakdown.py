@@ -21,6 +21,7 @@ def test_each_cause_gets_its_delay() -> None:
     assert parts[142] == pytest.approx((50, 2, 60, 30))
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(0, 300), st.integers(0, 300), st.booleans()), min_size=1), st.integers(0, 300))
 def test_the_parts_add_up(operations: list[tuple[int, int, bool]], minimum: int) -> None:
     commit, wait, slow = map(np.array, zip(*operations, strict=True))

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import numpy as np
 import pandas as pd
 import pytest
+from checking_helpers import slow_if
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
@@ -89,12 +90,12 @@ def test_the_scorecard_weights_the_sites_of_each_kind(mixed: Path) -> None:
 @pytest.mark.parametrize(
     ("limit", "verdict"),
     [
-        ("read_p50_ms=100", "passed"),
+        slow_if(True, "read_p50_ms=100", "passed"),
         ("write_p50_ms=5", "exceeded"),
-        ("p95_ms=1000", "passed"),
+        slow_if(True, "p95_ms=1000", "passed"),
         ("write_p95_ms=1000", "inconclusive"),
-        ("read_execute_p99_ms=1000", "passed"),
-        ("write_p999_ms=1000", "inconclusive"),
+        slow_if(True, "read_execute_p99_ms=1000", "passed"),
+        slow_if(True, "write_p999_ms=1000", "inconclusive"),
     ],
 )
 def test_each_kind_needs_its_own_samples(mixed: Path, limit: str, verdict: str) -> None:
@@ -121,6 +122,7 @@ def test_a_study_checks_the_combinations_that_have_the_kind(tmp_path: Path) -> N
     assert result.results.groupby("read_percent")["read_p50_ms"].count().tolist() == [0, 8]
 
 
+@pytest.mark.slow
 def test_an_earlier_folder_gets_the_columns_from_its_operations(mixed: Path, tmp_path: Path) -> None:
     folder = shutil.copytree(mixed, tmp_path / "earlier")
     stored = pd.read_csv(folder / "summary.csv").drop(columns=[*variants(Latencies.__struct_fields__)])

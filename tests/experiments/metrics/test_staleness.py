@@ -8,6 +8,7 @@ import msgspec
 import numpy as np
 import pandas as pd
 import pytest
+from checking_helpers import slow_except
 
 import consensus_bench
 from consensus_bench.experiments.config.run_list import Run
@@ -81,7 +82,7 @@ def test_staleness_equals_the_closed_form(protocol: str, conflict: float) -> Non
 
 
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
-@pytest.mark.parametrize("thrifty", [False, True])
+@pytest.mark.parametrize("thrifty", slow_except([False, True], False))
 def test_a_learner_lags_by_the_one_way_delay(protocol: str, thrifty: bool) -> None:
     reads, writes = operations(protocol, {"learners": (2,), "thrifty": thrifty})
     committed, here = column(writes, "executed_ns"), at(reads, 2)
@@ -98,6 +99,7 @@ def test_reads_go_to_the_nearest_replica_under_every_route(route: str) -> None:
     assert np.median(latency_ns(at(writes, 2))) == 90 * MS
 
 
+@pytest.mark.slow
 def test_reads_move_to_the_next_replica_while_the_nearest_is_down() -> None:
     faults = (parse_fault("crash:c@1+0.5"),)
     reads, _ = operations("multi-paxos", route="leader", faults=faults, client_timeout_ms=100.0)
@@ -107,7 +109,7 @@ def test_reads_move_to_the_next_replica_while_the_nearest_is_down() -> None:
     assert set(latency_ns(here)[due > 1700 * MS]) == {0}
 
 
-@pytest.mark.parametrize("protocol", PROTOCOLS)
+@pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))
 def test_a_partitioned_replica_falls_behind_by_the_length_of_the_partition(protocol: str) -> None:
     reads, _ = operations(protocol, faults=(parse_fault("partition:c|a,b@1+0.6"),))
     assert not latency_ns(reads).any()

@@ -4,6 +4,7 @@ import math
 
 import numpy as np
 import pytest
+from checking_helpers import slow_if
 
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
@@ -60,7 +61,10 @@ def test_an_outage_that_never_ends_is_unbounded():
     assert summary(writes(np.where(DUE < 8000 * MS, DUE + 2 * MS, NEVER))).mean_ms == math.inf
 
 
-@pytest.mark.parametrize(("protocol", "seed"), [("raft", 3), ("raft", 7), ("multi-paxos", 4), ("epaxos", 1)])
+@pytest.mark.parametrize(
+    ("protocol", "seed"),
+    [("raft", 3), slow_if(True, "raft", 7), slow_if(True, "multi-paxos", 4), slow_if(True, "epaxos", 1)],
+)
 def test_a_disk_with_rare_stalls_has_finite_latencies(protocol, seed):
     disk = {"min": 0.5, "p80": 1, "p95": 16, "p99": 600, "p99.9": 3500, "max": 9000}
     given = {"sites": "Virginia:3", "protocols": protocol, "seed": seed, "rate": 20, "no_sweeps": True}

@@ -37,5 +37,6 @@ def test_a_site_without_responses_makes_the_mean_unbounded() -> None:
     assert (found["sites_mean_ms"], found["sites_p50_ms"]) == (math.inf, 100)
 
 
+@pytest.mark.slow
 def test_a_backlog_that_grows_only_over_all_sites_makes_the_mean_unbounded() -> None:
     assert weighted(375, *[lambda due_ms: 0.12 * due_ms] * 60)["sites_mean_ms"] == math.inf

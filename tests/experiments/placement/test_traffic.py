@@ -58,6 +58,7 @@ def test_distant_clients_add_their_request_and_response() -> None:
     assert not any("ap-south-1" in regions for regions in near.gigabytes)
 
 
+@pytest.mark.slow
 def test_sites_are_weighted_by_their_share() -> None:
     near, far = from_site("eu-central-1").total_gb, from_site("ap-south-1").total_gb
     both = traffic({"eu-central-1": 3.0, "ap-south-1": 1.0}).total_gb

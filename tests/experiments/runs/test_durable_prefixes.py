@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from checking_helpers import slow_if
 from fault_worlds import PROTOCOLS, fsync, loaded_settings
 
 from consensus_bench.checking.soak.run import SoakWorld
@@ -62,7 +63,7 @@ def fsync_end_times(protocol: str, replica: int | None) -> tuple[int, ...]:
     [slice(20, 21), *(pytest.param(slice(n, None, PARTS), marks=pytest.mark.slow) for n in range(PARTS))],
     ids=str,
 )
-@pytest.mark.parametrize(("target", "replica"), [("all", None), ("leader", 0)])
+@pytest.mark.parametrize(("target", "replica"), [("all", None), slow_if(True, "leader", 0)])
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_acknowledged_operations_survive_a_crash_after_any_fsync(
     protocol: str, target: str, replica: int | None, part: slice

@@ -8,6 +8,7 @@ from typing import Any
 
 import numpy as np
 import pytest
+from checking_helpers import slow_if
 from hypothesis import given
 from hypothesis import strategies as st
 from small import BROKEN, small
@@ -92,6 +93,7 @@ def test_percentiles_of_a_known_sample() -> None:
     assert summarise(uncensored([])).p50_ms is None
 
 
+@pytest.mark.slow
 @given(st.lists(st.integers(0, 10**12), min_size=1, max_size=50))
 def test_percentiles_are_nearest_rank(samples: list[int]) -> None:
     found = summarise(uncensored(samples))
@@ -122,9 +124,9 @@ def test_a_run_passes_every_checker() -> None:
     [
         {},
         {"faults": ["crash:leader@0.6+0.3"]},
-        {"faults": ["pause:us-east-1@0.6"]},
-        {"faults": ["lossy-link:all@0.6,rate=0.9"]},
-        {"workload": {"rate": 200, "size": 16_000_000}},
+        slow_if(True, {"faults": ["pause:us-east-1@0.6"]}),
+        slow_if(True, {"faults": ["lossy-link:all@0.6,rate=0.9"]}),
+        slow_if(True, {"workload": {"rate": 200, "size": 16_000_000}}),
     ],
     ids=["no fault", "a crash", "paused", "packets lost", "saturated"],
 )

@@ -124,6 +124,7 @@ def test_failover_replays_the_trace():
     assert len(table) == 200 and 500 < result.cost.outages["ALL"].unavailable_ms < math.inf
 
 
+@pytest.mark.slow
 def test_resuming_and_reuse_depend_on_the_content():
     finished = []
 
@@ -140,6 +141,7 @@ def test_resuming_and_reuse_depend_on_the_content():
     assert set(load("out").operations.key) == {0}
 
 
+@pytest.mark.slow
 def test_a_planned_study_does_not_need_the_trace_file():
     data = DATA | {"vary": {"rate": [10, 40]}}
     study = prepare_study(data)

@@ -124,6 +124,7 @@ def test_a_finished_study_is_not_reused_after_an_edit() -> None:
         run_study(study(), "out", 1)
 
 
+@pytest.mark.slow
 def test_an_interrupted_comparison_starts_over_after_an_edit() -> None:
     def stop(finished: int, _planned: int, _share: float) -> None:
         if finished:

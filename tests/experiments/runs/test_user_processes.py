@@ -76,6 +76,7 @@ def test_metrics_and_faults_reach_the_folder_and_the_report(monkeypatch):
     assert [name for name, _ in section.figures] == list(draw_metrics(found, Path("figures"))) == ["metric-1"]
 
 
+@pytest.mark.slow
 def test_a_process_may_name_sites_by_city():
     def by_city(sim):
         yield sim.env.timeout(sim.seconds(1))
@@ -89,6 +90,7 @@ def test_a_process_may_name_sites_by_city():
     assert dict(found.faults[["kind", "target"]].to_numpy()) == {"pause": "us-west-2", "crash": "eu-west-1"}
 
 
+@pytest.mark.slow
 def test_the_source_is_part_of_the_cache_key():
     before = prepare_study(STUDY).runs.keys()
     assert [compare().reused, compare().reused] == [False, True]
@@ -211,6 +213,7 @@ def test_rolling_restart_stops_one_replica_at_a_time(protocol):
     assert len(numbers.metrics) == 3
 
 
+@pytest.mark.slow
 def test_follow_the_sun_moves_the_peak():
     _, table = run(follow_the_sun, workload={"rate": 300}, duration=3, warmup=0)
     third = np.rint(column(table, "due_ns") / 1e9) % 3

@@ -19,6 +19,7 @@ import msgspec
 import pandas as pd
 import pytest
 from blank_figures import skip_reports
+from checking_helpers import slow_if
 from click.testing import CliRunner
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -166,7 +167,9 @@ def test_a_shortened_run_has_a_proportional_weight() -> None:
     assert short.weight > 5 * FIXED_OPERATIONS
 
 
-@pytest.mark.parametrize(("broken", "label"), [("Crashes", "crashes"), ("FailsAtStartup", "fails-at-startup")])
+@pytest.mark.parametrize(
+    ("broken", "label"), [slow_if(True, "Crashes", "crashes"), ("FailsAtStartup", "fails-at-startup")]
+)
 def test_a_failed_run_is_reported_with_its_command_and_stops_no_other(tmp_path: Path, broken: str, label: str) -> None:
     failing = study(protocols=["raft", f"{BROKEN}:{broken}"], seeds=1, vary={"clients": [1, 2]})
     result = run_study(failing, str(tmp_path), jobs=1)
@@ -280,6 +283,7 @@ def test_a_failover_study_matches_failover(tmp_path: Path) -> None:
     pd.testing.assert_frame_equal(rows.reset_index(drop=True), expected, check_dtype=False, atol=1e-6)
 
 
+@pytest.mark.slow
 def test_an_election_study_matches_elections(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_reports(monkeypatch)
     vary = {"election_timeout": "150,300;300,600", "down": [1, 2]}
@@ -317,6 +321,7 @@ def test_invalid_vary_arguments_are_rejected(line: str, message: str) -> None:
         prepare_study({**DATA, "vary": parse_lines([line])})
 
 
+@pytest.mark.slow
 def test_the_replay_command_has_the_settings_of_its_run() -> None:
     vary = {"raft.batch_size": [1, 8], "fault": "none;crash:us-east-1@0.5", "read-percent": [0, 25], "leader": ["none"]}
     for run in study(vary=vary).runs.values():
@@ -390,7 +395,7 @@ def test_faults_vary_in_a_failover_study(tmp_path: Path) -> None:
     [
         ({"vary": {"conflict": "0:100:0.0000001"}}, "more than 100,000 values"),
         ({"vary": {"conflict": "0:1e9999999:1"}}, "invalid range"),
-        ({"vary": {"clients": "1:50000:1"}, "seeds": 100}, "10,000,000 runs"),
+        slow_if(True, {"vary": {"clients": "1:50000:1"}, "seeds": 100}, "10,000,000 runs"),
         ({"vary": {"clients": "1:9999:1", "size": "1:9999:1"}, "sample": 10**7}, "limit of 100,000"),
         ({"vary": {"rate": [1e7]}, "duration": 86_400}, "860,000,000,000 operations"),
         ({"vary": {"clients": [10**6]}, "duration": 86_400}, "too large: a run of about"),
@@ -437,6 +442,7 @@ def test_a_repeated_study_reuses_its_folder_until_an_input_changes(
     assert edited.folder != first.folder and not edited.reused
 
 
+@pytest.mark.slow
 def test_the_saved_study_follows_an_extension_that_needs_no_new_run(tmp_path: Path) -> None:
     for sizes in ([1], [1, 8]):
         vary = {"raft.batch_size": sizes}

@@ -72,6 +72,7 @@ raft,2,slow-cpu,us-east-1,3000.0,5000.0,no effect,slow-cpu:leader@3+2
 """
 
 
+@pytest.mark.slow
 def test_faults_without_an_effect_are_reported(tmp_path: Path) -> None:
     faults = [{"kind": "pause", "target": "us-east-1", "at": "3 s", "duration": "2 s"}]
     faults.append({"kind": "pause", "target": "leader", "when": "replica restarted"})
@@ -104,6 +105,7 @@ def test_faults_without_a_target_are_reported(tmp_path: Path) -> None:
     assert mentions(pause, "pause:leader", "injected", "Raft", "EPaxos")
 
 
+@pytest.mark.slow
 def test_fault_descriptions_come_from_the_manifest(tmp_path: Path) -> None:
     """A fault kind may have meant something else when an older run was made."""
     rows = ROWS.replace("corrupt-record", "lossy-link")

@@ -142,6 +142,7 @@ def test_a_map_gets_no_values():
     assert values(axes) == {}
 
 
+@pytest.mark.slow
 def test_panels_share_a_legend_and_values_sit_on_their_markers(tmp_path):
     name = 'a <b id="c">&amp; url(#d) long-' + "x" * 70
     with drawing():

@@ -104,6 +104,7 @@ def test_replicas_clients_and_the_leader_have_distinct_markers() -> None:
     assert [len(group.get_offsets()) for group in axes.collections] == [4, 1, 1]
 
 
+@pytest.mark.slow
 def test_zones_at_one_location_have_a_marker_each_and_one_label() -> None:
     zones = ["us-east-1a", "us-east-1b", "eu-west-1"]
     axes = drawn(load_topology("aws-2025").select(zones), sites=zones, leader="us-east-1b")
@@ -113,6 +114,7 @@ def test_zones_at_one_location_have_a_marker_each_and_one_label() -> None:
     assert len(ys) == 3 and 5 < ys[1] - ys[0] < 20
 
 
+@pytest.mark.slow
 def test_clients_in_a_region_with_zones_keep_their_latency() -> None:
     zones, clients = ["us-east-1a", "us-east-1b", "eu-west-1"], ["us-east-1"]
     topology = load_topology("aws-2025").select(zones, clients)
@@ -164,6 +166,7 @@ def test_figures_are_the_same_bytes_each_time(tmp_path: Path) -> None:
     assert contents[0] == contents[1]
 
 
+@pytest.mark.slow
 def test_without_any_known_location_there_is_no_world_map(tmp_path: Path) -> None:
     (tmp_path / "mine.csv").write_text("source,destination,rtt_ms\nattic,basement,5\n")
     paths = write_topology_figures(load_topology(str(tmp_path / "mine.csv")), tmp_path)

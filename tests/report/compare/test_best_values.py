@@ -10,6 +10,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 import run_folder
+from checking_helpers import slow_if
 from rich.console import Console
 
 from consensus_bench.report import load
@@ -43,12 +44,12 @@ def test_the_highest_does_not_beat_a_lower_bound_or_nothing() -> None:
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
-        ("count = count", {0: "Raft", 1: "Raft"}),
-        ("count = 999", {0: "Raft"}),
-        ("p50_ms = 100 + 0.9 * second", {1: "Raft"}),
+        slow_if(True, "count = count", {0: "Raft", 1: "Raft"}),
+        slow_if(True, "count = 999", {0: "Raft"}),
+        slow_if(True, "p50_ms = 100 + 0.9 * second", {1: "Raft"}),
         ("p99_ms = 100 - 50 * second", {0: "Raft", 1: "EPaxos"}),
-        ("p50_ms = 100 + second * (10 + 30 * first_seed)", {1: "Raft"}),
-        ("in_time_share = 0.5 + 0.5 * second", {}),
+        slow_if(True, "p50_ms = 100 + second * (10 + 30 * first_seed)", {1: "Raft"}),
+        slow_if(True, "in_time_share = 0.5 + 0.5 * second", {}),
     ],
 )
 def test_each_percentile_has_its_own_best(change: str, expected: dict[int, str], tmp_path: Path) -> None:

@@ -87,6 +87,7 @@ def test_the_scorecard_is_the_same_everywhere(tmp_path: Path, monkeypatch: pytes
     assert not scorecard(run).footnote
 
 
+@pytest.mark.slow
 def test_the_scorecard_weights_the_sites(tmp_path: Path) -> None:
     edit_summary(write_scorecard_run(tmp_path), "raft", ["ALL"], sites_p50_ms=81, sites_p99_ms=217)
     edit_summary(tmp_path, "raft", ["us-east-1"], mean_ms=100)
@@ -94,6 +95,7 @@ def test_the_scorecard_weights_the_sites(tmp_path: Path) -> None:
     assert [row[0] for row in cells(tmp_path)[:3]] == ["81 ms", "150 ms", "217 ms"]
 
 
+@pytest.mark.slow
 def test_commit_latency_has_its_own_row(tmp_path: Path) -> None:
     run = load(write_scorecard_run(tmp_path))
     run.summary.loc[run.summary["metric"] == "commit", ["p50_ms", "p99_ms"]] = 61

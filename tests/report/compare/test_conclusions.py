@@ -10,6 +10,7 @@ from typing import Any
 import pandas as pd
 import pytest
 import run_folder
+from checking_helpers import slow_if
 from rich.console import Console
 
 from consensus_bench.experiments.comparison.run import FILES
@@ -54,11 +55,11 @@ def with_searches(run: Run, raft: dict[str, float], epaxos: dict[str, float], sp
         ({"unbatched": 17, "thrifty": 30, "tuned": 130}, 1.0, (["epaxos"], "lead")),
         ({"unbatched": 17, "thrifty": 30, "tuned": 130}, 1.2, ([], "uncertain")),
         ({"unbatched": 17, "thrifty": 20, "tuned": 130}, 1.0, ([], "options")),
-        ({"unbatched": 17, "thrifty": 30, "tuned": 85}, 1.0, ([], "options")),
-        ({"unbatched": 37}, 1.0, ([], "options")),  # a library that batches by itself
-        ({"unbatched": 15, "thrifty": 20, "tuned": 90}, 1.0, ([], "tie")),
-        ({"unbatched": 7}, 1.0, (["raft"], "lead")),
-        ({}, 1.0, ([], "unknown")),
+        slow_if(True, {"unbatched": 17, "thrifty": 30, "tuned": 85}, 1.0, ([], "options")),
+        slow_if(True, {"unbatched": 37}, 1.0, ([], "options")),  # a library that batches by itself
+        slow_if(True, {"unbatched": 15, "thrifty": 20, "tuned": 90}, 1.0, ([], "tie")),
+        slow_if(True, {"unbatched": 7}, 1.0, (["raft"], "lead")),
+        slow_if(True, {}, 1.0, ([], "unknown")),
     ],
 )
 def test_a_lead_in_throughput_must_survive(run: Run, epaxos: dict[str, float], spread: float, expected: Any) -> None:
@@ -110,9 +111,9 @@ def test_failover_differences_must_be_significant(run: Run, raft: list[float], f
 @pytest.mark.parametrize(
     ("private", "contended", "keys"),
     [
-        (5000, 1000, ["private_p99_ms", "contended_p99_ms"]),
+        slow_if(True, 5000, 1000, ["private_p99_ms", "contended_p99_ms"]),
         (5000, 100, ["private_p99_ms", "contended_p90_ms"]),
-        (999, 99, ["private_p90_ms"]),
+        slow_if(True, 999, 99, ["private_p90_ms"]),
     ],
 )
 def test_each_population_shows_the_tail_that_it_supports(run: Run, private: int, contended: int, keys: Any) -> None:

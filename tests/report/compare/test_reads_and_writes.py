@@ -42,6 +42,7 @@ def test_the_scorecard_has_a_row_for_each_kind(folder: Path) -> None:
     assert [cell.endswith(" ms") for cell in rows["staleness_p99_ms"].cells.values()] == [True, False]
 
 
+@pytest.mark.slow
 def test_a_workload_of_one_kind_is_not_split(tmp_path: Path) -> None:
     run = load(run_folder.write(tmp_path))
     assert not run.by_kind and not [row for row in scorecard(run).rows if row[0].startswith(("Read", "Write"))]
@@ -69,6 +70,7 @@ def test_tables_and_bars_show_each_site_and_kind(folder: Path) -> None:
     assert [row[1] for row in tables["Staleness of local reads"].rows] == ["local"] * 3
 
 
+@pytest.mark.slow
 def test_a_chart_has_a_panel_for_each_kind(folder: Path) -> None:
     run = consensus_bench.load(folder)
     rows = run.summary.query("seed == 'ALL' and site != 'ALL' and metric == 'execute' and protocol == 'local'")
@@ -100,6 +102,7 @@ def test_a_limit_on_staleness_needs_local_reads(folder: Path) -> None:
         consensus_bench.compare(**SETTINGS, out=folder, limits=["epaxos.staleness_p50_ms=1"])
 
 
+@pytest.mark.slow
 def test_an_earlier_folder_without_operations_is_not_split(folder: Path, tmp_path: Path) -> None:
     earlier = shutil.copytree(folder, tmp_path / "earlier")
     for name in ("operations.parquet", "scorecard_samples.csv"):
@@ -125,6 +128,7 @@ def test_a_latency_is_not_rounded_to_zero(ms, text):
     assert milliseconds(ms) == text
 
 
+@pytest.mark.slow
 def test_a_local_read_spends_no_time_on_the_network(folder: Path) -> None:
     run = load(folder)
     reads, writes = (run.by_kind[kind].breakdown.set_index("protocol") for kind in ("read", "write"))
@@ -133,6 +137,7 @@ def test_a_local_read_spends_no_time_on_the_network(folder: Path) -> None:
     assert min(reads.loc["epaxos", "network_ms"].min(), writes["network_ms"].min()) > 10
 
 
+@pytest.mark.slow
 def test_the_breakdown_says_which_sites_it_omits(folder: Path) -> None:
     run = load(folder)
     run.breakdown = run.breakdown[run.breakdown["site"] != run.client_sites[1]]

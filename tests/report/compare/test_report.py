@@ -17,6 +17,7 @@ import pandas as pd
 import pytest
 import run_folder
 from blank_figures import skip_panels, skip_rendering
+from checking_helpers import slow_except
 from click.testing import CliRunner
 from rich.console import Console
 
@@ -118,6 +119,7 @@ def test_seven_protocols_with_odd_names(tmp_path: Path) -> None:
     assert "p6&lt;b&gt;&amp;xxxxxx" in html
 
 
+@pytest.mark.slow
 def test_a_violation_is_reported_first(tmp_path: Path) -> None:
     folder = run_folder.write(tmp_path / "run")
     checks = run_folder.checks(("raft", "epaxos"))
@@ -137,6 +139,7 @@ def test_a_protocol_without_results_shows_na(tmp_path: Path) -> None:
     assert "nan" not in text
 
 
+@pytest.mark.slow
 def test_a_run_without_results_still_has_a_report(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Every run had a violation, so only the checks have rows."""
     skip_rendering(monkeypatch)
@@ -157,6 +160,7 @@ def test_a_run_without_results_still_has_a_report(tmp_path: Path, monkeypatch: p
     assert "No results" in out.getvalue()
 
 
+@pytest.mark.slow
 def test_tail_percentiles_are_blank_with_too_few_samples(written: Path) -> None:
     run = load(written)
     run.summary["count"] = 999
@@ -165,7 +169,7 @@ def test_tail_percentiles_are_blank_with_too_few_samples(written: Path) -> None:
     assert all(row[all_table.columns.index("p99.9 ms")] == "" for row in all_table.rows)
 
 
-@pytest.mark.parametrize("seeds", [2, 3, 5, 40])
+@pytest.mark.parametrize("seeds", slow_except([2, 3, 5, 40], 3))
 def test_the_false_positive_rate_is_five_percent(seeds: int) -> None:
     rng = random.Random(seeds)
     outside = 0
@@ -181,6 +185,7 @@ def test_differences_are_paired(written: Path) -> None:
     assert rows[0][-1] == "Raft is faster"
 
 
+@pytest.mark.slow
 def test_terminal_summary(written: Path, golden: Callable[[str, str], None]) -> None:
     out = StringIO()
     for printer in (print_summary, print_details):
@@ -306,6 +311,7 @@ def test_older_sweeps_without_counts_keep_their_percentiles(tmp_path: Path) -> N
     assert "| 5,000 | 4,000 | 80.0 | 150.0 |" in "\n".join(table_markdown(sweep_tables(folder)[0]))
 
 
+@pytest.mark.slow
 def test_an_unsaturated_peak_is_a_lower_bound(tmp_path: Path) -> None:
     folder = run_folder.write(tmp_path / "run")
     table = pd.read_csv(folder / "load.csv")

@@ -30,6 +30,7 @@ from consensus_bench.report.compare.warmup import transient_length, warm_up
 PAIRS = st.lists(st.tuples(*[st.floats(1, 1000)] * 2), min_size=2, max_size=8)
 
 
+@pytest.mark.slow
 @settings(deadline=None)  # the first call loads SciPy
 @given(PAIRS)
 def test_swapping_a_ratio_inverts_its_interval(pairs: list[tuple[float, float]]) -> None:
@@ -41,6 +42,7 @@ def test_swapping_a_ratio_inverts_its_interval(pairs: list[tuple[float, float]])
         assert forward.high * inverse.low == pytest.approx(1, rel=1e-6)
 
 
+@pytest.mark.slow
 @settings(deadline=None)
 @given(PAIRS)
 def test_scipy_agrees(pairs: list[tuple[float, float]]) -> None:

@@ -40,11 +40,13 @@ def test_the_downtime_is_the_median_of_the_worst_other_site(crashed: Path) -> No
     assert (shown["Leader changes per trial"], shown["Trials"]) == ("1", "3")
 
 
+@pytest.mark.slow
 def test_latency_weights_the_sites_by_their_shares(crashed: Path) -> None:
     by_site = pd.read_csv(crashed / "outages.csv").groupby("site")["before_ms"].mean()[SITES]
     assert cells(crashed)["Mean latency before"] == f"{by_site @ [0.1, 0.1, 0.8]:.0f} ms"
 
 
+@pytest.mark.slow
 def test_the_output_fits_a_terminal_with_its_closing_lines(crashed: Path) -> None:
     out = StringIO()
     print_failover(crashed, Console(file=out, width=80, force_terminal=True, color_system=None))

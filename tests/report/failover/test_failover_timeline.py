@@ -42,6 +42,7 @@ def test_a_short_outage_reaches_zero_although_the_trials_have_it_at_different_ti
     assert silent_s(timeline_of(paused, "pause:all")) == pytest.approx((0, 0.3), abs=0.101)
 
 
+@pytest.mark.slow
 def test_merged_bins_keep_the_outage(paused, monkeypatch) -> None:
     fine = timeline_of(paused, "pause:all")
     monkeypatch.setattr(timeline, "_MAX_BINS", 5)
@@ -60,6 +61,7 @@ def test_the_bins_hold_the_stored_operations(paused) -> None:
     assert slowest.max() == (rows["answered_ns"] - rows["due_ns"]).max() / 1e6 > 300
 
 
+@pytest.mark.slow
 def test_both_charts_mark_the_start_and_end_of_a_fault(paused) -> None:
     *charts, _ = draw_timeline(paused, "pause:all").axes
     assert len(charts) == 2
@@ -68,6 +70,7 @@ def test_both_charts_mark_the_start_and_end_of_a_fault(paused) -> None:
         assert {0, 0.3} <= marks
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("content", [None, b"", b"PAR1 cut off"])
 def test_a_folder_without_operations_has_the_throughput_of_each_second(tmp_path, content) -> None:
     folder = shutil.copytree(OLDER, tmp_path / "run", ignore=shutil.ignore_patterns("*.parquet"))

@@ -11,6 +11,7 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 import pytest
+from checking_helpers import slow_if
 from click.testing import CliRunner
 from text_checks import mentions, numbers
 
@@ -123,7 +124,7 @@ def test_by_draws_a_line_per_value(folder: Path) -> None:
     assert found["epaxos, clients 10"][40].mean == pytest.approx(2 * found["epaxos, clients 1"][40].mean)
 
 
-@pytest.mark.parametrize(("x", "y"), [("throughput_ops", "mean_ms"), ("mean_ms", "throughput_ops")])
+@pytest.mark.parametrize(("x", "y"), [("throughput_ops", "mean_ms"), slow_if(True, "mean_ms", "throughput_ops")])
 def test_latency_against_throughput_has_intervals_in_both_directions(folder: Path, x: str, y: str) -> None:
     table = pd.read_parquet(folder / "results")
     table["throughput_ops"] = 100.0 * table["clients"] + table["seed"]

@@ -38,6 +38,7 @@ def study(folder: Path, kind: str, columns: str, rows: list[tuple[object, ...]],
     return StudyReport(folder)
 
 
+@pytest.mark.slow
 def test_throughput_by_two_keys(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_rendering(monkeypatch)
     rows = [
@@ -99,6 +100,7 @@ def test_the_setup_names_only_the_settings_that_differ_from_their_defaults(tmp_p
     assert changed_settings(found.recorded, ["x"]) == ["profile.fsync_ms=15", "size=4096", "thrifty=true"]
 
 
+@pytest.mark.slow
 def test_the_terminal_output_of_any_grid_fits_one_screen(tmp_path: Path) -> None:
     found = latencies(tmp_path, product(range(5), range(0, 100, 2)), lambda x, y: 60 + x + y)
     print_results(tmp_path, Console(file=(out := StringIO()), width=80))

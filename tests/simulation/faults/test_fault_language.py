@@ -53,6 +53,7 @@ def test_times_round_trip_exactly(time_ns: int) -> None:
     assert parse_ns(time_text(time_ns)) == time_ns
 
 
+@pytest.mark.slow
 @settings(deadline=None, max_examples=60)
 @given(st.data())
 def test_faults_round_trip_through_lines_and_tables(data: st.DataObject) -> None:

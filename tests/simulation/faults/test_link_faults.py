@@ -88,6 +88,7 @@ def test_a_partition_cuts_the_selected_client_links(
     assert {(a.replica, number[b.site]) for a, b in cut if b.replica is None} == responses
 
 
+@pytest.mark.slow
 def test_clients_cut_off_from_the_leader_succeed_on_retry() -> None:
     """The leader executes forwarded requests, but its responses are lost. Another replica responds to the retry."""
     world = loaded("raft", ["partition:leader|clients@3"], client_timeout_ms=500.0)

@@ -69,6 +69,7 @@ def test_the_retransmission_timeout_doubles(until_ms: int, arrives_ms: int) -> N
     assert pings_received(world, to=1) == list(zip(expected, range(1, 9), strict=True))
 
 
+@pytest.mark.slow
 def test_total_loss_delivers_everything_after_healing() -> None:
     world = run_toys(Pinger, ["lossy-link:all@0+2,rate=1"], until_ms=4000, duration_s=10)
     arrivals = pings_received(world, to=1, source=0)

@@ -74,6 +74,7 @@ def test_a_leader_fault_waits_for_an_election() -> None:
     ]  # fmt: skip
 
 
+@pytest.mark.slow
 def test_the_first_leader_stands_in_under_a_leaderless_protocol() -> None:
     world = loaded("epaxos", ["crash:leader@0.3+0.2", "crash:followers@0.7+0.2"], first_leader=3, duration_s=1.0)
     world.run()
@@ -93,6 +94,7 @@ def test_clients_crash_and_restart_with_their_site() -> None:
     assert (answered[~here] > 0).all()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clients", [True, False])
 def test_a_crashed_site_has_no_open_loop_arrivals(clients: bool) -> None:
     faults = [f"crash:p2@1+1,clients={str(clients).lower()}"]
@@ -130,6 +132,7 @@ def test_an_admin_command_waits_for_the_end_of_a_pause(protocol: str, pause: str
     assert [at_ns / 1e6 for at_ns, fact in notes if fact.startswith("refused")] == [handled_ms]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
 def test_an_election_does_not_complete_a_transfer_that_was_not_delivered(protocol):
     faults = ["pause:p1@1+1", "hand-over:p1@1.2,to=p3", "hand-over:leader@1.4,to=p2"]
@@ -344,6 +347,7 @@ def test_a_crash_restarts_only_the_incarnation_it_stopped() -> None:
     assert not world.machines[1].alive
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["multi-paxos", "raft"])
 def test_a_restarted_leader_is_not_the_leader_target(protocol: str) -> None:
     """The leader restarts before the next election, so the second fault waits for that election."""

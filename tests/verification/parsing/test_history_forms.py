@@ -144,7 +144,7 @@ def test_every_form_gives_the_same_verdict(tmp_path: Path, form: str, encoding: 
 
 
 @pytest.mark.parametrize(
-    "form", ["history.edn", "JSON lines", *map(slow, ["a vector", "history.txt", "jepsen.log of 2014", "a JSON array"])]
+    "form", ["history.edn", *map(slow, ["JSON lines", "a vector", "history.txt", "jepsen.log of 2014", "a JSON array"])]
 )
 def test_truncated_file_causes_no_false_violation(tmp_path: Path, form: str) -> None:
     text = FORMS[form](LINEARIZABLE)

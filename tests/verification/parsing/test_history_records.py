@@ -93,7 +93,7 @@ def is_linearization(order: tuple[Op, ...]) -> bool:
     return all(later.end is None or later.end >= earlier.start for earlier, later in combinations(order, 2))
 
 
-@pytest.mark.parametrize("form", slow_except(FORMATS, "Porcupine", "etcd", "CSV", "Paxi"))
+@pytest.mark.parametrize("form", slow_except(FORMATS, "Porcupine", "etcd"))
 def test_random_histories_get_the_verdict_of_a_brute_force_search(tmp_path: Path, form: str) -> None:
     draw, verdicts = Random(form), []
     for _ in range(60):
