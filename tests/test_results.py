@@ -203,7 +203,8 @@ def test_failover_pages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None
 @pytest.mark.slow
 def test_speed_page_has_a_row_per_point(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     shutil.copy(RESULTS / "speed/speed.md", tmp_path)
-    cost = round(speed.measure("raft", 10, 5))
+    monkeypatch.setattr(speed, "ROUNDS", 1)
+    cost = round(speed.measure(10, 5)["raft"])
     monkeypatch.setattr(speed, "_output", lambda *_, **__: f"raft 10 5 pure {cost}\nraft 10 3 pure 7\n")
     speed.simulator(tmp_path)
     assert rows_of(tmp_path / "speed.md")[2:4] == [["SimPy", "5", "10", f"{cost:,}"], ["SimPy", "3", "10", "7"]]

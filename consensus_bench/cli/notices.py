@@ -22,7 +22,7 @@ class _Printer(logging.Handler):
             self.seen.add(key)
             is_warning = record.levelno >= logging.WARNING
             prefix = "warning: " if is_warning else ""
-        click.echo(prefix + record.getMessage(), err=is_warning or self.as_json)
+            click.echo(prefix + record.getMessage(), err=is_warning or self.as_json)
 
 
 @contextmanager

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Literal, TypeAlias
 
+import msgspec
+
 from consensus_bench.contract._text import Explained
 
 Verdict: TypeAlias = Literal["holds", "violated", "not decided"]
@@ -19,3 +21,9 @@ class Check(Explained, frozen=True):
     verdict: Verdict
     checked: int
     detail: str = ""
+
+    def _as_row(self) -> dict[str, object]:
+        """The keys of this check in ``checks.json``, which has ``detail`` only as text."""
+        row: dict[str, object] = msgspec.to_builtins(self)
+        row.pop("parts", None)
+        return row

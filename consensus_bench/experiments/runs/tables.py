@@ -383,7 +383,7 @@ def write_checks(folder: Path, runs: list[Run], results: dict[str, Result]) -> N
             "seed": run.seed,
             "purpose": run.purpose,
             "level": run.level,
-            **msgspec.to_builtins(check),
+            **check._as_row(),
         }
         for run in runs
         if run.key in results
