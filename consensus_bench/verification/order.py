@@ -45,7 +45,7 @@ class Order(Protocol):
 
 
 def raise_disagreement(replica: ReplicaId, position: Position, known: Command, command: Command) -> NoReturn:
-    template = "{:replica} commits {} at position {}, but {} is already chosen there"
+    template = "{:replica} commits {} at position {}, but {} is already committed there"
     raise PropertyViolated(AGREEMENT, explain(template, replica, command, position, known), position)
 
 
