@@ -12,7 +12,7 @@ from consensus_bench.checking.game.progress import chosen_at, kind_of, values_in
 from consensus_bench.checking.harness.declarations import typed
 from consensus_bench.checking.harness.execution import Execution, length_of
 from consensus_bench.checking.harness.trace import TraceStep
-from consensus_bench.checking.harness.trace_state import CHOSEN_BALLOT
+from consensus_bench.checking.harness.trace_state import CHOSEN_BALLOT, BallotValue
 from consensus_bench.checking.report.labels import command_label
 from consensus_bench.contract import Ballot, Command
 from consensus_bench.report.common.formatting import joined
@@ -54,12 +54,18 @@ class _History:
             self._requests.append(request)
         elif step.kind == "crash":
             self._requests.clear()
+        elif step.kind == "restart" and self._has_forgotten(step):
+            yield f"has forgotten that it promised {dotted(self._promised)}, because that is not on its disk"
         for reply in (messages[number - 1] for number in step.sent):
             yield from self._reply(step, source, message, reply)
             self._sent.append(reply)
         if step.committed and kind_of(message) in ("Accepted", "Appended"):
             yield self._commit(step, message)
         self._leads = step.state.leader == step.replica
+
+    def _has_forgotten(self, step: TraceStep) -> bool:
+        ballot = step.state.ballot
+        return isinstance(ballot, BallotValue) and (ballot.round, ballot.replica) < self._promised
 
     def _reply(self, step: TraceStep, source: int, message: Any, reply: Any) -> Iterator[str]:
         match kind_of(message), kind_of(reply):

@@ -147,11 +147,13 @@ class _Narrator:
             said += transitions(before[me], self._states[me])
         if any("elected" in each.notes for each in group):
             step.mark, step.tag = "elected", "elected"
+        # A replica that needs no other vote proposes and commits in one step.
+        first_commit = next((index for index, each in enumerate(group) if each.committed), 0)
+        said += self._sends(group[:first_commit])
         said += listed("commits", self._commits(step, group))
         if self._has_instances:  # in a log, execution follows from the commits
             said += listed("executes", [command_label(command) for each in group for command in each.executed])
-        sent = (self._trace.messages[number - 1] for each in group for number in each.sent)
-        said += sends(((each.kind, each.to) for each in sent if each.to != me), self._lanes, len(self._lanes))
+        said += self._sends(group[first_commit:])
         if any(each.answered for each in group):
             said.append("responds to the client")
         step.caption = f"{self._lanes[me]} {joined(said)}."
@@ -159,6 +161,10 @@ class _Narrator:
         detail = "\n".join(step_text(each, self._trace.messages, False) for each in group)
         step.detail = detail if len(detail) <= _MAX_DETAIL else f"{detail[:_MAX_DETAIL]} ..."
         return step
+
+    def _sends(self, steps: list[TraceStep]) -> list[str]:
+        sent = (self._trace.messages[number - 1] for step in steps for number in step.sent)
+        return sends(((each.kind, each.to) for each in sent if each.to != each.source), self._lanes, len(self._lanes))
 
     def _input(self, group: list[TraceStep]) -> tuple[str, Mark, str]:
         """Return the verb phrase, mark and tag of a step's input."""

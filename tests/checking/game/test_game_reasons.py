@@ -60,6 +60,14 @@ def played(name: str, moves: str) -> Game:
         ("own-value", f"{CHOSEN}; timeout 0 retry; deliver 0 1 Prepare; deliver 1 0 Promise", "R0 x=1 R0 1.0"),
         ("promise-not-on-disk", "request 0 x=1; request 1 x=2; deliver 1 2 Prepare; crash 2; deliver 0 2 Prepare",
          "R2 1.0 although 1.1"),
+        ("promise-not-on-disk", "request 1 x=2; deliver 1 2 Prepare; crash 2", "R2 1.1 because"),
+        ("promise-not-on-disk", "crash 2", ""),
+        ("promise-not-on-disk", f"{CHOSEN}; crash 1", ""),  # the acceptance put the ballot on the disk
+        ("basic-paxos", "request 1 x=2; deliver 1 2 Prepare; crash 2", ""),
+        ("multi_paxos:UnsafePromiseNotOnDisk", "timeout 1 election; deliver 1 2 Prepare; crash 2", "R2 1.1 because"),
+        ("multi-paxos", "crash 2", ""),
+        ("raft", "crash 2", ""),
+        ("epaxos", "crash 2", ""),
         ("basic_paxos:UnsafeAnyReportedValue", TWO_REPORTS, "R0 x=1 although R1 x=2 2.1"),
         ("basic_paxos:UnsafeNoBallotCheck", OVERTAKEN, "R1 1.0 although 2.1 x=1 chosen because R0 R1 1.0"),
         ("multi-paxos", f"{LEADS}; {TAKEOVER}", "R1 x=1 1 because R2 1.0 chosen"),
@@ -92,6 +100,11 @@ def test_the_page_and_the_terminal_give_the_same_reason_also_within_a_shortcut(t
     assert reason in invoke("break", "--moves", str(file)).output.splitlines()[5]
 
 
+def test_a_proposal_is_captioned_before_its_commit_in_the_same_step():
+    caption = played("one-vote", PROPOSED).scene().panels[0].steps[-1].caption
+    assert re.findall("Accept|commits|Decided", caption)[:3] == ["Accept", "commits", "Decided"]
+
+
 def test_the_intact_protocol_says_why_it_adopts():
     broken, intact = contrast_of(played("own-value", LEVELS["own-value"].solution)).sides
     assert facts(broken.text).endswith("R1 x=2 although R2 x=1 1.0")
@@ -119,7 +132,7 @@ def test_an_intact_protocol_is_never_said_to_break_a_rule(name, replicas):
             moves += [Move("timeout", (me,), timer) for timer in game.timers(me)]
             moves += [game.move_of("deliver", each) for each in game.network.in_flight()[-6:]] * 3
             game.play(draw.choice(moves))
-        assert re.findall("although|without", " ".join(reasons_of(game.network.execution))) == []
+        assert re.findall("although|without|forgotten", " ".join(reasons_of(game.network.execution))) == []
 
 
 def test_the_game_starts_with_the_shortest_level_and_each_has_an_idea():
