@@ -260,3 +260,15 @@ def test_other_squares_of_numbers_are_refused(tmp_path: Path, text: str) -> None
 def test_prometheus_text_is_refused_by_name(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="Prometheus"):
         load(tmp_path, 'etcd_network_peer_round_trip_time_seconds_bucket{To="a1",le="0.1"} 5\n')
+
+
+@pytest.mark.parametrize("titles", ["x,y", "y,x", ",y", "timeout,y", "n/a,y"])
+def test_a_title_that_reads_as_a_missing_value_does_not_select_its_column(tmp_path: Path, titles: str) -> None:
+    text = pairs(f"source,destination,{titles}", "{a},{b},{ms},{ms}0")
+    with pytest.raises(ConfigError, match="--table-column"):
+        load(tmp_path, text)
+    assert load(tmp_path, text, column="4").rtt("elm", "fir") == 300
+
+
+def test_a_table_without_a_header_may_start_with_a_missing_value(tmp_path: Path) -> None:
+    assert load(tmp_path, pairs("fir,elm,x", "{a},{b},{ms}")).rtt("elm", "fir") == 30

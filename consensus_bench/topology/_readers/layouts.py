@@ -119,12 +119,20 @@ def _headers(rows: Sequence[Row]) -> Iterator[tuple[Row, Sequence[Row]]]:
             yield rows[position], rows[position + 1 :]
     first = rows[data[0]]
     if all(len(rows[position].cells) == len(first.cells) for position in data):
-        columns = [{rows[position].cells[n] for position in data} for n in range(len(first.cells))]
-        numeric = [any(map(is_number, cells)) and all(map(_is_value, cells)) for cells in columns]
-        titles = (
-            "value" if is_numeric and sum(numeric) == 1 else f"column {n}" for n, is_numeric in enumerate(numeric, 1)
-        )
-        yield first.with_cells(titles), rows
+        yield _generated_header([rows[position] for position in data]), rows
+
+
+def _generated_header(rows: Sequence[Row]) -> Row:
+    """Number the columns. If only one is numeric, name it "value"."""
+    first = rows[0]
+    # A first row without a number may hold titles, and a title must not hide that its column is numeric.
+    body = rows if any(map(is_number, first.cells)) else rows[1:]
+    columns = [{row.cells[n] for row in body} for n in range(len(first.cells))]
+    numeric = [n for n, cells in enumerate(columns) if any(map(is_number, cells)) and all(map(_is_value, cells))]
+    titles = [f"column {n + 1}" for n in range(len(columns))]
+    if len(numeric) == 1 and _is_value(first.cells[numeric[0]]):
+        titles[numeric[0]] = "value"
+    return first.with_cells(titles)
 
 
 def _is_value(cell: str) -> bool:
