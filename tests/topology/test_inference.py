@@ -270,5 +270,11 @@ def test_a_title_that_reads_as_a_missing_value_does_not_select_its_column(tmp_pa
     assert load(tmp_path, text, column="4").rtt("elm", "fir") == 300
 
 
-def test_a_table_without_a_header_may_start_with_a_missing_value(tmp_path: Path) -> None:
-    assert load(tmp_path, pairs("fir,elm,x", "{a},{b},{ms}")).rtt("elm", "fir") == 30
+@pytest.mark.parametrize("first", ["fir,elm,x", "fir,elm,", "elm,elm,-", "oak,oak,-", "oak,fir,NaN"])
+def test_a_table_without_a_header_may_start_with_a_missing_value(tmp_path: Path, first: str) -> None:
+    topology = load(tmp_path, pairs(first, "{a},{b},{ms}"))
+    assert [topology.rtt(*pair) for pair in combinations(sorted(topology.sites), 2)] == [30, 50, 70]
+
+
+def test_a_site_of_a_matrix_may_read_as_a_missing_value(tmp_path: Path) -> None:
+    assert load(tmp_path, ",EU,AP,NA\nEU,-,150,80\nAP,,-,120\n").rtt("NA", "EU") == 80

@@ -329,11 +329,17 @@ def _site_columns(sites: Sequence[str], corner: int, names: set[str], body: Sequ
     unknown = [site for site in columns.values() if site_key(site) not in names]
     if len(columns) < 2 or len(unknown) == len(columns) or any(map(is_number, unknown)):
         return {}
+    if any(map(is_missing, unknown)) and any(_holds_only_text(number, body) for number in columns):
+        return {}  # the header is really a pair of sites whose value is missing
     if any(map(is_number, columns.values())) and (corner or not all(map(str.isdecimal, columns.values()))):
         # The header is really a data row. It matches the supposed row labels because the first row of an unlabeled
         # symmetric matrix equals its first column.
         return {}
     return columns if any(is_number(row.cell(number)) for row in body for number in columns) else {}
+
+
+def _holds_only_text(column: int, body: Sequence[Row]) -> bool:
+    return not any(_is_value(row.cell(column)) for row in body)
 
 
 def _columns_are_sources(corner: str, directions: Collection[str], notes: Sequence[str], given: TableFormat) -> bool:
