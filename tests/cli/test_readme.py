@@ -68,6 +68,15 @@ def test_a_command_of_the_readme_works(line: str, monkeypatch: pytest.MonkeyPatc
             invoke(name, *args, "--jobs", "1")
 
 
+@pytest.mark.slow
+def test_the_python_example_runs_as_it_stands(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
+    monkeypatch.chdir(tmp_path)
+    [code], names = re.findall(r"(?s)```python\n(.*?)```", TEXT), {}
+    exec(code, names)
+    assert set(names["result"].latencies().protocol) == {"multi-paxos", "raft", "epaxos"}
+
+
 def test_the_readme_has_commands() -> None:
     names = {line.split()[0] for line in COMMANDS}
     assert {"plan", "compare", "failover", "break", "soak", "topology"} <= names
