@@ -278,3 +278,30 @@ def test_a_table_without_a_header_may_start_with_a_missing_value(tmp_path: Path,
 
 def test_a_site_of_a_matrix_may_read_as_a_missing_value(tmp_path: Path) -> None:
     assert load(tmp_path, ",EU,AP,NA\nEU,-,150,80\nAP,,-,120\n").rtt("NA", "EU") == 80
+
+
+@pytest.mark.parametrize(
+    "rows",
+    [
+        "source,destination,x 1,2,30 1,3,50 2,3,70",
+        "id,source,destination,x 0,elm,fir,30 1,elm,oak,50 2,fir,oak,70",
+        "fir,elm,timeout,error elm,fir,30,5 elm,oak,50,5 fir,oak,70,5",
+        "EU,AP,- AP,EU,30 AP,NA,50 EU,NA,70",
+    ],
+)
+def test_the_only_column_that_can_hold_latencies_needs_no_name(tmp_path: Path, rows: str) -> None:
+    topology = load(tmp_path, "\n".join(rows.split()))
+    assert [topology.rtt(*pair) for pair in combinations(sorted(topology.sites), 2)] == [30, 50, 70]
+
+
+@pytest.mark.parametrize(
+    ("rows", "cause"),
+    [
+        ("site,EU,AP,NA EU,self,30,50 AP,self,self,70", "'self'"),
+        ("site,EU,AP,NA EU,EU,30,50 AP,,AP,70", "'EU'"),
+        ("source,destination,y,x elm,fir,30,300 elm,oak,error,500 fir,oak,70,700", "--table-column"),
+    ],
+)
+def test_text_among_the_values_does_not_change_the_layout(tmp_path: Path, rows: str, cause: str) -> None:
+    with pytest.raises(ConfigError, match=cause):
+        load(tmp_path, "\n".join(rows.split()))

@@ -19,6 +19,7 @@ from consensus_bench.topology._readers.headers import (
     DESTINATION_WORDS,
     ENDPOINT_WORDS,
     OTHER_QUANTITIES,
+    SAMPLE_WORDS,
     STATISTICS,
     UNITS,
     words,
@@ -125,14 +126,21 @@ def _headers(rows: Sequence[Row]) -> Iterator[tuple[Row, Sequence[Row]]]:
 def _generated_header(rows: Sequence[Row]) -> Row:
     """Number the columns. If only one is numeric, name it "value"."""
     first = rows[0]
-    # A first row without a number may hold titles, and a title must not hide that its column is numeric.
-    body = rows if any(map(is_number, first.cells)) else rows[1:]
-    columns = [{row.cells[n] for row in body} for n in range(len(first.cells))]
+    columns = [{row.cells[n] for row in rows} for n in range(len(first.cells))]
     numeric = [n for n, cells in enumerate(columns) if any(map(is_number, cells)) and all(map(_is_value, cells))]
     titles = [f"column {n + 1}" for n in range(len(columns))]
-    if len(numeric) == 1 and _is_value(first.cells[numeric[0]]):
+    if len(numeric) == 1 and not _has_rival(numeric[0], first, columns):
         titles[numeric[0]] = "value"
     return first.with_cells(titles)
+
+
+def _has_rival(chosen: int, first: Row, columns: Sequence[set[str]]) -> bool:
+    """Whether another column may hold the values. A title such as "x" reads as a missing value, and "y" does not."""
+    if any(map(is_number, first.cells)):
+        return False  # these are no titles
+    not_values = ENDPOINT_WORDS | SAMPLE_WORDS | OTHER_QUANTITIES
+    others = [n for n, title in enumerate(first.cells) if n != chosen and not_values.isdisjoint(words(title))]
+    return any(is_number(cell) for n in others for cell in columns[n])
 
 
 def _is_value(cell: str) -> bool:
@@ -329,7 +337,7 @@ def _site_columns(sites: Sequence[str], corner: int, names: set[str], body: Sequ
     unknown = [site for site in columns.values() if site_key(site) not in names]
     if len(columns) < 2 or len(unknown) == len(columns) or any(map(is_number, unknown)):
         return {}
-    if any(map(is_missing, unknown)) and any(_holds_only_text(number, body) for number in columns):
+    if any(map(is_missing, unknown)) and any(_holds_sites(number, corner, body) for number in columns):
         return {}  # the header is really a pair of sites whose value is missing
     if any(map(is_number, columns.values())) and (corner or not all(map(str.isdecimal, columns.values()))):
         # The header is really a data row. It matches the supposed row labels because the first row of an unlabeled
@@ -338,8 +346,10 @@ def _site_columns(sites: Sequence[str], corner: int, names: set[str], body: Sequ
     return columns if any(is_number(row.cell(number)) for row in body for number in columns) else {}
 
 
-def _holds_only_text(column: int, body: Sequence[Row]) -> bool:
-    return not any(_is_value(row.cell(column)) for row in body)
+def _holds_sites(column: int, corner: int, body: Sequence[Row]) -> bool:
+    """Whether a cell of ``column`` repeats the label of another row."""
+    labels = {row.cell(corner) for row in body if not _is_value(row.cell(corner))}
+    return any(row.cell(column) in labels and row.cell(column) != row.cell(corner) for row in body)
 
 
 def _columns_are_sources(corner: str, directions: Collection[str], notes: Sequence[str], given: TableFormat) -> bool:
