@@ -88,7 +88,7 @@ ATTACKS: Final = (
         "a lower one, so two conflicting transactions succeeded",
         level=Level(
             number=3, title="Lost promise",
-            situation="This Paxos keeps promises only in memory. Accepted values still reach the disk.",
+            situation="This Paxos keeps a promise only in memory, until it accepts a value.",
             idea="Crash an acceptor after it promises the higher ballot, so that it also serves the lower one.",
             lesson="A Promise in flight outlives a crash of its sender, so the sender's memory of it must too.",
             solution="request 0 x=1; request 1 x=2; deliver 1 2 Prepare; crash 2; deliver 0 2 Prepare; "
@@ -128,7 +128,8 @@ ATTACKS: Final = (
             number=2, title="Own value",
             situation="This Paxos always proposes its client's value, whatever the promises report.",
             idea="Get x=1 chosen, then let R1 run both phases with an acceptor that has not heard Decided.",
-            lesson="A reported value may be chosen, so the proposer must adopt the one with the highest ballot.",
+            lesson="If a value is chosen, some promise reports it, because majorities overlap. Every later ballot "
+            "repeats it, so the proposer must adopt the value with the highest ballot.",
             solution="request 0 x=1; request 1 x=2; deliver 0 2 Prepare; deliver 2 0 Promise; deliver 0 2 Accept; "
             "deliver 1 2 Prepare; deliver 2 1 Promise; deliver 1 2 Accept; deliver 2 0 Accepted; deliver 2 1 Accepted",
             lost=UNHELPFUL,

@@ -150,7 +150,8 @@ class _Narrator:
         # A replica that needs no other vote proposes and commits in one step.
         first_commit = next((index for index, each in enumerate(group) if each.committed), 0)
         said += self._sends(group[:first_commit])
-        said += listed("commits", self._commits(step, group))
+        commits = self._commits(step, group)  # a new commit replaces the mark of a crash
+        said += listed("replays" if step.mark == "crash" else "commits", commits)
         if self._has_instances:  # in a log, execution follows from the commits
             said += listed("executes", [command_label(command) for each in group for command in each.executed])
         said += self._sends(group[first_commit:])

@@ -105,6 +105,11 @@ def test_a_proposal_is_captioned_before_its_commit_in_the_same_step():
     assert re.findall("Accept|commits|Decided", caption)[:3] == ["Accept", "commits", "Decided"]
 
 
+def test_a_restart_is_not_captioned_as_a_new_commit():
+    caption = played("basic-paxos", "request 0 x=1; settle; crash 0").scene().panels[0].steps[-1].caption
+    assert re.findall("commits|replays|x=1", caption) == ["replays", "x=1"]
+
+
 def test_the_intact_protocol_says_why_it_adopts():
     broken, intact = contrast_of(played("own-value", LEVELS["own-value"].solution)).sides
     assert facts(broken.text).endswith("R1 x=2 although R2 x=1 1.0")

@@ -34,7 +34,7 @@ function drawNews({ position, hint, showsIntact }) {
   }
   if (position.is_won) {
     const label = position.is_duel ? "Now stop the timeouts" : "Try these moves on the intact protocol";
-    return html`<p class="caption"><b class="won">You broke it.</b> ${position.verdict}</p>
+    return html`<p class="caption"><b class="won">You broke it.</b> ${position.verdict}</p><p>${position.news}</p>
       <p class="after">${intact && button(label, "intact", true, "primary")}${onward}</p>`;
   }
   const [line] = hint?.moves ?? [];
