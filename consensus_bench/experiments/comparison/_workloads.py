@@ -10,9 +10,18 @@ from typing import Any, Final, Literal, NamedTuple
 
 from msgspec.structs import replace
 
+from consensus_bench.contract import Options
 from consensus_bench.experiments.comparison._best_sites import SiteSearch
 from consensus_bench.experiments.comparison.leader_crash import largest_rtt_ms
-from consensus_bench.experiments.config.resolve import BEST_READS, ProtocolEntry, Setup, prepare, topology_of
+from consensus_bench.experiments.config.resolve import (
+    BEST_READS,
+    ProtocolEntry,
+    Setup,
+    best_replica,
+    prepare,
+    topology_of,
+)
+from consensus_bench.experiments.config.roles import combined
 from consensus_bench.experiments.config.run_list import IGNORE_KEYS, Run, plan_run
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.tables import ALL, read_csv, write_csv
@@ -77,12 +86,27 @@ def _reads(setup: Setup) -> Iterator[_Alternative]:
     if not setup.workload.reads:
         workload = replace(workload, reads=_READS, swaps=min(workload.swaps, (1 - _READS) / 2))
     options = {"*": {"reads": BEST_READS}}
-    for label, own in scenario.options.items():
-        options[label] = {name: value for name, value in own.items() if name != "reads"}
+    for label, given in scenario.options.items():
+        options[label] = {name: value for name, value in given.items() if name not in ("reads", "one_read_batch")}
     changed = _changed(setup, workload=workload, options=options)
-    if changed.workload != setup.workload or changed.entries != setup.entries:
+    if changed.workload != setup.workload or _all_options(changed) != _all_options(setup):
         for entry in changed.entries:
-            yield _Alternative("best_reads", entry.label, changed, _runs(changed, entry))
+            own = _with_own_leader(changed, entry)
+            yield _Alternative("best_reads", entry.label, own, _runs(own, entry))
+
+
+def _all_options(setup: Setup) -> list[Options]:
+    return [entry.all_options(len(setup.sites)) for entry in setup.entries]
+
+
+def _with_own_leader(setup: Setup, entry: ProtocolEntry) -> Setup:
+    """Place the leader for the protocol's lease reads. ``prepare`` does so only if every leader has a lease."""
+    is_fixed = setup.scenario.leader != "best" or setup.preferred_leaders or entry.options.get("leaders") == "home"
+    if is_fixed or entry.options.get("reads") != "lease":
+        return setup
+    roles = combined([setup.roles, *(each.initial_roles(len(setup.sites)) for each in setup.entries)])
+    leader, _ = best_replica(setup.geography, setup.shares, setup.scenario.route, roles, setup.workload.reads)
+    return _changed(setup, leader=setup.sites[leader])
 
 
 def _placed(setup: Setup) -> Iterator[_Alternative]:

@@ -324,10 +324,10 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
         options = {name: value for name, value in common.items() if name in known} | scenario.options.get(label, {})
         implied = role_options(protocol, named)
         if options.get("reads") == BEST_READS:
-            options["reads"] = _fastest_reads(protocol, options | implied, size)
+            options |= _fastest_reads(protocol, options | implied, size)
         for name in (name for name in implied if name in options):
             raise ConfigError(f"option '{label}.{name}' cannot be combined with the setting {name}; use only one")
-        for name in sorted(options.keys() - scenario.options.get(label, {}).keys()):
+        for name in sorted((options.keys() & common.keys()) - scenario.options.get(label, {}).keys()):
             _check_shared_choice(scenario, label, protocol, name)
         found[label] = ProtocolEntry(label, spec, _given_options(label, protocol, options | implied, size))
     known_options = {name for entry in found.values() for name in entry.protocol.options_type.__struct_fields__}
@@ -353,13 +353,19 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
     return list(found.values())
 
 
-def _fastest_reads(protocol: type[Replica], options: dict[str, Any], size: int) -> str:
-    """Return the fastest linearizable read mode that the protocol accepts with its other options."""
+def _fastest_reads(protocol: type[Replica], options: dict[str, Any], size: int) -> dict[str, Any]:
+    """Return the options for the fastest linearizable reads that the protocol accepts with its other options."""
+    defaults = default_values(protocol)
     for mode in _FASTEST_READS:
+        chosen: dict[str, Any] = {"reads": mode}
+        if defaults.get("one_read_batch") and "one_read_batch" not in options:
+            chosen["one_read_batch"] = False  # a read would wait for the batch in flight
         with suppress(ConfigError):
-            make_options(protocol, options | {"reads": mode}, size)
-            return mode
-    return str(default_values(protocol).get("reads"))
+            accepted = make_options(protocol, options | chosen, size)
+            is_slower_than_log = mode == "index" and getattr(accepted, "one_read_batch", False)
+            if not is_slower_than_log:
+                return chosen
+    return {"reads": str(defaults.get("reads"))}
 
 
 def _other_setting(scenario: Scenario, name: str) -> str:

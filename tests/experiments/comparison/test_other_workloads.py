@@ -11,7 +11,7 @@ from small import PRIMARY, SITES, search_only, small
 
 from consensus_bench.experiments.comparison import run as comparison
 from consensus_bench.experiments.comparison._best_sites import SiteSearch
-from consensus_bench.experiments.comparison._workloads import alternatives
+from consensus_bench.experiments.comparison._workloads import _reads, alternatives
 from consensus_bench.experiments.config.resolve import prepare, topology_of
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES
 from consensus_bench.report import load
@@ -68,6 +68,40 @@ def test_each_protocol_gets_its_fastest_linearizable_reads() -> None:
 def test_the_fastest_reads_replace_a_slower_mode_of_the_user() -> None:
     _, reads, _ = planned(workload={"reads": 0.5}, options={"raft": {"reads": "index"}})
     assert reads.setup.entries[0].options["reads"] == "lease"
+
+
+def test_the_fastest_reads_do_not_wait_for_the_batch_in_flight() -> None:
+    assert with_best_reads(["raft-etcd"]).entries[0].options == {"one_read_batch": False, "reads": "lease"}
+    _, reads, _ = planned(workload={"reads": 0.5}, options={"raft": {"reads": "lease", "one_read_batch": True}})
+    assert not reads.setup.entries[0].all_options(3).one_read_batch
+
+
+@pytest.mark.parametrize(
+    ("given", "chosen"),
+    [
+        ({}, ("index", False)),
+        ({"one_read_batch": "false"}, ("index", False)),
+        ({"one_read_batch": True}, ("log", True)),
+    ],
+)
+def test_without_a_lease_the_log_is_faster_than_one_read_batch(given, chosen) -> None:
+    options = {"*": {"reads": "best"}, "raft-etcd": {"check_quorum": False} | given}
+    [entry] = prepare(small(protocols=["raft-etcd"], workload={"reads": 0.9}, options=options)).entries
+    assert (entry.options["reads"], entry.options["one_read_batch"]) == chosen
+
+
+@pytest.mark.parametrize(
+    ("changes", "leaders"),
+    [
+        ({}, ["us-west-2", "us-east-1"]),
+        ({"leader": "Dublin"}, ["eu-west-1"] * 2),
+        ({"preferred_leaders": ["Dublin"]}, ["eu-west-1"] * 2),
+    ],
+)
+def test_a_protocol_without_leases_does_not_move_the_leader_of_another(changes, leaders) -> None:
+    options = {"other": {"check_quorum": False}}
+    setup = prepare(small(protocols=["raft", "other=raft"], sites=DEFAULT_SITES, options=options, **changes))
+    assert [setup.sites[each.runs[0].settings.first_leader] for each in _reads(setup)] == leaders
 
 
 @pytest.mark.slow
