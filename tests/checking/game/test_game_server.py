@@ -158,6 +158,15 @@ def test_clicking_wins_every_level(tab, page, width):
 
 @pytest.mark.slow
 @needs_browser
+def test_the_winning_move_keeps_its_reason(tab, page):
+    tab.open(f"{page}#own-value", 1280)
+    click_solution(tab, "own-value")
+    reason = tab.value("document.querySelector('.won').parentNode.nextElementSibling.textContent")
+    assert re.findall(r"R\d|x=\d|\d\.\d", reason)[-4:] == ["x=2", "R1", "R2", "1.1"]
+
+
+@pytest.mark.slow
+@needs_browser
 def test_the_hint_button_leads_to_a_win(tab, page):
     tab.open(f"{page}#one-vote", 390)
     follow_hints(tab)
