@@ -89,9 +89,10 @@ def _reads(setup: Setup) -> Iterator[_Alternative]:
     for label, given in scenario.options.items():
         options[label] = {name: value for name, value in given.items() if name not in ("reads", "one_read_batch")}
     changed = _changed(setup, workload=workload, options=options)
-    if changed.workload != setup.workload or _all_options(changed) != _all_options(setup):
-        for entry in changed.entries:
-            own = _with_own_leader(changed, entry)
+    placed = [_with_own_leader(changed, entry) for entry in changed.entries]
+    moves_leader = any(own.first_leader != setup.first_leader for own in placed)
+    if moves_leader or changed.workload != setup.workload or _all_options(changed) != _all_options(setup):
+        for entry, own in zip(changed.entries, placed, strict=True):
             yield _Alternative("best_reads", entry.label, own, _runs(own, entry))
 
 

@@ -324,6 +324,7 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
         options = {name: value for name, value in common.items() if name in known} | scenario.options.get(label, {})
         implied = role_options(protocol, named)
         if options.get("reads") == BEST_READS:
+            _check_read_batches(label, protocol, options, size)
             options |= _fastest_reads(protocol, options | implied, size)
         for name in (name for name in implied if name in options):
             raise ConfigError(f"option '{label}.{name}' cannot be combined with the setting {name}; use only one")
@@ -353,18 +354,22 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
     return list(found.values())
 
 
+def _check_read_batches(label: str, protocol: type[Replica], options: dict[str, Any], size: int) -> None:
+    name = "one_read_batch"
+    if name in options and _given_options(label, protocol, {name: options[name]}, size)[name]:
+        raise ConfigError(f"option '{label}.{name}' slows reads, so it cannot be combined with the read mode best")
+
+
 def _fastest_reads(protocol: type[Replica], options: dict[str, Any], size: int) -> dict[str, Any]:
     """Return the options for the fastest linearizable reads that the protocol accepts with its other options."""
     defaults = default_values(protocol)
     for mode in _FASTEST_READS:
         chosen: dict[str, Any] = {"reads": mode}
-        if defaults.get("one_read_batch") and "one_read_batch" not in options:
-            chosen["one_read_batch"] = False  # a read would wait for the batch in flight
+        if defaults.get("one_read_batch"):
+            chosen["one_read_batch"] = False  # waiting for the batch in flight can take longer than the log
         with suppress(ConfigError):
-            accepted = make_options(protocol, options | chosen, size)
-            is_slower_than_log = mode == "index" and getattr(accepted, "one_read_batch", False)
-            if not is_slower_than_log:
-                return chosen
+            make_options(protocol, options | chosen, size)
+            return chosen
     return {"reads": str(defaults.get("reads"))}
 
 

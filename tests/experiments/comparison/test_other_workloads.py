@@ -9,6 +9,7 @@ import pandas as pd
 import pytest
 from small import PRIMARY, SITES, search_only, small
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison import run as comparison
 from consensus_bench.experiments.comparison._best_sites import SiteSearch
 from consensus_bench.experiments.comparison._workloads import _reads, alternatives
@@ -76,18 +77,24 @@ def test_the_fastest_reads_do_not_wait_for_the_batch_in_flight() -> None:
     assert not reads.setup.entries[0].all_options(3).one_read_batch
 
 
-@pytest.mark.parametrize(
-    ("given", "chosen"),
-    [
-        ({}, ("index", False)),
-        ({"one_read_batch": "false"}, ("index", False)),
-        ({"one_read_batch": True}, ("log", True)),
-    ],
-)
-def test_without_a_lease_the_log_is_faster_than_one_read_batch(given, chosen) -> None:
+@pytest.mark.parametrize("given", [{}, {"one_read_batch": "false"}])
+def test_without_a_lease_the_fastest_reads_use_the_read_index(given) -> None:
     options = {"*": {"reads": "best"}, "raft-etcd": {"check_quorum": False} | given}
     [entry] = prepare(small(protocols=["raft-etcd"], workload={"reads": 0.9}, options=options)).entries
-    assert (entry.options["reads"], entry.options["one_read_batch"]) == chosen
+    assert (entry.options["reads"], entry.options["one_read_batch"]) == ("index", False)
+
+
+@pytest.mark.parametrize("protocol", ["raft", "raft-etcd", "multi-paxos"])
+def test_one_read_batch_contradicts_the_fastest_reads(protocol) -> None:
+    with pytest.raises(ConfigError, match=f"{protocol}.one_read_batch"):
+        prepare(small(protocols=[protocol], options={"*": {"reads": "best", "one_read_batch": True}}))
+
+
+def test_the_read_row_stays_if_only_the_leader_moves() -> None:
+    settings = {"sites": DEFAULT_SITES, "workload": {"reads": 0.9}, "options": {"raft": {"reads": "lease"}}}
+    setup = prepare(small(protocols=["raft"], **settings))
+    assert [setup.leader_site, *(each.setup.leader_site for each in _reads(setup))] == ["us-east-1", "us-west-2"]
+    assert not [*_reads(with_best_reads(["raft"], sites=DEFAULT_SITES))]
 
 
 @pytest.mark.parametrize(
