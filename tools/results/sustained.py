@@ -1,7 +1,7 @@
 """Check the batched throughput estimates of a comparison at full scale: python -m tools.results.sustained [FOLDER].
 
-Each configuration in ``capacity.csv`` must sustain 90 % of its estimate for 8 s, but not 115 %. This updates the table
-in docs/throughput.md, and needs about 2 GB of memory. Use the compiled engine.
+Each configuration in ``capacity.csv`` must sustain 90 % of its estimate, but not 115 %. This updates the table
+in docs/throughput.md, and needs about 4 GB of memory. Use the compiled engine.
 """
 
 from __future__ import annotations
@@ -25,8 +25,9 @@ from consensus_bench.simulation.world import World
 from tools.results.pages import RESULTS, ROOT, replace_block, table
 
 _SHARES: Final = (0.9, 1.15)
-_SECONDS: Final = 8
-_RAMP_S: Final = 2
+_SECONDS: Final = 16
+_RAMP_S: Final = 8
+"""Without a timeout, batches grow with the queues. That looks like saturation until they settle."""
 
 
 class _Outcome(NamedTuple):
