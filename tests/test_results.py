@@ -111,6 +111,12 @@ def test_every_mutant_is_scored(module, path):
     ]
 
 
+def test_a_mutants_command_gives_its_options_as_they_are_typed():
+    task = explored.Task("raft", "raft", "Mutant", "", 5, {"learners": (3, 4), "witnesses": (2,), "pre_vote": False})
+    words = explored.command_of(task, explored.Record()).split()
+    assert words[4::2] == ["learners=3,4", "witnesses=2", "pre_vote=false"]
+
+
 @pytest.mark.parametrize("name", live.RUNS)
 def test_the_live_page_matches_its_csv_files(name: str) -> None:
     assert live.table_of(RESULTS / f"live/{name}.csv") in live.PAGE.read_text(encoding="utf-8")

@@ -23,6 +23,7 @@ from consensus_bench.checking.harness.replay import rerun
 from consensus_bench.checking.harness.trace import Trace, read_trace
 from consensus_bench.contract import ChangeMembers, ConfigError, HandOver, Message
 from consensus_bench.contract.registry import find_protocol
+from consensus_bench.experiments.config.fields import as_text
 from consensus_bench.experiments.runs._hashed_code import CHECKERS, hash_modules
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.provenance import package_hash
@@ -260,7 +261,7 @@ def command_of(task: Task, record: Record) -> str:
         for one in value if isinstance(value, list | tuple) else (value,):
             arguments += [f"--{flags.get(name, name).replace('_', '-')}", str(one)]
     for name, value in {} if record.after else task.settings.items():
-        arguments += ["--set", f"{name}={str(value).lower() if isinstance(value, bool) else value}"]
+        arguments += ["--set", f"{name}={as_text(value)}"]
     return shlex.join(arguments)
 
 
