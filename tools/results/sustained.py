@@ -1,7 +1,7 @@
 """Check the batched throughput estimates of a comparison at full scale: python -m tools.results.sustained [FOLDER].
 
 Each configuration in ``capacity.csv`` must sustain 90 % of its estimate, but not 115 %. This updates the table
-in docs/throughput.md, and needs about 4 GB of memory. Use the compiled engine.
+in docs/throughput.md, and needs several GB of memory. Use the compiled engine.
 """
 
 from __future__ import annotations
