@@ -84,9 +84,17 @@ def record_definitions(sources, name):
 
 
 def record_exports(sources, name):
-    """List each module's ``__all__``, including those that are computed on access."""
-    listing = {module: getattr(import_module(module), "__all__", None) for module in modules(sources)}
-    save({module: sorted(set(names)) for module, names in listing.items() if names}, HERE / f"{name}.exports.xz")
+    """List each module's ``__all__``, including those that are computed on access.
+
+    A package that forwards to one of its modules also forwards that module's imports, which are not recorded.
+    """
+    from consensus_bench.compat import PACKAGES, PREFIX
+
+    files = modules(sources)
+    listing = {module: set(getattr(import_module(module), "__all__", ())) for module in files}
+    for package, home in PACKAGES.items():
+        listing[PREFIX + package] &= set(definitions(files[f"{PREFIX}{package}.{home}"].read_bytes()))
+    save({module: sorted(names) for module, names in listing.items() if names}, HERE / f"{name}.exports.xz")
 
 
 def record_programs(sources, name):

@@ -86,6 +86,12 @@ def test_every_name_of_a_released_all_is_still_exported(release):
     assert lost == set()
 
 
+def test_a_modules_own_imports_are_not_recorded_as_exports():
+    exports = json.loads(lzma.decompress((HERE / "0.5.0.exports.xz").read_bytes()))
+    names = set(exports["consensus_bench.experiments.elections"])
+    assert "run_elections" in names and names.isdisjoint({"Path", "Callable", "sha256", "math"})
+
+
 @each_release
 def test_flags(release):
     for name, former in SNAPSHOTS[release]["flags"].items():
