@@ -14,7 +14,7 @@ from consensus_bench.contract.output import check_output, writing
 from consensus_bench.contract.signatures import PROFILE
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.toml import to_toml
-from consensus_bench.experiments.notices import warn_once
+from consensus_bench.inputs.notices import warn_once
 from consensus_bench.live.experiment import describe_host
 from consensus_bench.live.run import LiveRun
 from consensus_bench.live.scenario import LiveSetup

@@ -14,9 +14,9 @@ from consensus_bench.experiments.config.fields import table_at
 from consensus_bench.experiments.config.resolve import Setup, prepare, split_entry
 from consensus_bench.experiments.config.scenario import make_scenario, merged
 from consensus_bench.experiments.failover.scenario import KIND, Failover, is_failover, prepare_failover
-from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.upgrades.releases import default_values
-from consensus_bench.experiments.workloads.sources import with_default_clients
+from consensus_bench.inputs.notices import warn_once
+from consensus_bench.inputs.workloads.sources import with_default_clients
 from consensus_bench.live.etcd.binary import ETCD, MODEL, Binary, find_etcd, option_flags
 from consensus_bench.live.faults import check_supported
 from consensus_bench.topology.closed_forms import ROUTES

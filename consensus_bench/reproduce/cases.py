@@ -14,8 +14,8 @@ from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario, resolve_paths
 from consensus_bench.experiments.elections import run as elections
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.upgrades.scenarios import without_version
+from consensus_bench.inputs.notices import warn_once
 from consensus_bench.reproduce.experiment import Case, Experiment, Kind, convert, error_prefix
 from consensus_bench.topology.deployment import matching_sites
 

@@ -1,4 +1,4 @@
-"""A recorded workload in the form that the simulator replays. ``experiments/workloads/`` reads the file."""
+"""A recorded workload in the form that the simulator replays. ``inputs/workloads/`` reads the file."""
 
 from __future__ import annotations
 

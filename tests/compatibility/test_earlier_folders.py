@@ -18,7 +18,7 @@ from consensus_bench.experiments.study import run as study_run
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.upgrades.folders import this_release
 from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
-from consensus_bench.experiments.workloads.sources import trace_of
+from consensus_bench.inputs.workloads.sources import trace_of
 
 EXAMPLE = Path(__file__).parents[2] / "docs/examples/fixed_primary.py"
 

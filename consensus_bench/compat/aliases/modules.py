@@ -39,13 +39,16 @@ MODULES: Final = {
         operation_files="parquet",
         own_classes="user_protocols",
     ),
+    "experiments.config.disks": "inputs.disks",
+    "experiments.notices": "inputs.notices",
+    "experiments.workloads": "inputs.workloads",
     "experiments.config.host_faults": "experiments.config._fault_support",
-    "experiments.config.notices": "experiments.notices",
+    "experiments.config.notices": "inputs.notices",
     "experiments.config.releases": "experiments.upgrades.releases",
     "experiments.config.scenario_versions": "experiments.upgrades.scenarios",
-    "experiments.config.workloads": "experiments.workloads.sources",
+    "experiments.config.workloads": "inputs.workloads.sources",
     **{
-        f"experiments.config.{m}": f"experiments.workloads.{m}"
+        f"experiments.config.{m}": f"inputs.workloads.{m}"
         for m in ("trace_cells", "trace_file", "trace_replay", "ycsb")
     },
     **_grouped("experiments.comparison", "limits"),

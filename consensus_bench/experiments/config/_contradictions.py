@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
-from consensus_bench.experiments.notices import warn_once
+from consensus_bench.inputs.notices import warn_once
 from consensus_bench.topology.matrix import Topology, split_zone
 
 _GROSS_FACTOR: Final = 1.5

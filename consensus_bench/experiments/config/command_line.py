@@ -10,7 +10,7 @@ import msgspec
 from consensus_bench.experiments.config.fields import as_text
 from consensus_bench.experiments.config.profile_tables import profile_flags
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.workloads.sources import parse_workload, source_table, with_default_clients
+from consensus_bench.inputs.workloads.sources import parse_workload, source_table, with_default_clients
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.nemesis import SAFE
 

@@ -11,7 +11,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import GROUPED
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.shared_settings import DEFAULT_PROTOCOLS
-from consensus_bench.experiments.notices import warn_once
+from consensus_bench.inputs.notices import warn_once
 from consensus_bench.simulation.groups.layout import Layout
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.workload import OPEN_LOOP_PRIVATE_KEYS

@@ -11,9 +11,9 @@ from consensus_bench.contract.registry import has_groups
 from consensus_bench.experiments.config.fields import Condition, Config, Setting, as_text
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.upgrades.releases import default_values
-from consensus_bench.experiments.workloads.sources import parse_workload, source_table
+from consensus_bench.inputs.notices import warn_once
+from consensus_bench.inputs.workloads.sources import parse_workload, source_table
 from consensus_bench.simulation.groups.layout import GROUP_OPTIONS, Layout
 from consensus_bench.simulation.profiles import find_profile, profile_names
 

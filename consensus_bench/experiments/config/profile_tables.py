@@ -15,8 +15,6 @@ import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.documents import read_document
-from consensus_bench.experiments.config.disks.measurement import Disk, Measurement
-from consensus_bench.experiments.config.disks.members import MEMBER, assigned, several_disks
 from consensus_bench.experiments.config.measured_disks import (
     PERCENTILES_KEY,
     announce_measurement,
@@ -27,7 +25,9 @@ from consensus_bench.experiments.config.measured_disks import (
     read_measurement,
 )
 from consensus_bench.experiments.config.toml import MAX_BYTES, parse_toml
-from consensus_bench.experiments.notices import note_reading, warn_once
+from consensus_bench.inputs.disks.measurement import Disk, Measurement
+from consensus_bench.inputs.disks.members import MEMBER, assigned, several_disks
+from consensus_bench.inputs.notices import note_reading, warn_once
 from consensus_bench.simulation.percentiles import mean_ms
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile, find_profile, in_version_1, profile_names
 from consensus_bench.topology.deployment import matching_sites

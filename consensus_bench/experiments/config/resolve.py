@@ -45,11 +45,11 @@ from consensus_bench.experiments.config.roles import (
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, MIN_REPLICAS, Scenario, type_hints
 from consensus_bench.experiments.config.shared_settings import DEFAULT_PROTOCOLS
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.upgrades.releases import default_values
-from consensus_bench.experiments.workloads.reading import announce_reading
-from consensus_bench.experiments.workloads.sources import WORKLOAD_KEYS
-from consensus_bench.experiments.workloads.trace_replay import Replay, default_client_sites, plan_replay, trace_sites
+from consensus_bench.inputs.notices import warn_once
+from consensus_bench.inputs.workloads.reading import announce_reading
+from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
+from consensus_bench.inputs.workloads.trace_replay import Replay, default_client_sites, plan_replay, trace_sites
 from consensus_bench.simulation.faults.nemesis import Nemesis
 from consensus_bench.simulation.faults.site_names import resolve_site_names
 from consensus_bench.simulation.faults.validation import check_faults

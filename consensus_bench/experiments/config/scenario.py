@@ -30,16 +30,16 @@ from consensus_bench.experiments.upgrades.scenarios import (
     versioned,
     without_version,
 )
-from consensus_bench.experiments.workloads.sources import WORKLOAD_KEYS as WORKLOAD_KEYS
-from consensus_bench.experiments.workloads.sources import (
+from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS as WORKLOAD_KEYS
+from consensus_bench.inputs.workloads.sources import (
     is_workload_file,
     parse_workload,
     trace_end_s,
     without_preset_values,
     workload_table,
 )
-from consensus_bench.experiments.workloads.sources import parse_size as parse_size
-from consensus_bench.experiments.workloads.trace_version_1 import VERSION_KEY
+from consensus_bench.inputs.workloads.sources import parse_size as parse_size
+from consensus_bench.inputs.workloads.trace_version_1 import VERSION_KEY
 from consensus_bench.simulation.faults import AnyFault, Nemesis
 from consensus_bench.simulation.faults.nemesis import parse_nemesis, with_nemesis_kinds
 from consensus_bench.simulation.faults.parsing import fault_line, parse_faults

@@ -8,7 +8,7 @@ from typing import Any
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.config.fields import set_entry, table_at
 from consensus_bench.experiments.config.flag_values import option_tables
-from consensus_bench.experiments.workloads.sources import WORKLOAD_KEYS
+from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
 
 
 def expand_shorthands(data: dict[str, Any], format_key: Callable[[str], str]) -> dict[str, Any]:

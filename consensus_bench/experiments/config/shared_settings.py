@@ -6,7 +6,7 @@ from typing import Final, Literal
 
 from consensus_bench.experiments.config import conditions, flag_values
 from consensus_bench.experiments.config.fields import Setting
-from consensus_bench.experiments.workloads.sizes import parse_size
+from consensus_bench.inputs.workloads.sizes import parse_size
 
 FAILOVER_TIMEOUT_MS: Final = 3_000.0
 """The default client timeout of ``failover`` and ``plan``."""

@@ -15,7 +15,7 @@ from consensus_bench.experiments.config.fields import Condition, Setting
 from consensus_bench.experiments.config.scenario import FAULT_TYPES, Scenario, make_scenario_of
 from consensus_bench.experiments.metrics.intervals import MAX_RUNS, MIN_RUNS
 from consensus_bench.experiments.metrics.latency import NS_PER_S
-from consensus_bench.experiments.workloads.sources import trace_end_s, with_default_clients
+from consensus_bench.inputs.workloads.sources import trace_end_s, with_default_clients
 from consensus_bench.simulation.faults import AnyFault, Fault
 from consensus_bench.simulation.faults.kinds import Crash, InstantaneousFault
 from consensus_bench.simulation.faults.parsing import fault_line, parse_faults

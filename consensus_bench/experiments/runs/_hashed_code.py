@@ -18,7 +18,8 @@ from consensus_bench.fast.loader import PACKAGE
 _LOADED_BY_NAME: Final = ("protocols", "hosted", "checking.attacks.rules", "examples", "fast")
 """Entry points, broken variants, example processes and the compiled clock. No import statement leads to them."""
 EVERY_RUN: Final = (
-    *_LOADED_BY_NAME, "experiments", "simulation", "verification", "topology", "tabular", "contract", "compat",
+    *_LOADED_BY_NAME,
+    "experiments", "inputs", "simulation", "verification", "topology", "tabular", "contract", "compat",
 )  # fmt: skip
 
 # What a command adds to EVERY_RUN.

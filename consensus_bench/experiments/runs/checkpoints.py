@@ -23,8 +23,8 @@ import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import atomic, check_output, publish
-from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.upgrades.folders import how_to_continue, other_release, this_release
+from consensus_bench.inputs.notices import warn_once
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table

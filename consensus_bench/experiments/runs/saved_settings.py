@@ -14,7 +14,7 @@ from consensus_bench.experiments.config.toml import load_toml
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.upgrades.manifests import upgrade_manifest
 from consensus_bench.experiments.upgrades.releases import BEFORE_ADDED_OPTIONS, FIRST, FORMER_DEFAULTS, default_values
-from consensus_bench.experiments.workloads.trace_version_1 import FORMER_COLUMN_KEYS
+from consensus_bench.inputs.workloads.trace_version_1 import FORMER_COLUMN_KEYS
 
 
 def differences(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:

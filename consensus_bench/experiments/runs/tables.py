@@ -45,12 +45,12 @@ from consensus_bench.experiments.metrics.latency import (
 )
 from consensus_bench.experiments.metrics.staleness import STALENESS_COLUMNS, staleness_cells, staleness_samples
 from consensus_bench.experiments.metrics.weighted import WEIGHTED, weighted_by_kind
-from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.runs.bounds import bounds
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import Numbers, Result, window_of
 from consensus_bench.experiments.runs.parquet import OperationsFile, TimelineFile
 from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT, Probe
+from consensus_bench.inputs.notices import warn_once
 from consensus_bench.simulation.world import Usage
 
 if TYPE_CHECKING:

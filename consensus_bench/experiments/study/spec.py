@@ -31,8 +31,8 @@ from consensus_bench.experiments.study.ignored import ignored_in_study
 from consensus_bench.experiments.study.tasks import ELECTIONS, Simulation, Work, columns, shares_of, work_at
 from consensus_bench.experiments.throughput import settings as throughput
 from consensus_bench.experiments.upgrades.scenarios import without_version
-from consensus_bench.experiments.workloads.reading import collected_readings
-from consensus_bench.experiments.workloads.sources import with_defaults
+from consensus_bench.inputs.workloads.reading import collected_readings
+from consensus_bench.inputs.workloads.sources import with_defaults
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE
 

@@ -23,7 +23,6 @@ from consensus_bench.experiments.elections.tables import MEASUREMENTS as ELECTIO
 from consensus_bench.experiments.elections.tables import TIMES
 from consensus_bench.experiments.failover.tables import MEASUREMENTS as FAILOVER
 from consensus_bench.experiments.metrics.by_kind import variants
-from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.runs.checkpoints import read_manifest, write_atomically
 from consensus_bench.experiments.runs.limits import Measurements, metrics_of
 from consensus_bench.experiments.runs.tables import reading_table
@@ -32,6 +31,7 @@ from consensus_bench.experiments.study.grid import format_point
 from consensus_bench.experiments.study.spec import RunResult, Study, StudyRun
 from consensus_bench.experiments.throughput.tables import MEASUREMENTS as THROUGHPUT
 from consensus_bench.experiments.upgrades.folders import how_to_continue, other_release
+from consensus_bench.inputs.notices import warn_once
 
 if TYPE_CHECKING:
     from pandas import DataFrame

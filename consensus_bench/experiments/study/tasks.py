@@ -30,7 +30,6 @@ from consensus_bench.experiments.failover.run import trial_command
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
 from consensus_bench.experiments.failover.trial import Trial, run_trial, trials
 from consensus_bench.experiments.metrics._treatment import injected_faults
-from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.runs.manifest import single_run_scenario
 from consensus_bench.experiments.runs.measure import NO_ERROR, measure
 from consensus_bench.experiments.runs.provenance import package_hash, process_digest
@@ -41,6 +40,7 @@ from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.tables import Maximum, maximum
 from consensus_bench.experiments.throughput.tasks import PILOT_RATE, Findings, Search
 from consensus_bench.experiments.upgrades.scenarios import recorded_options
+from consensus_bench.inputs.notices import warn_once
 from consensus_bench.simulation.world import Settings
 from consensus_bench.topology.closed_forms import Roles
 from consensus_bench.verification import Check

@@ -28,7 +28,7 @@ from consensus_bench.experiments.upgrades.releases import (
     former_profile,
     inherited,
 )
-from consensus_bench.experiments.workloads.trace_version_1 import FORMER_TIMELINE, VERSION_KEY
+from consensus_bench.inputs.workloads.trace_version_1 import FORMER_TIMELINE, VERSION_KEY
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, in_version_1
 from consensus_bench.simulation.workload import PRESETS

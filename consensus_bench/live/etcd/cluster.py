@@ -17,7 +17,7 @@ from typing import Final
 import msgspec
 
 from consensus_bench.contract import Command, ConfigError
-from consensus_bench.experiments.notices import warn_once
+from consensus_bench.inputs.notices import warn_once
 from consensus_bench.live.cluster import LiveCluster
 from consensus_bench.live.etcd.binary import Binary, environment, option_flags
 from consensus_bench.live.etcd.gateway import MAX_CONNECTIONS, Gateway, RequestFailed

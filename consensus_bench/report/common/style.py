@@ -12,7 +12,7 @@ from io import BytesIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from consensus_bench.experiments.notices import warn_once
+from consensus_bench.inputs.notices import warn_once
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure

@@ -13,7 +13,7 @@ from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.elections.resolve import prepare as prepare_elections
 from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.notices import warn_once
+from consensus_bench.inputs.notices import warn_once
 from consensus_bench.topology import load_topology, topology_names
 
 POSITIONS_MS = {"elm": 0, "fir": 2, "ash": 3, "oak": 154}

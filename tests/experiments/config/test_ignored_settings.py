@@ -21,10 +21,10 @@ from consensus_bench.experiments.elections.resolve import prepare as prepare_ele
 from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.placement.settings import Planning
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.settings import make_throughput
+from consensus_bench.inputs.notices import warn_once
 from consensus_bench.simulation.workload import PRESETS, Workload
 from consensus_bench.simulation.world import World
 from consensus_bench.topology import load_topology

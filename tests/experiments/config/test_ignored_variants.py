@@ -7,9 +7,9 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.ignored import ignored_settings
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.notices import warn_once
 from consensus_bench.experiments.runs.typed_manifest import RecordedWorkload
-from consensus_bench.experiments.workloads.ycsb import parse_ycsb
+from consensus_bench.inputs.notices import warn_once
+from consensus_bench.inputs.workloads.ycsb import parse_ycsb
 from consensus_bench.report.common import conditions
 
 YCSB = "recordcount=1000\nrequestdistribution=zipfian\n"

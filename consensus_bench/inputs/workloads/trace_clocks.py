@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.workloads.trace_layout import flag
+from consensus_bench.inputs.workloads.trace_layout import flag
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.notices import warn_once
-from consensus_bench.experiments.workloads.sources import layout_of, replay_seconds, trace_end_s, trace_of, with_layout
-from consensus_bench.experiments.workloads.trace_file import NO_SIZE, TraceFile
-from consensus_bench.experiments.workloads.trace_layout import NONE, flag
+from consensus_bench.inputs.notices import warn_once
+from consensus_bench.inputs.workloads.sources import layout_of, replay_seconds, trace_end_s, trace_of, with_layout
+from consensus_bench.inputs.workloads.trace_file import NO_SIZE, TraceFile
+from consensus_bench.inputs.workloads.trace_layout import NONE, flag
 from consensus_bench.simulation.operations import KIND_CODES
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.workload_trace import WorkloadTrace

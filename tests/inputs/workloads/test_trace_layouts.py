@@ -15,8 +15,8 @@ from consensus_bench.experiments.config.flag_values import option_tables
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, scenario_toml
 from consensus_bench.experiments.failover.scenario import make_failover
-from consensus_bench.experiments.workloads.trace_file import NO_SIZE, parse_trace
-from consensus_bench.experiments.workloads.trace_layout import TRACE_KEYS, TraceLayout
+from consensus_bench.inputs.workloads.trace_file import NO_SIZE, parse_trace
+from consensus_bench.inputs.workloads.trace_layout import TRACE_KEYS, TraceLayout
 from consensus_bench.simulation.operations import KINDS
 
 UNIX = 1_750_000_000

@@ -15,8 +15,8 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.workloads import trace_timeline as timeline
-from consensus_bench.experiments.workloads.trace_cells import (
+from consensus_bench.inputs.workloads import trace_timeline as timeline
+from consensus_bench.inputs.workloads.trace_cells import (
     CLOCK,
     DELETE,
     NUMBER,
@@ -28,9 +28,9 @@ from consensus_bench.experiments.workloads.trace_cells import (
     operation_code,
     size_bytes,
 )
-from consensus_bench.experiments.workloads.trace_clocks import LocalTimes, from_hhmmss, may_be_hhmmss
-from consensus_bench.experiments.workloads.trace_columns import REQUIRED, Column, choose, loose_title
-from consensus_bench.experiments.workloads.trace_layout import (
+from consensus_bench.inputs.workloads.trace_clocks import LocalTimes, from_hhmmss, may_be_hhmmss
+from consensus_bench.inputs.workloads.trace_columns import REQUIRED, Column, choose, loose_title
+from consensus_bench.inputs.workloads.trace_layout import (
     KINDS,
     NONE,
     SKIP,
@@ -40,8 +40,8 @@ from consensus_bench.experiments.workloads.trace_layout import (
     listing,
     pairs,
 )
-from consensus_bench.experiments.workloads.trace_requests import Requests
-from consensus_bench.experiments.workloads.trace_table import TraceTable
+from consensus_bench.inputs.workloads.trace_requests import Requests
+from consensus_bench.inputs.workloads.trace_table import TraceTable
 from consensus_bench.simulation.operations import KIND_CODES
 from consensus_bench.simulation.workload import MAX_SIZE
 from consensus_bench.simulation.workload_trace import ROW, ROW_FIELDS

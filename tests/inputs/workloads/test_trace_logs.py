@@ -9,8 +9,8 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.workloads.trace_file import parse_trace
-from consensus_bench.experiments.workloads.trace_layout import TraceLayout
+from consensus_bench.inputs.workloads.trace_file import parse_trace
+from consensus_bench.inputs.workloads.trace_layout import TraceLayout
 from consensus_bench.simulation.operations import KINDS
 
 MANUAL = Path(__file__).parents[3] / "docs" / "workloads.md"

@@ -6,8 +6,8 @@ import re
 from typing import Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.disks._conditions import Conditions
-from consensus_bench.experiments.config.disks.measurement import MIN_MS, Disk, Measurement
+from consensus_bench.inputs.disks._conditions import Conditions
+from consensus_bench.inputs.disks.measurement import MIN_MS, Disk, Measurement
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, find_profile
 
 _SECTION: Final = re.compile(

@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.workloads.trace_cells import DELETE, SIZE_UNITS, duration_ns, size_bytes
+from consensus_bench.inputs.workloads.trace_cells import DELETE, SIZE_UNITS, duration_ns, size_bytes
 from consensus_bench.simulation.operations import KIND_CODES
 from consensus_bench.tabular.text import DELIMITERS
 

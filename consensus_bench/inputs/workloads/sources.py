@@ -12,11 +12,11 @@ from typing import Any, Final, get_args, get_type_hints
 import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean, readable_error
-from consensus_bench.experiments.workloads.sizes import parse_size as parse_size
-from consensus_bench.experiments.workloads.trace_file import TraceFile, parse_trace
-from consensus_bench.experiments.workloads.trace_layout import NONE, TRACE_KEYS, TraceLayout, as_text
-from consensus_bench.experiments.workloads.trace_version_1 import VERSION_KEY, former_layout
-from consensus_bench.experiments.workloads.ycsb import is_ycsb, parse_ycsb
+from consensus_bench.inputs.workloads.sizes import parse_size as parse_size
+from consensus_bench.inputs.workloads.trace_file import TraceFile, parse_trace
+from consensus_bench.inputs.workloads.trace_layout import NONE, TRACE_KEYS, TraceLayout, as_text
+from consensus_bench.inputs.workloads.trace_version_1 import VERSION_KEY, former_layout
+from consensus_bench.inputs.workloads.ycsb import is_ycsb, parse_ycsb
 from consensus_bench.simulation.workload import PRESETS, Workload, preset
 from consensus_bench.tabular import read_bytes
 from consensus_bench.tabular.files import decoded

@@ -13,7 +13,7 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from consensus_bench.contract import ConfigError, did_you_mean
-from consensus_bench.experiments.workloads.trace_cells import (
+from consensus_bench.inputs.workloads.trace_cells import (
     CLOCK,
     DAY,
     NUMBER,
@@ -23,7 +23,7 @@ from consensus_bench.experiments.workloads.trace_cells import (
     time_of,
     words_of,
 )
-from consensus_bench.experiments.workloads.trace_layout import NONE, TraceLayout, flag, listing
+from consensus_bench.inputs.workloads.trace_layout import NONE, TraceLayout, flag, listing
 from consensus_bench.tabular.numbers import is_missing, is_number
 
 REQUIRED: Final = ("time", "operation", "key")

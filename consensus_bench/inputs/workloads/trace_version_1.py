@@ -6,9 +6,9 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from consensus_bench.experiments.workloads.trace_cells import SIZE_UNITS, TIME_UNITS
-from consensus_bench.experiments.workloads.trace_layout import NONE, TraceLayout
-from consensus_bench.experiments.workloads.trace_table import TraceTable
+from consensus_bench.inputs.workloads.trace_cells import SIZE_UNITS, TIME_UNITS
+from consensus_bench.inputs.workloads.trace_layout import NONE, TraceLayout
+from consensus_bench.inputs.workloads.trace_table import TraceTable
 
 VERSION_KEY: Final = "trace_version"
 """A key of ``workload`` whose value 1 stands for these settings. Unlike them, it is valid for any workload."""

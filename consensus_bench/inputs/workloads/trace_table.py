@@ -9,9 +9,9 @@ from itertools import chain, islice
 from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.workloads.trace_cells import is_operation, time_of
-from consensus_bench.experiments.workloads.trace_columns import REQUIRED, Column, named, roles_in
-from consensus_bench.experiments.workloads.trace_layout import TraceLayout, listing, pairs
+from consensus_bench.inputs.workloads.trace_cells import is_operation, time_of
+from consensus_bench.inputs.workloads.trace_columns import REQUIRED, Column, named, roles_in
+from consensus_bench.inputs.workloads.trace_layout import TraceLayout, listing, pairs
 from consensus_bench.tabular import Row, Sheet, parse_sheets
 from consensus_bench.tabular.nested import Tables, records
 from consensus_bench.tabular.text import MAX_TITLE_ROWS

@@ -14,7 +14,7 @@ from consensus_bench.experiments.config.measured_disks import parse_percentiles,
 from consensus_bench.experiments.config.profile_tables import profile_flags
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, merged, scenario_toml
-from consensus_bench.experiments.notices import warn_once
+from consensus_bench.inputs.notices import warn_once
 
 ETCD = "etcd_disk_wal_fsync_duration_seconds"
 BOUNDS_MS = (1, 2, 4, 8, 16, 32)

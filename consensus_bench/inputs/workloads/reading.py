@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
 
-from consensus_bench.experiments.notices import note_reading, warn_once
-from consensus_bench.experiments.workloads.sources import ycsb_of
-from consensus_bench.experiments.workloads.trace_replay import Replay
+from consensus_bench.inputs.notices import note_reading, warn_once
+from consensus_bench.inputs.workloads.sources import ycsb_of
+from consensus_bench.inputs.workloads.trace_replay import Replay
 from consensus_bench.simulation.workload import Workload
 
 _COLLECTED: Final[ContextVar[dict[str, None]]] = ContextVar("readings")

@@ -11,9 +11,9 @@ from itertools import accumulate, pairwise
 from typing import Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.disks._conditions import Conditions
-from consensus_bench.experiments.config.disks.measurement import MAX_MS, MIN_MS, Disk, Measurement, fitted
-from consensus_bench.experiments.config.disks.samples import Sample, is_prometheus, read_samples
+from consensus_bench.inputs.disks._conditions import Conditions
+from consensus_bench.inputs.disks.measurement import MAX_MS, MIN_MS, Disk, Measurement, fitted
+from consensus_bench.inputs.disks.samples import Sample, is_prometheus, read_samples
 from consensus_bench.simulation.percentiles import Percentiles
 
 _FSYNC: Final = re.compile(r"f(?:data)?sync|sync_log|(?:log|wal)_sync", re.I)

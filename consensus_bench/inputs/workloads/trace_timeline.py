@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.workloads.trace_layout import flag
+from consensus_bench.inputs.workloads.trace_layout import flag
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray

@@ -1,0 +1,1 @@
+"""Reads the files of other tools that describe a workload or a disk."""
