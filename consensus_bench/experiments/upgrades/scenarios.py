@@ -33,10 +33,11 @@ from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, in_version_1
 from consensus_bench.simulation.workload import PRESETS
 
-VERSION: Final = 5
+VERSION: Final = 6
 """Version 1 is the format without the key ``version``. Version 2 records the defaults. Version 3 lists the kinds of a
 nemesis, and has the ``workload`` keys that say how to read a trace. Version 4 has ``route``, ``method``, version 2
-of the shipped profiles, and preloaded YCSB records. Version 5 only adds keys, such as those of groups."""
+of the shipped profiles, and preloaded YCSB records. Version 5 only adds keys, such as those of groups. Version 6 is
+that of release 0.6.0."""
 
 _ALWAYS_SAVED: Final = {
     "client_sites",
@@ -72,11 +73,15 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
     """Check and remove the key ``version``, and add the settings that this version implied."""
     found = dict(data)
     check_version(version := found.pop("version", None))
-    if version is None or version >= 4:
+    if version is None:
         return found
-    if "defaults" not in found and "raft-etcd" in str(found):  # a handwritten file
+    if version <= 3 and "defaults" not in found and "raft-etcd" in str(found):  # a handwritten file
         found["defaults"] = BEFORE_ADDED_OPTIONS
-    return _from_version_3(_from_version_2(found) if version <= 2 else found)
+    if version <= 2:
+        found = _from_version_2(found)
+    if version <= 3:
+        found = _from_version_3(found)
+    return found
 
 
 def _from_version_2(data: Mapping[str, Any]) -> dict[str, Any]:
