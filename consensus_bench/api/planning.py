@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Unpack
@@ -36,7 +36,7 @@ from consensus_bench.experiments.placement.timeouts import max_rtt_for, timeouts
 from consensus_bench.experiments.placement.traffic import traffic_of
 from consensus_bench.experiments.runs.limits import Limit, LimitVerdict
 from consensus_bench.experiments.runs.pool import reusing_workers
-from consensus_bench.experiments.runs.runner import Progress
+from consensus_bench.experiments.runs.runner import Progress, cores
 from consensus_bench.report.common.folder import Analysis, Charts
 from consensus_bench.report.common.page import Section, collapsed, section_html
 from consensus_bench.report.common.style import displayable, svg
@@ -46,7 +46,7 @@ from consensus_bench.report.placement.interactive_map import _draw_map, draw_pla
 from consensus_bench.report.placement.names import deployment_name
 from consensus_bench.topology import load_topology
 from consensus_bench.topology.matrix import ZONE_RTT_MS
-from consensus_bench.topology.placement import LEADERLESS, Demand, Deployment, Placement
+from consensus_bench.topology.placement import LEADERLESS, Demand, Deployment, Placement, Search
 from consensus_bench.topology.prices import load_prices
 
 if TYPE_CHECKING:
@@ -164,7 +164,12 @@ def plan(
     'eu-central-1'
     """
     shares = dict(users.items()) if users is not None and hasattr(users, "items") else users  # may be a pandas Series
-    given = configured(Planning, {"users": shares, **settings})
+    return _plan({"users": shares, **settings}, progress, lambda _ranked: None)
+
+
+def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Callable[[Plan], None]) -> PlanResult:
+    """Call ``on_ranked`` with the ranking, before any simulation."""
+    given = configured(Planning, keywords)
     matrix = load_topology(given.topology, ZONE_RTT_MS if given.zone_rtt_ms is None else given.zone_rtt_ms, given.table)
     demand = Demand(
         users=inputs.users(matrix, given.users),
@@ -198,8 +203,22 @@ def plan(
     matrix = matrix.narrowed([*demand.users, *candidates, *roles.named, *roles.choices, *(today or ())])
     loss = None if given.survive == "none" else given.survive
     placement = Placement(matrix, demand, objective, loss, [latency_limit(each) for each in limits])
-    with phase("ranking the deployments"):
-        found = placement.search(candidates, sizes, protocols, leader, per_region, max_rtt_ms, roles=roles)
+
+    def search(within: Placement, names: Sequence[str], farthest_ms: float, task: str) -> Search:
+        with phase(task) as advance:
+            return within.search(
+                candidates,
+                sizes,
+                names,
+                leader,
+                per_region,
+                farthest_ms,
+                roles=roles,
+                threads=given.jobs or cores(),
+                advance=advance,
+            )
+
+    found = search(placement, protocols, max_rtt_ms, "ranking the deployments")
     raft = leader_based = next((each for each in found.best if each.leader is not None), None)
     raft_demand = msgspec.structs.replace(demand, read_by="log") if given.read_by == "quorum" else demand
     if raft is None or not any(name.startswith("raft") for name in raft.protocols):
@@ -207,7 +226,7 @@ def plan(
         # --outage limits the RTT between replicas, to bound election time. If only EPaxos was requested, ignore that
         # limit, so that this extra search for Raft cannot make the command fail.
         limit_ms = math.inf if leader_based is None else max_rtt_ms
-        raft = for_raft.search(candidates, sizes, ["raft"], leader, per_region, limit_ms, roles=roles).best[0]
+        raft = search(for_raft, ["raft"], limit_ms, "ranking the deployments of Raft").best[0]
     best, kinds = found.best[0], ["read", "write"] if demand.reads < 1 else ["read"]
     rows = found.choices(text.SHOWN)
     rows += [each for each in found.by_size if each.protocols == (leader_based or best).protocols and each not in rows]
@@ -229,12 +248,11 @@ def plan(
         calculated_limits=closed_form_verdicts(placement, best, limits),
         not_applicable=dict.fromkeys(excluded, _NO_ROLES_REASON),
     )
+    on_ranked(ranked)
     relevant = [raft, *(deployment for deployment, _ in ranked.shown)]
     if lowered := with_lower_rtts(matrix):  # a round trip that is too high may have kept a better deployment out
         otherwise = Placement(lowered, demand, objective, loss, placement.limits)
-        relevant += otherwise.search(candidates, sizes, protocols, leader, per_region, max_rtt_ms, roles=roles).choices(
-            1
-        )
+        relevant += search(otherwise, protocols, max_rtt_ms, "checking the doubtful round trips").choices(1)
     doubts = (text for each in relevant for text in warn_of_contradictions(matrix, each.replicas, list(demand.users)))
     warnings = tuple(dict.fromkeys([*matrix.warnings, *doubts]))
     ranked = msgspec.structs.replace(ranked, topology=msgspec.structs.replace(matrix, warnings=warnings))

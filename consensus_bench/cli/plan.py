@@ -9,12 +9,13 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from consensus_bench.cli.options import Command, details_option, flags_of
-from consensus_bench.cli.running import closing_lines, plain_console, print_error, show_progress
+from consensus_bench.cli.running import _without_bar, closing_lines, plain_console, print_error, show_progress
 from consensus_bench.contract.errors import PropertyViolated
 from consensus_bench.experiments.placement.settings import Planning
 
 if TYPE_CHECKING:
     from consensus_bench.api.planning import PlanResult
+    from consensus_bench.experiments.placement.results import Plan
 
 MAX_LISTED_SITES = 10
 
@@ -46,12 +47,12 @@ def command(as_json: bool, system: str | None = None, details: bool = False, **f
     consensus-bench plan --users Virginia,Ohio --candidates Virginia,Ohio --witnesses best
     consensus-bench plan --users Virginia,Sydney --learners Sydney --read-percent 95 --read-by local
     """
-    from consensus_bench.api.planning import plan
+    from consensus_bench.api.planning import _plan
 
     if flags["users"] is None:
         raise click.UsageError("Missing option '--users'", click.get_current_context())
     with show_progress(as_json) as progress:
-        result = plan(progress=progress, **flags)
+        result = _plan(flags, progress, (lambda _ranked: None) if as_json else _print_early)
     if as_json:
         click.echo(json.dumps(result.to_dict(), indent=1))
     else:
@@ -70,9 +71,16 @@ def _warnings(skipped: list[str]) -> list[str]:
     return [f"Not considered for replicas because RTTs are missing: {listed}{more}."] if skipped else []
 
 
+def _print_early(ranked: Plan) -> None:
+    from consensus_bench.report.placement.answer import _print_ranking
+
+    with _without_bar():
+        _print_ranking(ranked, plain_console())
+
+
 def _print(result: PlanResult, system: str | None, details: bool) -> None:
     from consensus_bench.api.planning import RAFT_PLAN
-    from consensus_bench.report.placement.answer import print_answer, print_settings
+    from consensus_bench.report.placement.answer import _print_advice, print_settings
     from consensus_bench.report.placement.text import print_tables
 
     plan, console = result.plan, plain_console()
@@ -81,7 +89,7 @@ def _print(result: PlanResult, system: str | None, details: bool) -> None:
         warnings.append("--system has no effect: these systems run Raft. Add raft to --protocols.")
     if system is None:
         system = "consul" if plan.led is not None and plan.led.protocols == ("raft-hashicorp",) else "etcd"
-    print_answer(plan, warnings, console)
+    _print_advice(plan, warnings, console)
     if details:
         print_tables(plan, console)
     for each in plan.settings:

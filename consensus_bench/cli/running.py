@@ -275,10 +275,10 @@ def show_progress(hidden: bool) -> Iterator[Progress]:
             start()
 
         @contextmanager
-        def show_phase(description: str) -> Iterator[None]:
+        def show_phase(description: str) -> Iterator[Callable[[float], None]]:
             step = bar.add_task(description, total=None, runs="", left="")
             start()
-            yield
+            yield lambda share: bar.update(step, total=1.0, completed=share, runs=f"{100 * share:.0f} %")
             bar.remove_task(step)
 
         with showing_phases(show_phase):
@@ -296,10 +296,16 @@ def _without_bar() -> Iterator[None]:
 
 
 @contextmanager
-def _log_phase(description: str) -> Iterator[None]:
-    timer = threading.Timer(_LONG_PHASE_S, print_error, [f"still {description}"])
+def _log_phase(description: str) -> Iterator[Callable[[float], None]]:
+    line = f"still {description}"
+
+    def advance(share: float) -> None:
+        nonlocal line
+        line = f"still {description}, {100 * share:.0f} % done"
+
+    timer = threading.Timer(_LONG_PHASE_S, lambda: print_error(line))
     timer.start()
     try:
-        yield
+        yield advance
     finally:
         timer.cancel()

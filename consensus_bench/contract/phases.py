@@ -5,19 +5,23 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
+from typing import TypeAlias
 
-_display: ContextVar[Callable[[str], AbstractContextManager[object]]] = ContextVar("display", default=nullcontext)
+_Advance: TypeAlias = Callable[[float], None]
+"""Receives the share of a phase that is done."""
+_Display: TypeAlias = Callable[[str], AbstractContextManager[_Advance | None]]
+_display: ContextVar[_Display] = ContextVar("display", default=lambda _description: nullcontext())
 
 
 @contextmanager
-def phase(description: str) -> Iterator[None]:
+def phase(description: str) -> Iterator[_Advance]:
     """Mark a block or, as a decorator, a function as a step such as "writing the report"."""
-    with _display.get()(description):
-        yield
+    with _display.get()(description) as advance:
+        yield advance or (lambda _share: None)
 
 
 @contextmanager
-def showing_phases(display: Callable[[str], AbstractContextManager[object]]) -> Iterator[None]:
+def showing_phases(display: _Display) -> Iterator[None]:
     """Run each phase of the block within ``display(description)``."""
     token = _display.set(display)
     try:

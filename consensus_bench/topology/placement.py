@@ -13,6 +13,7 @@ from __future__ import annotations
 import heapq
 import math
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from itertools import chain, combinations, combinations_with_replacement
 from string import ascii_lowercase
@@ -318,13 +319,15 @@ class Placement:
         farthest_ms: float = math.inf,
         most: int = 10,
         roles: RoleSites = NO_ROLES,
+        threads: int = 1,
+        advance: Callable[[float], None] = lambda _share: None,
     ) -> Search:
         """Return the best deployments of each protocol family, up to ``most`` per family.
 
         The search covers all clusters of the given ``sizes`` in ``candidates``, with at most ``per_region`` replicas
         per region. ``leader`` fixes the leader's region. It excludes leaderless protocols, and so do ``roles``.
-        ``farthest_ms`` limits the RTT between voters, for leader-based protocols only. Raises ``ConfigError`` if there
-        are no deployments or too many.
+        ``farthest_ms`` limits the RTT between voters, for leader-based protocols only. ``advance`` receives the share
+        that is done. Raises ``ConfigError`` if there are no deployments or too many.
         """
         best: list[list[Deployment]] = []
         front: list[list[Deployment]] = []
@@ -334,34 +337,19 @@ class Placement:
         all_sets = [self._sets(candidates, size, per_region, roles) for size in sizes]
         if any(counts) and not any(sets.size for sets in all_sets):
             raise ConfigError("no region is left for a witness or learner: it cannot share one with another role")
-        for family in (LEADER_BASED, LEADERLESS):
-            members = [name for name in protocols if name in family]
-            if not members or ((leader is not None or any(counts)) and family is LEADERLESS):
-                continue
-            found: list[_Found] = []
-            least_over_ms = math.inf
-            for chunk in chain.from_iterable(map(_chunks, all_sets)):
-                distances = self._distances(chunk, *counts)
-                by_operation = self._latencies(family is LEADER_BASED, distances, np.ones_like(chunk, dtype=bool))
-                over_ms = self._over_limit(members, by_operation)
-                allowed = np.ones(over_ms.shape, dtype=bool)
-                if leader is not None:
-                    allowed = chunk[: distances.full] == self.topology.index(leader)
-                diameter_ms = distances.rtts[: distances.voters, : distances.voters].max(axis=(0, 1))
-                if family is LEADER_BASED:
-                    allowed = allowed & (diameter_ms <= farthest_ms)
-                considered += int(allowed.sum())
-                if (lowest_ms := over_ms[allowed].min(initial=math.inf)) < least_over_ms:
-                    found, least_over_ms = [], lowest_ms
-                leaders, columns = np.nonzero(allowed & (over_ms == least_over_ms))
-                if not len(columns):
-                    continue
-                points = self._scores(family is LEADER_BASED, chunk, distances, by_operation)[:, leaders, columns]
-                for number in np.union1d(_lowest_scores(points, most), _undominated(points)):
-                    names = [self.topology.sites[place] for place in chunk[:, columns[number]]]
-                    # Break ties by the largest RTT between voters: a compact cluster allows shorter timeouts.
-                    key = (*points[:, number], diameter_ms[columns[number]])
-                    found.append((key, names, int(leaders[number]) if family is LEADER_BASED else None))
+        families = [LEADER_BASED] if leader is not None or any(counts) else [LEADER_BASED, LEADERLESS]
+        searched = [members for family in families if (members := [name for name in protocols if name in family])]
+        chunks = [chunk for sets in all_sets for chunk in _chunks(sets)]
+        for turn, members in enumerate(searched):
+            scan = _Scan(self, members, counts, leader, farthest_ms, most)
+            pool = ThreadPoolExecutor(threads)  # NumPy releases the interpreter lock
+            try:
+                for done, batch in enumerate(pool.map(scan.evaluate, chunks), 1):
+                    scan.add(batch)
+                    advance((turn + done / len(chunks)) / len(searched))
+            finally:
+                pool.shutdown(cancel_futures=True)
+            found, considered = scan.found, considered + scan.considered
             if not found:
                 including = "" if leader is None else f", including the leader {leader},"
                 near = f"no {min(sizes)} of the candidates{including} are within {farthest_ms:.0f} ms of each other"
@@ -513,6 +501,62 @@ class Placement:
         """Return the 99th percentile over all operations, with axes (leader, set)."""
         weights = np.concatenate([path.share * self.weights for path in by_operation])
         return _percentile(np.concatenate([path.ms for path in by_operation]), weights, 0.99)
+
+
+class _Batch(NamedTuple):
+    """The best of the ``considered`` deployments of some sets. Each exceeds the limits by ``over_ms``."""
+
+    considered: int
+    over_ms: float
+    found: list[_Found]
+
+
+class _Scan:
+    """Collects the best deployments of one protocol family. Several threads may ``evaluate``, and one may ``add``."""
+
+    def __init__(
+        self,
+        placement: Placement,
+        protocols: Sequence[str],
+        role_counts: tuple[int, int],
+        leader: str | None,
+        farthest_ms: float,
+        most: int,
+    ) -> None:
+        self.placement, self.protocols, self.role_counts = placement, protocols, role_counts
+        self.leader, self.farthest_ms, self.most = leader, farthest_ms, most
+        self.found: list[_Found] = []
+        self.considered, self.least_over_ms = 0, math.inf
+
+    def evaluate(self, sets: Places) -> _Batch:
+        placement, topology, has_leader = self.placement, self.placement.topology, self.protocols[0] in LEADER_BASED
+        distances = placement._distances(sets, *self.role_counts)
+        by_operation = placement._latencies(has_leader, distances, np.ones_like(sets, dtype=bool))
+        over_ms = placement._over_limit(self.protocols, by_operation)
+        allowed = np.ones(over_ms.shape, dtype=bool)
+        if self.leader is not None:
+            allowed = sets[: distances.full] == topology.index(self.leader)
+        diameter_ms = distances.rtts[: distances.voters, : distances.voters].max(axis=(0, 1))
+        if has_leader:
+            allowed = allowed & (diameter_ms <= self.farthest_ms)
+        batch = _Batch(int(allowed.sum()), over_ms[allowed].min(initial=math.inf), [])
+        if not batch.considered or batch.over_ms > self.least_over_ms:  # ``add`` would discard the scores
+            return batch
+        leaders, columns = np.nonzero(allowed & (over_ms == batch.over_ms))
+        points = placement._scores(has_leader, sets, distances, by_operation)[:, leaders, columns]
+        for number in np.union1d(_lowest_scores(points, self.most), _undominated(points)):
+            names = [topology.sites[place] for place in sets[:, columns[number]]]
+            # Break ties by the largest RTT between voters: a compact cluster allows shorter timeouts.
+            key = (*points[:, number], diameter_ms[columns[number]])
+            batch.found.append((key, names, int(leaders[number]) if has_leader else None))
+        return batch
+
+    def add(self, batch: _Batch) -> None:
+        self.considered += batch.considered
+        if batch.over_ms < self.least_over_ms:
+            self.found, self.least_over_ms = [], batch.over_ms
+        if batch.over_ms == self.least_over_ms:
+            self.found += batch.found
 
 
 def _leader_rtt(distances: _Distances, entry: Places, route: Route) -> Numbers:

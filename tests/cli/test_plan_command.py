@@ -391,3 +391,12 @@ def test_each_size_has_the_row_that_it_would_get_alone(protocol, tmp_path):
 def test_a_size_that_cannot_meet_a_limit_is_named(tmp_path):
     args = ["--topology", write_table(tmp_path, LINE), "--users", "a", "--protocols", "raft", "--limit", "mean_ms=25"]
     assert "No deployment of 5 replicas" in " ".join(plan(tmp_path, *args).split())
+
+
+def test_the_ranking_is_printed_before_any_simulation(tmp_path, monkeypatch):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("consensus_bench.api.planning._simulated", interrupt)
+    args = ["--topology", write_table(tmp_path, NEAR), "--users", "a", "--out", str(tmp_path)]
+    assert re.search(r"1\. Raft +3 +1 failure +16 ms", CliRunner().invoke(command, args).stdout)

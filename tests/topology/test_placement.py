@@ -19,7 +19,7 @@ from consensus_bench.topology.closed_forms import (
     leader_based_ms,
     majority,
 )
-from consensus_bench.topology.placement import Demand, Placement
+from consensus_bench.topology.placement import Demand, LatencyLimit, Placement
 
 AWS = load_topology("aws-2025")
 DELAYS = AWS.delays_ns()
@@ -231,3 +231,13 @@ def test_no_nearly_tied_deployment_is_better_after_a_failure(sites, objective):
     tied = [each for each in every if getattr(each, f"{objective}_ms") <= limit_ms]
     first = placement.search(sites[2:], (3,), ("raft",), most=1).best[0]
     assert first in tied and first.after_ms == pytest.approx(min(each.after_ms for each in tied))
+
+
+@pytest.mark.parametrize("limits", [[], [LatencyLimit("", "", None, 1)]])
+def test_threads_and_batches_do_not_change_a_search(limits, monkeypatch):
+    topology, shares = load_topology("aws-2025"), []
+    placement = Placement(topology, Demand(users={"eu-central-1": 2, "us-east-1": 1}), limits=limits)
+    whole = placement.search(topology.sites[:7], [3])
+    monkeypatch.setattr("consensus_bench.topology.placement.CHUNK", 7)
+    assert placement.search(topology.sites[:7], [3], threads=3, advance=shares.append) == whole
+    assert shares == pytest.approx([step / 10 for step in range(1, 11)])

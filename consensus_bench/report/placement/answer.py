@@ -27,24 +27,43 @@ if TYPE_CHECKING:
 
 
 def print_answer(plan: Plan, warnings: Sequence[str], console: Console) -> None:
+    """Print the ranking and the advice."""
+    _print_ranking(plan, console)
+    _print_advice(plan, warnings, console)
+
+
+def _print_ranking(plan: Plan, console: Console) -> None:
     """Print the recommendation, the best deployment of each other size, the alternatives and the current one."""
     first = plan.deployable_first[0]
     safer = _more_resilient(plan.rows, first) if plan.objective == "mean" else None
-    sized = {len(each.voters): each for each in plan.found.by_size if each.protocols == first.protocols}
-    others = [each for size, each in sized.items() if size != len(first.voters) and each != safer]
-    leaderless = next((each for each in plan.rows if each.leader is None and first.leader is not None), None)
-    shown = dict(enumerate(filter(None, (first, safer, *others, leaderless, plan.today)), 1))
-    conclusions = [_advice(plan, first)]
-    if leaderless is not None and leaderless.mean_ms < first.mean_ms:
-        conclusions.append(f"{family(leaderless)} is faster, but etcd, Consul and CockroachDB run Raft.")
-    if missing := [str(size) for size in plan.sizes if size not in sized]:
-        conclusions.append(f"No deployment of {joined(missing, 'or')} replicas meets the constraints.")
+    others = [each for size, each in _by_size(plan).items() if size != len(first.voters) and each != safer]
+    shown = dict(enumerate(filter(None, (first, safer, *others, _leaderless(plan), plan.today)), 1))
     setup = f"Network latency of the best of {plan.found.considered:,} deployments on {plan.topology.name}"
     columns = ["", "replicas", "tolerates", "mean", "slowest site", "after failure"]
     table = Table("", columns, [_row(plan, number, each) for number, each in shown.items()])
     print_brief(Brief(setup, table, []), console)
     places = [f"{number}. {_cities(plan, each)}" for number, each in shown.items() if each is not plan.today]
-    print_paragraphs([*places, *warnings, " ".join(conclusions)], console)
+    print_lines(places, console, text_width(console))
+
+
+def _print_advice(plan: Plan, warnings: Sequence[str], console: Console) -> None:
+    first, leaderless = plan.deployable_first[0], _leaderless(plan)
+    conclusions = [_advice(plan, first)]
+    if leaderless is not None and leaderless.mean_ms < first.mean_ms:
+        conclusions.append(f"{family(leaderless)} is faster, but etcd, Consul and CockroachDB run Raft.")
+    if missing := [str(size) for size in plan.sizes if size not in _by_size(plan)]:
+        conclusions.append(f"No deployment of {joined(missing, 'or')} replicas meets the constraints.")
+    print_paragraphs([*warnings, " ".join(conclusions)], console)
+
+
+def _by_size(plan: Plan) -> dict[int, Deployment]:
+    protocols = plan.deployable_first[0].protocols
+    return {len(each.voters): each for each in plan.found.by_size if each.protocols == protocols}
+
+
+def _leaderless(plan: Plan) -> Deployment | None:
+    """The best deployment without a leader, if the recommended one has a leader."""
+    return next((each for each in plan.rows if each.leader is None and plan.led is not None), None)
 
 
 def _cities(plan: Plan, each: Deployment) -> str:
