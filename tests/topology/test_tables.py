@@ -249,7 +249,7 @@ def test_the_matrix_that_the_command_prints_can_be_read_again(tmp_path: Path) ->
         ("from,to,delay_ms\na,b,30\n", ":1: a delay"),
         ('{"a": {"b": 1},}', ":1: invalid JSON"),
         (b"PK\x03\x04\x14\x00\x06\x00", "spreadsheet"),
-        ("0,68.25,150.5\n68.25,0,201\n150.5,201,0\n", "no latency table"),
+        ("0,68.25,150.5\n68.25,0,201\n", "no latency table"),
         ("region,city,ms\nus-east-1,Ashburn,68\neu-west-1,Dublin,10\n", "no latency table"),
         ("|from|to|rtt|\n|-|-|-|\n|a|b|3|\n\n|from|to|min|avg|\n|-|-|-|-|\n|a|c|3|4|\n", ":7: the tables"),
         (",a,b,c\na,,10,20\nb,10,,\nc,20,30,\n", "from b to c"),

@@ -4,22 +4,26 @@ from __future__ import annotations
 
 import math
 import re
-import shlex
 from collections import defaultdict
 from collections.abc import Sequence
+from decimal import Decimal
 from statistics import median
 from typing import Final
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.tabular.numbers import is_number
 from consensus_bench.topology._readers.headers import OTHER_QUANTITIES, SAMPLE_WORDS, statistic, words
-from consensus_bench.topology._readers.layouts import Layout, column_named
+from consensus_bench.topology._readers.layouts import Entry, Layout, column_named
+from consensus_bench.topology._readers.measures import Column
 from consensus_bench.topology.matrix import format_sites, site_key
 
 _NOT_CATEGORIES: Final = (OTHER_QUANTITIES | SAMPLE_WORDS | {"unit", "units"}) - {"size", "bytes", "id"}
 _MAX_VALUES: Final = 50
 _ALIKE: Final = 1.25
 """Samples may be pooled if the medians of their categories are within this factor."""
+_ONE_QUANTITY: Final = 3
+"""Categories that typically differ by more than this factor are not taken to be round trips alike."""
+_NANOSECOND_MS: Final = 1e-6
 
 
 def selected_rows(layout: Layout, where: str) -> Layout:
@@ -30,32 +34,60 @@ def selected_rows(layout: Layout, where: str) -> Layout:
             raise ConfigError(f"--table-where {where}: expected COLUMN=VALUE, as in tier=premium")
         if (column := column_named(layout.header, name)) is None:
             raise ConfigError(f"{layout.header.where}: has no column '{name}'{did_you_mean(name, layout.header.cells)}")
-        if not (kept := [entry for entry in layout.entries if entry.row.cell(column).casefold() == value.casefold()]):
-            present = format_sites(list(dict.fromkeys(entry.row.cell(column) for entry in layout.entries)))
-            raise ConfigError(f"{layout.header.where}: no row has {name}={value}; choose from {present}")
-        layout = layout._replace(entries=kept)
+        present = Column.of(layout, column).values
+        if not (kept := _matching(present, value)):
+            raise ConfigError(f"{layout.header.where}: no row has {name}={value}; choose from {format_sites(present)}")
+        layout = layout._replace(entries=[entry for entry in layout.entries if entry.row.cell(column) in kept])
     return layout
 
 
+def _matching(values: Sequence[str], wanted: str) -> set[str]:
+    """The values that are spelled like ``wanted`` or, failing that, are the same number."""
+    if spelled := {value for value in values if value.casefold() == wanted.casefold()}:
+        return spelled
+    return {value for value in values if _number(value) is not None and _number(value) == _number(wanted)}
+
+
+def _number(text: str) -> Decimal | None:
+    """The number in ``text``, unless a comma may separate thousands."""
+    is_plain = re.fullmatch(r"[-+]?\d+(\.\d*|,(?!\d{3}$)\d+)?(e[-+]?\d{1,3})?", text, re.I)
+    return Decimal(text.replace(",", ".")) if is_plain else None
+
+
 def mixed_categories(layout: Layout, rtt_ms: Sequence[float], has_samples: bool, where: str) -> str:
-    """Describe the first pair whose RTT depends on another column, or return "". ``rtt_ms`` is by entry."""
-    for column in _category_columns(layout, has_samples):
-        pairs: dict[tuple[str, str], dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
-        for entry, ms in zip(layout.entries, rtt_ms, strict=True):
-            if not math.isnan(ms):
-                pairs[site_key(entry.source), site_key(entry.destination)][entry.row.cell(column)].append(ms)
-        for entry in layout.entries:
-            by_value = pairs.pop((site_key(entry.source), site_key(entry.destination)), {})
-            medians = [median(samples) for samples in by_value.values()]
-            if medians and max(medians) > min(medians) * (_ALIKE if has_samples else 1):
-                title = layout.header.cells[column] or str(column + 1)
-                values = list(dict.fromkeys(each.row.cell(column) for each in layout.entries))
-                choice = shlex.quote(f"{where},{title}={values[0]}" if where else f"{title}={values[0]}")
-                return (
-                    f"{entry.row.where}: the rows of {entry.source},{entry.destination} differ in the column '{title}' "
-                    f"({format_sites(values, 10)}): keep one value, as with --table-where {choice}"
-                )
-    return ""
+    """Describe the first pair whose RTT depends on another column, or return "". ``rtt_ms`` is by entry.
+
+    Raises ``ConfigError`` instead unless the rows may be samples of one quantity.
+    """
+    warnings = []
+    for column in (Column.of(layout, number) for number in _category_columns(layout, has_samples)):
+        ratios = _ratios(layout, rtt_ms, column.number)
+        entry = next((entry for entry, ratio in ratios if ratio > (_ALIKE if has_samples else 1)), None)
+        if entry is None:
+            continue
+        is_one_quantity = not column.may_name_measures and median(ratio for _, ratio in ratios) <= _ONE_QUANTITY
+        advice = column.advice(where, column.values[0] if is_one_quantity else "")
+        warnings.append(f"{entry.row.where}: the rows of {entry.source},{entry.destination} differ in {advice}")
+        if not is_one_quantity:
+            raise ConfigError(warnings[-1])
+    if warnings and not has_samples:
+        raise ConfigError(warnings[0])
+    return warnings[0] if warnings else ""
+
+
+def _ratios(layout: Layout, rtt_ms: Sequence[float], column: int) -> list[tuple[Entry, float]]:
+    """For each pair with several values in ``column``, its first entry and its highest median over its lowest."""
+    pairs: dict[tuple[str, str], dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
+    for entry, ms in zip(layout.entries, rtt_ms, strict=True):
+        if not math.isnan(ms):
+            pairs[site_key(entry.source), site_key(entry.destination)][entry.row.cell(column)].append(ms)
+    ratios = []
+    for entry in layout.entries:
+        by_value = pairs.pop((site_key(entry.source), site_key(entry.destination)), {})
+        if len(by_value) > 1:
+            medians = [max(median(samples), _NANOSECOND_MS) for samples in by_value.values()]
+            ratios.append((entry, max(medians) / min(medians)))
+    return ratios
 
 
 def _category_columns(layout: Layout, has_samples: bool) -> list[int]:

@@ -31,7 +31,7 @@ OTHER_QUANTITIES: Final = {
     "jitter", "timeout", "timeouts", "timestamp", "timestamps", "interval", "loss", "lost", "count", "id", "index",
     "seq", "size", "bytes", "hops", "ttl", "distance", "bandwidth", "throughput", "threshold", "limit", "budget", "slo",
     "sla", "variance", "var", "error", "ratio", "rank", "clock", "resolution", "precision", "uptime", "sent",
-    "received", "cost", "price", "status", "delta", "change",
+    "received", "cost", "price", "status", "delta", "change", "bucket", "sum",
 }  # fmt: skip
 """Words that mark a column as something other than a latency."""
 STATISTICS: Final = {
@@ -50,7 +50,7 @@ UNITS: Final = {
 
 _GENERIC: Final = {"value", "duration", "response"}
 _PROBES: Final = {"tcp", "udp", "tls", "http", "https", "quic", "grpc", "ipv4", "ipv6", "link", "measured", "observed"}
-_ONE_WAY: Final = {"oneway", "owd"}
+ONE_WAY: Final = {"oneway", "owd"}
 _FILLERS: Final = {"trip", "time", "network", "in", "probe", "icmp"}
 _STATISTIC: Final = "|".join([*STATISTICS, r"p\d+"])
 _JOINED: Final = re.compile(rf"({_STATISTIC})?(rtt|latency|ping|delay)({_STATISTIC})?([mun]s)?")
@@ -86,6 +86,13 @@ def statistic(title: str) -> str | None:
     return found[0] if found else None
 
 
+def is_plain_latency(text: str) -> bool:
+    """Whether ``text`` names a latency or a statistic and nothing else, as "rtt_us" and "avg" do."""
+    found = _classify(text)
+    return found is not None and found[1] is _Evidence.PLAIN
+
+
+@lru_cache(maxsize=1024)
 def _classify(title: str) -> tuple[str, _Evidence] | None:
     tokens = set(words(title))
     statistics = set(filter(is_statistic, tokens))
@@ -128,7 +135,7 @@ def latency_columns(header: Row, body: Sequence[Row], chosen: int | None) -> dic
         if number in bases:
             if columns.setdefault(name, number) != number:
                 raise _ambiguous_columns(header, columns[name], number, "hold the same statistic")
-        elif name not in BASE_STATISTICS and tokens[number] & _ONE_WAY <= tokens[bases[0]]:
+        elif name not in BASE_STATISTICS and tokens[number] & ONE_WAY <= tokens[bases[0]]:
             is_sibling = all(map(is_statistic, tokens[number] ^ tokens[bases[0]]))
             if evidence is _Evidence.PLAIN or is_sibling:
                 columns.setdefault(name, number)
@@ -148,8 +155,8 @@ def _base_columns(header: Row, body: Sequence[Row], evidence: dict[int, _Evidenc
     durations = {n for n in evidence if tokens[n] - UNITS.keys() == {"duration"}}  # may be the test's duration
     candidates = [n for n in evidence if n in numeric] or list(evidence)
     candidates = [n for n in candidates if n not in durations] or candidates
-    if any(evidence[n] > _Evidence.GENERIC and not tokens[n] & _ONE_WAY for n in candidates):
-        candidates = [n for n in candidates if not tokens[n] & _ONE_WAY]
+    if any(evidence[n] > _Evidence.GENERIC and not tokens[n] & ONE_WAY for n in candidates):
+        candidates = [n for n in candidates if not tokens[n] & ONE_WAY]
     if any(evidence[n] > _Evidence.GENERIC and tokens[n] & {"rtt", "roundtrip", "latency"} for n in candidates):
         candidates = [n for n in candidates if n not in counters]
     bases = [n for n in candidates if evidence[n] == max(evidence[other] for other in candidates)]

@@ -18,6 +18,7 @@ from consensus_bench.topology._readers.endpoints import find_endpoints
 from consensus_bench.topology._readers.headers import (
     DESTINATION_WORDS,
     ENDPOINT_WORDS,
+    LATENCY_WORDS,
     OTHER_QUANTITIES,
     SAMPLE_WORDS,
     STATISTICS,
@@ -51,6 +52,7 @@ class Quantity(NamedTuple):
 
     is_named: Callable[[str], object]
     columns: Callable[[Row, Sequence[Row], int | None], dict[str, int]]
+    may_lack_names: bool = False
 
 
 class Entry(msgspec.Struct, frozen=True, gc=False):
@@ -82,8 +84,7 @@ def find_layout(sheet: Sheet, quantity: Quantity, given: TableFormat) -> Layout 
         footer = list(takewhile(_is_prose, reversed(body)))
         body = body[: len(body) - len(footer)]
         surrounding = [*rows[: len(rows) - len(below)][:-1], *(row for row in below if row.is_comment), *footer]
-        separator = f"{sheet.delimiter.strip()} "
-        notes = (*sheet.notes, *(separator.join(filter(None, row.cells)) for row in surrounding))
+        notes = _notes(sheet, surrounding)
         if _lacks_corner(header, body, sheet.delimiter):
             header = header.with_cells(["", *header.cells])
         if body and _is_unit_row(body[0]):
@@ -98,12 +99,17 @@ def find_layout(sheet: Sheet, quantity: Quantity, given: TableFormat) -> Layout 
             found = _matrix(header, body, sheet.delimiter, notes, given)
         found = found or _pairs(header, body, sheet.delimiter, quantity, given)
         if not found and has_header and _lacks_row_names(header, body):
-            named = [row.with_cells([site, *row.cells]) for site, row in zip(header.cells, body, strict=False)]
-            found = _matrix(header.with_cells(["", *header.cells]), named, sheet.delimiter, notes, given)
-            found = found and found._replace(description=f"{found.description}; rows in the order of the columns")
+            found = _square(header, body, sheet.delimiter, notes, given, "rows in the order of the columns")
+        if found and found.is_matrix and _has_no_names(header, body):
+            break
         if found:
             return found._replace(notes=notes)
-    return None
+    return _matrix_without_names(sheet, rows, given) if quantity.may_lack_names else None
+
+
+def _notes(sheet: Sheet, surrounding: Sequence[Row]) -> tuple[str, ...]:
+    separator = f"{sheet.delimiter.strip()} "
+    return (*sheet.notes, *(separator.join(filter(None, row.cells)) for row in surrounding))
 
 
 def _headers(rows: Sequence[Row]) -> Iterator[tuple[Row, Sequence[Row]]]:
@@ -198,8 +204,7 @@ def _pairs(header: Row, body: Sequence[Row], delimiter: str, quantity: Quantity,
     if endpoints is None:
         return None
     columns = quantity.columns(header, body, chosen)
-    tokens = [set(words(title)) - {"rtt", "latency"} for title in header.cells]
-    unit = next((number for number, title in enumerate(tokens) if title in ({"unit"}, {"units"})), None)
+    unit = unit_column(header)
     may_shift = delimiter == " " and any(is_number(row.cell(len(header.cells) - 1)) for row in body)
     entries = []
     for row, origin, target in zip(body, endpoints.sources, endpoints.destinations, strict=True):
@@ -215,8 +220,16 @@ def _pairs(header: Row, body: Sequence[Row], delimiter: str, quantity: Quantity,
     )
 
 
+def unit_column(header: Row) -> int | None:
+    """Return the index of the column that gives each row's unit."""
+    tokens = [set(words(title)) - {"rtt", "latency"} for title in header.cells]
+    return next((number for number, title in enumerate(tokens) if title in ({"unit"}, {"units"})), None)
+
+
 def column_named(header: Row, name: str) -> int | None:
     """Return the index of the column that ``name`` selects, by title or by 1-based position."""
+    if name and name in header.cells and not is_number(name):
+        return header.cells.index(name)  # "_field" and "field" have the same key
     for titles in (header.cells, range(1, len(header.cells) + 1)) if name else ():
         for number, title in enumerate(titles):
             if site_key(str(title)) == site_key(name) and not (isinstance(title, str) and is_number(title)):
@@ -250,12 +263,18 @@ def _bare_title(title: str) -> str:
 
 
 def _lacks_row_names(header: Row, body: Sequence[Row]) -> bool:
-    """Whether these are a square of numbers under site names. Its diagonal, lowest in each row, confirms the order."""
+    """Whether these are a square of numbers under site names. Its diagonal confirms the order."""
     sites = list(takewhile(bool, header.cells))
     if len(body) != len(sites) or any(is_number(site) or _is_non_site(site) for site in sites):
         return False
+    is_caption = any(site.casefold() in LATENCY_WORDS for site in sites)  # "RTT in ms" above three columns
+    return not is_caption and _is_square(body)
+
+
+def _is_square(body: Sequence[Row]) -> bool:
+    """Whether these are a square of numbers, or its lower triangle, with the lowest of each row on the diagonal."""
     for own, row in enumerate(body):
-        if any(row.cells[len(sites) :]) or not all(map(_is_value, row.cells)):
+        if any(row.cells[len(body) :]) or not all(map(_is_value, row.cells)):
             return False
         others = [_magnitude(cell) for number, cell in enumerate(row.cells) if number != own and is_number(cell)]
         if (diagonal := _magnitude(row.cell(own))) > 0 and any(0 <= other <= diagonal for other in others):
@@ -263,9 +282,65 @@ def _lacks_row_names(header: Row, body: Sequence[Row]) -> bool:
     return True
 
 
+def _has_no_names(header: Row, body: Sequence[Row]) -> bool:
+    """Whether the supposed names of a matrix, such as 30 and 50, are its first row and column of values."""
+    corner, *names = header.cells
+    if any(row.cell(own) != corner for own, row in enumerate(body, 1)) or not _is_square([header, *body]):
+        return False
+    if _counts(names):
+        return False
+    if not corner:
+        raise ConfigError(
+            f"{header.where}: this row may hold names or round trips: "
+            "write 'site' in its first cell if they are names, or else 0"
+        )
+    return True
+
+
+def _counts(cells: Sequence[str]) -> bool:
+    """Whether ``cells`` count from 0 or from 1."""
+    return any(list(cells) == [str(first + n) for n in range(len(cells))] for first in (0, 1))
+
+
+def _matrix_without_names(sheet: Sheet, rows: Sequence[Row], given: TableFormat) -> Layout | None:
+    """Read a square of numbers, and number its sites. Only captions, and the columns' numbers, may surround it."""
+    body, surrounding = [], []
+    for row in rows:
+        if not row.is_comment and all(map(_is_value, row.cells)):
+            body.append(row)
+        elif row.is_comment or _is_caption(row):
+            surrounding.append(row)
+        else:
+            return None
+    if body and len(body) == len(body[0].cells) + 1 and _counts(body[0].cells):
+        body = body[1:]  # pandas numbers the columns
+    if len(body) < 2 or max(len(row.cells) for row in body) < len(body) or not _is_square(body):
+        return None
+    header = body[0].with_cells(f"site{number}" for number in range(1, len(body) + 1))
+    notes = _notes(sheet, surrounding)
+    found = _square(header, body, sheet.delimiter, notes, given, f"no names, so site1 to {header.cells[-1]}")
+    return found and found._replace(notes=notes)
+
+
+def _is_caption(row: Row) -> bool:
+    """Whether ``row`` is neither titles nor data. A delimiter may have split it."""
+    tokens = words(" ".join(row.cells))
+    is_text = not any(row.cells[1:]) or not LATENCY_WORDS.isdisjoint(tokens)
+    return is_text and sum(map(is_number, row.cells)) < 2
+
+
+def _square(
+    header: Row, body: Sequence[Row], delimiter: str, notes: Sequence[str], given: TableFormat, remark: str
+) -> Layout | None:
+    """Read a matrix whose rows have no names and are in the order of ``header``."""
+    named = [row.with_cells([site, *row.cells]) for site, row in zip(header.cells, body, strict=False)]
+    found = _matrix(header.with_cells(["", *header.cells]), named, delimiter, notes, given)
+    return found and found._replace(description=f"{found.description}; {remark}")
+
+
 def _magnitude(cell: str) -> float:
     """The number in ``cell`` with either decimal mark, or 0."""
-    found = re.search(r"-?\d*[.,]?\d+", cell)
+    found = re.search(r"-?\d*[.,]?\d+(?:[eE][-+]?\d+)?", cell)
     return float(found[0].replace(",", ".")) if found else 0.0
 
 

@@ -14,8 +14,9 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.tabular import Sheet
 from consensus_bench.tabular.numbers import decimal_mark, is_missing, split_number, to_float
 from consensus_bench.topology._readers.categories import mixed_categories, selected_rows
-from consensus_bench.topology._readers.headers import LATENCY_WORDS, SAMPLE_WORDS, UNITS, statistic, words
+from consensus_bench.topology._readers.headers import LATENCY_WORDS, ONE_WAY, SAMPLE_WORDS, UNITS, statistic, words
 from consensus_bench.topology._readers.layouts import Entry, Layout
+from consensus_bench.topology._readers.measures import describe, labels_unit
 from consensus_bench.topology._readers.plausibility import SAME_PLACE_MS
 from consensus_bench.topology._readers.scale import MS_PER_UNIT, PLAUSIBLE_MS, latency_kind, text_unit, title_unit
 from consensus_bench.topology.matrix import BASE_STATISTICS, site_key
@@ -68,22 +69,26 @@ class _Number(NamedTuple):
 
 def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
     """Parse the latencies in ``layout`` and convert them to RTTs in ms."""
-    layout = selected_rows(layout, given.where)
+    whole, layout = layout, selected_rows(layout, given.where)
     names, titles, where = tuple(layout.titles), list(layout.titles.values()), layout.header.where
     base = next(names.index(name) for name in BASE_STATISTICS if name in names)
     entries = _without_lost_probes(layout)
+    described = describe(whole, layout._replace(entries=entries), given.where)
     columns = [_numbers(entries, column) for column in range(len(names))]
     # A JSON key "us" is more likely to mean the United States than microseconds.
     keys = [key for key in sheet.name.split(".") if key != "us"]
     label = next((key for key in reversed(keys) if statistic(key)), "")
-    notes = (*layout.notes, *keys, titles[base], *_metric_names(layout))
+    notes = (*layout.notes, *keys, titles[base], *described.notes)
 
-    units = [given.unit or title_unit(title, where) or title_unit(label, where) for title in titles]
+    units = [given.unit or labels_unit(title, described.labels, where) or title_unit(label, where) for title in titles]
     mark = _decimal_mark(columns, [*units, *words(" ".join(notes))], sheet.delimiter, given)
     unit, evidence = units[base], "--table-unit" if given.unit else "header"
+    if unit and not given.unit and not title_unit(titles[base], where):
+        evidence = next((f"'{text}'" for text in described.labels if title_unit(text, where)), evidence)
     if not unit:
         unit, evidence = _unit_without_title(columns[base], set(units) - {""}, notes, mark, where)
-    kind = given.latency or latency_kind(f"{titles[base]}\n{label}", notes, where)
+    directions = [text for text in described.labels if {*ONE_WAY, "rtt", "roundtrip"}.intersection(words(text))]
+    kind = given.latency or latency_kind("\n".join((titles[base], label, *directions)), notes, where)
     rtt_factor = 2 if kind == "one-way" else 1
     values = [
         {
@@ -100,8 +105,6 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
     mixed = mixed_categories(
         layout._replace(entries=entries), [s.values[base] for s in samples], has_samples, given.where
     )
-    if mixed and not has_samples:
-        raise ConfigError(mixed)
     pairs = _medians(samples, base, given) if has_samples else samples
 
     is_unit_assumed = evidence == "assumed" and not any(number.unit for number in columns[base].values())
@@ -123,7 +126,7 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
     summary = f"{'as given' if used == ['ms'] else 'converted from ' + ' and '.join(used)} ({column_names})"
     summary += {"one-way": ", twice the one-way time", "rtt": "", "": ", taken as round trips"}[kind]
     summary += ", medians of all samples" if len(pairs) < len(samples) else ""
-    warnings = (f"its medians mix different rows: {mixed}",) if mixed else ()
+    warnings = (*described.warnings, *([f"its medians mix different rows: {mixed}"] if mixed else []))
     return Table(
         names,
         pairs,
@@ -133,14 +136,6 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
         is_unit_assumed=is_unit_assumed,
         is_one_way=kind == "one-way",
     )
-
-
-def _metric_names(layout: Layout) -> list[str]:
-    """From the columns "metric", "direction", "kind" and "type", return the cells that name a latency statistic."""
-    columns = [
-        n for n, title in enumerate(layout.header.cells) if title.lower() in ("metric", "direction", "kind", "type")
-    ]
-    return sorted(filter(statistic, {entry.row.cell(number) for number in columns for entry in layout.entries}))
 
 
 def _without_lost_probes(layout: Layout) -> list[Entry]:

@@ -5,16 +5,22 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from importlib.resources.abc import Traversable
+from itertools import chain, islice
 from typing import Final
 
+import msgspec
+
 from consensus_bench.contract import ConfigError, did_you_mean
-from consensus_bench.tabular import Sheet, parse_sheets, read_bytes
+from consensus_bench.tabular import Row, Sheet, parse_sheets, read_bytes
 from consensus_bench.tabular import read_text as read_text
+from consensus_bench.tabular.numbers import is_missing, is_number
+from consensus_bench.tabular.text import MAX_TITLE_ROWS
 from consensus_bench.topology._readers.headers import OTHER_QUANTITIES, latency_columns, statistic, words
-from consensus_bench.topology._readers.layouts import Layout, Quantity, find_layout
+from consensus_bench.topology._readers.layouts import Layout, Quantity, column_named, find_layout
 from consensus_bench.topology._readers.pairs import Table, round_trips
 from consensus_bench.topology._readers.pings import is_ping_output
 from consensus_bench.topology._readers.shapes import pair_tables
+from consensus_bench.topology.matrix import format_sites
 from consensus_bench.topology.table_format import TableFormat
 
 EXAMPLES: Final = (
@@ -22,7 +28,7 @@ EXAMPLES: Final = (
     "or a matrix (',us-east-1,eu-west-1', then 'us-east-1,,68.2')"
 )
 _PROMETHEUS_TEXT: Final = re.compile(rb'^[ \t]*(?:# TYPE \w+ [a-z]+\s*$|[\w:]+\{\w+="[^\n]*"\}[ \t]+\d)', re.M)
-_LATENCY: Final = Quantity(statistic, latency_columns)
+_LATENCY: Final = Quantity(statistic, latency_columns, may_lack_names=True)
 
 
 def read_table(file: Traversable) -> Table:
@@ -67,19 +73,40 @@ def _layouts(sheets: Sequence[Sheet], file: str, given: TableFormat) -> list[tup
         if not sheets:
             hint = did_you_mean(given.sheet, names) if names else ": omit --table-sheet"
             raise ConfigError(f"{file}: has no table '{given.sheet}'{hint}")
-    found = [(sheet, layout) for sheet in sheets if (layout := find_layout(sheet, _LATENCY, given))]
-    if not found and (given.column or given.source or given.destination):
-        raise ConfigError(
-            f"{file}: no table fits {' '.join(given.flags())}: name the latency, source and destination columns by "
-            "title or number; a matrix takes only --table-source 'rows' or 'columns'"
-        )
+    found: list[tuple[Sheet, Layout]] = []
+    tops: list[Row] = []
+    for sheet in sheets:
+        top = list(islice(sheet.rows, MAX_TITLE_ROWS))
+        tops += (row for row in top if not row.is_comment)
+        if layout := find_layout(msgspec.structs.replace(sheet, rows=chain(top, sheet.rows)), _LATENCY, given):
+            found.append((sheet, layout))
     if not found:
-        raise ConfigError(
-            f"{file}: no latency table found: {EXAMPLES}; "
-            "name other columns with --table-column, --table-source and --table-destination"
-        )
+        raise ConfigError(f"{file}: {_why_no_table(tops, given)}")
     found = [each for each in found if OTHER_QUANTITIES.isdisjoint(words(each[0].name))] or found
     if len(found) > 1 and not found[0][0].can_merge:
         several = ", ".join(sheet.name for sheet, _ in found)
         raise ConfigError(f"{file}: holds several tables ({several}): keep one of them, or choose with --table-sheet")
     return found
+
+
+def _why_no_table(top: Sequence[Row], given: TableFormat) -> str:
+    """Explain why no table was found in a file that starts with the rows ``top``."""
+    widest = max(top, key=lambda row: sum(map(bool, row.cells)), default=Row("", 0, ()))
+    has_titles = not all(is_number(cell) or is_missing(cell) for cell in widest.cells)
+    if names := [name for name in (given.column, given.source, given.destination) if name]:
+        unknown = [name for name in names if name not in ("rows", "columns") and column_named(widest, name) is None]
+        if unknown and has_titles:
+            return f"has no column '{unknown[0]}'; choose from {format_sites([*filter(None, widest.cells)])}"
+        return (
+            f"no table fits {' '.join(given.flags())}: name the latency, source and destination columns by "
+            "title or number; a matrix takes only --table-source 'rows' or 'columns'"
+        )
+    if widest.cells and not has_titles:
+        return (
+            "no latency table found: its numbers have no names, and are not a square with the lowest on the diagonal: "
+            "add the sites' names as a first row and column, or a header such as source,destination,rtt_ms"
+        )
+    return (
+        f"no latency table found: {EXAMPLES}; "
+        "name other columns with --table-column, --table-source and --table-destination"
+    )
