@@ -22,6 +22,8 @@ from consensus_bench.topology.placement import LEADER_BASED, LEADERLESS, Demand,
 from consensus_bench.topology.placement_roles import NO_ROLES, RoleSites
 
 _BEST: Final = re.compile(r"best(?::([1-9]))?")
+_FEW_WITH_GAPS: Final = 40
+"""The most regions to search for five replicas if RTTs between them are missing. Those that lack most are skipped."""
 
 
 def regions(topology: Topology, flag: str, given: Sequence[str]) -> list[str]:
@@ -111,18 +113,10 @@ def _role(topology: Topology, flag: str, given: Sequence[str]) -> tuple[str | No
 
 def with_measured_choices(topology: Topology, roles: RoleSites, others: Sequence[str]) -> RoleSites:
     """Check that the named regions have an RTT to each of ``others``, and drop the choices that lack one."""
-    for site in roles.named:
-        topology.select([site], [*others, *roles.named])
     others = [*others, *roles.named]
-    known = [
-        site
-        for site in roles.choices
-        if not any(
-            math.isnan(topology.rtt(site, other) + topology.rtt(other, site)) for other in others if other != site
-        )
-    ]
-    several = [*roles.witnesses, *roles.learners].count(None) > 1  # then they need an RTT to each other
-    return roles._replace(choices=tuple(topology.replica_candidates(known, others) if several else known))
+    for site in roles.named:
+        topology.select([site], others)
+    return roles._replace(choices=tuple(topology.replica_candidates(roles.choices, others, _FEW_WITH_GAPS)))
 
 
 def leader(topology: Topology, given: str, protocols: Sequence[str]) -> str:
@@ -142,8 +136,12 @@ def candidates(
     leader: str | None,
     users: list[str],
     roles: RoleSites = NO_ROLES,
+    replicas: int = 5,
 ) -> tuple[list[str], list[str]]:
-    """Return the candidate regions, and the regions that were skipped because round-trip times are missing."""
+    """Return the candidate regions, and the regions that were skipped because round-trip times are missing.
+
+    RTTs between candidates may be missing. The search omits the placements that would need one.
+    """
     chosen = topology.sites if only is None else regions(topology, "--candidates", only)
     avoided = [] if avoid is None or avoid in ([], ()) else regions(topology, "--avoid", avoid)
     allowed = [site for site in dict.fromkeys(chosen) if site not in (*avoided, *roles.named)]
@@ -151,8 +149,13 @@ def candidates(
         raise ConfigError(f"--leader {leader}: a witness or learner cannot lead")
     if leader is not None and leader not in allowed:
         raise ConfigError(f"--leader {leader}: this region is excluded by --candidates or --avoid")
-    measured = topology.replica_candidates(allowed, [*users, *roles.named]) if only is None else allowed
-    if len(measured) < MIN_REPLICAS - len(roles.witnesses) or leader not in (None, *measured):
+    needed = [*users, *roles.named]
+    if leader is not None:
+        topology.select([leader], needed)
+        needed.append(leader)
+    few = max(n for n in range(_FEW_WITH_GAPS + 1) if math.comb(n, replicas) <= math.comb(_FEW_WITH_GAPS, 5))
+    measured = topology.replica_candidates(allowed, needed, few if only is None else len(allowed))
+    if len(measured) < MIN_REPLICAS - len(roles.witnesses):
         return allowed, []  # the search will report the missing round trip
     return measured, [site for site in allowed if site not in measured]
 

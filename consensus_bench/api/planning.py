@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -190,8 +191,10 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
     protocols = [name for name in protocols if name not in excluded]
     limits = inputs.limits(given.limits, protocols, demand)
     leader = None if given.leader is None else inputs.leader(matrix, given.leader, protocols)
-    candidates, unmeasured = inputs.candidates(matrix, given.candidates, given.avoid, leader, list(demand.users), roles)
-    roles = inputs.with_measured_choices(matrix, roles, [*demand.users, *candidates])
+    most = inputs.cluster_sizes(given.replicas, sys.maxsize)[-1]
+    clients = list(demand.users)
+    candidates, unmeasured = inputs.candidates(matrix, given.candidates, given.avoid, leader, clients, roles, most)
+    roles = inputs.with_measured_choices(matrix, roles, clients)
     objective, per_region = given.objective, given.per_region
     sizes = inputs.voter_counts(given.replicas, len(candidates), per_region, roles)
     today = None if given.today is None else inputs.regions(matrix, "--today", given.today)

@@ -96,7 +96,12 @@ def command(
         full_topology, listed(sites or "") or full_topology.sites, listed(client_sites or "")
     )
     clients = clients or replicas
-    topology = full_topology.select(replicas, clients)
+    if sites is None:  # show the whole table, with replicas at the sites that have every RTT
+        topology = full_topology._submatrix((*replicas, *clients))
+        complete = tuple(topology.replica_candidates(replicas, topology.sites))
+        replicas = complete if len(complete) >= min(3, len(replicas)) else ()
+    else:
+        topology = full_topology.select(replicas, clients)
     if leader is not None:
         matches = matching_sites(topology, leader, replicas)
         if not matches:
@@ -183,7 +188,7 @@ def _neighbours(topology: Topology) -> Iterator[RenderableType]:
         others.sort(key=lambda b: topology.rtt(a, b))
         place = topology.place(a)
         cells = [f"{b} {topology.rtt(a, b):.1f}" for b in others]
-        table.add_row(a, place.name if place else "", *[*cells, "", ""][:3], cells[-1])
+        table.add_row(a, place.name if place else "", *[*cells, "", "", ""][:3], cells[-1] if cells else "")
     yield table
     yield ""
 
@@ -239,6 +244,9 @@ def _anomalies(topology: Topology, summary: Summary) -> Iterator[RenderableType]
 def _latencies(replicas: Sequence[str], summary: Summary) -> Iterator[RenderableType]:
     from consensus_bench.topology.deployment import abbreviate_zones
 
+    if not replicas:
+        yield "No closed-form latencies: RTTs are missing. Select the replica sites with --sites.\n"
+        return
     if not summary.latencies:
         yield (
             f"No closed-form latencies for {len(replicas)} replicas: the limit is nine regions or measured zones. "

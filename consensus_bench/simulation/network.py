@@ -58,6 +58,9 @@ class Geography(msgspec.Struct, frozen=True):
     ``one_way_ns[a][b]`` is the base delay from a to b. ``spread[a][b]`` supplies empirical jitter where it was
     measured. ``witnesses`` and ``learners`` are the numbers of the replicas that have this role in any protocol.
     ``group_size`` is the smallest number of replicas in a group of any protocol, or 0 if all use every replica.
+
+    No message passes between two sites without a replica. A scenario sets their delay to 0, whether or not it was
+    measured, so that no duration or timeout can depend on it.
     """
 
     places: tuple[str, ...]

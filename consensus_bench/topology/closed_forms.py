@@ -11,13 +11,13 @@ learner is in no quorum.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, Literal, NamedTuple, TypeAlias, get_args
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.replica import NS_PER_MS
 
-Delays: TypeAlias = Sequence[Sequence[int]]
+Delays: TypeAlias = Sequence[Sequence[int] | Mapping[int, int]]
 Route: TypeAlias = Literal["nearest", "leader", "direct"]
 """The path of a request and its response.
 
@@ -94,15 +94,20 @@ def leader_based_ms(
     It is the ``route`` to the leader and back, plus the leader's round trip to a phase-2 ``quorum`` (default: a
     majority of the voters).
     """
-    entry = leader if route == "leader" else entry_replica(delay_ns, roles.serving(replicas), client)
-    there, back = delay_ns[client][entry], delay_ns[leader][client]
-    if entry != leader:
-        there += delay_ns[entry][leader]
-        if route == "nearest":
-            back = delay_ns[leader][entry] + delay_ns[entry][client]
+    entry = entry_replica(delay_ns, roles.serving(replicas), client)
     voters = roles.voters(replicas)
     round_trip = _quorum_round(delay_ns, voters, leader, _default(quorum, majority(len(voters))))
-    return (there + round_trip + back) / NS_PER_MS
+    return (_route_ns(delay_ns, client, entry, leader, route) + round_trip) / NS_PER_MS
+
+
+def _route_ns(delay_ns: Delays, client: int, entry: int, leader: int, route: Route) -> int:
+    """Return the delay from a client to the leader and back."""
+    if route == "leader" or entry == leader:
+        return delay_ns[client][leader] + delay_ns[leader][client]
+    there = delay_ns[client][entry] + delay_ns[entry][leader]
+    if route == "nearest":
+        return there + delay_ns[leader][entry] + delay_ns[entry][client]
+    return there + delay_ns[leader][client]
 
 
 def read_ms(
@@ -194,12 +199,13 @@ def best_leader(
     that need no ``quorum``.
     """
     weights, voters = shares or (1.0,) * len(clients), roles.voters(replicas)
+    entries = [(client, entry_replica(delay_ns, roles.serving(replicas), client)) for client in clients]
 
     def mean_ms(leader: int) -> float:
-        latencies = (leader_based_ms(delay_ns, replicas, client, leader, quorum, route, roles) for client in clients)
+        round_ns = _quorum_round(delay_ns, voters, leader, _default(quorum, majority(len(voters))))
+        latencies = [(_route_ns(delay_ns, *pair, leader, route) + round_ns) / NS_PER_MS for pair in entries]
         write_ms = sum(share * ms for share, ms in zip(weights, latencies, strict=True)) / sum(weights)
-        saved_ns = _quorum_round(delay_ns, voters, leader, _default(quorum, majority(len(voters))))
-        return write_ms - lease_reads * saved_ns / NS_PER_MS
+        return write_ms - lease_reads * round_ns / NS_PER_MS
 
     leader = min(roles.full_voters(replicas), key=mean_ms)
     return leader, mean_ms(leader)

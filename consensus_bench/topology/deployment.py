@@ -109,15 +109,20 @@ def abbreviate_zones(sites: Sequence[str]) -> list[str]:
 
 def one_zone_each(topology: Topology) -> Topology:
     """Keep one zone per region, plus any further zones whose RTTs to the kept zones were measured, not assumed."""
+    return topology._submatrix(_distinct_sites(topology))
+
+
+def _distinct_sites(topology: Topology) -> list[str]:
+    """The sites of ``one_zone_each``."""
     assumed = {frozenset(pair) for pair in topology.inferred}
     kept: list[str] = []
+    by_region: dict[str, list[str]] = {}
     for site in topology.sites:
-        region = split_zone(site)[0]
-        if not any(split_zone(other)[0] == region and {site, other} in assumed for other in kept):
+        zones = by_region.setdefault(split_zone(site)[0], [])
+        if not any({site, other} in assumed for other in zones):
+            zones.append(site)
             kept.append(site)
-    # RTTs between client sites may be missing, which select() rejects for a replica. So pass only the first site as a
-    # replica, and the rest as client sites.
-    return topology.select(kept[:1], kept[1:])
+    return kept
 
 
 def matching_sites(topology: Topology, name: str, among: Sequence[str]) -> tuple[str, ...]:

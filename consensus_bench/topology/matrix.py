@@ -76,7 +76,7 @@ Published AWS measurements:
 - 0.25 to 3.37 ms across 20 regions (xkyle.com/Measuring-AWS-Region-and-AZ-Latency)
 """
 NEVER_NS: Final = 1 << 62
-"""The placeholder delay of an unmeasured link, which carries no messages."""
+"""The delay that ``Topology.delays_ns`` reports for an unmeasured link. No run or search uses it."""
 MAX_DENSE_SITES: Final = 500
 """A table with more sites than this is stored sparsely, and CLI commands process only the sites in use."""
 BASE_STATISTICS: Final = ("rtt", "p50", "mean")
@@ -188,10 +188,11 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True):
         """Return whether both directions are known. ``select`` guarantees this if either site has a replica."""
         return not math.isnan(self.rtt(a, b) + self.rtt(b, a))
 
-    def replica_candidates(self, sites: Sequence[str], users: Sequence[str]) -> list[str]:
-        """Return a subset of ``sites`` with known RTTs to each other and to all ``users``.
+    def replica_candidates(self, sites: Sequence[str], users: Sequence[str], few: int = 0) -> list[str]:
+        """Return a subset of ``sites`` with known RTTs to all ``users``.
 
-        The site with the most missing RTTs is dropped repeatedly until none are missing.
+        The site with the most missing RTTs to the others is dropped repeatedly, until none are missing or only ``few``
+        sites are left.
         """
         known = {site: number for number, site in enumerate(self.sites)}
         indices = {site: known[site] if site in known else self.index(site) for site in (*sites, *users)}
@@ -201,7 +202,7 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True):
             indices[site]: site for site in sites if all(indices[user] in linked[indices[site]] for user in users)
         }
         links = {a: len(linked[a] & candidates.keys()) for a in candidates}
-        while links and links[worst := min(links, key=links.__getitem__)] < len(links):
+        while len(links) > few and links[worst := min(links, key=links.__getitem__)] < len(links):
             del links[worst]
             for other in linked[worst] & links.keys():
                 links[other] -= 1
@@ -228,6 +229,14 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True):
             return local if a == b else NEVER_NS if math.isnan(rtt_ms[a][b]) else ns(rtt_ms[a][b] / 2)
 
         return tuple(tuple(delay(a, b) for b in indices) for a in indices)
+
+    def _measured_delays_ns(self) -> list[dict[int, int]]:
+        """Like ``delays_ns``, but a row has only the sites to which both directions were measured."""
+        rows = self.rtt_ms
+        return [
+            {b: ns(row[b] / 2) for b in _measured_columns(row) if not math.isnan(rows[b][a])} | {a: 0}
+            for a, row in enumerate(rows)
+        ]
 
     def spread(self, a: str, b: str) -> dict[str, float]:
         """Return all available statistics of the RTT from ``a`` to ``b``, in ms."""
@@ -296,12 +305,18 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True):
                 raise ConfigError(f"site '{site}' is named twice among the sites of topology {self.name}")
         if not replicas:
             raise ConfigError(f"no site of topology {self.name} is selected: choose from {format_sites(self.sites)}")
-        names = tuple(dict.fromkeys((*replicas, *client_sites)))
+        selected = self._submatrix((*replicas, *client_sites))
+        selected._check_missing_rtts(len(replicas))
+        return selected
+
+    def _submatrix(self, sites: Iterable[str]) -> Topology:
+        """Like ``select``, but any RTT may be missing."""
+        names = tuple(dict.fromkeys(sites))
         regions = [name if name in self.sites else split_zone(name)[0] for name in names]
         indices = [self.index(region) for region in regions]
         places = range(len(names))
         zones = {(a, b) for a in places for b in places if a != b and indices[a] == indices[b]}
-        selected = msgspec.structs.replace(
+        return msgspec.structs.replace(
             self,
             sites=names,
             values=tuple(
@@ -322,8 +337,6 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True):
             ),
             locations=tuple(self.locations[number] for number in indices),
         )
-        selected._check_missing_rtts(len(replicas))
-        return selected
 
     def _check_missing_rtts(self, replicas: int) -> None:
         """Raise ``ConfigError`` if an RTT to or from any of the first ``replicas`` sites is missing."""

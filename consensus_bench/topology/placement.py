@@ -201,7 +201,9 @@ class Placement:
         self.topology, self.demand, self.objective, self.survive = topology, demand, objective, survive
         self.limits = limits
         self.zone_ms = topology.zone_rtt_ms / 2
-        self.delay_ms: Numbers = np.array(topology.delays_ns(), dtype=np.float64) / NS_PER_MS
+        self.delay_ms: Numbers = np.full((len(topology.sites),) * 2, np.nan)
+        for source, row in enumerate(topology._measured_delays_ns()):
+            self.delay_ms[source, list(row)] = np.array(list(row.values())) / NS_PER_MS
         self.users: Places = np.array([topology.index(site) for site in demand.users])
         weights = np.array([*demand.users.values()], dtype=np.float64)
         self.weights: Numbers = weights / weights.sum()
@@ -220,6 +222,8 @@ class Placement:
         ``learners``. ``leader`` is an index into it, or None for a leaderless protocol.
         """
         sets = np.array([[self.topology.index(site)] for site in replicas])
+        if not self._measured(sets).size:
+            self._refuse_gaps(replicas)
         has_leader, column = leader is not None, leader or 0
         distances = self._distances(sets, witnesses, learners)
         by_operation = self._latencies(has_leader, distances, np.ones_like(sets, dtype=bool))
@@ -335,8 +339,10 @@ class Placement:
         considered = 0
         counts = len(roles.witnesses), len(roles.learners)
         all_sets = [self._sets(candidates, size, per_region, roles) for size in sizes]
-        if any(counts) and not any(sets.size for sets in all_sets):
-            raise ConfigError("no region is left for a witness or learner: it cannot share one with another role")
+        if not any(sets.size for sets in all_sets):
+            self._refuse_gaps([*candidates, *roles.named])
+            if any(counts):
+                raise ConfigError("no region is left for a witness or learner: it cannot share one with another role")
         families = [LEADER_BASED] if leader is not None or any(counts) else [LEADER_BASED, LEADERLESS]
         searched = [members for family in families if (members := [name for name in protocols if name in family])]
         chunks = [chunk for sets in all_sets for chunk in _chunks(sets)]
@@ -351,6 +357,8 @@ class Placement:
                 pool.shutdown(cancel_futures=True)
             found, considered = scan.found, considered + scan.considered
             if not found:
+                if math.isinf(farthest_ms):
+                    self._refuse_gaps(candidates)
                 including = "" if leader is None else f", including the leader {leader},"
                 near = f"no {min(sizes)} of the candidates{including} are within {farthest_ms:.0f} ms of each other"
                 raise ConfigError(f"{near}: increase --outage or add candidates")
@@ -388,7 +396,21 @@ class Placement:
         sets = places[np.fromiter(chain.from_iterable(choose(range(len(places)), size)), np.intp).reshape(-1, size)]
         if 1 < per_region < size:
             sets = sets[(sets[:, per_region:] != sets[:, :-per_region]).all(axis=1)]
-        return np.ascontiguousarray(roles.added_to(sets.T, self.topology, tried))
+        return np.ascontiguousarray(self._measured(roles.added_to(sets.T, self.topology, tried)))
+
+    def _measured(self, sets: Places) -> Places:
+        """Keep the sets in which each replica has an RTT to every other and to every client site."""
+        is_known = ~np.isnan(self.delay_ms)
+        if is_known.all():
+            return sets
+        is_kept = np.isin(sets, np.flatnonzero(is_known[self.users].all(axis=0))).all(axis=0)
+        for one, other in combinations(sets, 2):
+            is_kept &= is_known[one, other]
+        return sets[:, is_kept]
+
+    def _refuse_gaps(self, replicas: Sequence[str]) -> None:
+        """Raise a ``ConfigError`` that names a missing RTT of ``replicas``, if there is one."""
+        self.topology.select(list(dict.fromkeys(replicas)), list(self.demand.users))
 
     # Vectorized evaluation. A "set" is a choice of regions. Sets are on the last axis, where NumPy is fastest.
 

@@ -76,7 +76,7 @@ def summarise(
     leaders = replicas
     if len(replicas) > MAX_REPLICAS:
         leaders, client_sites = (_representatives(sites, regions) for sites in (replicas, client_sites))
-    is_small = len(leaders) <= MAX_REPLICAS
+    is_small = 0 < len(leaders) <= MAX_REPLICAS
     places, candidates, clients = ([topology.index(s) for s in sites] for sites in (replicas, leaders, client_sites))
     latencies = _latencies(topology, places, candidates, clients, route) if is_small else []
     leader_based = [entry for entry in latencies if entry.leader is not None]
@@ -114,7 +114,7 @@ def _link(topology: Topology, a: str, b: str) -> Link:
 def _latencies(
     topology: Topology, replicas: Sequence[int], leaders: Sequence[int], clients: Sequence[int], route: Route
 ) -> list[Latency]:
-    delays = topology.delays_ns()
+    delays = topology._measured_delays_ns()
 
     def row(protocol: str, leader: int | None, per_client_ms: list[float]) -> Latency:
         per_site = {topology.sites[c]: ms for c, ms in zip(clients, per_client_ms, strict=True)}

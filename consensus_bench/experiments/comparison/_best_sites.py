@@ -1,13 +1,15 @@
 """Finds the sites at which a protocol's replicas give a scenario's clients the lowest closed-form mean latency.
 
 ``plan`` tries every placement, which takes seconds for five replicas and minutes for seven. This is a local search.
+It visits only placements in which each replica has an RTT to every other and to every client site.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache
+from itertools import zip_longest
 from typing import Final, TypeAlias
 
 from consensus_bench.contract import Cluster
@@ -15,7 +17,7 @@ from consensus_bench.contract.replica import NS_PER_MS
 from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import Delays, best_leader, entry_replica
-from consensus_bench.topology.deployment import one_zone_each
+from consensus_bench.topology.deployment import _distinct_sites
 from consensus_bench.topology.matrix import split_zone
 
 _Places: TypeAlias = tuple[int, ...]
@@ -23,18 +25,21 @@ _STARTS: Final = 6
 """The search starts from the scenario's sites, and from this many of the best clusters of neighbouring sites."""
 _SLOW_SHARES: Final = (0.0, 0.25, 1.0)
 """The shares of conflicting operations to try if the workload does not state its own."""
+_WORK: Final = 36_000
+"""Limits the sites to which a replica moves from each start: 288 for five replicas, and 49 for nine. A move costs about
+the cube of their number. The best result may then move to any site."""
 
 
 class SiteSearch:
     """Places one replica per region. ``has_choice`` is false if that is not the scenario's rule, or no site is free."""
 
     def __init__(self, setup: Setup, topology: Topology) -> None:
-        self._setup, self._names, self._delays = setup, topology.sites, topology.delays_ns()
+        self._setup, self._names, self._delays = setup, topology.sites, topology._measured_delays_ns()
         self._given, self._clients = (_places(topology, sites) for sites in (setup.sites, setup.client_sites))
         given_regions = {split_zone(site)[0] for site in setup.sites}
-        others = [site for site in one_zone_each(topology).sites if split_zone(site)[0] not in given_regions]
-        usable = topology.replica_candidates(others, [self._names[place] for place in (*self._given, *self._clients)])
-        self._candidates = (*self._given, *_places(topology, usable))
+        others = [site for site in _distinct_sites(topology) if split_zone(site)[0] not in given_regions]
+        usable = [place for place in _places(topology, others) if self._reaches(place, self._clients)]
+        self._candidates = {place: rank for rank, place in enumerate((*self._given, *usable))}
         self.has_choice = bool(usable) and len(given_regions) == len(setup.sites)
         self._with_leader = cache(self._best_leader)  # protocols with a leader share this closed form
 
@@ -61,19 +66,46 @@ class SiteSearch:
         return best_leader(self._delays, places, self._clients, shares, route, quorum=quorum, lease_reads=lease_reads)
 
     def _minimum(self, mean_ms: Callable[[_Places], float]) -> _Places:
-        clusters = sorted({self._nearest(place) for place in self._candidates})
-        starts = [tuple(sorted(self._given)), *sorted(clusters, key=mean_ms)[:_STARTS]]
-        return min((self._descend(start, mean_ms) for start in starts), key=mean_ms)
+        clusters = sorted({self._cluster(place) for place in self._candidates})
+        best = sorted((each for each in clusters if len(each) == len(self._given)), key=mean_ms)[:_STARTS]
+        targets = self._around([*self._clients, *(best[0] if best else ())])
+        starts = [tuple(sorted(self._given)), *best]
+        found = min((self._descend(start, targets, mean_ms) for start in starts), key=mean_ms)
+        return self._descend(found, list(self._candidates), mean_ms)
 
-    def _nearest(self, centre: int) -> _Places:
-        by_distance = sorted(self._candidates, key=self._delays[centre].__getitem__)
-        return tuple(sorted(by_distance[: len(self._given)]))
+    def _reaches(self, place: int, others: Iterable[int]) -> bool:
+        """Whether the table has an RTT from ``place`` to each of ``others``."""
+        return all(other in self._delays[place] for other in others)
 
-    def _descend(self, places: _Places, mean_ms: Callable[[_Places], float]) -> _Places:
+    def _by_distance(self, centre: int) -> list[int]:
+        delays, ranks = self._delays[centre], self._candidates
+        return sorted((place for place in delays if place in ranks), key=lambda place: (delays[place], ranks[place]))
+
+    def _cluster(self, centre: int) -> _Places:
+        """Return the nearest sites that have RTTs to each other. They may be too few."""
+        chosen: list[int] = []
+        for place in self._by_distance(centre):
+            if len(chosen) < len(self._given) and self._reaches(place, chosen):
+                chosen.append(place)
+        return tuple(sorted(chosen))
+
+    def _around(self, centres: Sequence[int]) -> list[int]:
+        """Take each centre's nearest candidate, then each one's second nearest, and so on, as ``_WORK`` allows."""
+        ranks, most = zip_longest(*map(self._by_distance, centres)), _WORK // min(len(self._given), 9) ** 3
+        nearest = list(dict.fromkeys(place for rank in ranks for place in rank if place is not None))[:most]
+        return [place for place in self._candidates if place in nearest]
+
+    def _moves(self, places: _Places, targets: Sequence[int]) -> Iterator[_Places]:
+        for old in places:
+            kept = [place for place in places if place != old]
+            for new in targets:
+                if new not in places and self._reaches(new, kept):
+                    yield tuple(sorted([*kept, new]))
+
+    def _descend(self, places: _Places, targets: Sequence[int], mean_ms: Callable[[_Places], float]) -> _Places:
         """Move one replica at a time, for as long as that lowers the latency."""
         while True:
-            free = [place for place in self._candidates if place not in places]
-            best = min((tuple(sorted({*places, new} - {old})) for old in places for new in free), key=mean_ms)
+            best = min(self._moves(places, targets), key=mean_ms, default=places)
             if not mean_ms(best) < mean_ms(places):
                 return places
             places = best

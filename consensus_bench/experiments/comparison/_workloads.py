@@ -10,7 +10,8 @@ from typing import Any, Final, Literal, NamedTuple
 
 from msgspec.structs import replace
 
-from consensus_bench.contract import Options
+from consensus_bench.contract import ConfigError, Options
+from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.comparison._best_sites import SiteSearch
 from consensus_bench.experiments.comparison.leader_crash import largest_rtt_ms
 from consensus_bench.experiments.config.resolve import (
@@ -25,6 +26,7 @@ from consensus_bench.experiments.config.roles import combined
 from consensus_bench.experiments.config.run_list import IGNORE_KEYS, Run, plan_run
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.tables import ALL, read_csv, write_csv
+from consensus_bench.inputs.notices import warn_once
 from consensus_bench.simulation.workload import Workload
 
 WORKLOADS_FILE: Final = "workloads.csv"
@@ -59,13 +61,25 @@ class _Alternative(NamedTuple):
 def alternatives(setup: Setup) -> list[_Alternative]:
     """Plan the runs. They have no faults, so there are none if the scenario has: they would differ in two ways."""
     scenario = setup.scenario
-    if scenario.load_rates != "auto" or scenario.method == 1 or scenario.faults or scenario.nemesis:
+    is_disturbed = scenario.faults or scenario.nemesis or scenario.processes
+    if scenario.load_rates != "auto" or scenario.method == 1 or is_disturbed:
         return []
-    planned = [] if scenario.processes else [*_hot_key(setup), *_reads(setup), *_placed(setup)]
+    planned = _optional("a hot key", _hot_key(setup)) + _optional("reads", _reads(setup))
+    with phase("searching for the best sites"):
+        planned += _optional("the best sites", _placed(setup))
     return [
         each._replace(runs=[replace(run, key=f"{each.name}-{number}-{run.key}") for run in each.runs])
         for number, each in enumerate(planned)
     ]
+
+
+def _optional(subject: str, row: Iterator[_Alternative]) -> list[_Alternative]:
+    """Plan a row of the scorecard. The user did not choose its settings, so invalid ones only omit it."""
+    try:
+        return list(row)
+    except ConfigError as error:
+        warn_once(f"the scorecard has no row for {subject}: {error}")
+        return []
 
 
 def _hot_key(setup: Setup) -> Iterator[_Alternative]:

@@ -87,7 +87,7 @@ def crash_settings(scenario: Scenario, rtt_ms: float = 0.0) -> dict[str, Any] | 
 
 
 def largest_rtt_ms(setup: Setup) -> float:
-    """The largest round-trip time between any two sites."""
+    """The largest round-trip time between a replica and any site."""
     return 2 * max(map(max, setup.geography.one_way_ns)) / NS_PER_MS
 
 

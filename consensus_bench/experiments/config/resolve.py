@@ -11,7 +11,7 @@ from typing import Any, Literal, get_args, get_origin
 import msgspec
 
 from consensus_bench.compat.structs import RenamedFields
-from consensus_bench.contract import ConfigError, Options, Replica, did_you_mean
+from consensus_bench.contract import ConfigError, Options, Replica, did_you_mean, ns
 from consensus_bench.contract.registry import (
     GROUPED,
     _with_labels,
@@ -295,9 +295,16 @@ def _geography(
     )
     if spread and not any(value for row in spread for value in row):
         raise ConfigError(f"jitter 'empirical': topology {topology.name} has no latency distribution; use lognormal:CV")
+    measured = topology._measured_delays_ns()
+
+    def delay_ns(a: int, b: int) -> int:
+        if a == b:
+            return ns(scenario.local_rtt_ms / 2)
+        return measured[a][b] if places[a] in sites or places[b] in sites else 0
+
     return Geography(
         places=places,
-        one_way_ns=topology.delays_ns(places, scenario.local_rtt_ms),
+        one_way_ns=tuple(tuple(delay_ns(a, b) for b in range(len(places))) for a in range(len(places))),
         replicas=tuple(places.index(site) for site in sites),
         clients=tuple(places.index(site) for site in client_sites),
         spread=spread,

@@ -7,18 +7,21 @@ assigns it to the wrong combination.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import cache
 from hashlib import sha256
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.resolve import split_entry
+from consensus_bench.experiments.config.resolve import split_entry, topology_of
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.study.spec import Study, prepare_study
-from consensus_bench.experiments.study.tasks import Work
+from consensus_bench.experiments.study.tasks import FaultTrial, Simulation, Work
 from consensus_bench.experiments.upgrades.manifests import upgrade_manifest
+from consensus_bench.simulation.network import Geography
+from consensus_bench.topology import Topology, load_topology
 
 
 class _Release(NamedTuple):
@@ -70,26 +73,33 @@ def replanned(manifest: Mapping[str, Any]) -> Study | None:
         study = prepare_study(scenario)
     except ConfigError:  # an input file is gone
         return None
-    former = {key: _former_key(run.work, release) for key, run in study.runs.items()}
+    load = cache(load_topology)
+    former = {key: _former_key(run.work, release, load) for key, run in study.runs.items()}
     return msgspec.structs.replace(
         study, points=[(point, [former[key] for key in keys]) for point, keys in study.points]
     )
 
 
-def _former_key(work: Work, release: _Release) -> str:
+def _former_key(work: Work, release: _Release, load: Callable[..., Topology]) -> str:
+    def delays_ns(places: tuple[str, ...]) -> Any:  # these releases also hashed the delays between client sites
+        assert isinstance(work, Simulation | FaultTrial)
+        return topology_of(work.scenario, load)._submatrix(places).delays_ns(None, work.scenario.local_rtt_ms)
+
     spec, settings = work.hashed()
-    encoded = msgspec.json.encode(_as_in(release, settings))
+    encoded = msgspec.json.encode(_as_in(release, settings, delays_ns))
     return sha256(f"{spec} {release.package_hash}  {encoded!r}".encode()).hexdigest()[:24]
 
 
-def _as_in(release: _Release, value: Any) -> Any:
+def _as_in(release: _Release, value: Any, delays_ns: Callable[[tuple[str, ...]], Any]) -> Any:
     """Convert ``value`` to plain data without the fields that were added after ``release``."""
+    if isinstance(value, Geography) and len(value.places) > len(value.replicas) + 1:
+        value = msgspec.structs.replace(value, one_way_ns=delays_ns(value.places))
     if isinstance(value, msgspec.Struct):
         found = {}
         for name, plain in msgspec.to_builtins(value).items():
             if name in release.fields:
-                found[name] = _as_in(release, getattr(value, name, plain))  # a tag is no attribute
+                found[name] = _as_in(release, getattr(value, name, plain), delays_ns)  # a tag is no attribute
         return found
     if isinstance(value, tuple | list):
-        return [_as_in(release, each) for each in value]
+        return [_as_in(release, each, delays_ns) for each in value]
     return release.texts.get(value, value) if isinstance(value, str) else value
