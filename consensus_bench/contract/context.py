@@ -155,6 +155,18 @@ class Context:
         self.wrote = True
         self._record((FORGET, key, None))
 
+    def block_on_sync(self, least_ns: int) -> None:
+        """If the disk's current sync lasts longer than ``least_ns``, hold all further messages until it ends, as in a
+        server whose event loop makes the sync.
+
+        Inputs are still handled. A timer that would expire meanwhile counts only ``least_ns`` of the sync. Only the
+        simulator does this, so safety must not depend on it.
+        """
+
+    def draw(self, count: int) -> int | None:
+        """Return a random number below ``count`` for choosing a timeout, or None if the driver tries all timeouts."""
+        return None
+
     def set_timer(self, name: TimerName, low_ns: int, high_ns: int | None = None) -> None:
         """Set or reset the one-shot timer ``name``. The driver draws its delay from [low, high].
 

@@ -32,6 +32,17 @@ _JOURNAL_BATCH: Final = 1000
 _MAX_HELD_EFFECTS: Final = 100_000
 
 
+class _DrawingContext(Context):
+    __slots__ = ("_rng",)
+
+    def __init__(self, rng: Random) -> None:
+        super().__init__()
+        self._rng = rng
+
+    def draw(self, count: int) -> int:
+        return self._rng.randrange(count)
+
+
 class Driver:
     """Runs one incarnation of ``replica``. ``send(targets, message)`` transmits to other processes."""
 
@@ -49,7 +60,7 @@ class Driver:
         self.oldest_pending: Sequence[int] = ()
         self._wal, self._journal, self._clock, self._rng, self._send = wal, journal, clock, rng, send
         self._loop = asyncio.get_running_loop()
-        self._context = Context()
+        self._context = _DrawingContext(rng)
         self._codec, self._journal_codec = Codec(), Codec(payloads=False)
         self._journal_frames = FrameStream(JOURNAL_KEY)
         self._timers: dict[Any, asyncio.TimerHandle] = {}

@@ -67,6 +67,12 @@ class Disk:
         self.durable_ns += duration_ns
         return self.durable_ns
 
+    def long_sync_end(self, at_ns: int, least_ns: int) -> int:
+        """Return the end of the first fsync that has more than ``least_ns`` to go at ``at_ns``, or 0 if none has."""
+        if self._starts_ns - at_ns > least_ns:  # the planned fsync waits for the one in progress
+            return self._starts_ns
+        return self.durable_ns if self.durable_ns - max(at_ns, self._starts_ns) > least_ns else 0
+
     def _apply_durable(self, now_ns: int) -> None:
         """Apply the pending records that are durable at ``now_ns`` to the stored contents."""
         pending, contents = self._pending, self._contents

@@ -100,6 +100,7 @@ class SimulatorContext(Context):
         "_executions",
         "_fixed_sizes",
         "_follows_leader",
+        "_frozen_ns",
         "_handlers",
         "_incarnation",
         "_installed_ns",
@@ -143,6 +144,7 @@ class SimulatorContext(Context):
         "_waiting",
         "_window_bytes",
         "_writes",
+        "blocked_ns",
         "execution_ns",
         "leader_for",
         "machine",
@@ -218,6 +220,8 @@ class SimulatorContext(Context):
     def boot(self, at_ns: int) -> None:
         """Reset the volatile state for a start or restart."""
         self._now = self._cpu_free = self._nic_free = self._durable = at_ns
+        self.blocked_ns = 0  # until when block_on_sync holds back messages and timers
+        self._frozen_ns = 0  # from when the timers stand still
         self._drained = at_ns  # the later of _disk_free and _reserved
         self._disk_free = at_ns  # when all disk transfers are done
         self._reserved = at_ns  # when the admitted writes would finish executing, back to back
@@ -467,6 +471,17 @@ class SimulatorContext(Context):
         if self._writes:
             self._writes[-1] = (FORGET, key, None)
 
+    def block_on_sync(self, least_ns: int) -> None:
+        if self._durable - self._cpu_free > least_ns and self.blocked_ns <= self._now:
+            self._frozen_ns = self._cpu_free + least_ns
+            self.blocked_ns = self._disk.long_sync_end(self._cpu_free, least_ns)
+
+    def postpone(self, name: Any) -> None:
+        """Set a timer that has expired during ``block_on_sync`` again, to the time that it had left."""
+        left_ns = min(max(0, self._now - self._frozen_ns), self._timers[name].high_ns)
+        delay_ns = self.blocked_ns - self._now + left_ns
+        self.machine.set_timer(name, delay_ns, delay_ns, self._now)
+
     def _size_of(self, message: Any) -> int:
         """Compute the size of a message whose type has no cached fixed size."""
         kind: Any = type(message)
@@ -540,17 +555,17 @@ class SimulatorContext(Context):
         self._transmit(targets, message, self._durable, True)
 
     def send_unsynced(self, to: int, message: Any) -> None:
-        self._transmit((to,), message, 0, False)
+        self._transmit((to,), message, self.blocked_ns, False)
 
     def broadcast_unsynced(self, targets: Sequence[int], message: Any) -> None:
-        self._transmit(targets, message, 0, False)
+        self._transmit(targets, message, self.blocked_ns, False)
 
     def send_catch_up(self, to: int, message: Any, synced: bool = False) -> None:
         link = self._links[to]
         if link.drained_ns() - max(link.foreground_drained_ns(), self._nic_free, self._now) > _MAX_CATCH_UP_NS:
             return
         if self.send_queues.reserve_disk(to, self._size_of(message), self._now, _MAX_CATCH_UP_NS):
-            self._transmit((to,), message, self._durable if synced else 0, synced, True)
+            self._transmit((to,), message, self._durable if synced else self.blocked_ns, synced, True)
 
     def send_delay_ns(self) -> int:
         drained_ns = self.send_queues.drained_ns(self._now) if self.send_queues.busy_ns > self._now else 0
@@ -763,7 +778,7 @@ class SimulatorContext(Context):
     def _on_relayed(self, _context: Context, source: int, message: Relayed) -> None:
         for command, result, committed_ns, executed_ns, size in message.results:
             if self._owes_response(command):
-                self._respond(command, result, committed_ns, executed_ns, size, source, False)
+                self._respond(command, result, committed_ns, executed_ns, size, source, self.blocked_ns > self._now)
 
     def _owes_response(self, command: Command) -> bool:
         """Return whether the client waits for ``command`` at this replica, which must then respond."""
@@ -843,6 +858,9 @@ class SimulatorContext(Context):
         self._installed_ns = self._visible_ns()
         if self._visible_stores is not None:
             self._visible_stores.change(self._incarnation, snapshot, self._env.now, self._visible_ns())
+
+    def draw(self, count: int) -> int | None:
+        return int(self.machine.timer_stream.random() * count)
 
     def set_timer(self, name: Any, low_ns: int, high_ns: int | None = None) -> None:
         timer = self._timers.get(name)

@@ -101,9 +101,12 @@ class Machine(Hardware):
         self.context.drop_queued_requests()
 
     def fire(self, name: Any) -> None:
-        self.context.enter(self.world.env.now)
+        now = self.world.env.now
+        self.context.enter(now)
         if name is ADMIT:
             self.context.admit()
+        elif self.context.blocked_ns > now:
+            self.context.postpone(name)
         else:
             self.replica.on_timer(self.context, name)
             self.context.relay()

@@ -13,6 +13,9 @@ class EtcdOptions(RaftOptions, frozen=True, kw_only=True, forbid_unknown_fields=
 
     tick_timeouts: bool = True
     whole_ticks: bool = True
+    timeout_per_term: bool = True
+    sync_blocks_leader: bool = True
+    sync_blocks_follower: bool = True
     periodic_quorum_check: bool = True
     transfer_on_step_down: bool = False
     resubmit_requests: bool = False

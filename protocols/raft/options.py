@@ -75,6 +75,14 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     whole_ticks: bool = False
     """With ``tick_timeouts``, first round the minimum election timeout down to whole heartbeat intervals, as etcd does.
     The maximum shrinks in proportion."""
+    timeout_per_term: bool = False
+    """A follower draws its election timeout once per leader, as etcd does, instead of at every message. A leader whose
+    followers have drawn long timeouts then survives many stalls."""
+    sync_blocks_leader: bool = False
+    """During an fsync that outlasts a heartbeat interval, a leader sends nothing and its timers wait, as in etcd. Its
+    followers may then time out."""
+    sync_blocks_follower: bool = False
+    """The same for a follower, whose clients then wait although a majority does not need its disk."""
     polled_timeouts: bool = False
     """Messages from the leader do not reset a follower's timer. Whenever it expires, the follower checks whether the
     leader has been silent for the minimum election timeout, as in hashicorp/raft."""

@@ -12,7 +12,7 @@ from consensus_bench.contract import Cluster, Command, Context, Message, TimerNa
 from consensus_bench.protocols.common.leadership import NEVER, gives_way
 from consensus_bench.protocols.common.peers import ProbeReply
 from consensus_bench.protocols.common.roles import leader_round_ns
-from consensus_bench.protocols.common.ticks import ticked_timeouts
+from consensus_bench.protocols.common.ticks import _tick_ns, ticked_timeouts
 from consensus_bench.protocols.raft.core import PROBE, Appended, AppendEntries
 from consensus_bench.protocols.raft.elections import Elections
 from consensus_bench.protocols.raft.extended import ExtendedRaft
@@ -24,8 +24,13 @@ from consensus_bench.protocols.raft.thrifty import AppendNoAck
 class Raft(ExtendedRaft):
     """A Raft server with all extensions and the library options."""
 
-    __slots__ = ("broadcasts_commit", "inflights", "notice_ns", "polls", "writes_first")
-    constants: ClassVar[tuple[str, ...]] = ("broadcasts_commit", "notice_ns", "polls", "writes_first")
+    __slots__ = (
+        "blocks_follower", "blocks_leader", "broadcasts_commit", "drawn_ns", "inflights", "notice_ns", "polls",
+        "writes_first",
+    )  # fmt: skip
+    constants: ClassVar[tuple[str, ...]] = (
+        "blocks_follower", "blocks_leader", "broadcasts_commit", "notice_ns", "polls", "writes_first",
+    )  # fmt: skip
     name = "raft"
     messages: ClassVar[tuple[type[Message], ...]] = (*ExtendedRaft.messages, CommitNotice, Noticed)
     elections_type: ClassVar[type[Elections]] = Elections
@@ -40,6 +45,9 @@ class Raft(ExtendedRaft):
         self.max_entries = options.max_append_entries or self.max_entries
         self.broadcasts_commit = options.broadcast_commit
         self.polls = options.polled_timeouts
+        self.blocks_leader, self.blocks_follower = options.sync_blocks_leader, options.sync_blocks_follower
+        self.drawn_ns: tuple[int, int] | None = None
+        """With ``timeout_per_term``, the range of the election timeout while this server follows its leader."""
         self.notice_ns = ns(options.commit_notice_ms)
         self.writes_first = options.write_before_send and not options.thrifty
         self.inflights: Inflights | None = None
@@ -60,7 +68,7 @@ class Raft(ExtendedRaft):
         else:
             super().on_timer(ctx, name)
 
-    # --- elections: tick_timeouts, whole_ticks, polled_timeouts, sticky_leader, dial_peers ----------------------------
+    # --- elections: tick_timeouts, whole_ticks, timeout_per_term, polled_timeouts, sticky_leader, dial_peers ----------
 
     def _timeouts_ns(self) -> tuple[tuple[int, int], int]:
         if self.options.tick_timeouts:
@@ -71,11 +79,24 @@ class Raft(ExtendedRaft):
         super()._follow(ctx, term, leader)
         if self.polls:
             self.elections.start_polling(self, ctx)
+        elif self.options.timeout_per_term:
+            self.drawn_ns = self._draw_timeout(ctx)
+
+    def _draw_timeout(self, ctx: Context) -> tuple[int, int] | None:
+        """Draw the number of ticks. Only the time from a message to the next tick remains random."""
+        low, high = self.election_ns
+        tick = _tick_ns(ns(self.options.election_timeout_ms[0]), self.heartbeat_ns) if self.options.tick_timeouts else 1
+        ticks = ctx.draw(max(1, (high - low + tick - 1) // tick))
+        if ticks is None:
+            return None
+        return low + ticks * tick, min(low + (ticks + 1) * tick, high)
 
     def _mark_leader_heard(self, ctx: Context) -> None:
-        ExtendedRaft._mark_leader_heard(self, ctx)  # faster than super(), here and on the other hot paths
+        self.elections.heard_ns = ctx.clock_ns  # the hot paths avoid super(), which is slow
         if self.polls:
             self.elections.end_silence(self, ctx)
+        elif self.drawn_ns is not None:
+            ctx.set_timer("election", self.drawn_ns[0], self.drawn_ns[1])
 
     def _on_election_timeout(self, ctx: Context) -> None:
         if not (self.polls and self.elections.awaits_poll(self, ctx)):
@@ -119,6 +140,8 @@ class Raft(ExtendedRaft):
         ExtendedRaft._acknowledge(self, ctx, leader, message)
         if not message.entries and not self.omits_ack and self.options.heartbeats_skip_disk:
             ctx.send_unsynced(leader, Appended(self.current_term, 0))  # vouches for no entry, so it need not wait
+        if self.blocks_follower:
+            ctx.block_on_sync(self.heartbeat_ns)
 
     def _gives_way(self) -> bool:
         return gives_way(self.options)
@@ -158,7 +181,7 @@ class Raft(ExtendedRaft):
         """With ``one_read_batch``, the leader's own reads also wait for the request in flight."""
         return self.options.one_read_batch or super()._requests_read_index()
 
-    # --- replication: write_before_send, max_inflight, max_append_entries, commit_notice_ms ---------------------------
+    # --- replication: write_before_send, sync_blocks_leader, max_inflight, max_append_entries, commit_notice_ms -------
 
     def _start_replication(self, voters: list[int]) -> None:
         super()._start_replication(voters)
@@ -174,6 +197,14 @@ class Raft(ExtendedRaft):
             for follower in self.replicating:
                 self.inflights.record(self, follower)
                 self.inflights.restart_idle_timer(self, ctx, follower)
+        if self.blocks_leader:
+            ctx.block_on_sync(self.heartbeat_ns)  # etcd sends the entries first, and then syncs them
+
+    def _send_heartbeats(self, ctx: Context) -> None:
+        """With ``sync_blocks_leader``, also notice a long fsync that has begun since the last entry was sent."""
+        super()._send_heartbeats(ctx)
+        if self.blocks_leader:
+            ctx.block_on_sync(self.heartbeat_ns)
 
     def _send_append(self, ctx: Context, to: int, message: AppendEntries) -> None:
         """With ``write_before_send``, only heartbeats bypass the disk. They refer to an acknowledged entry, so they may

@@ -201,8 +201,25 @@ def test_earlier_scenarios_keep_their_behaviour(text, enabled, tmp_path):
     assert tuple(name for name in ADDED if getattr(entry.all_options(3), name)) == enabled
 
 
+STALL_OPTIONS = ("timeout_per_term", "sync_blocks_leader", "sync_blocks_follower")
+
+
+@pytest.mark.parametrize(
+    ("text", "enabled"),
+    [("version = 3", False), ("version = 5", False), ("version = 5\n[defaults.e]", False), ("version = 6", True)],
+)
+@pytest.mark.parametrize("label", ["e", "raft-etcd"])
+def test_earlier_scenarios_keep_their_reaction_to_stalls(text, enabled, label, tmp_path):
+    (path := tmp_path / "old.toml").write_text(
+        f'protocols = ["{label}=raft-etcd"]\n{text}\n'.replace(".e]", f".{label}]")
+    )
+    [entry] = prepare(load_scenario(path)).entries
+    assert [getattr(entry.all_options(3), name) for name in STALL_OPTIONS] == [enabled] * 3
+    assert entry.all_options(3).whole_ticks == (text in ("version = 5", "version = 6"))
+
+
 def test_earlier_traces_keep_their_behaviour(tmp_path):
     stored = read_trace(Path(__file__).parents[1] / "mutants/executions/raft-VotesForAnyLog.json")
     write_trace(tmp_path / "old.json", msgspec.structs.replace(stored, protocol="raft-etcd"))
     options = read_trace(tmp_path / "old.json").options
-    assert [options[name] for name in ADDED] == [False] * 4
+    assert [options[name] for name in (*ADDED, *STALL_OPTIONS)] == [False] * 7

@@ -63,11 +63,17 @@ class _Envelope(msgspec.Struct, frozen=True):
 
 
 class _ScriptedContext(SimulatorContext):
-    """A simulator context that reports no load, like that of the harness."""
+    """A simulator context that leaves all timing to the trace, like that of the harness."""
 
     __slots__ = ()
 
     def load(self) -> None:
+        return None
+
+    def block_on_sync(self, least_ns: int) -> None:
+        return
+
+    def draw(self, count: int) -> None:
         return None
 
 

@@ -12,6 +12,7 @@ from consensus_bench.simulation.randomness import plain_stream
 _VARIED: Final = 0.3
 """The fraction of seeds that draw these options. The others test the protocol or preset as it is."""
 _SWITCHES: Final = ("polled_timeouts", "sticky_leader", "dial_peers", "noop_first", "write_before_send")
+_ETCD_SWITCHES: Final = ("timeout_per_term", "sync_blocks_leader", "sync_blocks_follower")
 _LEASE_ROUND_TRIPS: Final = 3
 """The quorum check is shortened only if the minimum election timeout lasts this many round trips."""
 
@@ -38,4 +39,5 @@ def _drawn(random: Random, timing: Timing) -> dict[str, Any]:
         "max_inflight": random.choice((0, 2, 512)),
         "max_append_entries": random.choice((0, 16, 64)),
         "commit_notice_ms": random.choice((0.0, timing.heartbeat_ms)),
+        **{name: random.random() < 0.5 for name in _ETCD_SWITCHES},
     }

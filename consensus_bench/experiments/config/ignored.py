@@ -25,6 +25,7 @@ _OPTION_NEEDS: Final[Mapping[str, tuple[str, tuple[object, ...]]]] = {
     "max_inflight": ("thrifty", (False,)),
     "one_read_batch": ("reads", ("index", "lease")),
     "quorum_timeout_share": ("check_quorum", (True,)),
+    "timeout_per_term": ("polled_timeouts", (False,)),
     "unsafe_any_quorum": ("rules", ("sosp13",)),
     "whole_ticks": ("tick_timeouts", (True,)),
     "write_before_send": ("thrifty", (False,)),

@@ -31,11 +31,15 @@ FORMER_DEFAULTS: Final[dict[str, OptionTables]] = {
 }
 """For each release, the option values that restore its behaviour."""
 
-BEFORE_ADDED_OPTIONS: Final[OptionTables] = {
-    "raft-etcd": dict.fromkeys(("follower_reads", "one_read_batch", "broadcast_commit", "whole_ticks"), False)
-}
+_ETCD_SINCE_4: Final = ("follower_reads", "one_read_batch", "broadcast_commit", "whole_ticks")
+_ETCD_SINCE_6: Final = ("timeout_per_term", "sync_blocks_leader", "sync_blocks_follower")
+BEFORE_ADDED_OPTIONS: Final[OptionTables] = {"raft-etcd": dict.fromkeys((*_ETCD_SINCE_4, *_ETCD_SINCE_6), False)}
 """Options that were added, and enabled by default, after files began to record all options. A record that lacks one of
 them is older than the option, and implies the value given here."""
+_IN_VERSIONS_4_AND_5: Final[OptionTables] = {
+    "raft-etcd": dict.fromkeys(_ETCD_SINCE_4, True) | dict.fromkeys(_ETCD_SINCE_6, False)
+}
+"""The values of those options in a scenario of version 4 or 5 that records no defaults."""
 
 _ADDED_COSTS: Final = dict.fromkeys(("byte_ns", "dependency_us", "conflict_us", "backlog_ms"), 0.0)
 _FORMER_PROFILES: Final = {

@@ -19,6 +19,7 @@ from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.registry import _with_labels, display_name, find_protocol, split_entry
 from consensus_bench.experiments.upgrades.machines import recorded_profile, with_former_machines
 from consensus_bench.experiments.upgrades.releases import (
+    _IN_VERSIONS_4_AND_5,
     BEFORE_ADDED_OPTIONS,
     FIRST,
     FORMER_DEFAULTS,
@@ -75,8 +76,8 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
     check_version(version := found.pop("version", None))
     if version is None:
         return found
-    if version <= 3 and "defaults" not in found and "raft-etcd" in str(found):  # a handwritten file
-        found["defaults"] = BEFORE_ADDED_OPTIONS
+    if version <= 5 and "defaults" not in found and "raft-etcd" in str(found):  # a handwritten file
+        found["defaults"] = BEFORE_ADDED_OPTIONS if version <= 3 else _IN_VERSIONS_4_AND_5
     if version <= 2:
         found = _from_version_2(found)
     if version <= 3:

@@ -30,7 +30,7 @@ def etcd_caveats(options: Mapping[str, Mapping[str, Any]], injected: Frame, tria
         like_etcd = settings.get("periodic_quorum_check", False) and not settings.get("transfer_on_step_down", True)
         if kinds & LINK_FAULTS and not like_etcd:
             links.append(display_name(protocol))
-        if kinds & DISK_FAULTS:
+        if kinds & DISK_FAULTS and not settings.get("sync_blocks_leader"):
             disks.append(display_name(protocol))
     caveats = []
     if resubmitting[True]:
@@ -52,6 +52,6 @@ def etcd_caveats(options: Mapping[str, Mapping[str, Any]], injected: Frame, tria
     if disks:
         caveats.append(
             f"{', '.join(disks)}: a leader with a stalled disk sends heartbeats until it steps down. etcd stops "
-            "sending at once, so its downtime differs (docs/validation.md#etcd)."
+            "sending at once, as raft-etcd does by default (docs/validation.md#etcd)."
         )
     return caveats

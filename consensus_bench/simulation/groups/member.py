@@ -212,6 +212,12 @@ class Member(Context):
         if self._is_lost and key == LOST:
             self._ctx.persist((self.group, _REPAIRED), True)
 
+    def block_on_sync(self, least_ns: int) -> None:
+        self._ctx.block_on_sync(least_ns)
+
+    def draw(self, count: int) -> int | None:
+        return self._ctx.draw(count)
+
     def set_timer(self, name: Any, low_ns: int, high_ns: int | None = None) -> None:
         tick_ns = self._tick_ns
         if tick_ns and low_ns == tick_ns and (high_ns is None or high_ns == low_ns):

@@ -1,0 +1,101 @@
+"""The options that make Raft react to a stalled disk as etcd does."""
+
+import pytest
+
+from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.failover.trial import run_trial, trials
+from consensus_bench.simulation.world import World
+
+MS = 1_000_000
+
+
+def planned(faults, seeds=1, duration=3.0, workload=None, protocol="raft-etcd", **options):
+    """Trials of three members in one region, with an election timeout of 500 ms."""
+    data = {
+        "protocols": [f"p={protocol}"], "sites": ["us-east-1:3"], "leader": "us-east-1a", "seeds": seeds,
+        "workload": {"rate": 40, **(workload or {})}, "election_timeout_ms": [500, 1000], "heartbeat_ms": 50,
+        "faults": faults[:1], "background": faults[1:], "warmup": 0.1, "at": 0.3, "duration": duration,
+        "options": {"p": options},
+    }  # fmt: skip
+    return trials(prepare_failover(data))
+
+
+def impact(trial):
+    result, _ = run_trial(trial, lambda: False)
+    assert not result.verdict.violated
+    return result.cost
+
+
+@pytest.mark.parametrize("workload", [{}, {"reads": 0.5}])
+def test_a_stalled_leader_falls_silent_and_is_replaced_by_a_followers_timeout(workload):
+    [trial] = planned(["stalling-disk:leader@0.3+1.5"], workload=workload)
+    found = impact(trial)
+    assert found.leader_changes == 1 and 450 < found.detect_ms < 1100
+
+
+def test_a_stalled_leader_does_not_check_its_quorum():
+    [trial] = planned(["stalling-disk:all@0.3+1.5"])
+    found = impact(trial)
+    assert (found.detect_ms, found.leader_changes) == (None, 0)
+    [trial] = planned(["stalling-disk:all@0.3+1.5"], sync_blocks_leader=False, sync_blocks_follower=False)
+    assert impact(trial).detect_ms < 1100
+
+
+@pytest.mark.parametrize(("blocks", "waiting"), [(True, {"us-east-1b"}), (False, set())])
+def test_only_the_clients_of_a_stalled_follower_wait(blocks, waiting):
+    [trial] = planned(["stalling-disk:us-east-1b@0.3+1.2"], sync_blocks_follower=blocks)
+    found = impact(trial)
+    assert {site for site in trial.sites if found.outages[site].longest_wait_ms > 800} == waiting
+    assert found.leader_changes == 0
+
+
+def test_short_fsyncs_block_nothing():
+    def history(blocks):
+        [trial] = planned(
+            ["slow-fsync:all@0.3,factor=1,delay=40ms"], sync_blocks_leader=blocks, sync_blocks_follower=blocks
+        )
+        return run_trial(trial, lambda: False)[1].tobytes()
+
+    assert history(True) == history(False)
+
+
+def test_timers_run_between_long_fsyncs():
+    [trial] = planned(["deaf-leader@0.3", "slow-fsync:all,factor=1,delay=80ms"], duration=5.0)
+    assert impact(trial).leader_changes == 1
+
+
+def test_a_restart_ends_the_block():
+    [trial] = planned(["crash:us-east-1a@1+0.2", "stalling-disk:us-east-1a@0.5+1.5"], duration=4.0)
+    assert not impact(trial).outages["us-east-1a"].ongoing
+
+
+def drawn_timeouts(seed, **options):
+    """Sample the range of a follower's election timer while one leader lasts."""
+    [*_, trial] = planned(["crash-leader@1.5"], seeds=seed, workload={"rate": 5}, **options)
+    world, found = World(trial.settings), set()
+
+    def sample():
+        while True:
+            yield world.env.timeout(100 * MS)
+            if world.env.now < 1000 * MS:
+                timer = world.machines[1].timers["election"]
+                found.add((timer.low_ns / MS, timer.high_ns / MS))
+
+    world.env.process(sample())
+    world.run()
+    return found
+
+
+def test_a_follower_keeps_its_number_of_ticks_while_the_leader_lasts():
+    drawn = [drawn_timeouts(seed) for seed in (1, 2, 3)]
+    assert [len(each) for each in drawn] == [1, 1, 1] and len(set.union(*drawn)) > 1
+    assert set.union(*drawn) <= {(low, low + 50) for low in range(450, 950, 50)}
+    assert drawn_timeouts(1, timeout_per_term=False) == {(450, 950)}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("stall_s", "low", "high"), [(0.35, 0, 0), (0.65, 0.35, 0.75), (1.3, 1, 1)])
+def test_the_share_of_stalls_that_depose_the_leader(stall_s, low, high):
+    """The earlier of two timeouts, each from 450 to 950 ms, must expire during the stall."""
+    changed = [impact(trial).leader_changes > 0 for trial in planned([f"stalling-disk:leader@0.3+{stall_s}"], 30, 2.5)]
+    assert low <= sum(changed) / 30 <= high
