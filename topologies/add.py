@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import csv
 import math
 from pathlib import Path
 from typing import Any
@@ -11,6 +10,7 @@ import click
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.toml import to_toml
+from consensus_bench.tabular._writing import write_rows
 from consensus_bench.topology import load_topology
 
 HERE = Path(__file__).parent
@@ -35,11 +35,8 @@ def main(name: str, exports: tuple[str, ...], **flags: Any) -> None:
         columns, statistic = read(exports)
     except ConfigError as error:
         raise click.UsageError(str(error)) from error
-    with target.open("w", encoding="utf-8", newline="") as file:
-        rows = csv.writer(file)
-        rows.writerow(["source", "destination", *columns])
-        for pair in next(iter(columns.values())):
-            rows.writerow([*pair, *(column[pair] for column in columns.values())])
+    rows = ([*pair, *(column[pair] for column in columns.values())] for pair in next(iter(columns.values())))
+    write_rows(target, ["source", "destination", *columns], rows, line_end="\r\n")
     metadata = {**flags, "date": f"{flags['date']:%Y-%m-%d}", "statistic": statistic}
     target.with_suffix(".toml").write_text(
         to_toml({key: value for key, value in metadata.items() if value}), encoding="utf-8"

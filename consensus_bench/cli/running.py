@@ -120,8 +120,9 @@ def summary_printer(kind: Kind, details: bool) -> Callable[[Path, Console], None
 
 
 def closing_lines(report: object, next_command: str) -> str:
-    """Return the lines that end a summary. ``next_command`` lacks the program's name."""
-    return f"Report: {report}\nNext:   consensus-bench {next_command}"
+    """Return the lines that end a summary. ``report`` may be None, and ``next_command`` lacks the program's name."""
+    advice = f"Next:   consensus-bench {next_command}"
+    return advice if report is None else f"Report: {report}\n{advice}"
 
 
 def run_benchmark(
@@ -161,7 +162,8 @@ def _print_result(
     if as_json:
         click.echo(json.dumps(result.to_dict(), indent=1))
     elif next_command and not quiet:
-        click.echo(closing_lines(f"{result.report}{CACHED if result.reused else ''}", next_command(result.folder)))
+        report = result.report and f"{result.report}{CACHED if result.reused else ''}"
+        click.echo(closing_lines(report, next_command(result.folder)))
     else:
         click.echo(result._output(quiet))
     for each in result.limits:

@@ -21,6 +21,7 @@ from consensus_bench.report.common.page import Section, Table, print_lines
 from consensus_bench.report.common.style import BOUND, RC, drawing, line, literal_text, save
 from consensus_bench.report.common.write import write_run_report
 from consensus_bench.report.frames import protocol_table
+from consensus_bench.tabular._writing import open_csv
 from consensus_bench.topology import load_topology, topology_names
 
 if TYPE_CHECKING:
@@ -80,7 +81,7 @@ class ElectionTimes(Folder):
         """A row per trial."""
         import pandas as pd
 
-        return pd.read_csv(self.folder / "elections.csv")
+        return pd.read_csv(open_csv(self.folder / "elections.csv"))
 
     def figure(self) -> Figure:
         """Draw the cumulative distribution of the election time."""

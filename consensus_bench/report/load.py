@@ -27,6 +27,7 @@ from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.frames import Frame as Frame
 from consensus_bench.report.frames import Row, Series, indexed_rows, split_by
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
+from consensus_bench.tabular._writing import open_csv
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
@@ -45,10 +46,10 @@ def read_table(path: Path, columns: Sequence[str]) -> Frame:
     import pandas as pd
 
     with tables.reading_table(path):
-        names = [str(name) for name in pd.read_csv(path, nrows=0)]
+        names = [str(name) for name in pd.read_csv(open_csv(path), nrows=0)]
         texts = [name for name in names if name in TEXTS or name.removeprefix("site_").isdigit()]
         missing = {name: [""] if name in texts else ["", "nan"] for name in names}
-        frame = pd.read_csv(path, dtype=dict.fromkeys(texts, str), keep_default_na=False, na_values=missing)
+        frame = pd.read_csv(open_csv(path), dtype=dict.fromkeys(texts, str), keep_default_na=False, na_values=missing)
     return frame.reindex(columns=[*columns, *(name for name in frame if name not in columns)])
 
 
@@ -122,7 +123,7 @@ class Run:
 
         path, stored = self.folder / "summary.csv", self._csv("summary.csv", tables.SUMMARY)
         with tables.reading_table(path):
-            known = pd.read_csv(path, nrows=0).columns if path.is_file() else tables.SUMMARY
+            known = pd.read_csv(open_csv(path), nrows=0).columns if path.is_file() else tables.SUMMARY
         missing = [name for name in tables.SUMMARY if name not in known]
         if not (missing and len(self.operations)):
             return stored
@@ -185,7 +186,7 @@ class Run:
         if not (self.recorded.scenario.processes and path.is_file()):
             return pd.DataFrame(columns=list(tables.RECORDED))
         types = dict.fromkeys(tables.RECORDED, "str") | {"time_s": "float64", "value": "float64"}
-        return pd.read_csv(path, dtype=types, keep_default_na=False)
+        return pd.read_csv(open_csv(path), dtype=types, keep_default_na=False)
 
     scorecard = csv_table("scorecard.csv", ())
     """A row per protocol: latency, maximum throughput and downtime."""

@@ -20,6 +20,7 @@ from consensus_bench.report.common.write import write_page
 from consensus_bench.reproduce.experiment import MEASURED, MEASURES, NOT_MEASURED, Experiment, classified
 from consensus_bench.reproduce.figures import UNITS, deviation_plot, parity_plot, unit_of
 from consensus_bench.reproduce.values import DEFINITIONS, TABLE, Value, compare_values, simulated_cases
+from consensus_bench.tabular._writing import open_csv
 
 if TYPE_CHECKING:
     from pandas import DataFrame
@@ -45,7 +46,7 @@ class Reproduction(Folder):
         """The rows of reproduce.csv."""
         import pandas as pd
 
-        return pd.read_csv(self.folder / TABLE)
+        return pd.read_csv(open_csv(self.folder / TABLE))
 
     @property
     def violations(self) -> list[str]:

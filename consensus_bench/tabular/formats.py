@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.tabular._writing import unescaped
 from consensus_bench.tabular.documents import html_sheets, latex_sheets, markdown_sheets, workbook_sheets
 from consensus_bench.tabular.files import decoded
 from consensus_bench.tabular.nested import Shapes, is_json, json_sheets, records, yaml_sheets
@@ -30,7 +31,7 @@ def parse_sheets(data: bytes, file: str, delimiter: str = "", shapes: Shapes = r
     """
     if is_binary(data):
         return [parquet_sheet(data, file)] if data.startswith(MAGIC) else workbook_sheets(data, file)
-    text = decoded(data, file)
+    text = unescaped(decoded(data, file))
     if delimiter:
         return [text_sheet(text, file, DELIMITERS[delimiter])]
     if file.lower().removesuffix(".gz").endswith((".yaml", ".yml")):

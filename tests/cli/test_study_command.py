@@ -115,6 +115,16 @@ def test_invalid_flags_are_rejected(args: tuple[str, ...], message: str) -> None
         study(*args)
 
 
+@pytest.mark.slow
+def test_an_unfinished_shard_leads_to_the_next(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_reports(monkeypatch)
+    first = study(*QUICK, "--protocols", "raft", "--vary", "clients=1,2", "--shard", "2/2", "--out", str(tmp_path))
+    following = first.stdout.splitlines()[-1].split()[3:]
+    assert (following[-2:], "Report" in first.stdout) == (["--shard", "1/2"], False)
+    assert "Report" in study(*following, "--jobs", "1").stdout
+    assert set(pd.read_parquet(tmp_path / "results").clients) == {1, 2}
+
+
 def test_no_time_estimate_follows_the_last_run(capsys):
     update = log_progress(iter([0, 0, 90]).__next__)
     update(0, 4, 0.0)

@@ -29,6 +29,7 @@ from consensus_bench.report.common.style import BOUND, PALETTE, RC, save
 from consensus_bench.report.frames import Frame, protocol_table
 from consensus_bench.simulation.faults.kinds import KINDS, LinkFault
 from consensus_bench.simulation.recorder import Recorded
+from consensus_bench.tabular._writing import open_csv
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -72,7 +73,7 @@ class Soak(Folder):
         """The table ``runs.csv``, with a row per run."""
         import pandas as pd
 
-        return pd.read_csv(self.folder / "runs.csv")
+        return pd.read_csv(open_csv(self.folder / "runs.csv"))
 
 
 def _view_hint(file: str | None) -> str:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import csv
 import math
-import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from decimal import Decimal
@@ -50,8 +49,8 @@ from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import Numbers, Result, window_of
 from consensus_bench.experiments.runs.parquet import OperationsFile, TimelineFile
 from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT, Probe
-from consensus_bench.inputs.notices import warn_once
 from consensus_bench.simulation.world import Usage
+from consensus_bench.tabular._writing import open_csv, write_rows
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
@@ -95,9 +94,6 @@ RESOURCES: Final = (
 BOUNDS: Final = ("protocol", "site", "metric", "bound_ms", "floor_ms")
 FAULTS: Final = ("protocol", "seed", "kind", "target", "start_ms", "end_ms", "outcome", "fault", "keys")
 RECORDED: Final = ("protocol", "seed", "time_s", "metric", "site", "value")
-
-_FORMULA: Final = re.compile(r"[=@]|[+-](?![\d.]*$)")
-"""Matches a cell that a spreadsheet would evaluate as a formula."""
 
 Row = Sequence[Any]
 
@@ -159,19 +155,15 @@ def _numbers(results: dict[str, Result], run: Run) -> Numbers | None:
 
 def write_csv(path: Path, header: Sequence[str], rows: Iterable[Row]) -> None:
     """Write a CSV file with Unix line ends. Floats are rounded to 6 decimals, None is empty, and unbounded values are
-    ``inf``."""
-    with path.open("w", encoding="utf-8", newline="") as file:
-        writer = csv.writer(file, lineterminator="\n")
-        writer.writerow(header)
-        writer.writerows([_cell(value) for value in row] for row in rows)
+    ``inf``. Text that a spreadsheet would run as a formula is escaped."""
+    write_rows(path, header, (map(_cell, row) for row in rows))
 
 
 def read_csv(path: Path) -> list[dict[str, str]]:
     """Read a file written by ``write_csv``. A missing file has no rows."""
     if not path.exists():
         return []
-    with path.open(encoding="utf-8", newline="") as file:
-        return list(csv.DictReader(file))
+    return list(csv.DictReader(open_csv(path)))
 
 
 @contextmanager
@@ -187,9 +179,7 @@ def reading_table(path: Path) -> Iterator[None]:
 def _cell(value: Any) -> Any:
     if isinstance(value, float):
         return repr(round(value, 6) + 0.0)  # no "-0.0"
-    if isinstance(value, str) and _FORMULA.match(value):
-        warn_once(f"a spreadsheet may read '{value}' in the CSV files as a formula: import that column as text")
-    return "" if value is None else value
+    return value
 
 
 # summary.csv

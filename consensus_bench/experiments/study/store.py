@@ -163,6 +163,14 @@ def unfinished_runs(folder: Path) -> int:
     return max(0, int(manifest["planned_runs"]) - sum(1 for _ in (folder / "runs").glob("*.msgpack")))
 
 
+def _missing_shard(folder: Path) -> str:
+    """The first shard without a table in ``folder``, such as "2/3", or "" if there is none."""
+    tables = [path for path in (folder / RESULTS).glob("*") if SHARD_TABLE.fullmatch(path.name)]
+    count = max((int(path.stem.rpartition("-")[2]) for path in tables), default=0)
+    done = {int(path.stem.partition("-")[0]) for path in tables}
+    return next((f"{number}/{count}" for number in range(1, count + 1) if number not in done), "")
+
+
 def read_results(folder: Path) -> DataFrame:
     """Read the results of all shards in ``folder``."""
     import pandas as pd

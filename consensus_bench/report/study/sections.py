@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from consensus_bench.experiments.config.flag_values import check_choice
 from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.study.grid import has_local_reads
-from consensus_bench.experiments.study.store import RESULTS, unfinished_runs
+from consensus_bench.experiments.study.store import RESULTS, _missing_shard, unfinished_runs
 from consensus_bench.report.common._verdicts import MISSED, TOLERATED, not_ranked, weaker, with_tolerance
 from consensus_bench.report.common.brief import Brief, print_brief
 from consensus_bench.report.common.caveats import (
@@ -40,6 +40,7 @@ from consensus_bench.report.study.ranking import (
 )
 from consensus_bench.report.study.values import AVAILABILITY, Measure, StudyValues
 from consensus_bench.report.study.winner_map import winner_map
+from consensus_bench.tabular._writing import write_rows
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -341,7 +342,8 @@ def write_study_report(folder: Path) -> Path:
             drawn[name] = save(figure, stage / "figures", name)
             by_key[key].figures.append((name, caption))
         if study.is_large:
-            study.all_values().to_csv(stage / _ALL_VALUES, index=False, lineterminator="\n")
+            values = study.all_values().astype(object)
+            write_rows(stage / _ALL_VALUES, list(values), values.where(values.notna(), "").to_numpy())
         return drawn
 
     return write_run_report(study, f"Study: {', '.join(study.keys)}", parts, draw)
@@ -361,7 +363,10 @@ def print_study(folder: Path, console: Console) -> None:
 
 
 def next_command(folder: Path) -> str:
-    """Suggest more seeds if there are too few to tell a lead from noise, and otherwise a figure."""
+    """Suggest the missing runs, more seeds if there are too few to tell a lead from noise, or else a figure."""
+    if unfinished_runs(folder):
+        shard = ["--shard", missing] if (missing := _missing_shard(folder)) else []
+        return shlex.join(["study", str(folder / "scenario.toml"), "--out", str(folder), *shard])
     study = StudyReport(folder)
     needed = _SEEDS_FOR_MEDIANS if study.outages else _SEEDS_FOR_MEANS
     if (seeds := study.results["seed"].nunique()) < needed or not study.rankings or not study.keys:

@@ -42,13 +42,11 @@ def test_figures_draw_names_as_typed_and_warn_of_missing_glyphs(
     assert (len(files), caplog.text.count("서 울")) == (4, 1)
 
 
-@pytest.mark.parametrize(("name", "warnings"), [("=A7", 1), ("@home", 1), ("NA", 0), ("007", 0), ("null", 0)])
-def test_csv_keeps_names_and_warns_of_formulas(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture, name: str, warnings: int
-) -> None:
+@pytest.mark.parametrize("name", ["=A7", "@home", "'=A7", "NA", "007", "null"])
+def test_csv_keeps_names(tmp_path: Path, caplog: pytest.LogCaptureFixture, name: str) -> None:
     write_csv(tmp_path / "t.csv", ["site", "ms"], [(name, -1.5), (name, None)])
     table = read_table(tmp_path / "t.csv", ["site", "ms"])
-    assert (table["site"].tolist(), table["ms"].sum(), len(caplog.records)) == ([name, name], -1.5, warnings)
+    assert (table["site"].tolist(), table["ms"].sum(), caplog.records) == ([name, name], -1.5, [])
 
 
 def test_settings_spell_protocols_and_sites_as_the_rest_of_the_page() -> None:

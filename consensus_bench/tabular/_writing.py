@@ -1,0 +1,56 @@
+"""The one writer of CSV files, and its inverse. Text that a spreadsheet would run as a formula gets an apostrophe.
+
+Other files, such as those of earlier releases, may have names that start with an apostrophe and an equals sign. So a
+file with added apostrophes says so itself: its first title alone is quoted without need, which no CSV parser notices.
+"""
+
+from __future__ import annotations
+
+import io
+import re
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import Final
+
+_FORMULA: Final = re.compile(r"'*(?:[\t\r]|\s*[=+\-@\uff1d\uff0b\uff0d\uff20])")
+"""Matches the start of a formula, also in full width, and after apostrophes so that escaping can be undone."""
+_NUMBER: Final = re.compile(r"[-+](?:(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?|inf)?")
+_NEEDS_QUOTES: Final = re.compile(r'[",\r\n]')
+_CELL: Final = re.compile(r'"(?:[^"]|"")*+"|[^,\r\n]+')
+_MARK: Final = re.compile(r'"[^",\r\n]*"(?:,(?:"(?=[^",\r\n]*(?:[,\r\n]|""))(?:[^"]|"")*+"|[^",\r\n]*))+\r?\n')
+"""Matches a header in which the first title, and no other, is quoted without need."""
+
+
+def write_rows(path: Path, header: Sequence[object], rows: Iterable[Iterable[object]], line_end: str = "\n") -> None:
+    """Write a CSV file of two or more columns in UTF-8. None is an empty cell."""
+    texts = [["" if cell is None else str(cell) for cell in row] for row in (header, *rows)]
+    lines = [[_written(text) for text in row] for row in texts]
+    if any(_needs_escape(text) for row in texts for text in row) and not _NEEDS_QUOTES.search(texts[0][0]):
+        lines[0][0] = f'"{lines[0][0]}"'
+    path.write_text("".join(",".join(line) + line_end for line in lines), encoding="utf-8", newline="")
+
+
+def _written(text: str) -> str:
+    """Escape and quote a cell. ``csv.writer`` would not quote a carriage return, after which a formula could start."""
+    if _needs_escape(text):
+        text = f"'{text}"
+    return '"{}"'.format(text.replace('"', '""')) if _NEEDS_QUOTES.search(text) else text
+
+
+def _needs_escape(text: str) -> bool:
+    return bool(_FORMULA.match(text)) and not _NUMBER.fullmatch(text)
+
+
+def open_csv(path: Path) -> io.StringIO:
+    """Open a result file of any release for a CSV parser, with the original names."""
+    return io.StringIO(unescaped(path.read_bytes().decode("utf-8-sig")), newline="")
+
+
+def unescaped(text: str) -> str:
+    """Remove the apostrophes that ``write_rows`` added to ``text``. Any other text is returned as it is."""
+    return _CELL.sub(_original, text) if _MARK.match(text) else text
+
+
+def _original(cell: re.Match[str]) -> str:
+    before, apostrophe, rest = cell[0].partition("'")
+    return before + rest if apostrophe and before in ("", '"') and _FORMULA.match(rest) else cell[0]
