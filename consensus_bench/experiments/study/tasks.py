@@ -13,7 +13,7 @@ import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol, make_options, user_digest
-from consensus_bench.experiments.comparison.scorecard import _has_unanswered
+from consensus_bench.experiments.comparison.scorecard import _has_unanswered, _leader_changes
 from consensus_bench.experiments.config._fault_support import unsupported_faults
 from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.ignored import ignored_fields, ignored_settings
@@ -157,8 +157,10 @@ class Simulation(msgspec.Struct, frozen=True):
             return [], result.checks
         cause = result.numbers.diagnosis.cause if _has_unanswered(result) else None
         faults = "; ".join(injected_faults(result.numbers.faults, self.run.settings)) or None
-        tolerated = _tolerated(self.run.settings)
-        return [(*row, tolerated, cause, faults) for row in rows_of_run(self.run, table)], result.checks
+        has_leader = find_protocol(self.run.settings.protocol).has_leader
+        changes = len(_leader_changes(self.run, result)) if has_leader else None
+        of_run = (_tolerated(self.run.settings), changes, cause, faults)
+        return [(*row, *of_run) for row in rows_of_run(self.run, table)], result.checks
 
     def shortened(self) -> Work:
         settings, share = _short(self.run.settings, self.weight)
@@ -316,8 +318,12 @@ def shares_of(work: Work) -> dict[str, float]:
 
 def columns(kind: str) -> tuple[str, ...]:
     """Return the result columns for a kind of study."""
-    measured = {failover.KIND: FAILOVER, throughput.KIND: SEARCH_COLUMNS}.get(kind, SUMMARY)
-    return ELECTION_COLUMNS if kind == ELECTIONS else (*measured, TOLERATED_COLUMN)
+    of_other_kinds = {
+        ELECTIONS: ELECTION_COLUMNS,
+        failover.KIND: (*FAILOVER, TOLERATED_COLUMN),
+        throughput.KIND: (*SEARCH_COLUMNS, TOLERATED_COLUMN),
+    }
+    return of_other_kinds.get(kind, (*SUMMARY, TOLERATED_COLUMN, "leader_changes"))
 
 
 def work_at(

@@ -35,7 +35,7 @@ AVERAGED: Final = "mean_ms"
 """The only metric that is averaged over sites. The others are computed over all operations."""
 _NAMES: Final = {
     "mean_ms": "mean latency", "p50_ms": "median latency", "p99_ms": "p99 latency",
-    "throughput_ops": "achieved throughput", "unavailable_ms": "downtime",
+    "throughput_ops": "achieved throughput", "unavailable_ms": "downtime", "leader_changes": "leader changes",
     "clients": "clients per site", "conflict": "operations on the hot key, %",
 }  # fmt: skip
 

@@ -102,6 +102,8 @@ MEASURES: Final = {
 }
 """The metrics for each kind of study. The first is the headline, and the first two are ranked and plotted.
 ``AVAILABILITY`` is inserted before them if any result is below ``FULL_AVAILABILITY``."""
+_LEADER_CHANGES: Final = _measure("Failover", "Leader changes", "leader_changes", best="fewest leader changes")
+"""A study of comparisons reports this if it is not zero: first, unless the study injects faults."""
 _DOWNTIMES: Final = (
     _measure("Failover", "Downtime at the worst-hit site", "downtime_ms", 0, "max", best="shortest downtime"),
     _measure("Failover", "Longest wait of an operation", "longest_wait_ms", 0, best="lowest worst-case latency"),
@@ -149,6 +151,8 @@ class StudyValues(Folder):
             self.measures = [each for each in self.measures if each.metric != "commit"]
         if "in_time_share" in rows and (rows["in_time_share"] < FULL_AVAILABILITY).any():
             self.measures.insert(0, AVAILABILITY)
+        if self.kind == "study" and _any_positive(rows, "leader_changes"):
+            self.measures.insert(len(self.measures) if "injected_faults" in rows else 0, _LEADER_CHANGES)
 
     def _rows(self, measure: Measure) -> Frame:
         rows = self.results
