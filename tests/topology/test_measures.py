@@ -119,6 +119,12 @@ def test_pairs_with_different_measures_are_not_read_alike(tmp_path, other):
     assert advice(tmp_path, f"from,to,series,value\nash,box,rtt_ms,24\nash,yew,{other},480\n") == "series=rtt_ms"
 
 
+@pytest.mark.parametrize("missing", ["", "NaN"])
+def test_a_first_row_without_a_value_is_not_a_header(tmp_path, missing):
+    text = table("series", {"rtt_us": 1000}, times=(7, 8)).replace("24000", missing, 1)
+    assert round_trips(load(tmp_path, text)) == RTT_MS
+
+
 def test_the_counts_of_a_histogram_are_refused(tmp_path):
     with pytest.raises(ConfigError, match="histogram"):
         load(tmp_path, table("le", {"0.05": 1, "0.1": 2}), where="le=0.05")
@@ -157,6 +163,8 @@ def square(separator=",", cell=str, diagonal="0"):
         "# RTT in us\n" + square(" ", "{}000".format),
         "One-way latency\n" + square(cell=lambda ms: str(int(ms) / 2)),
         "0,1,2\n" + square(),
+        "nan,24,48\n24.5,0,60\n47.5,60,0\n",
+        ",24,48\n25,,60\n47,61,\n",
         "0\n24 0\n48 60 0\n",
         "0,24,48\n,0,60\n,,0\n",
         "0,24,48\n24,0,60\n48,60,0\n".replace("\n", ",\n"),

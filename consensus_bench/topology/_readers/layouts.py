@@ -196,9 +196,8 @@ def _pairs(header: Row, body: Sequence[Row], delimiter: str, quantity: Quantity,
     if not values and all(header.cells[:-1]) and header.cells[-1] in ("", "0"):  # an unnamed pandas Series
         is_data = any(header.cells[0] in row.cells for row in body)
         values = [] if is_data else [len(header.cells) - 1]
-    above_data = takewhile(lambda row: not any(is_number(row.cell(n)) for n in values), body[:MAX_TITLE_ROWS])
-    if not values or any(len(row.cells) > 2 and any(map(quantity.is_named, row.cells)) for row in above_data):
-        return None  # this row is a caption; the header follows
+    if not values or _header_follows(body, values, quantity):
+        return None
     body = [row for row in body if not (_is_non_site(row.cells[0]) and not row.cell(1))]  # drop totals
     endpoints = find_endpoints(header, body, values, source, destination)
     if endpoints is None:
@@ -220,6 +219,19 @@ def _pairs(header: Row, body: Sequence[Row], delimiter: str, quantity: Quantity,
     )
 
 
+def _header_follows(body: Sequence[Row], values: Sequence[int], quantity: Quantity) -> bool:
+    """Whether a row above the numbers has titles. A label that recurs beside a number, such as "rtt_us", is none."""
+
+    def has_number(row: Row) -> bool:
+        return any(is_number(row.cell(n)) for n in values)
+
+    for row in takewhile(lambda row: not has_number(row), body[:MAX_TITLE_ROWS]):
+        named = [n for n, cell in enumerate(row.cells) if len(row.cells) > 2 and quantity.is_named(cell)]
+        if any(not any(other.cell(n) == row.cell(n) and has_number(other) for other in body) for n in named):
+            return True
+    return False
+
+
 def unit_column(header: Row) -> int | None:
     """Return the index of the column that gives each row's unit."""
     tokens = [set(words(title)) - {"rtt", "latency"} for title in header.cells]
@@ -228,8 +240,6 @@ def unit_column(header: Row) -> int | None:
 
 def column_named(header: Row, name: str) -> int | None:
     """Return the index of the column that ``name`` selects, by title or by 1-based position."""
-    if name and name in header.cells and not is_number(name):
-        return header.cells.index(name)  # "_field" and "field" have the same key
     for titles in (header.cells, range(1, len(header.cells) + 1)) if name else ():
         for number, title in enumerate(titles):
             if site_key(str(title)) == site_key(name) and not (isinstance(title, str) and is_number(title)):
@@ -468,6 +478,8 @@ def _combined_names(columns: Sequence[str], body: Sequence[Row]) -> dict[str, st
     known = {*map(site_key, names)} & {*map(site_key, columns)}
     if len(names) != len(columns) or not all(_is_value(cell) for row in body for cell in row.cells[1:]):
         return {}
+    if all(map(_is_value, (*names, *columns))) and not _counts(columns):
+        return {}  # the first column and row of a matrix without names
     combined: dict[str, str] = {}
     for number, (row, column) in enumerate(zip(body, columns, strict=True), 1):
         name = row.cell(0)
