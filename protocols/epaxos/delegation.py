@@ -6,7 +6,8 @@ For the same reason the peer may be slower for one replica, and for those that s
 
 A replica that stands aside still votes and executes. It passes its clients' requests to the nearest better peer, starts
 no recovery, and tells its peers to treat it as crashed (isolation.py), so that they recover its instances and choose
-fast quorums without it. It keeps measuring, and proposes again once it is comparable.
+fast quorums without it. It keeps measuring, and proposes again once it is comparable. While it reaches a majority, a
+peer that does not reply is never better: the requests might not get there.
 
 A delegated request is like a client's retry at another replica, and the rest is like message loss or a late timer. So
 this module cannot affect safety.
@@ -40,7 +41,7 @@ class Delegate(Message, frozen=True, gc=False):
 class Delegation(Health):
     """An EPaxos replica's health checks, and the peer that proposes for it."""
 
-    __slots__ = ("calm_rounds", "delegate", "is_asked", "laggards", "request_ns", "sample", "sample_ns")
+    __slots__ = ("calm_rounds", "delegate", "is_asked", "laggards", "passed", "request_ns", "sample", "sample_ns")
     constants: ClassVar[tuple[str, ...]] = ("request_ns",)
 
     def __init__(self, me: int, cluster: Cluster, options: Options) -> None:
@@ -57,6 +58,8 @@ class Delegation(Health):
         """The consecutive rounds without a better peer."""
         self.delegate: int | None = None
         """The peer that proposes this replica's requests."""
+        self.passed: dict[tuple[int, int], Command] = {}
+        """The requests that were sent to the delegate and are not yet executed here, by client and sequence number."""
         self.laggards = 0
         """Bit mask of the peers that reply far later than a majority. Their heartbeats may be just as late, so they
         cannot be relied on to stand aside in time."""
@@ -117,7 +120,7 @@ class Delegation(Health):
 
     def _decide(self, epaxos: EPaxos, ctx: Context, load: Load) -> None:
         """Stand aside or return, and choose the delegate."""
-        self.forget_except([peer for peer in epaxos.others if not epaxos.suspected >> peer & 1])
+        self.forget_except(self._candidates(epaxos, ctx))
         self.calm_rounds = 0 if self.better else self.calm_rounds + 1
         if max(self.better.values(), default=0) >= self.rounds_to_give_way(ctx, load):
             epaxos.isolation.stands_aside = True
@@ -129,6 +132,15 @@ class Delegation(Health):
         self.delegate = self._choose_delegate(ctx) if epaxos.isolation.stands_aside else None
         if self.delegate is not None and before is None:
             self._delegate_pending(epaxos, ctx)
+        self._answer_executed(epaxos, ctx)
+        if before is not None and self.delegate != before:
+            self._take_back(epaxos, ctx)
+
+    def _candidates(self, epaxos: EPaxos, ctx: Context) -> list[int]:
+        """Return the peers for which this replica may stand aside."""
+        replying = [r for r in range(self.cluster.size) if not self.round_trips.is_silent(ctx, r)]
+        peers = replying if len(replying) >= epaxos.majority else list(epaxos.others)
+        return [peer for peer in peers if peer != self.me and not epaxos.suspected >> peer & 1]
 
     def _find_laggards(self, epaxos: EPaxos, ctx: Context) -> None:
         """Note the peers that fast quorums should avoid."""
@@ -161,9 +173,26 @@ class Delegation(Health):
                 self.pass_on(ctx, command)
 
     def pass_on(self, ctx: Context, command: Command) -> None:
-        """Send ``command`` to the delegate. If it is lost, its client retries."""
+        """Send ``command`` to the delegate. If it is lost although the delegate stays, its client retries."""
         assert self.delegate is not None
+        self.passed[command.client, command.sequence] = command
         ctx.send_unsynced(self.delegate, Delegate(command))
+
+    def _answer_executed(self, epaxos: EPaxos, ctx: Context) -> None:
+        """Respond to the delegated requests that have executed here. The delegate may have crashed before it did."""
+        for key, command in list(self.passed.items()):
+            if epaxos.sessions.executed(command):
+                del self.passed[key]
+                ctx.answer(command)
+
+    def _take_back(self, epaxos: EPaxos, ctx: Context) -> None:
+        """Handle the requests again that the former delegate may have missed."""
+        commands, self.passed = list(self.passed.values()), {}
+        for command in ctx.throttle(commands):
+            if command.sequence in epaxos.requests.get(command.client, ()):
+                epaxos._resubmit(ctx, command)
+            else:
+                epaxos.on_request(ctx, command)
 
 
 def _longest_round_trip_ns(cluster: Cluster) -> int:

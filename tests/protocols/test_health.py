@@ -444,6 +444,22 @@ def test_a_slow_epaxos_replica_stands_aside_although_only_it_reaches_another_bad
     assert run.worst_ms(A, C, D, E, since=11.5) < 450
 
 
+@slow
+def test_no_epaxos_replica_stands_aside_for_a_peer_that_it_cannot_reach():
+    ring = [f"partition:{a}>{b}@0.5" for a, b in zip(FIVE, (*FIVE[1:], A), strict=True)]
+    run = Run("epaxos", *ring, sites=FIVE, duration=12, rate=10, conflict=0, record=True)
+    assert not any(each.kind == "Delegate" for each in run.recorder.messages)
+    assert run.worst_ms(*FIVE, since=4) < 450
+
+
+@slow
+def test_an_epaxos_replica_takes_back_the_requests_of_a_delegate_that_has_crashed():
+    faults = f"slow-fsync:{A}@1,factor=1,delay=800 ms", f"crash:{B}@7"
+    run = Run("epaxos", *faults, sites=FIVE, duration=10, rate=10, client_sites=[A], conflict=0, record=True)
+    assert len({each.to for each in run.recorder.messages if each.kind == "Delegate"}) == 2
+    assert run.worst_ms(A, since=6) < 3000
+
+
 def test_an_epaxos_replica_proposes_again_after_the_fault():
     run = Run("epaxos", f"slow-fsync:{A}@1+5,factor=1,delay=500 ms", duration=12, rate=10, record=True)
     assert any(each.kind == "Delegate" for each in run.recorder.messages)
