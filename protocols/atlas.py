@@ -7,19 +7,28 @@ value, as in Flexible Paxos. Recovery needs n - f replicas, so more than f failu
 
 Dependencies are vectors with the highest instance number of each row, and commands execute as in EPaxos. A *tick*
 (every heartbeat interval) ranks the peers, retransmits and catches up. A *sweep* (every half election timeout) starts
-recoveries. docs/atlas.md has the sources of the rules, and the argument for each departure from the paper.
+recoveries. Sections and lines refer to the paper, and docs/atlas.md has the argument for each departure from it.
+
+    Algorithms 1 and 2               This module
+    id; past; Q                      instance; deps and quorum of Collect
+    cmd, quorum; dep                 proposal of Votes; its report, and the deps of accepted
+    bal; abal                        ballot of Votes; the ballot of accepted
+    phases commit and execute        log; graph
+    MCollect, MCollectAck            Collect, Collected
+    MConsensus, MConsensusAck        Accept, Accepted
+    MCommit                          Decided, or Commit if the command is needed
+    MRec, MRecAck                    Recover, Votes
 """
 
 from __future__ import annotations  # noqa: I001
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from functools import reduce
-from operator import gt
 from typing import Any, ClassVar, Final, Literal
 
 from consensus_bench.contract import (
-    NOOP, Ballot, Cluster, Command, ConfigError, Context, Entry, Message, Options, Position, QuorumSizes, Replica,
-    State, TimerName, View, ns,
+    NOOP, Ballot, Cluster, Command, ConfigError, Context, Entry, Key, Message, Options, Position, QuorumSizes,
+    Replica, State, TimerName, View, ns,
 )  # fmt: skip
 from consensus_bench.protocols.toolkit import (
     Commit, ConflictIndex, Dependencies, DependencyGraph, InstanceId, Sessions, chunk_bytes, command_bytes, majority,
@@ -39,6 +48,9 @@ class AtlasOptions(Options, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     """The number of crashed replicas that Atlas tolerates. Each one adds a replica to the fast quorum."""
     execution_order: Literal["pairwise", "published"] = "pairwise"
     """How dependency cycles are executed, as in EPaxos. "published" is the order of the paper."""
+    reads: Literal["log", "quorum"] = "log"
+    """How reads are served. "log": like any command. "quorum": after one round trip to a majority, whatever f is, and
+    without an instance (the paper's non-fault-tolerant reads)."""
 
     def validate(self, size: int) -> None:
         """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""
@@ -136,15 +148,42 @@ class Echo(Message, frozen=True):
 
 
 class Fetch(Message, frozen=True):
-    """Asks for the decisions that follow these prefixes."""
+    """Asks for the decisions that follow these prefixes, in one row or by default in all."""
 
     decided: tuple[int, ...]
+    row: int | None = None
 
 
 class Fetched(Message, frozen=True):
     """One chunk of decisions."""
 
     commits: tuple[Commit, ...]
+
+
+class ReadQuery(Message, frozen=True):
+    """Asks for the latest writes to ``key``, for the read with this client and sequence number."""
+
+    request: tuple[int, int]
+    key: Key
+
+
+class ReadReply(Message, frozen=True):
+    """The reply to a query: the sender's report on the read."""
+
+    request: tuple[int, int]
+    key: Key
+    deps: Dependencies
+
+
+class _Read(State):
+    """A quorum read, the reports by sender, and the time since its query was last sent."""
+
+    __slots__ = ("age_ms", "command", "reports")
+
+    def __init__(self, command: Command) -> None:
+        self.command = command
+        self.reports: dict[int, Dependencies] = {}
+        self.age_ms = 0.0
 
 
 class _Round(State):
@@ -175,8 +214,8 @@ class Atlas(Replica):
     """An Atlas replica: coordinator, acceptor and recoverer."""
 
     __slots__ = (
-        "decided", "deputy", "fetch_wait_ms", "graph", "index", "log", "peers", "proposals", "quorum", "rounds",
-        "sessions", "sizes", "stalled", "submitted", "unsaved", "votes", "waiting",
+        "decided", "deputy", "fetch_wait_ms", "graph", "index", "log", "peers", "proposals", "quorum", "reads",
+        "rounds", "sessions", "sizes", "stalled", "submitted", "unsaved", "votes", "waiting",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("sizes",)
     name = "atlas"
@@ -188,7 +227,7 @@ class Atlas(Replica):
     }  # fmt: skip
     messages: ClassVar[tuple[type[Message], ...]] = (
         Collect, Collected, Accept, Accepted, Decided, Commit, Recover, Votes, Refused, Forward, Heartbeat, Echo, Fetch,
-        Fetched,
+        Fetched, ReadQuery, ReadReply,
     )  # fmt: skip
     durable = ("votes",)
 
@@ -223,7 +262,8 @@ class Atlas(Replica):
         self.peers = {nearest[k]: _Peer(cluster.round_trip_ns(me, k + 1)) for k in range(1, cluster.size)}
         self.quorum = nearest[: self.sizes.fast]
         self.deputy: int | None = None  # the peer that coordinates this replica's requests while it lags
-        self.fetch_wait_ms = 0.0
+        self.fetch_wait_ms = [0.0] * cluster.size  # by row: how long to wait for the chunk in flight
+        self.reads: dict[Key, dict[tuple[int, int], _Read]] = {}  # by key, then by client and sequence number
 
     # --- startup and timers -------------------------------------------------------------------------------------------
 
@@ -256,14 +296,18 @@ class Atlas(Replica):
         self._save_decisions(ctx)
         ctx.broadcast(self.others, Heartbeat(ctx.clock_ns, self._rank_peers(ctx), tuple(self.decided)))
         self._retransmit(ctx)
+        self._retry_reads(ctx)
         self._catch_up(ctx)
         ctx.set_timer("tick", ns(self.options.heartbeat_ms))
 
-    # --- the coordinator ----------------------------------------------------------------------------------------------
+    # --- the coordinator (sections 3.2.1 to 3.2.4, Algorithm 1) -------------------------------------------------------
 
     def on_request(self, ctx: Context, command: Command) -> None:
         if self.sessions.executed(command):
             ctx.answer(command)
+            return
+        if command.kind == "get" and self.options.reads == "quorum" and self.deputy is None:
+            self._start_read(ctx, command)
             return
         self.waiting[command] = None
         if self.deputy is None:
@@ -309,11 +353,15 @@ class Atlas(Replica):
         self._propose(ctx, Accept(message.instance, message.ballot, self._pruned(reports.values())))
 
     def _meets_threshold(self, reports: list[Dependencies]) -> bool:
-        """Whether the union survives the loss of any f - 1 reports: each row's highest number is in f of them."""
+        """Whether the union survives the loss of any f - 1 reports: each row's highest number is in f (line 15)."""
         return all(row.count(max(row)) >= self.options.f for row in zip(*reports, strict=True))
 
     def _pruned(self, reports: Iterable[Dependencies]) -> Dependencies:
-        """Return the union without the instances that a majority did not report. Those will depend on this one."""
+        """Return the union without the instances that a majority did not report (section 4). They depend on this one.
+
+        This needs vectors, in which an entry also reports all lower instances of its row. It is unsafe if a report has
+        only the latest conflict per key: two conflicting commands could then miss each other.
+        """
         return tuple(sorted(row)[majority(self.cluster.size) - 1] for row in zip(*reports, strict=True))
 
     def _propose(self, ctx: Context, request: Accept) -> None:
@@ -343,7 +391,7 @@ class Atlas(Replica):
             ctx.broadcast_unsynced(ctx.keeping_up(self.others, message), message)
         self._apply(ctx, commit)
 
-    # --- the acceptor -------------------------------------------------------------------------------------------------
+    # --- the acceptor (lines 6 to 11, 20 to 24 and 34 to 43) ----------------------------------------------------------
 
     def _votes_in(self, instance: InstanceId) -> Votes:
         return self.votes.get(instance) or Votes(instance, (0, instance[0]))
@@ -412,7 +460,7 @@ class Atlas(Replica):
                 self._report(ctx, proposal)
             ctx.send(source, self._votes_in(message.instance))
 
-    # --- recovery -----------------------------------------------------------------------------------------------------
+    # --- recovery (section 3.2.6, Algorithm 2) ------------------------------------------------------------------------
 
     def _sweep(self, ctx: Context) -> None:
         """Recover the stalled instances, and repeat the requests that are in none of this replica's instances."""
@@ -455,7 +503,7 @@ class Atlas(Replica):
             self._propose(ctx, Accept(message.instance, message.ballot, deps))
 
     def _recovered(self, proposal: Collect | None, replies: dict[int, Votes]) -> Dependencies | None:
-        """Return the only value that may have been decided, or any safe one. None is a no-op."""
+        """Return the only value that may have been decided, or any safe one (lines 46 to 52). None is a no-op."""
         accepted = [votes.accepted for votes in replies.values() if votes.accepted is not None]
         if accepted:
             return max(accepted, key=lambda vote: vote.ballot).deps
@@ -466,7 +514,7 @@ class Atlas(Replica):
         reports = [votes.report for sender, votes in replies.items() if sender in members]
         return reduce(union, filter(None, reports))
 
-    # --- decisions and execution --------------------------------------------------------------------------------------
+    # --- decisions and execution (section 3.2.7) ----------------------------------------------------------------------
 
     def _learn_proposal(self, ctx: Context, proposal: Collect) -> None:
         self.proposals[proposal.instance] = proposal
@@ -508,7 +556,8 @@ class Atlas(Replica):
             self.submitted.discard(proposal.command)
         self._execute(ctx, self.graph.commit_noop(instance, None if proposal is None else proposal.command))
 
-    def _execute(self, ctx: Context, commands: Iterable[Command]) -> None:
+    def _execute(self, ctx: Context, commands: Sequence[Command]) -> None:
+        """Reads are served last, because the graph already counts all of ``commands`` as executed."""
         for command in commands:
             if self.sessions.add(command):
                 ctx.execute(command)
@@ -516,6 +565,62 @@ class Atlas(Replica):
             if command in self.waiting:
                 del self.waiting[command]
                 ctx.answer(command)
+        if self.reads:
+            for command in commands:
+                self._serve_reads(ctx, command.key)
+
+    # --- quorum reads (section 4) -------------------------------------------------------------------------------------
+
+    def _start_read(self, ctx: Context, command: Command) -> None:
+        """Query all replicas. A reply to an earlier attempt counts too: it was sent after the client began the read."""
+        query = ReadQuery((command.client, command.sequence), command.key)
+        read = self.reads.setdefault(command.key, {}).setdefault(query.request, _Read(command))
+        read.reports.setdefault(self.me, self._latest_writes(command.key))
+        ctx.broadcast_unsynced(self.others, query)
+
+    def _latest_writes(self, key: Key) -> Dependencies:
+        """Include undecided writes, because another replica may have decided and executed them."""
+        latest = self.index.latest.get(key)
+        return self.index.no_deps if latest is None else latest[0]
+
+    def on_read_query(self, ctx: Context, source: int, message: ReadQuery) -> None:
+        ctx.send_unsynced(source, ReadReply(message.request, message.key, self._latest_writes(message.key)))
+
+    def on_read_reply(self, ctx: Context, source: int, message: ReadReply) -> None:
+        """Keep what all of the sender's replies have in common. A restart may have erased a write that one names."""
+        read = self.reads.get(message.key, {}).get(message.request)
+        if read is not None:
+            read.reports[source] = tuple(map(min, message.deps, read.reports.get(source, message.deps)))
+            self._serve_reads(ctx, message.key)
+
+    def _can_read(self, read: _Read) -> bool:
+        """Whether all writes that some majority has reported are executed. Any majority reports every decided one."""
+        executed = [deps for deps in read.reports.values() if self.graph.all_executed(read.command, deps)]
+        return len(executed) >= majority(self.cluster.size)
+
+    def _serve_reads(self, ctx: Context, key: Key) -> None:
+        for read in [read for read in self.reads.get(key, {}).values() if self._can_read(read)]:
+            self._end_read(read.command)
+            ctx.read(read.command)
+            ctx.answer(read.command)
+
+    def _end_read(self, command: Command) -> None:
+        del self.reads[command.key][command.client, command.sequence]
+        if not self.reads[command.key]:
+            del self.reads[command.key]
+
+    def _retry_reads(self, ctx: Context) -> None:
+        """Serve the reads that a no-op or another key's command held up, and repeat the overdue queries."""
+        for key in list(self.reads):
+            self._serve_reads(ctx, key)
+            for read in list(self.reads.get(key, {}).values()):
+                read.age_ms += self.options.heartbeat_ms
+                if self.deputy is not None:  # a majority may be out of reach, so the read takes an instance
+                    self._end_read(read.command)
+                    self.on_request(ctx, read.command)
+                elif read.age_ms > self.options.retry_ms:
+                    read.age_ms = 0.0
+                    self._start_read(ctx, read.command)
 
     # --- failure detection, retransmission and catch-up ---------------------------------------------------------------
 
@@ -566,27 +671,38 @@ class Atlas(Replica):
 
     def _catch_up(self, ctx: Context) -> None:
         """Fetch the decisions that a peer had announced by the previous tick. Newer ones are usually in flight."""
-        self.fetch_wait_ms = max(0.0, self.fetch_wait_ms - self.options.heartbeat_ms)
-        for number in self._ranked():
-            peer = self.peers[number]
-            if not self.fetch_wait_ms and any(map(gt, peer.earlier.decided, self.decided)):
-                ctx.send_unsynced(number, Fetch(tuple(self.decided)))
-                self.fetch_wait_ms = self.options.retry_ms
+        for row in range(self.cluster.size):
+            self.fetch_wait_ms[row] = max(0.0, self.fetch_wait_ms[row] - self.options.heartbeat_ms)
+            if not self.fetch_wait_ms[row]:
+                self._fetch(ctx, row)
+        for peer in self.peers.values():
             peer.earlier = peer.latest
+
+    def _fetch(self, ctx: Context, row: int) -> None:
+        """Request the row's next chunk, if any. Prefer its coordinator to the nearest peer, which spreads the load."""
+        announced = {number: peer.earlier.decided for number, peer in self.peers.items() if peer.earlier.decided}
+        ahead = [number for number, decided in announced.items() if decided[row] > self.decided[row]]
+        self.fetch_wait_ms[row] = self.options.retry_ms if ahead else 0.0
+        if ahead:
+            source = min(ahead, key=lambda number: (self.peers[number].is_late, number != row))
+            ctx.send_unsynced(source, Fetch(tuple(self.decided), row))
 
     def on_fetch(self, ctx: Context, source: int, message: Fetch) -> None:
         commits, budget = [], chunk_bytes(ctx)
         for row, number in enumerate(message.decided):
-            while number < self.decided[row] and budget > 0:
+            while message.row in (None, row) and number < self.decided[row] and budget > 0:
                 number += 1
                 commits.append(self.log[row, number])
                 budget -= command_bytes(commits[-1].command)
         ctx.send_catch_up(source, Fetched(tuple(commits)), synced=True)
 
     def on_fetched(self, ctx: Context, source: int, message: Fetched) -> None:
-        self.fetch_wait_ms = 0.0
+        """Learn a chunk, and request the next unless this is a duplicate, which would start a second series."""
+        rows = {commit.instance[0] for commit in message.commits if commit.instance not in self.log}
         for commit in message.commits:
             self.on_commit(ctx, source, commit)
+        for row in sorted(rows):
+            self._fetch(ctx, row)
 
     def view(self) -> View:
         entries: dict[Position, Entry] = {}

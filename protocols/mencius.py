@@ -5,8 +5,18 @@ only that command or a no-op, so an owner needs no quorum to *skip* its unused s
 *revoked* with both phases of Paxos. A command is committed once it is chosen and every earlier slot is known to hold a
 no-op or a particular suggestion. Only then is its place in the order fixed.
 
-Rules and optimizations are numbered as in the paper, and docs/mencius.md lists the departures from it. Each safety rule
-is a short method, so that a test or a deliberately broken variant can override it.
+Sections, rules and optimizations are numbered as in the paper, and docs/mencius.md lists the departures from it.
+
+    The paper                        This module
+    instance, coordinator            slot, owner
+    index I_p; C_q                   next_slot; frontier[q]
+    SUGGEST, ACCEPT, LEARN           Suggest, Accept, Chosen
+    SKIP                             the field skipped_from of Suggest, Accept and Heartbeat
+    revocation (Figure 2)            Prepare, Promise, Propose, Voted and Learn, each for a block of slots
+    learned; committed               in chosen; executed
+    alpha, tau; beta                 skip_flush_count, skip_flush_ms; computed in _revoke_suspects
+
+Each safety rule is a short method, so that a test or a deliberately broken variant can override it.
 """
 
 from __future__ import annotations  # noqa: I001
@@ -30,7 +40,7 @@ class MenciusOptions(Options, frozen=True, kw_only=True, forbid_unknown_fields=T
     """Options of Mencius."""
 
     out_of_order: bool = True
-    """Let a command overtake undecided suggestions that it commutes with (the paper's out-of-order commit)."""
+    """Let a command overtake undecided suggestions that it commutes with (out-of-order commit, section 5)."""
     skip_flush_ms: float = 50.0
     """How long skips may wait for a suggestion to carry them (the paper's tau)."""
     skip_flush_count: int = 20
@@ -124,13 +134,13 @@ class Heartbeat(Message, frozen=True):
 
 
 class Fetch(Message, frozen=True):
-    """Requests the decisions from ``start`` on."""
+    """Requests the decisions from ``start`` on, in the slots that have the same owner as ``start``."""
 
     start: int
 
 
 class Forward(Message, frozen=True):
-    """A client command from an owner whose slots are being revoked."""
+    """A client command from an owner that lacks a majority, or whose slots are being revoked."""
 
     is_request: ClassVar[bool] = True
     command: Command
@@ -152,7 +162,10 @@ class Mencius(Replica):
         "skip_flush_count": (0, 20),
     }
     messages = (Suggest, Accept, Chosen, Learn, Prepare, Promise, Propose, Voted, Reject, Heartbeat, Fetch, Forward)
-    exempt_from: ClassVar[Mapping[str, str]] = {"slow replicas": "every command waits for the slots of every replica"}
+    exempt_from: ClassVar[Mapping[str, str]] = {
+        "slow replicas": "every command waits for the slots of every replica",
+        "one-way cuts": "one peer's suspicion revokes an owner, so a few broken links keep all owners revoked",
+    }
     durable = ("next_slot", "promises", "votes")
 
     @classmethod
@@ -192,7 +205,7 @@ class Mencius(Replica):
         self.lanes: dict[Key | None, list[int]] = {}  # ordered but unexecuted slots, by ``_lane``
         self.sessions = Sessions()
         self.reported = 0  # the highest ``first_undecided`` among the peers at this replica's last heartbeat
-        self.fetching = False
+        self.fetching: set[int] = set()  # the owners for whose slots a Fetch is in flight
         # Revoker.
         self.heard = {peer: Heartbeat(peer, peer) for peer in self.others}
         self.silent: set[int] = set()  # the peers whose heartbeats have stopped or lag
@@ -217,7 +230,7 @@ class Mencius(Replica):
             self._watch(ctx, peer)
 
     def recover(self, ctx: Context, disk: Mapping[Any, Any]) -> None:
-        """Restore the promises, votes and saved decisions. An own slot without a vote was skipped."""
+        """Restore the promises, votes and saved decisions (section 4.5). An own slot without a vote was skipped."""
         self.skipped_from = self.next_slot = self.announced = self.overdue = disk.get("next", self.me)
         self.promises = [disk.get(("promise", owner), first) for owner, first in enumerate(self.promises)]
         for slot in sorted(key for key in disk if isinstance(key, int)):
@@ -238,15 +251,17 @@ class Mencius(Replica):
 
     def on_timer(self, ctx: Context, name: TimerName) -> None:
         """Handle the timers "retry", "skips" and "heartbeat", and the timer ("suspect", peer) of a silent peer."""
-        if isinstance(name, tuple):
+        if name == "heartbeat":
+            self._tick(ctx)
+        elif name == "retry":
+            self._retry(ctx)
+        elif name == "skips":
+            if self.announced < self.next_slot:
+                self._announce(ctx)
+        elif isinstance(name, tuple):
             ctx.note("suspected")
             self.silent.add(name[1])
-        if name == "retry":
-            self._retry(ctx)
-        elif name != "skips":
-            self._tick(ctx)
-        elif self.announced < self.next_slot:
-            self._announce(ctx)
+            self._tick(ctx)  # tell the peers, and revoke without waiting for the next heartbeat
 
     def _tick(self, ctx: Context) -> None:
         self.horizons = [*self.horizons[1:], self.horizon]
@@ -266,7 +281,8 @@ class Mencius(Replica):
         if self.frontier[self.me] < min(self.overdue, self.promises[self.me][1]) and self._may_revoke(self.me):
             self._revoke(ctx, self.me, self.promises[self.me][1])
         self._suggest_again(ctx)
-        self.overdue, self.turns, self.fetching = self.next_slot, 0, False
+        self.overdue, self.turns = self.next_slot, 0
+        self.fetching.clear()
         queued, self.queue = self.queue, []
         for command in ctx.throttle(queued):
             self.on_request(ctx, command)
@@ -275,19 +291,28 @@ class Mencius(Replica):
             ctx.persist("saved", self.saved)
         ctx.set_timer("retry", ns(self.options.retry_ms), ns(1.25 * self.options.retry_ms))  # jitter ends duels
 
-    # --- suggesting and skipping (Rules 1 and 2) ----------------------------------------------------------------------
+    # --- suggesting and skipping (section 4.3, Rules 1 and 2; section 4.4) --------------------------------------------
 
     def on_request(self, ctx: Context, command: Command) -> None:
-        """Suggest a command, unless this replica lacks a majority or a broken link keeps its slots revoked."""
+        """Suggest a command. Forward it if this replica lacks a majority or a broken link keeps its slots revoked."""
         suspects = self._suspects()
-        if not self._can_reach_majority(suspects):
-            self.queue.append(command)
-        elif suspects and self.next_slot >= self.horizon + self.cluster.size and not self.sessions.executed(command):
-            peers = [peer for peer in self.cluster.nearest(self.me)[1:] if peer not in suspects]
-            ctx.send_unsynced(min(peers, key=lambda peer: len(self.heard[peer].suspects)), Forward(command))
-            self.queue.append(command)
-        else:
+        if not suspects or self.sessions.executed(command):
             self._submit(ctx, command)
+            return
+        has_majority, deputy = self._can_reach_majority(suspects), self._deputy(suspects)
+        is_revoked = self.next_slot >= self.horizon + self.cluster.size
+        if has_majority and (deputy is None or not is_revoked):
+            self._submit(ctx, command)
+            return
+        self.queue.append(command)
+        if deputy is not None:
+            ctx.send_unsynced(deputy, Forward(command))
+
+    def _deputy(self, suspects: tuple[int, ...]) -> int | None:
+        """Return the nearest of the best connected peers, unless it lacks a majority too."""
+        peers = [peer for peer in self.cluster.nearest(self.me)[1:] if peer not in suspects]
+        able = [peer for peer in peers if self._can_reach_majority(self.heard[peer].suspects)]
+        return min(able, key=lambda peer: len(self.heard[peer].suspects), default=None)
 
     def on_forward(self, ctx: Context, source: int, message: Forward) -> None:
         """Suggest a peer's command. It is never forwarded a second time."""
@@ -377,7 +402,7 @@ class Mencius(Replica):
                 ctx.broadcast_unsynced(self.others, Chosen(slot))
                 self._learn(ctx, [(slot, self.suggestions[slot])])
 
-    # --- learning and execution ---------------------------------------------------------------------------------------
+    # --- learning and execution (section 5) ---------------------------------------------------------------------------
 
     def on_chosen(self, ctx: Context, source: int, message: Chosen) -> None:
         """Learn a suggestion. A replica that has missed it catches up later."""
@@ -385,11 +410,17 @@ class Mencius(Replica):
             self._learn(ctx, [(message.slot, self.suggestions[message.slot])])
 
     def on_learn(self, ctx: Context, source: int, message: Learn) -> None:
-        """Learn decisions. This replica must not suggest in its own slots among them, which were revoked."""
-        self.fetching = False
+        """Learn decisions. This replica must not suggest in its own slots among them, which were revoked.
+
+        A chunk that fills no gap is not followed by a Fetch, because a duplicate would start a second series of them.
+        """
+        before = list(self.frontier)
         own = [slot for slot, _ in message.values if slot % self.cluster.size == self.me]
         self._skip_to(ctx, max(own, default=-1) + 1)
         self._learn(ctx, message.values)
+        for owner in sorted(self.fetching):
+            if self.frontier[owner] > before[owner]:
+                self._fetch(ctx, owner)
 
     def _learn_skips(self, ctx: Context, start: int, end: int) -> None:
         first = max(start, self.frontier[start % self.cluster.size])
@@ -493,22 +524,32 @@ class Mencius(Replica):
         return {peer: beat.first_undecided for peer, beat in self.heard.items() if peer not in suspects}
 
     def _catch_up(self, ctx: Context) -> None:
-        """Fetch decisions that a peer has had for a heartbeat interval, from the nearest peer that has them."""
-        start, progress = min(self.frontier), self._peer_progress()
-        ahead = [peer for peer in self.cluster.nearest(self.me) if progress.get(peer, 0) > start]
-        if ahead and start < self.reported and not self.fetching:
-            self.fetching = True
+        """Fetch decisions that a peer has had for a heartbeat interval. One chunk per owner can be in flight."""
+        for owner in range(self.cluster.size):
+            if owner not in self.fetching:
+                self._fetch(ctx, owner)
+        self.reported = max(self._peer_progress().values(), default=0)
+
+    def _fetch(self, ctx: Context, owner: int) -> None:
+        """Request the owner's next chunk, if any. Prefer the owner to the nearest peer, which spreads the load."""
+        self.fetching.discard(owner)
+        start = self.frontier[owner]
+        if start >= self.reported:
+            return
+        progress = self._peer_progress()
+        ahead = [peer for peer in (owner, *self.cluster.nearest(self.me)) if progress.get(peer, 0) > start]
+        if ahead:
+            self.fetching.add(owner)
             ctx.send_unsynced(ahead[0], Fetch(start))
-        self.reported = max(progress.values(), default=0)
 
     def on_fetch(self, ctx: Context, source: int, message: Fetch) -> None:
         """Send one chunk of decisions. It waits for the disk, because it may include this replica's skips."""
-        end = min(max(self.frontier), message.start + 1 + chunk_bytes(ctx) // command_bytes(NOOP))
-        values = [(slot, self.chosen[slot]) for slot in range(message.start, end) if slot in self.chosen]
+        decided = self._block(message.start, self.frontier[message.start % self.cluster.size])
+        values = [(slot, self.chosen[slot]) for slot in decided[: 1 + chunk_bytes(ctx) // command_bytes(NOOP)]]
         count = count_fitting([command for _, command in values], chunk_bytes(ctx))
         ctx.send_catch_up(source, Learn(tuple(values[:count])), synced=True)
 
-    # --- revocation (Rule 3) ------------------------------------------------------------------------------------------
+    # --- revocation (section 4.2; section 4.3, Rule 3) ----------------------------------------------------------------
 
     def _revoke_suspects(self, ctx: Context) -> None:
         """Keep between beta and twice beta slots revoked in advance (Optimization 3).

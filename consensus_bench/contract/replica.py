@@ -19,7 +19,7 @@ NS_PER_MS: Final = 1_000_000
 INVARIANTS: Final = (
     "durable decisions", "durable no-ops", "durable state", "votes", "elections", "safe proposals", "reads",
     "conflicts", "fresh instances", "current ballots", "restarted leaders", "steady state", "healthy sites",
-    "slow replicas",
+    "slow replicas", "one-way cuts",
 )  # fmt: skip
 """The checks of ``soak`` that assume a particular design, and that a protocol may list in ``Replica.exempt_from``."""
 

@@ -5,14 +5,24 @@ test_mutants.py describes the class attributes.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from functools import reduce
 from typing import Any
 
 from msgspec.structs import replace
 
-from consensus_bench.contract import Ballot, Cluster, Command, Context
-from consensus_bench.protocols.atlas import Accept, Accepted, Atlas, Collect, Collected, Recover, Votes
+from consensus_bench.contract import Ballot, Cluster, Command, Context, Key
+from consensus_bench.protocols.atlas import (
+    Accept,
+    Accepted,
+    Atlas,
+    Collect,
+    Collected,
+    ReadReply,
+    Recover,
+    Votes,
+    _Read,
+)
 from consensus_bench.protocols.toolkit import ConflictIndex, Dependencies, InstanceId, majority, union
 
 
@@ -190,7 +200,7 @@ class ExecutesARetryAgain(_Mutant):
 
     __slots__ = ()
 
-    def _execute(self, ctx: Context, commands: Iterable[Command]) -> None:
+    def _execute(self, ctx: Context, commands: Sequence[Command]) -> None:
         for command in commands:
             if self.sessions.executed(command):
                 ctx.execute(command)
@@ -299,6 +309,56 @@ class RecoversWithoutAskingAgain(_Mutant):
             self._learn_proposal(ctx, message.proposal)
             current.request = replace(current.request, proposal=message.proposal)
         super().on_votes(ctx, source, message)
+
+
+# --- quorum reads -----------------------------------------------------------------------------------------------------
+
+
+class ReadsWithAMinority(_Mutant):
+    """Reads with the reports of f + 1 replicas."""
+
+    __slots__ = ()
+
+    def _can_read(self, read: _Read) -> bool:
+        return sum(self.graph.all_executed(read.command, deps) for deps in read.reports.values()) > self.options.f
+
+
+class ReadsBeforeTheReportedWrites(_Mutant):
+    """Reads as soon as a majority has reported."""
+
+    __slots__ = ()
+
+    def _can_read(self, read: _Read) -> bool:
+        return len(read.reports) >= majority(self.cluster.size)
+
+
+class ReportsOnlyDecidedWrites(_Mutant):
+    """Does not tell a reader of the writes whose decision it lacks."""
+
+    __slots__ = ()
+
+    def _latest_writes(self, key: Key) -> Dependencies:
+        return tuple(map(min, super()._latest_writes(key), self.decided))
+
+
+class ReadsAmidExecutions(_Mutant):
+    """Serves reads after each command, when the graph already counts the following ones as executed."""
+
+    __slots__ = ()
+
+    def _execute(self, ctx: Context, commands: Sequence[Command]) -> None:
+        for command in commands:
+            super()._execute(ctx, [command])
+
+
+class CountsRepliesToAnotherRead(_Mutant):
+    """Counts a reply for all pending reads of its key, including those that began after it was sent."""
+
+    __slots__ = ()
+
+    def on_read_reply(self, ctx: Context, source: int, message: ReadReply) -> None:
+        for request in list(self.reads.get(message.key, ())):
+            super().on_read_reply(ctx, source, replace(message, request=request))
 
 
 MUTANTS = ()

@@ -17,6 +17,7 @@ from hypothesis import strategies as st
 
 from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.explorer.campaign import explore
+from consensus_bench.checking.harness.events import Event
 from consensus_bench.checking.harness.execution import Execution
 from consensus_bench.checking.harness.manual import ManualNetwork, ViolationFound
 from consensus_bench.contract import NOOP, Cluster, Command, ConfigError
@@ -26,6 +27,7 @@ from consensus_bench.protocols.toolkit import InstanceId, union
 
 A, B, B2 = Command(0, 1, "swap", "x", 1), Command(1, 1, "swap", "x", 2), Command(2, 1, "swap", "x", 3)
 OTHER_KEY = Command(3, 1, "swap", "y", 4)
+READ, READ2 = Command(4, 1, "get", "x"), Command(5, 1, "get", "x")
 FIRST = (0, 0)
 """The first instance of replica 0."""
 SIZES = [(3, 1), (4, 1), (5, 1), (5, 2), (6, 1), (6, 2), (7, 1), (7, 2), (7, 3), (8, 3)]
@@ -35,7 +37,7 @@ class Network(ManualNetwork):
     """Runs one instance at a time. Decisions stay with the replica that makes them until ``finish``."""
 
     def __init__(self, size: int, f: int, protocol: type[Atlas] = Atlas) -> None:
-        super().__init__("atlas", {"f": f}, size, (A, B, B2, OTHER_KEY), strict=True)
+        super().__init__("atlas", {"f": f, "reads": "quorum"}, size, (A, B, B2, OTHER_KEY, READ, READ2), strict=True)
         options = make_options(protocol, self.settings, size)
         self.execution = Execution(protocol, options, Cluster(size), self.commands, record_trace=False)
         self.execution.start()
@@ -45,6 +47,14 @@ class Network(ManualNetwork):
 
     def __getitem__(self, number: int) -> Any:
         return self.replica(number)
+
+    @property
+    def replicas(self) -> list[Any]:
+        return [self[me] for me in range(self.size)]
+
+    def read(self, me: int, among: Collection[int], command: Command = READ) -> None:
+        self.submit(me, command)
+        self.settle(lambda e: e.kind in ("ReadQuery", "ReadReply") and {e.source, e.to} <= set(among))
 
     def run(self, instance: InstanceId, among: Collection[int], keep: Collection[str] = ()) -> None:
         """Deliver the instance's messages within a group, except the types in ``keep`` and those of older attempts."""
@@ -89,7 +99,7 @@ class Network(ManualNetwork):
         replicas = range(self.size)
         for turn in range(100):
             self.settle(lambda _: True)
-            is_busy = any(self[me].votes or self[me].waiting or self[me].graph.nodes for me in replicas)
+            is_busy = any(each.votes or each.waiting or each.reads or each.graph.nodes for each in self.replicas)
             if not is_busy and all(self[me].log == self[0].log for me in replicas):
                 return {commit.command for commit in self[0].log.values()}
             for _ in range(4):
@@ -283,6 +293,55 @@ def a_client_retries_elsewhere(net: Network) -> None:
     assert net.finish() == {A} and len(net[2].log) == 2
 
 
+def a_read_asks_a_minority(net: Network) -> None:
+    net.propose(0, A, among=range(3))
+    net.read(4, among={3, 4})
+    assert net[4].reads
+
+
+def a_read_meets_one_witness(net: Network, restarts: bool = False) -> None:
+    """Only the coordinator knows the decision, and it has responded."""
+    net.propose(0, A, among={0, 1})
+    if restarts:
+        net.crash(1)
+    net.read(2, among={1, 2})
+    assert net[2].reads
+
+
+def a_read_meets_a_restarted_witness(net: Network) -> None:
+    a_read_meets_one_witness(net, restarts=True)
+
+
+def a_read_meets_one_witness_of_a_recovery(net: Network) -> None:
+    """Replica 2 first sees the write in its recovery. Only another read has returned it."""
+    net.propose(0, A, among={0, 3})
+    net.recover(3, among={2, 3, 4})
+    net.read(3, among={2, 3, 4}, command=READ2)
+    net.crash(0)
+    net.read(1, among={0, 1, 2})
+    assert not net[3].reads and net[1].reads
+
+
+def two_writes_execute_at_once(net: Network) -> None:
+    net.propose(0, A, among=range(3))
+    net.propose(0, B, among=range(3))
+    net.read(2, among={1, 2})
+    net.deliver(0, 2, "Decided", nth=2)
+    net.deliver(0, 2, "Decided", nth=1)
+    assert not net[2].reads
+
+
+def the_reply_to_an_earlier_read_arrives(net: Network) -> None:
+    """The reader has restarted in between."""
+    net.submit(2, READ)
+    net.deliver(2, 1, "ReadQuery")
+    net.crash(2)
+    net.propose(0, A, among={0, 1})
+    net.submit(2, READ2)
+    net.deliver(1, 2, "ReadReply")
+    assert net[2].reads
+
+
 Schedule = Callable[[Network], None]
 KILLS: list[tuple[type[Atlas], Schedule, int, int]] = [
     (mutants.HasNoThreshold, too_few_report_a_dependency, 5, 2),
@@ -312,6 +371,13 @@ KILLS: list[tuple[type[Atlas], Schedule, int, int]] = [
     (mutants.RestartReusesInstances, the_coordinator_restarts_and_proposes, 3, 1),
     (mutants.RecoversWithoutAskingAgain, the_recoverer_does_not_know_the_command, 3, 1),
     (mutants.ExecutesARetryAgain, a_client_retries_elsewhere, 3, 1),
+    (mutants.ReadsWithAMinority, a_read_asks_a_minority, 5, 1),
+    (mutants.ReadsBeforeTheReportedWrites, a_read_meets_one_witness, 3, 1),
+    (mutants.ReportsOnlyDecidedWrites, a_read_meets_one_witness, 3, 1),
+    (mutants.RestartForgetsConflicts, a_read_meets_a_restarted_witness, 3, 1),
+    (mutants.ReportsOnlyDecidedWrites, a_read_meets_one_witness_of_a_recovery, 5, 2),
+    (mutants.ReadsAmidExecutions, two_writes_execute_at_once, 3, 1),
+    (mutants.CountsRepliesToAnotherRead, the_reply_to_an_earlier_read_arrives, 3, 1),
 ]
 
 
@@ -326,7 +392,7 @@ def test_atlas_survives_a_schedule(schedule: Schedule, size: int, f: int) -> Non
 def test_a_schedule_kills_its_mutant(mutant: type[Atlas], schedule: Schedule, size: int, f: int) -> None:
     """The checkers report the violation. An exception in the mutant does not count."""
     net = Network(size, f, mutant)
-    with pytest.raises(ViolationFound, match=r"^(agreement|exactly once|dependencies)"):
+    with pytest.raises(ViolationFound, match=r"^(agreement|exactly once|dependencies|linearizability)"):
         schedule(net)
 
 
@@ -362,6 +428,36 @@ def test_a_command_that_nobody_received_becomes_a_noop_and_is_submitted_again(si
     net.crash(2)
     assert net.finish() == {NOOP, OTHER_KEY, A}
     assert [net[0].log[0, number].command for number in range(3)] == [NOOP, OTHER_KEY, A]
+
+
+@pytest.mark.parametrize(("size", "f"), SIZES)
+def test_a_read_needs_a_majority_and_no_instance(size: int, f: int) -> None:
+    net = Network(size, f)
+    net.read(0, among=range(size // 2))
+    assert net[0].reads
+    net.read(0, among=range(size // 2 + 1))
+    assert not net[0].reads and net.finish() == set()
+
+
+def test_a_read_does_not_wait_for_a_write_that_a_majority_has_missed() -> None:
+    net = Network(3, 1)
+    net.propose(0, A)
+    net.read(2, among={0, 2})
+    assert net[2].reads
+    net.read(2, among={1, 2})
+    assert not net[2].reads
+
+
+def test_a_read_outlives_a_reported_write_that_a_restart_erases() -> None:
+    net = Network(3, 1)
+    net._take(Event("request", 0, A, durable=False))
+    net.submit(2, READ)
+    net._take(Event("deliver", 0, (2, net.execution.messages[-1]), durable=False))
+    net.deliver(0, 2, "ReadReply")
+    assert net[2].reads["x"][READ.client, READ.sequence].reports[0] == (0, -1, -1)
+    net.crash(0)
+    net.read(2, among={0, 2})
+    assert not net[2].reads
 
 
 def test_a_replica_that_missed_the_command_ignores_its_short_messages_and_fetches_it() -> None:

@@ -18,7 +18,7 @@ from consensus_bench.checking.harness.execution import Execution
 from consensus_bench.checking.harness.manual import ManualNetwork, ViolationFound
 from consensus_bench.contract import NOOP, Cluster, Command, ConfigError
 from consensus_bench.contract.registry import make_options
-from consensus_bench.protocols.mencius import Mencius
+from consensus_bench.protocols.mencius import Fetch, Heartbeat, Mencius
 
 A, B = Command(0, 1, "swap", "x", 1), Command(1, 1, "swap", "x", 2)
 READ, READ2 = Command(2, 1, "get", "x"), Command(3, 1, "get", "x")
@@ -471,3 +471,37 @@ def test_one_revocation_is_safe_in_every_order(
     report = explore("mencius", bounds)
     assert (report.extent, report.states, report.missing) == ("closed", states, [])
     assert explore(f"{mutants.__file__}:{mutant}", bounds).extent == "violated"
+
+
+# --- forwarding and catch-up ------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(("lost_by_the_peer", "forwards"), [((), True), ((2, 3, 4), False)])
+def test_a_replica_without_a_majority_forwards_only_to_a_peer_with_one(
+    lost_by_the_peer: tuple[int, ...], forwards: bool
+) -> None:
+    net = Network(5)
+    for peer in (2, 3, 4):
+        net.fire(0, ("suspect", peer))
+    for peer in lost_by_the_peer:
+        net.fire(1, ("suspect", peer))
+    net.flush(1, 0, "Heartbeat")
+    net.submit(0, A)
+    assert [e.to for e in net.in_flight() if e.kind in ("Forward", "Suggest")] == [1] * forwards
+    assert net.finish() == {A}
+
+
+def test_a_chunk_is_followed_by_one_fetch_even_if_it_is_duplicated(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("consensus_bench.protocols.mencius.chunk_bytes", lambda _: 1)
+    net = Network()
+    for command in OTHER[:3]:
+        net.suggest(0, command, voters={1})
+    net.lose()
+    net[2].reported = 7
+    net[2].heard[0] = Heartbeat(0, 0, first_undecided=7)
+    net.fire(2, "heartbeat")
+    net.deliver(2, 0, "Fetch")
+    net.lose(among={0, 2}, keep={"Learn"})
+    net.duplicate(0, 2, "Learn")
+    net.deliver(0, 2, "Learn")
+    assert [net.execution.messages[e.number - 1] for e in net.in_flight() if e.kind == "Fetch"] == [Fetch(3)]

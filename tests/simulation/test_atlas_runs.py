@@ -10,7 +10,10 @@ import pytest
 from group_runs import run
 from test_closed_form import geography_of, quorum_ms
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import make_options
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.protocols.atlas import Atlas
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
@@ -91,3 +94,39 @@ def test_the_healthy_sites_resume(f: int, faults: list[str], healthy: list[int])
     for site in healthy:
         late_ms = latencies_ms(world, site, since_s=9)
         assert len(late_ms) >= 8 and max(late_ms) < 1000
+
+
+STAR = "partition:us-west-2|eu-west-1|ap-northeast-1|ap-southeast-1@1"
+"""Only the first replica keeps a majority."""
+
+
+def test_the_best_reads_take_one_round_trip_to_a_majority() -> None:
+    keys = {"read_by": "best", "read_percent": 100, "profile": "zero", "jitter": "none", "local_rtt_ms": 0.0}
+    world = run("atlas", {"f": 2}, clients=1, duration=1, warmup=0, **keys).world
+    for site in range(5):
+        assert np.unique(latencies_ms(world, site)) == pytest.approx([quorum_ms(world.settings.geography, site, 3)])
+
+
+@pytest.mark.parametrize("mode", ["lease", "index", "local"])
+def test_a_read_mode_that_atlas_lacks_applies_only_to_the_others(mode: str) -> None:
+    setup = prepare(make_scenario({"protocols": ["raft", "atlas"], "read_by": mode}))
+    assert [entry.all_options(5).reads for entry in setup.entries] == [mode, "log"]
+    with pytest.raises(ConfigError, match="does not apply"):
+        prepare(make_scenario({"protocols": ["atlas"], "read_by": mode}))
+
+
+@pytest.mark.slow
+def test_a_replica_without_a_majority_passes_its_reads_to_a_peer() -> None:
+    world = checked(2, read_by="quorum", read_percent=80, duration=10, client_timeout_ms=30_000, faults=[STAR])
+    for site in range(5):
+        late_ms = latencies_ms(world, site, since_s=6)
+        assert len(late_ms) >= 4 and max(late_ms) < 1500
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("protocol", "since_s"), [("atlas", 11), ("mencius", 14)])
+def test_catch_up_keeps_a_slow_network_busy(protocol: str, since_s: int) -> None:
+    keys = {"rate": 110, "size": 4000, "profile": {"bandwidth_mbps": 5}, "conflict": 10, "client_timeout_ms": 30_000}
+    outcome = run(protocol, duration=since_s + 1, warmup=1, faults=["crash:ap-southeast-1@2+3"], **keys)
+    assert outcome.problems == []
+    assert max(latencies_ms(outcome.world, 4, since_s)) < 1000

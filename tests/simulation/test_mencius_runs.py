@@ -8,7 +8,7 @@ import msgspec
 import numpy as np
 import pytest
 from group_runs import run
-from test_atlas_runs import latencies_ms
+from test_atlas_runs import STAR, latencies_ms
 from test_closed_form import geography_of, quorum_ms
 
 from consensus_bench.protocols.mencius import Mencius
@@ -74,3 +74,12 @@ def test_a_replica_that_falls_ever_further_behind_is_revoked() -> None:
     for site in range(1, 5):
         late_ms = latencies_ms(outcome.world, site, since_s=9)
         assert len(late_ms) >= 20 and np.median(late_ms) < 300
+
+
+@pytest.mark.slow
+def test_replicas_without_a_majority_forward_to_the_peer_that_has_one() -> None:
+    outcome = run("mencius", clients=1, duration=10, client_timeout_ms=30_000, faults=[STAR])
+    assert outcome.problems == []
+    for site in range(5):
+        late_ms = latencies_ms(outcome.world, site, since_s=7)
+        assert len(late_ms) >= 8 and max(late_ms) < 500

@@ -34,6 +34,7 @@ CONTENDERS: Final = (
     Contender("Multi-Paxos", "multi-paxos"),
     Contender("Raft", "raft"),
     Contender("Mencius", "mencius"),
+    Contender("Mencius, in order", "mencius", {"out_of_order": False}),
     Contender("EPaxos", "epaxos"),
     Contender("EPaxos with TOQ", "epaxos", {"rules": "sosp13", "toq": True}),
     Contender("Atlas, f = 2", "atlas", {"f": 2}),
@@ -70,11 +71,13 @@ Bold values are within 5 % of the lowest among the protocols that tolerate the s
 
 ## Options
 
-| Row | Differs from the defaults |
+| Row | Options |
 |---|---|
+| Mencius | The default, out-of-order commit, which is optional in the paper |
+| Mencius, in order | `out_of_order = false`, which the paper calls plain Mencius |
 | EPaxos with TOQ | `rules = "sosp13"` and `toq = true`. It needs synchronized clocks, and its recovery [may block](../../docs/epaxos.md#off-by-default) after two crashes. |
 | Flexible Paxos | `multi-paxos` with `phase1_quorum = 4`, `phase2_quorum = 2` and the leader in us-west-2, its best site |
-| Atlas | `f` |
+| Atlas | `f`. Like EPaxos, it executes in this project's [pairwise order](../../docs/epaxos.md#execution) instead of the paper's. |
 """  # noqa: E501
 
 

@@ -23,7 +23,7 @@ import msgspec
 from consensus_bench.checking.random_runs.random_run import ScheduleViolated
 from consensus_bench.checking.soak.failures import Failure, describe
 from consensus_bench.checking.soak.faults import FAULT_MODEL
-from consensus_bench.checking.soak.liveness_scenarios import KINDS, draw_liveness
+from consensus_bench.checking.soak.liveness_scenarios import ALL_KINDS, draw_liveness
 from consensus_bench.checking.soak.pairs import count_pairs, never_reached
 from consensus_bench.checking.soak.run import Verdict, run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed, check_fixed, draw, possible_pairs
@@ -241,7 +241,7 @@ def _not_checked(soak: Soak, verdicts: Sequence[Verdict]) -> dict[str, list[str]
     ran = {verdict.liveness_scenario for verdict in verdicts}
     gaps = {
         "unsupported by the protocol": [feature for feature, has, _ in FAULT_MODEL if not has(protocol)],
-        "liveness scenarios that no seed ran": [kind for kind in KINDS if kind not in ran],
+        "liveness scenarios that no seed ran": [kind for kind in ALL_KINDS if kind not in ran],
         "options that are not drawn": [name for name in options if "unsafe_" not in name],
     }
     expects_conflicts = protocol.decides == "graph" and "conflicts" not in protocol.exempt_from

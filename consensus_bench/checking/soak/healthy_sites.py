@@ -22,7 +22,10 @@ if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
 
 HEALTHY_SITES: Final = "healthy sites"
+ONE_WAY_CUTS: Final = "one-way-cuts"
 _SLOW_REPLICAS: Final = "slow replicas"
+_PARTS: Final = {"slow-replica": _SLOW_REPLICAS, ONE_WAY_CUTS: "one-way cuts"}
+"""By scenario name: the part of the check from which a protocol can be exempt on its own."""
 _FAILOVER_RTTS: Final = 10
 """The round trips that an election or recovery, and then the operation itself, may add to the timeouts."""
 _MAX_SPLIT_VOTES: Final = 3
@@ -55,6 +58,7 @@ REQUIREMENTS: Final = {
     "large-snapshot": _Requirement(no_election=True),
     "backlog-after-outage": _Requirement(backlog=True),
     "catch-up-of-small-commands": _Requirement(catches_up=True, no_election=True),
+    ONE_WAY_CUTS: _Requirement(),
 }
 """By scenario name. The first two are not drawn, but saved scenarios can name them."""
 
@@ -67,7 +71,7 @@ def patience_ns(scenario: Scenario, options: Options) -> int:
 def check_healthy_sites(scenario: Scenario, world: SoakWorld, table: Table) -> Check:
     """Check the requirements of the scenario, if its name has any. All operations must have completed."""
     required = REQUIREMENTS.get(scenario.name)
-    invariant = _SLOW_REPLICAS if scenario.name == "slow-replica" else HEALTHY_SITES
+    invariant = _PARTS.get(scenario.name, HEALTHY_SITES)
     if required is None or not scenario.faults or world.protocol.exempt_from.keys() & {HEALTHY_SITES, invariant}:
         return Check(HEALTHY_SITES, "holds", 0, "not required")
     detail = (
@@ -97,7 +101,7 @@ def _slow_site(scenario: Scenario, required: _Requirement, world: SoakWorld, tab
     import numpy as np
 
     fault, options = scenario.faults[0], world.options
-    faulty = fault.target.rpartition(">")[2].split(",")
+    faulty = [] if scenario.name == ONE_WAY_CUTS else fault.target.rpartition(">")[2].split(",")
     low, high = map(ns, options.election_timeout_ms)
     batching = 2 * ns(getattr(options, "batch_ms", 0.0))
     failover = (2 + _split_votes(world)) * high + _FAILOVER_RTTS * world.rtt_ns() + batching

@@ -1,5 +1,5 @@
-"""Generates scenarios that target liveness bugs. In a soak test, two of three seeds run a liveness scenario after
-their random scenario. Those that do not apply to the protocol are skipped.
+"""Generates scenarios that target liveness bugs. In a soak test, a seed runs one liveness scenario after its random
+scenario. Those that do not apply to the protocol are skipped.
 
 Random faults under a light load hide liveness bugs: clients retry dropped requests, a disk repair finishes once the
 load is low, and every partition heals. Most scenarios here rule out one of these ways to recover. The result is an
@@ -9,7 +9,7 @@ ordinary ``Scenario``, which is checked, saved and shrunk like any other.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from itertools import combinations
+from itertools import combinations, permutations
 from random import Random
 from typing import Any, Final, Literal, TypeAlias
 
@@ -25,6 +25,7 @@ from consensus_bench.checking.soak.bad_replica import (
 )
 from consensus_bench.checking.soak.checks import SETTLE_TIMEOUTS, SLOW_RETRY_RTTS
 from consensus_bench.checking.soak.faults import changes_members
+from consensus_bench.checking.soak.healthy_sites import ONE_WAY_CUTS
 from consensus_bench.checking.soak.roles import ROLES
 from consensus_bench.checking.soak.scenarios import (
     MEMBERS_CHANGED,
@@ -54,7 +55,7 @@ from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology import load_topology
 
 EVERY: Final = 3
-"""Seeds that are a multiple of this cycle through ``KINDS``. The seed after each has a bad replica."""
+"""Seeds that are a multiple of this cycle through ``KINDS``. The next has a bad replica, the last one-way cuts."""
 LIMITS: Final = frozenset(
     {"window", "queue_limit", "phase1_quorum", "phase2_quorum", "first_members", "epochs", "execution_order", *ROLES}
     | {"max_append_entries", "commit_notice_ms"}
@@ -326,9 +327,8 @@ def _bad_replica(builder: _ScenarioBuilder, draw_faults: _DrawFaults) -> Scenari
     if not builder.tolerates_gray_failures:
         return None
     random, (bad, *healthy) = builder.random, builder.sites
-    defaults = builder.protocol.options_type()
-    timers = {name: getattr(defaults, name) for name in ("election_timeout_ms", "heartbeat_ms", "retry_ms")}
-    timeout_ms = defaults.election_timeout_ms[1]
+    timers = _default_timers(builder)
+    timeout_ms = timers["election_timeout_ms"][1]
     lasting = (SETTLING_TIMEOUTS + _JUDGED_TIMEOUTS) * timeout_ms / builder.rtt_ms
     when = {"at": builder.time(FAULT_RTTS), "duration": builder.time(lasting)}
     faults = draw_faults(random, builder.sites, when)
@@ -364,6 +364,35 @@ def _with_any_roles(scenario: Scenario, builder: _ScenarioBuilder) -> Scenario:
         client_sites=tuple(site for site in scenario.client_sites if site not in witnesses),
         options={builder.label: scenario.options[builder.label] | roles},
     )
+
+
+def _one_way_cuts(builder: _ScenarioBuilder) -> Scenario | None:
+    """Links fail in one direction, often in a ring. No replica loses more peers than the protocol tolerates crashes.
+
+    Clients do not retry, so there must be no leader: a follower that is cut off from it could not serve them.
+    """
+    if builder.protocol.has_leader:
+        return None
+    random, sites = builder.random, builder.sites
+    links = list(permutations(sites, 2))
+    random.shuffle(links)
+    ring = list(zip(sites, (*sites[1:], sites[0]), strict=True)) if random.random() < 0.5 else []
+    timers = _default_timers(builder)
+    lasting = (SETTLING_TIMEOUTS + _JUDGED_TIMEOUTS) * timers["election_timeout_ms"][1] / builder.rtt_ms
+    lost: dict[str, set[str]] = {site: set() for site in sites}
+    faults = []
+    for a, b in ring + links[: random.randint(1, len(links))]:
+        if b not in lost[a] and max(len(lost[a]), len(lost[b])) < builder.minority:
+            lost[a].add(b)
+            lost[b].add(a)
+            faults.append(Partition(target=f"{a}>{b}", at=builder.time(FAULT_RTTS), duration=builder.time(lasting)))
+    workload = Workload(rate=4.0 * len(sites), reads=random.choice((0.0, 0.5)), conflict=random.choice((0.0, 25.0)))
+    return builder.scenario(faults, workload, sites, lasting, 2000 * BOUND_S, **timers)
+
+
+def _default_timers(builder: _ScenarioBuilder) -> dict[str, Any]:
+    defaults = builder.protocol.options_type()
+    return {name: getattr(defaults, name) for name in ("election_timeout_ms", "heartbeat_ms", "retry_ms")}
 
 
 def _catch_up_on_slow_link(builder: _ScenarioBuilder) -> Scenario | None:
@@ -446,6 +475,8 @@ KINDS: Final[dict[str, Callable[[_ScenarioBuilder], Scenario | None]]] = {
     "catch-up-of-small-commands": _catch_up_of_small_commands,
 }
 """The scenario builders. Each returns None if its scenario does not apply to the protocol."""
+ALL_KINDS: Final = KINDS | {ONE_WAY_CUTS: _one_way_cuts}
+"""Also the kind that has seeds of its own. Adding one to ``KINDS`` changes the scenarios of existing seeds."""
 _SIZES: Final = (3, 5, 5, 7, 7)
 _SMALL_SIZES: Final = {"large-snapshot": (3,), "backlog-after-outage": (3, 5), "catch-up-of-small-commands": (3,)}
 """The cluster sizes of the scenarios that have many operations."""
@@ -481,13 +512,13 @@ def _with_roles(scenario: Scenario, builder: _ScenarioBuilder) -> Scenario:
 def draw_liveness(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario | None:
     """Return the liveness scenario of ``seed``, named after its kind, or None."""
     turn, place = divmod(seed, EVERY)
-    kinds = list(KINDS) if place == 0 else [BAD_LINKS, BAD_MACHINE]
+    kinds = (list(KINDS), [BAD_LINKS, BAD_MACHINE], [ONE_WAY_CUTS])[place]
     kind = kinds[turn % len(kinds)]
-    if place > 1 or (LIMITS.difference(ROLES) if kind == "leases" else LIMITS) & fixed.options.keys():
+    if (LIMITS.difference(ROLES) if kind == "leases" else LIMITS) & fixed.options.keys():
         return None
     random = plain_stream(seed, "soak", "liveness")
     builder = _ScenarioBuilder(protocol, seed, fixed, random, _SMALL_SIZES.get(kind, _SIZES))
-    scenario = KINDS[kind](builder) if builder.minority or kind == "leases" else None
+    scenario = ALL_KINDS[kind](builder) if builder.minority or kind == "leases" else None
     if scenario is None:
         return None
     scenario = msgspec.structs.replace(scenario, name=kind)

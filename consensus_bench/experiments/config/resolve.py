@@ -45,7 +45,7 @@ from consensus_bench.experiments.config.roles import (
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, MIN_REPLICAS, Scenario, type_hints
 from consensus_bench.experiments.config.shared_settings import DEFAULT_PROTOCOLS
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.upgrades.releases import default_values
+from consensus_bench.experiments.upgrades.releases import IGNORED_SHARED_VALUES, default_values
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.inputs.workloads.reading import announce_reading
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
@@ -327,8 +327,7 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
         if protocol.decides == "single":
             raise ConfigError(f"protocol '{label}' decides a single command: it cannot serve a workload")
         check_host_faults(scenario, label, protocol)
-        known = protocol.options_type.__struct_fields__
-        options = {name: value for name, value in common.items() if name in known} | scenario.options.get(label, {})
+        options = _shared_options(protocol, common) | scenario.options.get(label, {})
         implied = role_options(protocol, named)
         if options.get("reads") == BEST_READS:
             _check_read_batches(label, protocol, options, size)
@@ -339,8 +338,9 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
             _check_shared_choice(scenario, label, protocol, name)
         found[label] = ProtocolEntry(label, spec, _given_options(label, protocol, options | implied, size))
     known_options = {name for entry in found.values() for name in entry.protocol.options_type.__struct_fields__}
+    applied = {name for entry in found.values() for name in _shared_options(entry.protocol, common)}
     for name in common:
-        if name not in known_options and (name, common[name]) != ("reads", BEST_READS):
+        if name not in applied and (name, common[name]) != ("reads", BEST_READS):
             for flag in (each.flag for each in scenario.declared().values() if each.into == f"options.*.{name}"):
                 if name not in GROUP_OPTIONS:
                     raise ConfigError(f"{flag} (the option {name}) does not apply to {', '.join(found)}")
@@ -359,6 +359,12 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
             )
         _given_options(name, find_protocol(name), options, size)
     return list(found.values())
+
+
+def _shared_options(protocol: type[Replica], common: dict[str, Any]) -> dict[str, Any]:
+    """Return those of the options for all protocols that apply to ``protocol``."""
+    known, ignored = protocol.options_type.__struct_fields__, IGNORED_SHARED_VALUES.get(protocol.name, {})
+    return {name: value for name, value in common.items() if name in known and value not in ignored.get(name, ())}
 
 
 def _check_read_batches(label: str, protocol: type[Replica], options: dict[str, Any], size: int) -> None:

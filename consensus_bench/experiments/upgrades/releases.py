@@ -41,6 +41,9 @@ _IN_VERSIONS_4_AND_5: Final[OptionTables] = {
 }
 """The values of those options in a scenario of version 4 or 5 that records no defaults."""
 
+IGNORED_SHARED_VALUES: Final[OptionTables] = {"atlas": {"reads": ("lease", "index", "local")}}
+"""Values for all protocols that a protocol ignored before it had the option. It still does, instead of refusing."""
+
 _ADDED_COSTS: Final = dict.fromkeys(("byte_ns", "dependency_us", "conflict_us", "backlog_ms"), 0.0)
 _FORMER_PROFILES: Final = {
     "m5-large": {"base": "t2-small", "backlog_ms": 0.0},

@@ -17,6 +17,7 @@ from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
+from consensus_bench.protocols.epaxos.delegation import Delegation
 from consensus_bench.simulation.faults.parsing import parse_fault
 
 CHECKED = [BAD_LINKS, BAD_MACHINE, *(kind for kind in REQUIREMENTS if kind in KINDS)]
@@ -173,3 +174,22 @@ def test_a_backlog_may_be_answered_out_of_order(number: int) -> None:
 def test_the_exemption_for_slow_replicas_does_not_cover_cut_links(fault, violated, monkeypatch) -> None:
     monkeypatch.setattr(find_protocol("raft"), "exempt_from", {"slow replicas": "it waits for all"})
     assert run_scenario(bad_leader(fault, transfer_on_step_down=False)).property == violated
+
+
+@pytest.mark.parametrize("protocol", slow_except(["epaxos", "atlas"], "atlas"))
+def test_one_way_cuts_leave_every_replica_a_majority(protocol: str) -> None:
+    assert draw_liveness("raft", 2) is None
+    for seed in range(2, 20, EVERY):
+        scenario = draw_liveness(protocol, seed)
+        links = [set(fault.target.split(">")) for fault in scenario.faults]
+        assert scenario.name == "one-way-cuts" and links
+        assert all(sum(site in link for link in links) < len(scenario.sites) / 2 for site in scenario.sites)
+
+
+@pytest.mark.slow
+def test_one_way_cuts_catch_a_replica_that_delegates_over_a_broken_link(monkeypatch: pytest.MonkeyPatch) -> None:
+    scenario = draw_liveness("epaxos", 32)
+    assert run_scenario(scenario).property == ""
+    monkeypatch.setattr(Delegation, "_candidates", lambda _self, epaxos, _ctx: list(epaxos.others))
+    monkeypatch.setattr(Delegation, "_take_back", lambda *_: None)
+    assert run_scenario(scenario).property == "liveness"

@@ -59,9 +59,10 @@ def test_minimization_keeps_to_the_tolerated_crashes(f: int, tolerated: bool) ->
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("protocol", ["mencius", "atlas"])
-def test_a_log_and_a_graph_get_the_leaderless_scenarios(protocol: str) -> None:
-    assert {scenario.name for seed in EVERY_KIND if (scenario := draw_liveness(protocol, seed))} == LEADERLESS_KINDS
+@pytest.mark.parametrize(("protocol", "further"), [("mencius", set()), ("atlas", {"reads-at-failover"})])
+def test_a_log_and_a_graph_get_the_leaderless_scenarios(protocol: str, further: set[str]) -> None:
+    drawn = {scenario.name for seed in EVERY_KIND if (scenario := draw_liveness(protocol, seed))}
+    assert drawn == LEADERLESS_KINDS | further
 
 
 @pytest.mark.slow
