@@ -1,14 +1,15 @@
 """Raft, in three tiers. Each is a class that extends the one before; read them in this order.
 
 1. ``core.py`` (``RaftCore``, with ``log.py``) is the paper's protocol, and runs on its own.
-2. ``extended.py`` (``ExtendedRaft``) adds the extensions, most of them from Ongaro's thesis. It calls:
+2. ``extended.py`` (``ExtendedRaft``) adds the extensions. The numbers are sections of Ongaro's thesis, "Consensus:
+   Bridging Theory and Practice" (Stanford, 2014). It calls:
 
-       _pre_vote.py     PreVote; a follower refuses candidates while it hears its leader
-       reads.py         ReadIndex and leases; with common/follower_reads.py, reads at followers
-       transfer.py      leadership transfer and CheckQuorum; with common/succession.py, preferred leaders
+       _pre_vote.py     PreVote (9.6); a follower refuses candidates while it hears its leader (4.2.3)
+       reads.py         ReadIndex (6.4) and leases (6.4.1); with common/follower_reads.py, reads at followers
+       transfer.py      leadership transfer (3.10) and CheckQuorum (6.2); with common/succession.py, preferred leaders
        health.py        a slow leader gives way to a faster follower
-       membership.py    membership changes by joint consensus; common/roles.py has witnesses and learners
-       snapshots.py     log compaction
+       membership.py    membership changes by joint consensus (4.3); common/roles.py has witnesses and learners
+       snapshots.py     log compaction (5.1)
        thrifty.py       acknowledgements from a quorum only
        repair/          recovery from a corrupt or lost disk
 
