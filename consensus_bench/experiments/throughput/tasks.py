@@ -361,13 +361,16 @@ class Findings:
 
         Search at full scale instead if the timeout is the user's, or exceeds the heartbeat interval, which limits a
         follower's wait. Slowed machines overstate the capacity with partial batches.
+
+        Without a leader, "tuned" gets the timeout only for its latency. Otherwise its batches grow with the queues, and
+        the busy replicas move their quorums to farther peers.
         """
         search, fill_ms = self.search, self.search.fill_ms(ops)
-        if search.needs_batch_timeout:
-            if not search.as_configured and fill_ms <= search.option("heartbeat_ms", 0):
-                self.batch_ms = max(self.batch_ms, float(math.ceil(_FILL_MARGIN * fill_ms)))
-            if self.batch_ms < fill_ms:
-                return self._at_full_scale(_PARTIAL_SHARE * ops, ESTIMATE_RESOLUTION)
+        gains = search.needs_batch_timeout or search.variant == "tuned"
+        if gains and not search.as_configured and fill_ms <= search.option("heartbeat_ms", 0):
+            self.batch_ms = max(self.batch_ms, float(math.ceil(_FILL_MARGIN * fill_ms)))
+        if search.needs_batch_timeout and self.batch_ms < fill_ms:
+            return self._at_full_scale(_PARTIAL_SHARE * ops, ESTIMATE_RESOLUTION)
         _, replica, resource = full.busiest
         return Capacity(ops, resource, replica, full)
 

@@ -78,7 +78,7 @@ def test_leader_changes_are_counted_and_a_lost_majority_does_not_recover(tmp_pat
     assert 2.5 < run.leader_changes["time_s"].item() < 6 and not warm_up(run)
 
 
-def test_a_timeout_fills_only_the_batches_of_followers() -> None:
+def test_only_followers_need_a_timeout_to_reach_the_capacity() -> None:
     def with_timeout(**changes: Any) -> set[tuple[str, str]]:
         searches = scorecard_searches(prepare(small(protocols=["raft", "epaxos"], load_rates="auto", **changes)))
         return {
@@ -113,3 +113,12 @@ def test_an_estimate_names_the_timeout_that_fills_the_followers_batches() -> Non
     assert found.pop("batched").batch_ms == 0
     for each in found.values():
         assert each.capacity and each.batch_ms == math.ceil(2 * 1000 * 100 * len(SITES) / each.capacity.ops)
+
+
+@pytest.mark.slow
+def test_epaxos_gets_a_batch_timeout_only_when_it_is_tuned() -> None:
+    searches = scorecard_searches(prepare(small(protocols=["epaxos"], load_rates="auto")))
+    found = {each.variant: Findings(each, lambda run: measure(run)[0]) for each in searches if each.batch_size > 1}
+    tuned = found.pop("tuned")
+    assert tuned.capacity and tuned.batch_ms == math.ceil(2 * 1000 * 100 * len(SITES) / tuned.capacity.ops)
+    assert {each.batch_ms for each in found.values()} == {0}
