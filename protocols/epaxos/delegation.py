@@ -188,11 +188,14 @@ class Delegation(Health):
     def _take_back(self, epaxos: EPaxos, ctx: Context) -> None:
         """Handle the requests again that the former delegate may have missed."""
         commands, self.passed = list(self.passed.values()), {}
-        for command in ctx.throttle(commands):
+        new = []
+        for command in commands:
             if command.sequence in epaxos.requests.get(command.client, ()):
-                epaxos._resubmit(ctx, command)
+                epaxos._resubmit(ctx, command)  # as a request, it would be ignored like a retry
             else:
-                epaxos.on_request(ctx, command)
+                new.append(command)
+        for command in ctx.throttle(new):
+            epaxos.on_request(ctx, command)
 
 
 def _longest_round_trip_ns(cluster: Cluster) -> int:
