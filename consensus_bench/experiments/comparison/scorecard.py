@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import product
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS, recoveries
 from consensus_bench.experiments.comparison.limits import FAILOVER_TAIL, SCORECARD_LATENCIES
@@ -54,6 +54,10 @@ _LEADERS: Final = ("protocol", "seed", "time_s", "site")
 _PERCENTILES: Final = ("p50_ms", "p99_ms")
 _TAIL_TRIALS: Final = 20
 """With fewer trials, none would lie above the p95."""
+_Cells: TypeAlias = dict[str, Any]
+"""Part of one protocol's row, by column."""
+_Lines: TypeAlias = Sequence[Mapping[str, str]]
+_Finished: TypeAlias = Sequence[tuple[Run, Result]]
 
 
 def write_scorecard(
@@ -67,50 +71,91 @@ def write_scorecard(
 
     A cell is empty if its metric was not measured.
     """
-    rows: dict[str, dict[str, Any]] = {entry.label: {"protocol": entry.label} for entry in setup.entries}
-    for line in read_csv(folder / "summary.csv"):
-        if line["seed"] == line["site"] == ALL:
-            rows[line["protocol"]] |= {
-                prefixed(kind, f"{line['metric']}_{name}"): line.get(prefixed(kind, name))
-                for kind in ("", *OPERATION_KINDS)
-                for name in _PERCENTILES
-            }
-    samples: dict[tuple[str, str], list[float]] = {}
-    for line in read_csv(folder / SAMPLES_FILE):
-        if line["seed"] == ALL or line["metric"] in (*RECOVERIES, *WAITS):
-            samples.setdefault((line["protocol"], line["metric"]), []).append(float(line["value"]))
-    for (label, name), values in samples.items():
-        rows[label][name] = quantile(sorted(values), 0.5)
-        if name == RECOVERIES[0] and (len(values) >= _TAIL_TRIALS or not any(values)):
-            rows[label][FAILOVER_TAIL] = quantile(sorted(values), 0.95)
-    crashes = read_csv(folder / "crash.csv")
-    timed = (*crashes, *(line for line in read_csv(folder / SAMPLES_FILE) if line["metric"] in (*RECOVERIES, *WAITS)))
-    down = {(line["protocol"], line["seed"]) for line in timed if line.get("value", line.get("downtime_ms")) == "inf"}
-    unbatched: dict[str, Capacity] = {}
-    for label, row in rows.items():
-        row["safety"] = _safety([results[run.key] for run in runs if run.protocol == label and run.key in results])
-        row |= _downtime([line for line in crashes if line["protocol"] == label and line["downtime_ms"]])
-        own = [each for each in findings if each.search.entry.label == label]
-        if found := maximum([each for each in own if each.search.variant == "unbatched"]):
-            unbatched[label] = next(e.capacity for e in own if e.capacity and e.search.variant == "unbatched")
-            row |= {"max_throughput_ops": two_digits(found.max_throughput_ops), "bottleneck": found.bottleneck}
-            row["cpu_us_per_op"] = found.cpu_us_per_op
-        if batched := [each for each in own if each.search.variant == "batched"]:
-            row["batch_size"] = batched[0].search.batch_size
-        if found := maximum(batched):
-            row["max_throughput_batched_ops"] = two_digits(found.max_throughput_ops)
-            row["bottleneck_batched"] = found.bottleneck
-        row |= _configured_and_best(own) if setup.scenario.method > 1 else {}
-        main = [run for run in _finished_main_runs(runs, results) if run.protocol == label]
-        row["leader_changes"] = max((len(_leader_changes(run, results[run.key])) for run in main), default=None)
-        row["cause"] = _usual_cause(results[run.key] for run in main if _has_unanswered(results[run.key]))
-        if any(row.get(name) == math.inf for name in SCORECARD if name.startswith("failover_")):
-            trials = (run for run in runs if run.purpose == "crash" and run.protocol == label and run.key in results)
-            row["failover_cause"] = _usual_cause(results[run.key] for run in trials if (label, str(run.seed)) in down)
-    if len(unbatched) > 1:
-        *_, second, first = sorted(unbatched, key=lambda label: unbatched[label].ops)
-        rows[first]["flip_factor"] = flip_factor(unbatched[first], unbatched[second].ops)
+    summary, samples, crashes = (read_csv(folder / name) for name in ("summary.csv", SAMPLES_FILE, "crash.csv"))
+    rows: dict[str, _Cells] = {}
+    for entry in setup.entries:
+        label = entry.label
+        finished = [(run, results[run.key]) for run in runs if run.protocol == label and run.key in results]
+        searches = [each for each in findings if each.search.entry.label == label]
+        rows[label] = {
+            "protocol": label,
+            **_latency_cells(_lines_of(label, summary), _lines_of(label, samples)),
+            **_availability_cells(finished),
+            **_throughput_cells(searches),
+            **(_configured_and_best(searches) if setup.scenario.method > 1 else {}),
+            **_failover_cells(_lines_of(label, samples), _lines_of(label, crashes), finished),
+            "safety": _safety([result for _, result in finished]),
+        }
+    for label, factor in _flip_factor_of_fastest(findings).items():
+        rows[label]["flip_factor"] = factor
     write_csv(folder / SCORECARD_FILE, SCORECARD, ([row.get(name) for name in SCORECARD] for row in rows.values()))
+
+
+def _lines_of(label: str, lines: _Lines) -> _Lines:
+    return [line for line in lines if line["protocol"] == label]
+
+
+def _latency_cells(summary: _Lines, samples: _Lines) -> _Cells:
+    """Return the percentiles over all seeds. The samples weight the sites, and replace the summary's values."""
+    cells: _Cells = {}
+    for line in summary:
+        if line["seed"] == line["site"] == ALL:
+            for kind, name in product(("", *OPERATION_KINDS), _PERCENTILES):
+                cells[prefixed(kind, f"{line['metric']}_{name}")] = line.get(prefixed(kind, name))
+    return cells | {line["metric"]: float(line["value"]) for line in samples if line["seed"] == ALL}
+
+
+def _availability_cells(finished: _Finished) -> _Cells:
+    main = [(run, result) for run, result in finished if run.purpose == "main" and result.numbers]
+    return {
+        "leader_changes": max((len(_leader_changes(run, result)) for run, result in main), default=None),
+        "cause": _usual_cause(result for _, result in main if _has_unanswered(result)),
+    }
+
+
+def _throughput_cells(searches: Sequence[Findings]) -> _Cells:
+    cells: _Cells = {}
+    if found := maximum([each for each in searches if each.search.variant == "unbatched"]):
+        cells["max_throughput_ops"] = two_digits(found.max_throughput_ops)
+        cells |= {"bottleneck": found.bottleneck, "cpu_us_per_op": found.cpu_us_per_op}
+    if batched := [each for each in searches if each.search.variant == "batched"]:
+        cells["batch_size"] = batched[0].search.batch_size
+    if found := maximum(batched):
+        cells["max_throughput_batched_ops"] = two_digits(found.max_throughput_ops)
+        cells["bottleneck_batched"] = found.bottleneck
+    return cells
+
+
+def _flip_factor_of_fastest(findings: Sequence[Findings]) -> dict[str, float | None]:
+    """Return the ``flip_factor`` of the protocol with the highest unbatched throughput, by its label."""
+    unbatched: dict[str, Capacity] = {}
+    for each in findings:
+        if each.capacity and each.search.variant == "unbatched":
+            unbatched.setdefault(each.search.entry.label, each.capacity)
+    if len(unbatched) < 2:
+        return {}
+    *_, second, first = sorted(unbatched, key=lambda label: unbatched[label].ops)
+    return {first: flip_factor(unbatched[first], unbatched[second].ops)}
+
+
+def _failover_cells(samples: _Lines, crashes: _Lines, finished: _Finished) -> _Cells:
+    """Return the downtimes over all trials and, if one is infinite, the usual cause of not recovering."""
+    crashes = [line for line in crashes if line["downtime_ms"]]
+    unrecovered_seeds = {int(line["seed"]) for line in crashes if math.isinf(float(line["downtime_ms"]))}
+    times: dict[str, list[float]] = {}
+    for line in samples:
+        if line["metric"] in (*RECOVERIES, *WAITS):
+            times.setdefault(line["metric"], []).append(ms := float(line["value"]))
+            if math.isinf(ms):
+                unrecovered_seeds.add(int(line["seed"]))
+    cells = _downtime(crashes) | {name: quantile(sorted(values), 0.5) for name, values in times.items()}
+    other_sites = times.get(RECOVERIES[0], [])
+    if other_sites and (len(other_sites) >= _TAIL_TRIALS or not any(other_sites)):
+        cells[FAILOVER_TAIL] = quantile(sorted(other_sites), 0.95)
+    if math.inf in cells.values():
+        trials = (result for run, result in finished if run.purpose == "crash" and run.seed in unrecovered_seeds)
+        cells["failover_cause"] = _usual_cause(trials)
+    return cells
 
 
 def _has_unanswered(result: Result) -> bool:
@@ -122,9 +167,9 @@ def _usual_cause(results: Iterable[Result]) -> str | None:
     return max(causes, key=causes.__getitem__, default=None)
 
 
-def _configured_and_best(searches: Sequence[Findings]) -> dict[str, Any]:
+def _configured_and_best(searches: Sequence[Findings]) -> _Cells:
     """Return one protocol's maximum throughput with the scenario's options, and that of its best variant."""
-    cells: dict[str, Any] = {}
+    cells: _Cells = {}
     by_variant: dict[str, float] = {}
     for variant in dict.fromkeys(each.search.variant for each in searches):
         seeds = [each for each in searches if each.search.variant == variant]
@@ -215,7 +260,7 @@ def flip_factor(winner: Capacity, runner_up_ops: float) -> float | None:
     return round(min(factors), 2) if factors else None
 
 
-def _downtime(trials: Sequence[Mapping[str, str]]) -> dict[str, Any]:
+def _downtime(trials: _Lines) -> _Cells:
     times: dict[str, list[float]] = {}
     for line in trials:
         times.setdefault(line["site"], []).append(float(line["downtime_ms"]))
