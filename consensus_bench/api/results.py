@@ -23,10 +23,10 @@ from consensus_bench.experiments.runs.pool import submitted
 from consensus_bench.experiments.runs.runner import pool_size
 from consensus_bench.experiments.runs.tables import ALL, read_csv
 from consensus_bench.experiments.study.store import RESULTS
-from consensus_bench.report import write_report
 from consensus_bench.report._latencies import WithLatencies
 from consensus_bench.report.common.folder import Analysis, Charts, Folder
 from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.compare.write import _write_report_of
 from consensus_bench.report.elections import ElectionTimes, write_election_report
 from consensus_bench.report.failover.sections import write_failover_report
 from consensus_bench.report.player.stored import read_scenes
@@ -152,16 +152,16 @@ class Comparison(BenchmarkResult, ComparisonTables, WithLatencies, frozen=True):
 
     def _write_report_with(self, jobs: int) -> Path:
         if self.run.recorded.live or read_scenes(self.folder) is not None:
-            return write_report(self.folder)
+            return _write_report_of(self.run)
         from consensus_bench.reruns.selection import store_report_scenes
 
         rerun = partial(store_report_scenes, self.folder)
         if pool_size(jobs, 2) > 1:  # the reruns take about as long as the figures
             with submitted(call_uncompiled, [(rerun,)], 1) as ((scenes,), _):
-                return write_report(self.folder, await_scenes=scenes.result)
+                return _write_report_of(self.run, await_scenes=scenes.result)
         with phase("rerunning operations for the player"):
             call_uncompiled(rerun)
-        return write_report(self.folder)
+        return _write_report_of(self.run)
 
 
 class ThroughputResult(BenchmarkResult, ThroughputTables, frozen=True):

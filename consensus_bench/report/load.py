@@ -148,11 +148,15 @@ class Run:
 
     def _as_numbers(self, operations: Frame) -> Table:
         """Convert the columns that summaries need back to the simulator's integer table."""
-        names = [name for name in COLUMNS if name.endswith("_ns") or name in ("client", "attempts")]
-        numbers = operations.reindex(columns=COLUMNS)
-        numbers["site"] = operations["site"].map({site: i for i, site in enumerate(self.client_sites)}).astype("int64")
-        numbers["kind"] = operations["kind"].map(KIND_CODES).astype("int64")
-        found: Table = numbers[["site", "kind", *names]].reindex(columns=COLUMNS).fillna(NEVER).to_numpy("int64")
+        import numpy as np
+
+        codes = {"site": {site: i for i, site in enumerate(self.client_sites)}, "kind": KIND_CODES}
+        found: Table = np.full((len(operations), len(COLUMNS)), NEVER, "int64")
+        for index, name in enumerate(COLUMNS):
+            if name in codes:
+                found[:, index] = [codes[name][value] for value in operations[name].tolist()]
+            elif name in operations and (name.endswith("_ns") or name in ("client", "attempts")):
+                found[:, index] = operations[name].to_numpy("int64", na_value=NEVER)
         return found
 
     load = csv_table("load.csv", tables.LOAD)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 
 from consensus_bench.experiments.metrics._treatment import load_start_s, missed
+from consensus_bench.report._memo import remembered
 from consensus_bench.report.common._verdicts import injected_rows
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.frames import split_by
@@ -12,6 +13,7 @@ from consensus_bench.report.load import Run
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 
 
+@remembered
 def spared(run: Run) -> list[str]:
     """Return the protocols that a fault missed although it hit another. Unlisted faults count by their kind."""
     if not len(run.faults) or not len(run.summary):

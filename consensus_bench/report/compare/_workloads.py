@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from consensus_bench.report._memo import remembered
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.compare.best import leading, leading_in_latency
 from consensus_bench.report.compare.stale_reads import is_comparable
@@ -26,6 +27,7 @@ class Means(NamedTuple):
     leaders: list[str] | None
 
 
+@remembered
 def means_by_workload(run: Run) -> list[Means]:
     """Return the scenario's workload, its reads and its writes if it has both, and then the other workloads."""
     workload = run.recorded.workload

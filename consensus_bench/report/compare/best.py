@@ -7,6 +7,7 @@ from collections.abc import Collection
 from typing import Final, Literal, NamedTuple
 
 from consensus_bench.experiments.metrics.intervals import difference
+from consensus_bench.report._memo import remembered
 from consensus_bench.report.common.estimates import ESTIMATE_ERROR, TIE
 from consensus_bench.report.compare._verdicts import growing, without_spared
 from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, MIN_SAMPLES
@@ -87,6 +88,7 @@ def _is_faster(by_seed: Frame, protocol: str, other: str) -> bool:
     return len(pairs) > 1 and difference(pairs[other].tolist(), pairs[protocol].tolist()).low > 0
 
 
+@remembered
 def _by_seed(run: Run, metric: str, name: str) -> Frame:
     """Return the statistic with a row per seed and a column per protocol."""
     rows = run.summary[(run.summary["metric"] == metric) & (run.summary["seed"] != "ALL")]
@@ -102,6 +104,7 @@ class _ThroughputLeaders(NamedTuple):
     verdict: Literal["lead", "tie", "options", "uncertain", "unknown"]
 
 
+@remembered
 def throughput_leaders(run: Run) -> _ThroughputLeaders:
     """Compare the protocols with the scenario's options, without batching, with thrifty quorums, and at their best.
 

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
+from consensus_bench.report._memo import remembered
 from consensus_bench.report.common._verdicts import weaker, with_tolerance
 from consensus_bench.report.common.formatting import display_name, joined, under_each
 from consensus_bench.report.common.groups import has_several_groups
@@ -35,6 +36,7 @@ class _Conclusion(NamedTuple):
     winners: tuple[str, ...] = ()
 
 
+@remembered
 def conclusions(run: Run) -> list[_Conclusion]:
     """Return the first few of: the leads in latency, the other leads, and the ties. A single protocol has none.
 
@@ -96,6 +98,7 @@ def _lead(leaders: Sequence[str], rows: Sequence[Means]) -> str:
     return f"{_with_verb(leaders, 'has', 'have')} the lowest mean latency {joined(phrases)}."
 
 
+@remembered
 def limits_of_lead(run: Run) -> list[_Conclusion]:
     """Say between which levels of the sweeps the leaders in mean latency lose that lead, and get the worst p99."""
     if not (len(run.conflict) or len(run.load)) or not is_comparable(run) or not (leaders := latency_leaders(run)):

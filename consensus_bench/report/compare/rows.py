@@ -9,6 +9,7 @@ from typing import Final, Literal, NamedTuple, TypeAlias
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.comparison.limits import FAILOVER_TAIL
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, rounded
+from consensus_bench.report._memo import remembered
 from consensus_bench.report.common._verdicts import TOLERATED, notable_tolerance
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY, NOT_SATURATED, OUTAGE_MS, infinite_labels, peak
 from consensus_bench.report.common.formatting import Places, display_name, percent
@@ -55,6 +56,7 @@ class ScoreRow(NamedTuple):
     pair: tuple[str, dict[str, str]] | None = None
 
 
+@remembered
 def score_rows(run: Run) -> list[ScoreRow]:
     """Return the rows of everything that the run measured. The first row of a topic is its headline."""
     rows = [*_availability(run), *_leader_changes(run), *_latency(run)] if len(run.summary) else []
@@ -123,6 +125,7 @@ def _scorecard_column(run: Run, name: str) -> Series:
 # Availability
 
 
+@remembered
 def degraded(run: Run) -> bool:
     """Whether to show availability next to latency: the run had faults, or slow or missing responses."""
     sites = sites_of(run)

@@ -6,6 +6,7 @@ import math
 from typing import Any, Final
 
 from consensus_bench.experiments.metrics.weighted import WEIGHTED
+from consensus_bench.report._memo import remembered
 from consensus_bench.report.common.estimates import TIE, mean_by_share
 from consensus_bench.report.common.formatting import display_name, percent
 from consensus_bench.report.common.members import membership_changes
@@ -43,6 +44,7 @@ def by_site_and_protocol(rows: Frame) -> dict[tuple[str, str], dict[str, Any]]:
     return {(row["site"], row["protocol"]): row for row in records(rows)}
 
 
+@remembered
 def overall(run: Run, metric: str = "execute") -> Frame:
     """Return one summary row per protocol, pooled over seeds and sites.
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from consensus_bench.contract.output import REPORT, check_output, writing
 from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.report._memo import remembering
 from consensus_bench.report.common.formatting import percent
 from consensus_bench.report.common.page import Section, Table, number
 from consensus_bench.report.common.style import drawing, save
@@ -30,7 +31,11 @@ def write_report(folder: str | Path, *, await_scenes: Callable[[], object] | Non
     The output is deterministic. Raises ``ConfigError`` if the folder contains no run. If another process is storing
     the player's scenes, ``await_scenes`` waits for it; it is called after the other figures are drawn.
     """
-    run = load(folder)
+    return _write_report_of(load(folder), await_scenes)
+
+
+@remembering()
+def _write_report_of(run: Run, await_scenes: Callable[[], object] | None = None) -> Path:
     parts = sections(run)
     names = [name for part in parts for name in part.figure_names if name in FIGURES]
 
@@ -59,6 +64,7 @@ def write_comparison(folders: Sequence[str | Path], out: str | Path) -> Path:
     return Path(out) / "report.html"
 
 
+@remembering()
 def _write_side_by_side(runs: list[Run], target: Path) -> None:
     labels = _labels(runs)
     parts, drawn = [_side_by_side(runs, labels)], {}

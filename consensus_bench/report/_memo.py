@@ -1,0 +1,44 @@
+"""Computes what is derived from a folder once, although the terminal, the report and its figures all ask for it.
+
+Values are remembered only within a block, because a user may edit a loaded table between two calls.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from copy import copy
+from functools import wraps
+from typing import Any, Final, ParamSpec, TypeVar
+
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+_values: Final[ContextVar[dict[Hashable, Any] | None]] = ContextVar("remembered_values", default=None)
+
+
+@contextmanager
+def remembering() -> Iterator[dict[Hashable, Any]]:
+    """Within the outermost such block, a ``remembered`` function runs once for the same arguments."""
+    outer = _values.get()
+    values = {} if outer is None else outer
+    token = _values.set(values)
+    try:
+        yield values
+    finally:
+        _values.reset(token)
+
+
+def remembered(function: Callable[_P, _T]) -> Callable[_P, _T]:
+    """Decorate a function of a folder's reader and other hashable arguments. Each call returns its own shallow copy."""
+
+    @wraps(function)
+    def call(*arguments: _P.args, **keywords: _P.kwargs) -> _T:
+        key = (function, arguments, tuple(keywords.items()))
+        with remembering() as values:
+            if key not in values:
+                values[key] = function(*arguments, **keywords)
+            value: _T = copy(values[key])
+            return value
+
+    return call
