@@ -42,6 +42,11 @@ def load(folder: str | PathLike[str], kind: str | None = None) -> Any:
 def write_report(folder: str | PathLike[str]) -> Path:
     """Write ``report.html``, ``report.md`` and ``figures/`` for the run in ``folder``, and return the HTML's path.
 
-    The output is deterministic. Raises ``ConfigError`` if the folder contains no run.
+    Given a result, this is its ``write_report()``. Given a path, it runs no protocol, so the player shows only the
+    scenes that the folder has. The output is deterministic. Raises ``ConfigError`` if the folder contains no run.
     """
+    from consensus_bench.api.results import BenchmarkResult
+
+    if isinstance(folder, BenchmarkResult):
+        return folder.write_report()
     return kind_at(Path(folder)).write_report(Path(folder))

@@ -388,3 +388,5 @@ def test_reruns_in_another_process_give_the_same_report(tmp_path: Path, monkeypa
     in_parallel = result._write_report_with(jobs=2).read_text()
     (tmp_path / "scenes.json").unlink()
     assert result.write_report().read_text() == in_parallel and "critical path" in in_parallel
+    (tmp_path / "scenes.json").unlink()
+    assert consensus_bench.write_report(result).read_text() == in_parallel
