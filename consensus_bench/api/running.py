@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Any, TypeVar
 
 import msgspec
@@ -19,6 +19,7 @@ from consensus_bench.experiments.runs.manifest import ComparisonResult
 from consensus_bench.experiments.runs.pool import reusing_workers
 from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.experiments.study.store import unfinished_runs
+from consensus_bench.report._memo import remembering
 from consensus_bench.report.readers import kind_of
 from consensus_bench.simulation.faults.parsing import fault_line
 
@@ -34,11 +35,12 @@ def run_experiment(
     notify: Notify = None,
     *,
     report: bool = False,
+    show: Callable[[BenchmarkResult], None] = lambda _result: None,
 ) -> BenchmarkResult:
     """Run or resume an experiment, check its limits, and write its report if ``report`` is set.
 
     If ``kind`` is None, the scenario determines it. Invalid input raises ``ConfigError`` before anything is written,
-    and Ctrl-C raises ``Interrupted``.
+    and Ctrl-C raises ``Interrupted``. ``show`` gets the result before the report is written.
     """
     source = read_scenario(scenario)
     record = experiment(kind or ("study" if overrides.get("vary") else source.kind))
@@ -57,8 +59,10 @@ def run_experiment(
     source.print_notes()
     is_partial = job.is_shard and unfinished_runs(outcome.folder) > 0
     result = with_limits(outcome, limits, save=not is_partial)
-    if report and not is_partial:
-        return msgspec.structs.replace(result, report=result._write_report_with(settings.jobs))
+    with remembering():
+        show(result)
+        if report and not is_partial:
+            return msgspec.structs.replace(result, report=result._write_report_with(settings.jobs))
     return result
 
 

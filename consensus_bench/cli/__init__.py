@@ -148,6 +148,7 @@ def _needs_sources(args: Sequence[str]) -> bool:
 
 def main() -> None:
     """Run a command, and convert errors to a one-line message and an exit status."""
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # the workers already use every core
     codecs.register_error("ascii_fallback", _ascii_fallback)
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper):

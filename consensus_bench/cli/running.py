@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager, nullcontext
 from contextvars import ContextVar
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -23,15 +24,16 @@ from consensus_bench.contract.phases import showing_phases
 
 if TYPE_CHECKING:
     from rich.console import Console
-    from rich.progress import Progress as Bar
 
     from consensus_bench.api.kinds import Kind
     from consensus_bench.api.results import BenchmarkResult
     from consensus_bench.api.scenarios import ScenarioLike
+    from consensus_bench.cli._bar import Bar
     from consensus_bench.experiments.runs.limits import Limit
     from consensus_bench.experiments.runs.manifest import ComparisonResult
     from consensus_bench.experiments.runs.runner import Progress
     from consensus_bench.report.compare.rows import ScoreRow
+    from consensus_bench.report.load import Run
 
 
 MIN_WIDTH = 80
@@ -74,38 +76,60 @@ def run_command(kind: str | None, scenario: ScenarioLike, flags: dict[str, Any],
     from consensus_bench.experiments.comparison.run import early_scorecard
 
     overrides = given_flags({name: value for name, value in flags.items() if name != "details"})
-    early = _EarlyScorecard()
-    listening = nullcontext() if quiet or as_json else early_scorecard(early.print_table)
-    with resumable(quiet or as_json, has_report=True) as progress, listening:
-        result = run_experiment(kind, scenario, overrides, progress, None if quiet else print_error, report=True)
-    found = kind_at(result.folder)
-    if early.rows is not None:
-        found = msgspec.structs.replace(found, print_summary=early.print_rest)
-    details = flags.get("details", False)
-    return _print_result(result, summary_printer(found, details), as_json, quiet, found._suggestion(details))
+    details, notify = flags.get("details", False), None if quiet else print_error
+    run, summary = partial(run_experiment, kind, scenario, overrides, notify=notify, report=True), _Summary(details)
+    with resumable(quiet or as_json, has_report=True) as progress:
+        if quiet or as_json:
+            result = run(progress)
+        else:
+            with early_scorecard(summary.print_table, summary.preview):
+                result = run(progress, show=summary.print_rest)
+    return _print_ending(result, as_json, quiet, kind_at(result.folder)._suggestion(details))
 
 
-class _EarlyScorecard:
-    """Prints a comparison's table before its sweeps, and the rest of its summary afterwards."""
+class _Summary:
+    """Prints each part of a benchmark's summary when it is known. Only a comparison's table precedes the last run."""
 
-    rows: list[ScoreRow] | None = None
+    def __init__(self, details: bool) -> None:
+        self._details = details
+        self._printed_rows: list[ScoreRow] | None = None
+
+    def preview(self, folder: Path, manifest: dict[str, Any]) -> None:
+        from consensus_bench.report.compare.terminal import _preview
+
+        if bar := _bar.get():
+            bar.preview = _preview(_unfinished_run(folder, manifest))
+            bar.refresh()
 
     def print_table(self, folder: Path, manifest: dict[str, Any]) -> None:
         from rich.console import Console
 
+        from consensus_bench.report._memo import remembering
+        from consensus_bench.report.compare.rows import score_rows
         from consensus_bench.report.compare.terminal import print_scores
+
+        run = _unfinished_run(folder, manifest)
+        with remembering():
+            self._printed_rows = score_rows(run)  # while the preview is still on the screen
+            with _without_bar():
+                print_scores(run, Console(soft_wrap=True))
+
+    def print_rest(self, result: BenchmarkResult) -> None:
+        from consensus_bench.api.kinds import kind_at
+        from consensus_bench.report.compare.terminal import print_conclusions
         from consensus_bench.report.load import Run
 
+        kind, rows = kind_at(result.folder), self._printed_rows
+        if rows is not None and isinstance(run := result.run, Run):
+            kind = msgspec.structs.replace(kind, print_summary=lambda _, console: print_conclusions(run, console, rows))
         with _without_bar():
-            self.rows = print_scores(
-                Run(folder, msgspec.json.decode(msgspec.json.encode(manifest))), Console(soft_wrap=True)
-            )
+            print_folder(result.folder, summary_printer(kind, self._details))
 
-    def print_rest(self, folder: Path, console: Console) -> None:
-        from consensus_bench.report.compare.terminal import print_conclusions
-        from consensus_bench.report.load import load
 
-        print_conclusions(load(folder), console, self.rows or [])
+def _unfinished_run(folder: Path, manifest: dict[str, Any]) -> Run:
+    from consensus_bench.report.load import Run
+
+    return Run(folder, msgspec.json.decode(msgspec.json.encode(manifest)))
 
 
 def summary_printer(kind: Kind, details: bool) -> Callable[[Path, Console], None]:
@@ -150,15 +174,18 @@ def report_result(
 
 
 def _print_result(
-    result: BenchmarkResult,
-    print_summary: Callable[[Path, Console], None],
-    as_json: bool,
-    quiet: bool,
-    next_command: Callable[[Path], str] | None = None,
+    result: BenchmarkResult, print_summary: Callable[[Path, Console], None], as_json: bool, quiet: bool
 ) -> int:
     """Print the outcome of a benchmark and return the exit status."""
     if not (as_json or quiet):
         print_folder(result.folder, print_summary)
+    return _print_ending(result, as_json, quiet)
+
+
+def _print_ending(
+    result: BenchmarkResult, as_json: bool, quiet: bool, next_command: Callable[[Path], str] | None = None
+) -> int:
+    """Print what follows the summary, and return the exit status."""
     if as_json:
         click.echo(json.dumps(result.to_dict(), indent=1))
     elif next_command and not quiet:
@@ -258,11 +285,9 @@ def show_progress(hidden: bool) -> Iterator[Progress]:
         with nullcontext() if hidden else showing_phases(_log_phase):
             yield silent if hidden else log_progress()
         return
-    from rich.console import Console
-    from rich.progress import BarColumn, Progress, TextColumn
+    from consensus_bench.cli._bar import Bar
 
-    columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.fields[runs]} {task.fields[left]}"))
-    bar, time_left = Progress(*columns, console=Console(stderr=True), transient=True), _TimeLeft()
+    bar, time_left = Bar(), _TimeLeft()
     task = bar.add_task("running", total=1.0, runs="", left=time_left, visible=False)
     with ExitStack() as stack:
 

@@ -7,9 +7,10 @@ from contextlib import nullcontext
 
 import pytest
 from blank_figures import skip_rendering
+from click.testing import CliRunner
 
 import consensus_bench
-from consensus_bench.cli import running
+from consensus_bench.cli import group, running
 from consensus_bench.contract.phases import phase, showing_phases
 from consensus_bench.experiments.comparison.run import early_scorecard
 from consensus_bench.experiments.runs.job import run_tasks
@@ -29,6 +30,34 @@ def test_a_terminal_shows_the_phase(monkeypatch, hidden):
     with running.show_progress(hidden), phase("sorting"):
         pass
     assert ("sorting" in terminal.getvalue()) != hidden
+
+
+def test_a_preview_is_erased_before_the_table_is_printed(monkeypatch):
+    terminal = Terminal()
+    monkeypatch.setattr("sys.stderr", terminal)
+    monkeypatch.setenv("TERM", "xterm")
+    with running.show_progress(hidden=False) as progress:
+        progress(1, 4, 0.25)
+        bar = running._bar.get()
+        bar.preview = "first rows"
+        bar.refresh()
+        with running._without_bar():
+            before = terminal.getvalue()
+        bar.refresh()
+    assert "first rows" in before and "first rows" not in terminal.getvalue().removeprefix(before)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("sweeps", ["--no-sweeps", "--load-rates 20 --load-duration 2 --conflict-levels 50"])
+def test_redirected_output_has_the_table_once_and_before_the_report(sweeps, tmp_path, monkeypatch):
+    def write_report(result, jobs):
+        print("REPORT")
+        return result.folder
+
+    monkeypatch.setattr("consensus_bench.api.results.Comparison._write_report_with", write_report)
+    line = f"compare --protocols raft --clients 1 --duration 2 --runs 1 --jobs 1 --out {tmp_path} {sweeps}"
+    before, after = CliRunner().invoke(group, line.split(), catch_exceptions=False).stdout.split("REPORT\n")
+    assert (before.count("Commit latency"), before.count("Safety"), len(after.splitlines())) == (1, 1, 2)
 
 
 def test_a_log_names_only_a_long_phase(monkeypatch):

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias, get_args
 
 import msgspec
 from msgspec.structs import replace
@@ -35,7 +35,7 @@ from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.fields import Config
 from consensus_bench.experiments.config.ignored import for_manifest, warn_of
 from consensus_bench.experiments.config.resolve import Setup, prepare
-from consensus_bench.experiments.config.run_list import Run, plan, size_note
+from consensus_bench.experiments.config.run_list import Purpose, Run, plan, size_note
 from consensus_bench.experiments.config.scenario import Scenario, merged, read_toml
 from consensus_bench.experiments.metrics._treatment import faults_before_load
 from consensus_bench.experiments.metrics.intervals import more_seeds, runs_for
@@ -74,18 +74,30 @@ _SPEC_CONVERTERS: Final[dict[str, Callable[[Any], str]]] = {
     "processes": process_spec,
     "process": process_spec,
 }
+_STAGES: Final[tuple[Purpose, ...]] = ("main", "workload", "load", "crash")
+"""The runs behind the scorecard's rows, from the top. The throughput estimates belong to the stage "load"."""
 _Listener: TypeAlias = Callable[[Path, dict[str, Any]], None]
-_scorecard_listener: Final[ContextVar[_Listener | None]] = ContextVar("scorecard_listener", default=None)
+
+
+class _Listeners(NamedTuple):
+    complete: _Listener
+    incomplete: _Listener | None
+
+
+_listeners: Final[ContextVar[_Listeners | None]] = ContextVar("scorecard_listeners", default=None)
 
 
 @contextmanager
-def early_scorecard(show: _Listener) -> Iterator[None]:
-    """Within the block, a comparison calls ``show`` before its sweeps, with a temporary folder and a manifest."""
-    token = _scorecard_listener.set(show)
+def early_scorecard(show: _Listener, preview: _Listener | None = None) -> Iterator[None]:
+    """Within the block, a comparison with sweeps calls ``show`` once its scorecard is complete.
+
+    Before that, it calls ``preview`` whenever there are more rows. Both get a temporary folder and a manifest.
+    """
+    token = _listeners.set(_Listeners(show, preview))
     try:
         yield
     finally:
-        _scorecard_listener.reset(token)
+        _listeners.reset(token)
 
 
 def compare(
@@ -148,14 +160,20 @@ def _run_and_write(setup: Setup, runs: list[Run], progress: Progress, parts: Che
 
 
 class _Comparison:
-    """Executes the tasks and writes their tables. If someone waits for the scorecard, its runs precede the sweeps."""
+    """Executes the tasks in the order of the scorecard's rows, and then the sweeps.
+
+    The tables of each stage are written as soon as its tasks are finished, while the workers go on with the next.
+    """
 
     def __init__(self, setup: Setup, runs: list[Run], progress: Progress, parts: Checkpoints[Result]) -> None:
         self._setup, self._runs, self._progress, self._parts = setup, runs, progress, parts
         self._searches, self._crashes = scorecard_searches(setup), crash_runs(setup)
         self._published, self._alternatives = published_runs(setup), alternatives(setup)
         self._workloads = [run for each in self._alternatives for run in each.runs]
-        self._has_first_tables = False
+        self._listeners = _listeners.get()
+        self._awaited: list[Purpose] = []
+        """The stages of the current batch that are not finished."""
+        self._written: set[Purpose] = set()
         self._batch_share = 1.0
         """The share of all work that the current batch has."""
 
@@ -164,56 +182,83 @@ class _Comparison:
             self._batches(),
             do_task,
             self._setup.scenario.jobs,
-            self._show_progress,
-            lambda _: self._write(self._searches),
+            self._on_progress,
+            lambda _: self._write(self._searches, get_args(Purpose)),
             self._parts,
             self._all_tasks,
         )
 
-    def _show_progress(self, finished: int, planned: int, share: float) -> None:
-        self._progress(finished, max(planned, len(self._all_tasks())), share * self._batch_share)
-
-    def _all_tasks(self) -> list[Run | Search]:
-        return tasks(self._runs + self._published + self._workloads + self._crashes, self._searches)
-
     def _batches(self) -> Iterator[list[Run | Search]]:
-        """Yield the tasks. The main runs get more seeds until the results are precise enough."""
-        scenario, show = self._setup.scenario, _scorecard_listener.get()
-        is_early = show is not None and scenario.load_rates == "auto"  # otherwise the scorecard needs the load sweep
+        """Yield the tasks. The main runs first get more seeds until the results are precise enough."""
+        scenario = self._setup.scenario
         seeds = scenario.seeds
-        yield self._first_tasks() if is_early else self._all_tasks()
-        while scenario.precision and (count := _seeds_needed(scenario, self._runs, self._parts)) > len(seeds):
+        while scenario.precision:
+            main = self._tasks_of("main")
+            self._batch_share = sum(task.weight for task in main) / sum(task.weight for task in self._all_tasks())
+            yield main
+            count = _seeds_needed(scenario, self._runs, self._parts)
+            if count <= len(seeds):
+                break
             seeds = more_seeds(seeds, count)
             self._runs = plan(self._setup, seeds)
-            yield self._first_tasks() if is_early else self._all_tasks()
-        if is_early:
-            if show and (manifest := self._write(self._estimates()).manifest):
-                show(self._parts.folder, {"name": scenario.name, "scenario": scenario.identity(), **manifest})
-                self._has_first_tables = True
-            self._batch_share = 1.0
-            yield self._all_tasks()
+        self._batch_share = 1.0
+        if scenario.load_rates or scenario.conflict_levels:  # otherwise there are only the main runs
+            self._awaited = [stage for stage in _STAGES if self._tasks_of(stage)]
+        yield self._all_tasks()
+
+    def _all_runs(self) -> list[Run]:
+        return [*self._runs, *self._workloads, *self._crashes, *self._published]
+
+    def _all_tasks(self) -> list[Run | Search]:
+        by_key = {task.key: task for stage in _STAGES for task in self._tasks_of(stage)}
+        for task in tasks(self._all_runs(), self._searches):
+            by_key.setdefault(task.key, task)
+        return list(by_key.values())
+
+    def _tasks_of(self, stage: Purpose) -> list[Run | Search]:
+        """Return the tasks of a stage, longest first, so that its last one does not keep the rows waiting."""
+        runs = [run for run in self._all_runs() if run.purpose == stage]
+        found = tasks(runs, self._estimates() if stage == "load" else [])
+        return sorted(found, key=lambda task: -task.weight)
 
     def _estimates(self) -> list[Search]:
-        return [replace(each, before_sweep=bool(each.loads)) for each in self._searches]
+        return [replace(each, before_sweep=bool(each.loads), urgent=True) for each in self._searches]
 
-    def _first_tasks(self) -> list[Run | Search]:
-        main = [run for run in self._runs if run.purpose == "main"]
-        first = tasks(main + self._workloads + self._crashes, self._estimates())
-        self._batch_share = sum(task.weight for task in first) / sum(task.weight for task in self._all_tasks())
-        return first
+    def _on_progress(self, finished: int, planned: int, share: float) -> None:
+        self._progress(finished, max(planned, len(self._all_tasks())), share * self._batch_share)
+        awaited_before = len(self._awaited)
+        while self._awaited and all(map(self._parts.holds, self._tasks_of(self._awaited[0]))):
+            del self._awaited[0]
+        if len(self._awaited) < awaited_before:
+            self._publish_finished_stages()
 
-    def _write(self, searches: list[Search]) -> Done:
+    def _publish_finished_stages(self) -> None:
+        finished = [stage for stage in _STAGES if stage not in self._awaited]
+        if "load" in finished:
+            manifest = self._write(self._estimates(), [*finished, "capacity"]).manifest
+        else:
+            manifest = self._write([], finished).manifest
+        if manifest is None or self._listeners is None:
+            return
+        scenario = self._setup.scenario
+        if listener := self._listeners.incomplete if self._awaited else self._listeners.complete:
+            listener(self._parts.folder, {"name": scenario.name, "scenario": scenario.identity(), **manifest})
+
+    def _write(self, searches: list[Search], purposes: Collection[Purpose]) -> Done:
+        """Write the tables of ``searches``, and of the finished runs that have one of the ``purposes``."""
         setup, parts, published = self._setup, self._parts, self._published
         findings = stored_findings(searches, parts)
         runs = [*self._runs, *self._crashes, *(run for each in findings for run in each.runs)]
         distinct = list({run.key: run for run in runs}.values())
         all_runs = distinct + published + self._workloads
-        results = load_results(all_runs, parts)
+        results = load_results([run for run in all_runs if run.purpose in purposes], parts)
         done = Done(len(results), len(all_runs), None)
         if not any(run.key in results for run in runs if run.purpose == "main"):
             return done
-        if not self._has_first_tables:
-            self._write_first_tables(runs, results)
+        for stage in _STAGES:
+            if stage in purposes and stage not in self._written:
+                self._write_stage(stage, runs, results)
+                self._written.add(stage)
         write_sweep_tables(parts.folder, setup, runs, results)
         write_checks(parts.folder, all_runs, results)
         if published:
@@ -223,16 +268,17 @@ class _Comparison:
         write_scorecard(parts.folder, setup, all_runs, results, findings)
         return done._replace(manifest=self._manifest(distinct, results))
 
-    def _write_first_tables(self, runs: list[Run], results: dict[str, Result]) -> None:
-        """Write the tables that the sweeps do not change."""
+    def _write_stage(self, stage: Purpose, runs: list[Run], results: dict[str, Result]) -> None:
+        """Write the tables that later stages do not change. The sweeps add to those of the stage "load"."""
         setup, parts = self._setup, self._parts
-        write_main_tables(setup, runs, results, parts)
-        write_leaders(parts.folder, setup, runs, results)
-        if self._alternatives:
+        if stage == "main":
+            write_main_tables(setup, runs, results, parts)
+            write_leaders(parts.folder, setup, runs, results)
+        if stage == "workload" and self._alternatives:
             write_workloads(parts.folder, setup, self._alternatives, results)
-        if self._crashes:
+        if stage == "crash" and self._crashes:
             write_crashes(setup, self._crashes, results, parts)
-        if setup.scenario.method > 1:
+        if stage == "crash" and setup.scenario.method > 1:
             write_samples(setup, runs, results, parts)
 
     def _manifest(self, runs: list[Run], results: dict[str, Result]) -> dict[str, Any]:

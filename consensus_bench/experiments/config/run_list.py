@@ -56,8 +56,8 @@ class Run(msgspec.Struct, frozen=True):
 
     @property
     def urgent(self) -> bool:
-        """Main runs are scheduled before sweeps."""
-        return self.purpose == "main"
+        """The scorecard's runs are scheduled before the sweeps."""
+        return self.purpose in ("main", "workload", "crash")
 
 
 def leader_capacity(profile: Profile, replicas: int, size: int) -> float | None:

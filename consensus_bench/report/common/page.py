@@ -16,6 +16,7 @@ from consensus_bench.report.common.style import NARROW_INCHES
 if TYPE_CHECKING:
     from jinja2 import Template
     from rich.console import Console
+    from rich.table import Table as Grid
 
 WIDTH: Final = 100
 """The greatest width of terminal text, in characters."""
@@ -127,6 +128,16 @@ def latency_cell(ms: float, infinite: str = "unbounded") -> str:
 
 def print_table(table: Table, console: Console) -> None:
     """Print the caption, the table and an empty line. No cell is read as markup or cut short."""
+    grid = _grid(table)
+    print_lines([table.caption], console)
+    if not console.is_terminal:  # in a pipe or a file, each row is one line
+        grid.width = console.measure(grid, options=console.options.update_width(10 * WIDTH)).maximum
+    console.print(grid, soft_wrap=False, crop=False)
+    print_lines([table.footnote], console)
+    console.print()
+
+
+def _grid(table: Table) -> Grid:
     from rich.padding import Padding
     from rich.table import Table as Grid
     from rich.text import Text
@@ -141,12 +152,7 @@ def print_table(table: Table, console: Console) -> None:
         )
         indent = len(label) - len(label.plain.lstrip(" "))  # as padding, it also applies to a wrapped line
         grid.add_row(Padding(label[indent:], (0, 0, 0, indent)) if indent else label, *values)
-    print_lines([table.caption], console)
-    if not console.is_terminal:  # in a pipe or a file, each row is one line
-        grid.width = console.measure(grid, options=console.options.update_width(10 * WIDTH)).maximum
-    console.print(grid, soft_wrap=False, crop=False)
-    print_lines([table.footnote], console)
-    console.print()
+    return grid
 
 
 def print_section(section: Section, console: Console) -> None:

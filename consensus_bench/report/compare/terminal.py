@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, Scenario
+from consensus_bench.report._memo import remembering
 from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY, infinite_labels
 from consensus_bench.report.common.checks import tally
@@ -19,6 +20,7 @@ from consensus_bench.report.common.formatting import Places, display_name, perce
 from consensus_bench.report.common.page import (
     WIDTH,
     Table,
+    _grid,
     number,
     print_lines,
     print_section,
@@ -47,13 +49,14 @@ from consensus_bench.report.live import live_sections
 from consensus_bench.report.load import Run, load
 
 if TYPE_CHECKING:
-    from rich.console import Console
+    from rich.console import Console, RenderableType
 
 BAR: Final = 44
 MIN_BAR: Final = 20
 EIGHTHS: Final = " ▏▎▍▌▋▊▉█"
 
 
+@remembering()
 def print_summary(folder: str | Path, console: Console) -> None:
     """Print the setup, the table and the conclusions of the run in ``folder``."""
     run = load(folder)
@@ -69,6 +72,15 @@ def print_scores(run: Run, console: Console) -> list[ScoreRow]:
     return rows
 
 
+def _preview(run: Run) -> RenderableType:
+    """Render the setup and the rows that an unfinished run has measured."""
+    from rich.console import Group
+    from rich.text import Text
+
+    rows = [row for row in score_rows(run) if not all(map(math.isnan, row.values.values()))]
+    return Group(Text(f"{setup_text(run)}\n"), _grid(row_table(run.protocols, rows)), Text())
+
+
 def print_conclusions(run: Run, console: Console, printed: Sequence[ScoreRow]) -> None:
     """Print what follows the table. A load sweep can overturn a ``printed`` estimate, which is then corrected."""
     cells = {row.key: row.cells for row in printed}
@@ -81,6 +93,7 @@ def print_conclusions(run: Run, console: Console, printed: Sequence[ScoreRow]) -
     print_lines([f"Safety: {tally(run)}"], console)
 
 
+@remembering()
 def print_details(folder: str | Path, console: Console) -> None:
     """Print a bar per site and protocol, and the tables that the scorecard summarizes."""
     run = load(folder)

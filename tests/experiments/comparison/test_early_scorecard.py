@@ -27,16 +27,25 @@ from consensus_bench.report.load import Run
 def test_the_table_precedes_the_sweeps_and_changes_no_result(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     search_only(monkeypatch, "unbatched", "batched")
     scenario = small(protocols=["raft"], profile={"receive_us": 6666}, load_rates="auto", conflict_levels=[50])
-    early, shares = [], []
+    early, previews, shares = [], [], []
 
     def show(folder: Path, manifest: dict[str, Any]) -> None:
         run = Run(folder, manifest)
         early.append((len(run.load) + len(run.conflict), [row.cells for row in score_rows(run)]))
 
-    with early_scorecard(show):
+    def preview(folder: Path, manifest: dict[str, Any]) -> None:
+        rows = score_rows(Run(folder, manifest))
+        previews.append({row.key: (row.topic, row.cells) for row in rows if not math.isnan(row.values["raft"])})
+
+    with early_scorecard(show, preview):
         first = compare(scenario, progress=lambda *now: shares.append(now[2]), out=tmp_path / "early").folder
     second = compare(scenario, out=tmp_path / "late").folder
     assert early == [(0, [row.cells for row in score_rows(load(second))])]
+    final = {row.key: (row.topic, row.cells) for row in score_rows(load(second))}
+    assert all(rows.items() < final.items() for rows in previews)
+    topics = [{topic for topic, _ in rows.values()} for rows in previews]
+    assert topics == [{"latency"}, {"latency"}, {"latency", "throughput"}]
+    assert "commit_p50_ms" in previews[0] and len(previews[0]) < len(previews[1])
     assert shares.index(1.0) == len(shares) - 1
     for path in (*second.glob("*.csv"), second / "checks.json"):
         assert (first / path.name).read_bytes() == path.read_bytes()
