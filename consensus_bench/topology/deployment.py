@@ -83,11 +83,13 @@ def join_names(topology: Topology, words: Iterable[str]) -> list[str]:
 def split_share(entry: str) -> tuple[str, float]:
     """Split "Frankfurt=5" into the site and its share of users. The default share is 1."""
     name, _, text = (part.strip() for part in entry.rpartition("="))
-    if not name:  # a name may begin with "="
+    if not name.strip("'="):  # a name may begin with "=" or "'="
         return entry.strip(), 1.0
     try:
         share = float(text)
     except ValueError:
+        if name.lstrip("'").startswith("="):  # and then contain another, as a formula does
+            return entry.strip(), 1.0
         share = math.nan
     if not 0 < share < math.inf:
         raise ConfigError(f"{entry}: the share must be a number above 0, as in {name}=5")

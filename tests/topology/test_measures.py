@@ -128,6 +128,12 @@ def test_a_first_row_without_a_value_is_not_a_header(tmp_path, missing):
 def test_the_counts_of_a_histogram_are_refused(tmp_path):
     with pytest.raises(ConfigError, match="histogram"):
         load(tmp_path, table("le", {"0.05": 1, "0.1": 2}), where="le=0.05")
+    with pytest.raises(ConfigError, match="histogram"):
+        load(tmp_path, table("job", {"probe": 1}, value="rtt_seconds_sum"))
+
+
+def test_the_title_of_a_pivot_table_is_not_a_histogram(tmp_path):
+    assert round_trips(load(tmp_path, table("job", {"probe": 1}, value="Sum of rtt_ms"))) == RTT_MS
 
 
 @pytest.mark.parametrize(("cell", "wanted"), [("64.0", "64"), ("64", "64.00"), ('"64,0"', "64"), ("1e3", "1000")])

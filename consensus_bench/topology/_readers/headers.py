@@ -31,7 +31,7 @@ OTHER_QUANTITIES: Final = {
     "jitter", "timeout", "timeouts", "timestamp", "timestamps", "interval", "loss", "lost", "count", "id", "index",
     "seq", "size", "bytes", "hops", "ttl", "distance", "bandwidth", "throughput", "threshold", "limit", "budget", "slo",
     "sla", "variance", "var", "error", "ratio", "rank", "clock", "resolution", "precision", "uptime", "sent",
-    "received", "cost", "price", "status", "delta", "change", "bucket", "sum",
+    "received", "cost", "price", "status", "delta", "change",
 }  # fmt: skip
 """Words that mark a column as something other than a latency."""
 STATISTICS: Final = {

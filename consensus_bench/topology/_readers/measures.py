@@ -122,9 +122,10 @@ def describe(whole: Layout, selected: Layout, where: str) -> Description:
 
 def _other_columns(layout: Layout) -> Iterator[Column]:
     for number, title in enumerate(layout.header.cells):
-        if title == "le" and not layout.is_matrix:
+        is_total = title in layout.titles.values() and title.endswith(("_bucket", "_sum"))
+        if (title == "le" or is_total) and not layout.is_matrix:
             raise ConfigError(
-                f"{layout.header.where}: the column 'le' marks the counts of a histogram, which are not latencies: "
+                f"{layout.header.where}: the column '{title}' marks a histogram's totals, which are not latencies: "
                 "query histogram_quantile(0.5, ...)"
             )
         if title in layout.titles.values() or _UNRELATED_TITLES.intersection(words(title)):

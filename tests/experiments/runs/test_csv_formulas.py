@@ -62,7 +62,7 @@ def test_a_written_latency_table_reads_back(tmp_path):
 
 
 def test_a_run_folder_has_no_formulas_and_loads_with_its_names(tmp_path):
-    sites = NAMES[:3]
+    sites = [*NAMES[:2], "=IF(A1=B1)"]
     write_csv(table := tmp_path / "lab.csv", ["from", "to", "rtt_ms"], [(*ab, 20) for ab in combinations(sites, 2)])
     result = consensus_bench.compare(
         topology=str(table), sites=sites, protocols=["raft"], runs=1, duration=2, clients=1, jobs=1, no_sweeps=True,
@@ -72,6 +72,7 @@ def test_a_run_folder_has_no_formulas_and_loads_with_its_names(tmp_path):
     run = consensus_bench.load(result.folder)
     assert set(run.resources["site"]) == set(run.bounds["site"]) == set(sites)
     assert {row["site"] for row in result.to_dict()["summary"]} == {*sites, "ALL"}
+    assert consensus_bench.compare(result.folder / "scenario.toml", out=result.folder, jobs=1).reused
 
 
 def test_no_module_bypasses_the_writer_or_its_inverse():
