@@ -45,8 +45,14 @@ class DiffResult(msgspec.Struct, frozen=True):
 
     @property
     def regressions(self) -> list[Change]:
-        """The significant changes for the worse that exceed the threshold."""
+        """The changes for the worse that exceed the threshold, and are significant or, in a mean latency, exceed 10 %
+        with every seed."""
         return [change for change in self.changes if change.is_worse(self.threshold / 100)]
+
+    @property
+    def unconfirmed(self) -> list[Change]:
+        """The other changes above 10 % and the threshold that are not significant. More seeds may confirm them."""
+        return [change for change in self.changes if change._is_unconfirmed(self.threshold / 100)]
 
     @property
     def ok(self) -> bool:
@@ -60,12 +66,13 @@ class DiffResult(msgspec.Struct, frozen=True):
 
     @property
     def scores(self) -> DataFrame:
-        """The printed table: ``before``, ``after`` and their ``ratio`` for each protocol and measure that changed.
+        """The printed table: ``before``, ``after`` and their ``ratio`` for each protocol and measure that changed, and
+        whether that is ``unconfirmed``.
 
         ``execute_mean_ms`` is the report's mean latency. The measures marked "(unweighted)" favour the fast sites.
         """
         keys = [*self.changes[0].where, "measure"] if self.changes else ["measure"]
-        rows = self._frame(self._shown()).reindex(columns=[*keys, "before", "after", "ratio"])
+        rows = self._frame(self._shown()).reindex(columns=[*keys, "before", "after", "ratio", "unconfirmed"])
         return rows.set_index(keys)
 
     def plot(self, name: str = "", ax: Axes | None = None) -> Axes:
@@ -85,19 +92,24 @@ class DiffResult(msgspec.Struct, frozen=True):
         return DataFrame(
             {**each.where, "measure": each.measure, "before": each.before, "after": each.after}
             | {"ratio": each.ratio.mean, "changed": each.significant, "worse": each.is_worse(self.threshold / 100)}
+            | {"unconfirmed": each._is_unconfirmed(self.threshold / 100)}
             for each in changes
         )
 
     def _shown(self) -> list[Change]:
-        """Return the significant changes. Latencies that the report weights differently come last, and are marked."""
+        """Return the changes to list. Latencies that the report weights differently follow the others, and are marked.
+        The unconfirmed changes come last."""
         has_sites = any(each.measure.startswith("execute_mean_ms") for each in self.changes)
         first, last = [], []
-        for each in (each for each in self.changes if each.significant):
+        for each in (*self._confirmed(), *self.unconfirmed):
             if has_sites and split_kind(each.measure.removesuffix(" unbounded"))[1] in _UNWEIGHTED:
                 last.append(msgspec.structs.replace(each, measure=f"{each.measure} (unweighted)"))
             else:
                 first.append(each)
-        return first + last
+        return sorted(first + last, key=lambda each: each._is_unconfirmed(self.threshold / 100))
+
+    def _confirmed(self) -> list[Change]:
+        return [each for each in self.changes if each.significant or each.is_worse(self.threshold / 100)]
 
     def _section(self) -> Section:
         """Build what the terminal and a notebook show."""
@@ -109,6 +121,8 @@ class DiffResult(msgspec.Struct, frozen=True):
             )
         if self.redefined:
             text.append(f"not compared, because the runs define them differently: {', '.join(self.redefined)}")
+        if self.unconfirmed:
+            text.append("an unconfirmed change may be noise, and passes; add seeds with --runs to decide")
         rows = [_cells(each, self.threshold) for each in self._shown()]
         where = [*self.changes[0].where] if rows else []
         table = Table("", [*where, "measure", "before", "after", "change", ""], rows, texts=len(where) + 1)
@@ -116,7 +130,7 @@ class DiffResult(msgspec.Struct, frozen=True):
 
     def __repr__(self) -> str:
         return (
-            f"metrics: {len(self.changes)} compared, {sum(each.significant for each in self.changes)} changed, "
+            f"metrics: {len(self.changes)} compared, {len(self._confirmed())} changed, "
             f"{len(self.regressions)} worse by more than {self.threshold:g} %"
         )
 
@@ -136,11 +150,16 @@ def _cells(each: Change, threshold: float) -> list[str]:
     change = Interval(*(100 * (value - 1) for value in each.ratio))
     relative = f"{'+' if change.mean > 0 else ''}{plus_minus(change)} %" if math.isfinite(change.mean) else ""
     verdict = "worse" if each.is_worse(threshold / 100) else ""
+    if each._is_unconfirmed(threshold / 100):
+        verdict = "unconfirmed"
     return [*map(str, each.where.values()), each.measure, *numbers, relative, verdict]
 
 
 def diff(before: str | PathLike[str], after: str | PathLike[str], *, threshold: float | str = 1) -> DiffResult:
-    """Compare two results or folders seed by seed. A regression is significant, and larger than ``threshold`` percent.
+    """Compare two results or folders seed by seed.
+
+    A regression is larger than ``threshold`` percent, and significant. A mean latency also regresses if it is worse by
+    more than 10 % with every seed.
 
     >>> small = dict(protocols=["raft"], runs=1, clients=1, duration=2, no_sweeps=True)
     >>> before = consensus_bench.compare(**small)

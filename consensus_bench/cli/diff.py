@@ -20,6 +20,7 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
 
     BEFORE and AFTER are output folders of `compare`, `throughput`, `failover`, `elections` or `study`. A regression
     is a statistically significant change for the worse that exceeds the threshold, in any metric that --limit accepts.
+    So is a mean latency that is worse by more than 10 % and the threshold with every seed.
 
     \b
     consensus-bench diff results/runs/main results/runs/branch --threshold 2%
@@ -34,12 +35,14 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
     compared, values, regressions = result.changes, result.settings, result.regressions
     settings = sorted({name.partition(".")[0] for name in values})
     if as_json:
+        unconfirmed = result.unconfirmed
         rows = [
             {**each.where, "measure": each.measure, "before": _json(each.before), "after": _json(each.after)}
             | {
                 "ratio": [_json(value) for value in each.ratio],
                 "changed": each.significant,
                 "worse": each in regressions,
+                "unconfirmed": each in unconfirmed,
             }
             for each in compared
         ]

@@ -30,6 +30,9 @@ ELECTION_METRICS: Final[tuple[str, ...]] = tuple(OF_KIND["elections"])
 """``elect_ms`` is one trial's time in an ``elections`` folder. The others summarize the trials of a run."""
 SEARCH_ERROR: Final = 0.05
 """The resolution of one search for the maximum throughput. With one seed, a smaller relative change is noise."""
+_LARGE: Final = 0.1
+"""A relative change of this size is reported even if the seeds are too few for the test."""
+_MEAN_LATENCIES: Final = ("mean_ms", "execute_mean_ms")
 _ROUNDING: Final = 1e-6
 """Tables store six decimals, whereas a column that an older folder lacks is computed to full precision."""
 
@@ -48,13 +51,22 @@ class Change(msgspec.Struct, frozen=True, metaclass=RenamedFields):
     after: float
     ratio: Interval
     significant: bool = False
+    least_ratio: float = 0.0
+    """For a mean latency, the lowest ratio with any seed. Tails and maxima rise with every seed by noise alone."""
+    is_due_to_mix: bool = False
+    """Whether this percentile over all sites moved against that of every site."""
 
     def is_worse(self, by: float) -> bool:
-        """Whether this is a significant regression of more than the fraction ``by``."""
+        """Whether this regression exceeds the fraction ``by``: significantly or, above 10 %, with every seed."""
         factor = self.ratio.mean
         if self.measure in LESS_IS_WORSE:
             factor = 1 / factor if factor else math.inf
-        return self.significant and factor > 1 + by
+        return (self.significant and factor > 1 + by) or self.least_ratio > 1 + max(by, _LARGE)
+
+    def _is_unconfirmed(self, by: float) -> bool:
+        """Whether this change exceeds ``by`` and 10 % in either direction, but may be noise."""
+        is_large = abs(self.after - self.before) > max(by, _LARGE) * self.before + _ROUNDING
+        return is_large and not (self.significant or self.is_due_to_mix or self.is_worse(by))
 
 
 def changes(before: str | Path, after: str | Path) -> tuple[list[Change], list[str]]:
@@ -86,12 +98,15 @@ def compare_folders(before: Path, after: Path) -> tuple[list[Change], list[str]]
             pairs = rows[[column, f"{column} after"]].dropna().astype(float)
             values = [pairs[name].tolist() for name in pairs]
             # Failover times are too skewed for a confidence interval from Student's t-distribution.
-            tested += _means(where, column, *values, is_skewed=old.kind == "failover" or column in DOWNTIMES)
+            is_skewed = old.kind == "failover" or column in DOWNTIMES
+            is_latency = old.kind != "elections" and split_kind(column)[1] in _MEAN_LATENCIES
+            tested += _means(where, column, *values, is_skewed=is_skewed, is_latency=is_latency)
             if old.kind == "elections" and column == "elect_ms":
                 tested += _election_statistics(where, *values)
     at_sites = _agreed_directions(old, new)
-    p_values = [1.0 if _is_due_to_mix(change, at_sites) else p_value for change, p_value in tested]
-    return _mark_significant([change for change, _ in tested], p_values), redefined
+    found = [msgspec.structs.replace(each, is_due_to_mix=_is_due_to_mix(each, at_sites)) for each, _ in tested]
+    p_values = [1.0 if change.is_due_to_mix else p_value for change, (_, p_value) in zip(found, tested, strict=True)]
+    return _mark_significant(found, p_values), redefined
 
 
 def _agreed_directions(old: Compared, new: Compared) -> dict[tuple[Any, ...], int]:
@@ -127,7 +142,7 @@ def _repeats_all_operations(table: Frame, column: str) -> bool:
 
 
 def _means(
-    where: dict[str, Any], column: str, before: list[float], after: list[float], *, is_skewed: bool
+    where: dict[str, Any], column: str, before: list[float], after: list[float], *, is_skewed: bool, is_latency: bool
 ) -> Iterator[tuple[Change, float]]:
     """Yield the change in the mean over the seeds, with its p-value."""
     for measure, old, new in _finite(column, before, after):
@@ -136,7 +151,13 @@ def _means(
             factor = Interval(factor.mean, 0.0, math.inf)
         is_searched = column in OF_THROUGHPUT or BY_PROTOCOL.metrics.get(column) == RATE
         is_noise = is_searched and len(old) == 1 and abs(factor.mean - 1) < SEARCH_ERROR
-        yield Change(where, measure, fmean(old), fmean(new), factor), 1.0 if is_noise else _p_value(old, new)
+        least = _least_ratio(before, after) if is_latency and measure == column else 0.0
+        change = Change(where, measure, fmean(old), fmean(new), factor, least_ratio=least)
+        yield change, 1.0 if is_noise else _p_value(old, new)
+
+
+def _least_ratio(old: Sequence[float], new: Sequence[float]) -> float:
+    return min(after / before if 0 < before < math.inf else 0.0 for before, after in zip(old, new, strict=True))
 
 
 def _election_statistics(where: dict[str, Any], old: list[float], new: list[float]) -> Iterator[tuple[Change, float]]:

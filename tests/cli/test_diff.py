@@ -84,6 +84,31 @@ def test_a_regression_beyond_the_threshold_exits_with_1(
     assert [(each["protocol"], each["measure"]) for each in parsed["changes"] if each["worse"]] == status * expected
 
 
+@pytest.mark.parametrize(
+    ("measure", "factors", "threshold", "verdict"),
+    [
+        ("mean_ms", [1.15, 3, 1.15, 1.2], 1, "worse"),
+        slow_if(True, "mean_ms", [1.15, 3, 1.15, 1.2], 20, "unconfirmed"),
+        slow_if(True, "mean_ms", [1.15, 3, 1.05, 1.2], 1, "unconfirmed"),
+        slow_if(True, "mean_ms", [0.89, 0.2, 0.89, 0.88], 1, "unconfirmed"),
+        slow_if(True, "mean_ms", [1.02, 1.2, 1.02, 1.01], 1, ""),
+        slow_if(True, "p99_ms", [1.15, 3, 1.15, 1.2], 1, "unconfirmed"),
+        slow_if(True, "throughput_ops", [0.89, 0.2, 0.89, 0.88], 1, "unconfirmed"),
+    ],
+)
+def test_a_large_change_is_listed_although_it_is_not_significant(
+    before: Path, tmp_path: Path, measure: str, factors: list[float], threshold: float, verdict: str
+) -> None:
+    after = scaled(tmp_path, measure, factors)
+    result = consensus_bench.diff(before, after, threshold=threshold)
+    row = result.results.set_index(["protocol", "measure"]).loc["raft", measure]
+    assert (row["changed"], row["worse"], row["unconfirmed"]) == (False, verdict == "worse", verdict == "unconfirmed")
+    assert result.scores.empty == (not verdict)
+    status, output = diff(str(before), after, "--threshold", str(threshold))
+    assert status == (verdict == "worse")
+    assert all(line.endswith(verdict) for line in map(str.strip, output.splitlines()) if line.startswith("raft"))
+
+
 def study(folder: Path, rows: dict[str, Any]) -> str:
     """Write a study folder with the given result columns, and return its path."""
     (folder / "results").mkdir(parents=True)
