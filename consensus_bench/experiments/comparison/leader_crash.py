@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from consensus_bench.experiments.config._trial_length import DISABLED_MS, USUAL_ELECTION_MS
 from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
 from consensus_bench.experiments.config.run_list import TYPICAL_LATENCY_S, Run, run_settings
 from consensus_bench.experiments.config.scenario import Scenario
@@ -55,6 +56,7 @@ _BEFORE_ELECTION_S: Final = 0.3
 _SETTLE_S: Final = 1.5
 """A closed-loop trial continues for this long after the recovery, to measure latency."""
 MAX_AFTER_S: Final = 120.0
+"""The longest time after the crash in method 1, or with a timeout that is meant never to expire."""
 BIN_S: Final = 0.25
 RECOVERIES: Final = ("failover_other_sites_ms", "failover_crashed_site_ms", "failover_contended_ms")
 _OTHER_SITES, _CRASHED_SITE, _CONTENDED = RECOVERIES
@@ -120,7 +122,7 @@ def crash_runs(setup: Setup) -> list[Run]:
 
 class _Planner:
     """Plans one protocol's trials. Unless it ends earlier, each continues after the crash for long enough to cover the
-    elections and any client timeout, but for at most ``MAX_AFTER_S``."""
+    elections and any client timeout."""
 
     def __init__(self, setup: Setup, entry: ProtocolEntry) -> None:
         self._setup, self._entry = setup, entry
@@ -139,11 +141,15 @@ class _Planner:
         if scenario.has_local_reads and not workload.from_trace:  # they would hide that the cluster cannot commit
             workload = replace(workload, reads=0.0, swaps=0.5)
         moving_s = self._two_elections_s if len(setup.preferred_leaders) > 1 else 0
-        after_s = min(MAX_AFTER_S, self._outage_s + moving_s + client_timeout_ms / 1000 + 1)
+        after_s = usual_s = self._outage_s + moving_s + client_timeout_ms / 1000 + 1
+        ends_early = not (setup.witnesses or setup.preferred_leaders)
+        if scenario.method > 1 and (ends_early or self._options.election_timeout_ms[1] > USUAL_ELECTION_MS):
+            after_s += (_PROBED_OUTAGES - 1) * self._outage_s
+        after_s = self._limited(after_s, client_timeout_ms)
         at_s = self._crash_s(seed, BEFORE_S)
         base = run_settings(setup, self._entry, seed, workload, at_s + after_s, self._warmup_s)
         settings = _crashing(replace(base, client_timeout_ms=client_timeout_ms), at_s, after_s)
-        operations = len(setup.client_sites) * CLIENTS / TYPICAL_LATENCY_S * settings.duration_s
+        operations = len(setup.client_sites) * CLIENTS / TYPICAL_LATENCY_S * (at_s + min(usual_s, after_s))
         return self._run("crash", settings, operations, _SETTLE_S if scenario.method > 1 else None)
 
     def probe(self, name: str, seed: int) -> Run:
@@ -152,7 +158,7 @@ class _Planner:
         rate, size = _PROBE_RATE * len(setup.client_sites), setup.scenario.workload.size
         before_s = _BEFORE_ELECTION_S if self.has_leader else BEFORE_S
         at_s = self._crash_s(seed, before_s)
-        after_s = min(MAX_AFTER_S, _PROBED_OUTAGES * self._outage_s)
+        after_s = self._limited(_PROBED_OUTAGES * self._outage_s)
         locality = setup.workload.locality if self.groups > 1 else UNSET
         workload = Workload(rate=rate, conflict=conflict, size=size, locality=locality)
         base = run_settings(setup, self._entry, seed, workload, at_s + after_s, at_s - before_s)
@@ -165,6 +171,10 @@ class _Planner:
         """Plan a probe trial in which every write ends. Clients retry, because a group's nearest member may crash."""
         run = self.probe(name, seed)
         return replace(run, settings=replace(run.settings, client_timeout_ms=client_timeout_ms, drain_s=self._outage_s))
+
+    def _limited(self, after_s: float, client_timeout_ms: float = 0.0) -> float:
+        is_endless = max(client_timeout_ms, self._options.election_timeout_ms[1]) > DISABLED_MS
+        return min(after_s, MAX_AFTER_S) if is_endless or self._setup.scenario.method == 1 else after_s
 
     def _crash_s(self, seed: int, before_s: float) -> float:
         spread_ms = fault_spread_ms(self._setup.scenario, self._options)

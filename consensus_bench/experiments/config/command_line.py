@@ -22,6 +22,7 @@ _DEFAULT = Scenario()
 
 def command_line(scenario: Scenario, command: str = "compare", default: Scenario = _DEFAULT) -> str:
     """Return ``command`` with a flag for each setting in which ``scenario`` differs from ``default``."""
+    default = msgspec.structs.replace(default, duration=scenario._lengthened(default.duration))
     seeds, default = scenario.seeds, scenario.without_flags(default) if command == scenario.command else default
     serving = tuple(site for site in scenario.sites if site not in scenario.witnesses)
     if scenario.client_sites == serving and not any(table.get("witnesses") for table in scenario.options.values()):

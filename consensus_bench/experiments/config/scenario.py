@@ -5,6 +5,7 @@ Flags, keywords and TOML files all produce this structure. ``fields`` explains h
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Callable, Collection, Mapping
 from functools import cache
@@ -18,6 +19,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import named_in
 from consensus_bench.experiments.config import conditions, flag_values
 from consensus_bench.experiments.config import shared_settings as shared
+from consensus_bench.experiments.config._trial_length import extra_s
 from consensus_bench.experiments.config.fields import Config, Setting, as_text
 from consensus_bench.experiments.config.profile_tables import inlined, overridden, parse_profile, resolved
 from consensus_bench.experiments.config.setting_names import expand_shorthands
@@ -142,8 +144,8 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "are added.", "PERCENT", "Runs", accepts="float | str", parse=flag_values.percent,
         fixed="does not affect a run")] = 0.0
     duration: Annotated[float, Setting(
-        "Set the simulated time of each run, including the warm-up.", "SECONDS", "Runs", common=True, above=0,
-        most=MAX_DURATION_S, always_saved=True)] = 16.0
+        "Set the simulated time of each run, including the warm-up. With faults, the default grows with the election "
+        "and client timeouts.", "SECONDS", "Runs", common=True, above=0, most=MAX_DURATION_S, always_saved=True)] = 16.0
     warmup: Annotated[float, Setting(
         "Exclude this much simulated time from the measurements. An open loop starts halfway through it.", "SECONDS",
         "Runs", always_saved=True)] = 1.0
@@ -255,6 +257,8 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
             if key in values and values[key] != "auto":
                 values[key] = _given_levels(key, values[key])
         scenario = cls._converted(values)
+        if "duration" not in values:
+            scenario = replace(scenario, duration=scenario._lengthened(scenario.duration))
         if scenario.workload.keys == "trace" and "duration" not in values and 0 <= scenario.warmup < MAX_DURATION_S:
             scenario.workload.validate()
             scenario = replace(scenario, duration=scenario.trace_duration())
@@ -294,6 +298,13 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
             data["profile"] = resolved(self.profile)
         data["workload"] = workload_table(self.workload)
         return data
+
+    def _lengthened(self, default_s: float) -> float:
+        """The ``duration`` unless one is given. Longer timeouts need more time to recover from a fault."""
+        if not self.faults:
+            return default_s
+        usual_ms = type(self)().client_timeout_ms
+        return default_s + math.ceil(extra_s(self.protocols, self.options, self.client_timeout_ms, usual_ms))
 
     def trace_duration(self) -> float:
         """The default ``duration`` if the workload is a trace: long enough to replay all of it."""

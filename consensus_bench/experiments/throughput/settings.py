@@ -83,6 +83,10 @@ class Throughput(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True
         never mistaken for this one."""
         return {"kind": KIND} | super().identity()
 
+    def _lengthened(self, default_s: float) -> float:
+        """Return ``default_s``. A probe measures throughput under its faults, not the recovery."""
+        return default_s
+
     def trace_duration(self) -> float:
         """Return ``duration`` unchanged. Probes use a workload trace's operations but not its arrival times."""
         return self.duration
