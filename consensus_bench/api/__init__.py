@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 __all__ = [
     "BreakResult", "Comparison", "ComparisonResult", "ConfigError", "DiffResult", "ElectionsResult", "ExploreResult",
     "FailoverResult", "HistoryResult", "LivenessResult", "MovesResult", "PlanResult", "Plot", "ReplayResult",
-    "Scenario", "Simulation", "SoakResult", "StudyResult", "ThroughputResult", "ViewResult", "break_", "check_history",
-    "compare", "diff", "elections", "explore", "failover", "liveness", "load", "load_topology", "plan", "play_moves",
-    "plot", "replay", "run_live", "soak", "study", "throughput", "view", "write_report",
+    "RunOutcome", "Scenario", "Simulation", "SoakResult", "StudyResult", "ThroughputResult", "ViewResult", "break_",
+    "check_history", "compare", "diff", "elections", "explore", "failover", "liveness", "load", "load_topology", "plan",
+    "play_moves", "plot", "replay", "run_live", "soak", "study", "throughput", "view", "write_report",
 ]  # fmt: skip
 
 _MODULES = {
@@ -32,7 +32,7 @@ _MODULES = {
     "api.traces": ("ReplayResult", "replay"),
     "api.viewing": ("ViewResult", "view"),
     "contract": ("ConfigError",),
-    "experiments.runs.manifest": ("ComparisonResult",),
+    "experiments.runs.manifest": ("ComparisonResult", "RunOutcome"),
     "experiments.config.scenario": ("Scenario",),
     "simulation.processes": ("Simulation",),
     "topology": ("load_topology",),
@@ -57,7 +57,7 @@ if TYPE_CHECKING:
     from consensus_bench.api.viewing import ViewResult, view
     from consensus_bench.contract import ConfigError
     from consensus_bench.experiments.config.scenario import Scenario
-    from consensus_bench.experiments.runs.manifest import ComparisonResult
+    from consensus_bench.experiments.runs.manifest import ComparisonResult, RunOutcome
     from consensus_bench.simulation.processes import Simulation
     from consensus_bench.topology import load_topology
 else:

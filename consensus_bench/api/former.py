@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from consensus_bench.checking.soak.campaign import Soak
     from consensus_bench.checking.soak.run import Verdict
     from consensus_bench.experiments.runs.limits import Limit
-    from consensus_bench.report.load import Run
+    from consensus_bench.report.load import ComparisonFolder
     from consensus_bench.topology import Topology
 
 STORED_NAMES: Final = {
@@ -41,8 +41,8 @@ class GivenUp(msgspec.Struct, frozen=True):
     begun: Command
 
 
-def _figure(name: str) -> Callable[[Run], Figure]:
-    def draw(run: Run) -> Figure:
+def _figure(name: str) -> Callable[[ComparisonFolder], Figure]:
+    def draw(run: ComparisonFolder) -> Figure:
         from consensus_bench.report.compare.figures import FIGURES
 
         return FIGURES[name][0](run)
@@ -87,7 +87,7 @@ def defaults(scenario: Scenario) -> dict[str, str]:
     return found | {"preset": scenario.workload.name}
 
 
-def forwarded_note(run: Run) -> list[str]:
+def forwarded_note(run: ComparisonFolder) -> list[str]:
     """Give the batched estimates for followers that batch for the leader."""
     from consensus_bench.report.compare.capacity import estimate
 

@@ -18,7 +18,7 @@ from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.elections import run as election_runs
 from consensus_bench.experiments.elections.tables import summary
 from consensus_bench.experiments.runs.limits import LimitVerdict
-from consensus_bench.experiments.runs.manifest import ComparisonResult
+from consensus_bench.experiments.runs.manifest import RunOutcome
 from consensus_bench.experiments.runs.pool import submitted
 from consensus_bench.experiments.runs.runner import pool_size
 from consensus_bench.experiments.runs.tables import ALL, read_csv
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from pandas import DataFrame
 
 
-class BenchmarkResult(ComparisonResult, Analysis, frozen=True, dict=True):
+class BenchmarkResult(RunOutcome, Analysis, frozen=True, dict=True):
     """The base class of benchmark results. Printing a result shows its scorecard, as does a notebook."""
 
     exceeded: tuple[str, ...] = ()

@@ -15,7 +15,7 @@ from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.runs.checkpoints import read_manifest, write_manifest
 from consensus_bench.experiments.runs.job import Notify
 from consensus_bench.experiments.runs.limits import Limit, metrics_of, parse_limits, verdicts
-from consensus_bench.experiments.runs.manifest import ComparisonResult
+from consensus_bench.experiments.runs.manifest import RunOutcome
 from consensus_bench.experiments.runs.pool import reusing_workers
 from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.experiments.study.store import unfinished_runs
@@ -66,7 +66,7 @@ def run_experiment(
     return result
 
 
-def with_limits(outcome: ComparisonResult, limits: Collection[Limit], *, save: bool = True) -> BenchmarkResult:
+def with_limits(outcome: RunOutcome, limits: Collection[Limit], *, save: bool = True) -> BenchmarkResult:
     """Check ``limits`` against a finished run. With ``save``, their verdicts replace those in the manifest."""
     folder = outcome.folder
     record, manifest = experiment(kind_of(folder)), read_manifest(folder) or {}

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from consensus_bench.report._latencies import WithLatencies
 from consensus_bench.report.common.folder import Analysis
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -59,8 +59,9 @@ class ComparisonTables(ThroughputTables):
     )
     operations = _table("A row per operation, with times in ns. Fast sites have more rows, unlike in ``latencies()``.")
     breakdown = _table("The p50 and p99 of latency by site and protocol, split by cause.")
-    by_kind: cached_property[dict[str, Run]] = _from_reader(
-        "dict[str, Run]", 'These tables for the "read" and the "write" operations alone, if the workload has both.'
+    by_kind: cached_property[dict[str, ComparisonFolder]] = _from_reader(
+        "dict[str, ComparisonFolder]",
+        'These tables for the "read" and the "write" operations alone, if the workload has both.',
     )
     timeline = _table("Completed operations by protocol, seed, site and simulated second.")
     conflict = _table("Latency and fast-path share by conflict rate. The report shows the ``sites_`` columns.")

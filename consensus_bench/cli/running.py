@@ -30,10 +30,10 @@ if TYPE_CHECKING:
     from consensus_bench.api.scenarios import ScenarioLike
     from consensus_bench.cli._bar import Bar
     from consensus_bench.experiments.runs.limits import Limit
-    from consensus_bench.experiments.runs.manifest import ComparisonResult
+    from consensus_bench.experiments.runs.manifest import RunOutcome
     from consensus_bench.experiments.runs.runner import Progress
     from consensus_bench.report.compare.rows import ScoreRow
-    from consensus_bench.report.load import Run
+    from consensus_bench.report.load import ComparisonFolder
 
 
 MIN_WIDTH = 80
@@ -117,19 +117,19 @@ class _Summary:
     def print_rest(self, result: BenchmarkResult) -> None:
         from consensus_bench.api.kinds import kind_at
         from consensus_bench.report.compare.terminal import print_conclusions
-        from consensus_bench.report.load import Run
+        from consensus_bench.report.load import ComparisonFolder
 
         kind, rows = kind_at(result.folder), self._printed_rows
-        if rows is not None and isinstance(run := result.run, Run):
+        if rows is not None and isinstance(run := result.run, ComparisonFolder):
             kind = msgspec.structs.replace(kind, print_summary=lambda _, console: print_conclusions(run, console, rows))
         with _without_bar():
             print_folder(result.folder, summary_printer(kind, self._details))
 
 
-def _unfinished_run(folder: Path, manifest: dict[str, Any]) -> Run:
-    from consensus_bench.report.load import Run
+def _unfinished_run(folder: Path, manifest: dict[str, Any]) -> ComparisonFolder:
+    from consensus_bench.report.load import ComparisonFolder
 
-    return Run(folder, msgspec.json.decode(msgspec.json.encode(manifest)))
+    return ComparisonFolder(folder, msgspec.json.decode(msgspec.json.encode(manifest)))
 
 
 def summary_printer(kind: Kind, details: bool) -> Callable[[Path, Console], None]:
@@ -150,7 +150,7 @@ def closing_lines(report: object, next_command: str) -> str:
 
 
 def run_benchmark(
-    run: Callable[[Progress], ComparisonResult],
+    run: Callable[[Progress], RunOutcome],
     write_report: Callable[[Path], Path],
     print_summary: Callable[[Path, Console], None],
     as_json: bool,
@@ -214,7 +214,7 @@ def print_folder(folder: Path, print_summary: Callable[[Path, Console], None]) -
         print_table(section.headline[0], console)
 
 
-def print_verdicts(outcome: ComparisonResult) -> int:
+def print_verdicts(outcome: RunOutcome) -> int:
     """Print the violations and the inconclusive checks, and return the exit status."""
     violated = (
         f"violated: {each.property}: {each.protocol}, seed {each.seed}, {each.purpose}: {each.detail}; "

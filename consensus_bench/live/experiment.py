@@ -26,7 +26,7 @@ from consensus_bench.experiments.metrics.intervals import more_seeds
 from consensus_bench.experiments.runs._hashed_code import LIVE, hash_running
 from consensus_bench.experiments.runs.checkpoints import Checkpoints, write_atomically
 from consensus_bench.experiments.runs.job import run_tasks
-from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, ComparisonResult, manifest_of, result_in
+from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, RunOutcome, manifest_of, result_in
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.provenance import code_hash, code_state_of
 from consensus_bench.experiments.runs.run_folder import DEVIATION_FILE, FAILOVER_FILES, Done, Interrupted, run_in_folder
@@ -61,7 +61,7 @@ class _Work(msgspec.Struct):
             parts.save(task.key, result, table)
 
 
-def run_live(live: LiveSetup, progress: Progress = silent) -> ComparisonResult:
+def run_live(live: LiveSetup, progress: Progress = silent) -> RunOutcome:
     """Run a live scenario and write its output folder. Finished runs survive an interruption, as in ``compare``."""
     scenario = live.simulated.scenario
     identity = {**scenario.identity(), "protocols": list(live.protocols), "live": True}

@@ -22,7 +22,7 @@ from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.elections import ElectionTimes
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, Series, split_by
-from consensus_bench.report.load import Run, load, read_table
+from consensus_bench.report.load import ComparisonFolder, load, read_table
 from consensus_bench.report.readers import kind_of
 
 OF_KIND: Final[dict[str, dict[str, Metric]]] = {
@@ -129,14 +129,14 @@ def _without_versions(profiles: list[str]) -> list[str]:
     return [name if (plain := name.removesuffix("@1")) in present else plain for name in profiles]
 
 
-def _samples(run: Run) -> dict[str, Frame]:
+def _samples(run: ComparisonFolder) -> dict[str, Frame]:
     """Return the rows of ``scorecard_samples.csv`` for single seeds, by metric."""
     if not len(run.scorecard_samples):
         return {}
     return dict(sorted(split_by(run.scorecard_samples.query("seed != 'ALL'"), "metric").items()))
 
 
-def _scorecard(run: Run) -> Iterator[Series]:
+def _scorecard(run: ComparisonFolder) -> Iterator[Series]:
     """Yield each metric of the scorecard (the summary table of ``compare``), indexed by protocol and seed."""
 
     def by_seed(rows: Frame, column: str, name: str) -> Series:
@@ -159,7 +159,7 @@ def _scorecard(run: Run) -> Iterator[Series]:
         yield by_seed(run.crash.query("site != 'ALL'"), "downtime_ms", "failover_worst_site_ms")
 
 
-def _scorecard_definitions(run: Run) -> dict[str, str]:
+def _scorecard_definitions(run: ComparisonFolder) -> dict[str, str]:
     is_weighted = SCORECARD_LATENCIES[0] in _samples(run)  # neither method weights the sites of a replayed trace
     latency = "sites weighted by share" if is_weighted else "over all operations"
     return dict.fromkeys(_WEIGHTED, latency) | dict.fromkeys(_BY_METHOD, f"method {run.recorded.scenario.method}")

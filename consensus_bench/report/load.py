@@ -58,7 +58,7 @@ def csv_table(name: str, columns: Sequence[str]) -> cached_property[Frame]:
     return cached_property(lambda run: run._csv(name, columns))
 
 
-class Run:
+class ComparisonFolder:
     """A finished comparison. Each table is a pandas data frame that is read on first use.
 
     ``manifest`` holds the settings. Latencies are in ms in the CSV tables; times in ``operations`` are in ns.
@@ -223,7 +223,7 @@ class Run:
     """Throughput over time around the leader crash."""
 
     @cached_property
-    def by_kind(self) -> dict[str, Run]:
+    def by_kind(self) -> dict[str, ComparisonFolder]:
         """The run restricted to its "read" and to its "write" operations. Empty unless the workload has both.
 
         ``by_kind["write"].summary["p99_ms"]`` is ``summary["write_p99_ms"]``, and likewise for the other latencies.
@@ -342,14 +342,17 @@ class Run:
         return latency.astype("float64") / 1e6
 
 
-def bounds_of_each_operation(run: Run) -> Frame:
+Run = ComparisonFolder  # the name up to 0.5.0
+
+
+def bounds_of_each_operation(run: ComparisonFolder) -> Frame:
     """Return ``run.bounds`` without the closed forms that are means over groups, and so fit no single operation."""
     grouped = [label for label in run.protocols if run.recorded.options_of(label).get("groups", 1) != 1]
     return run.bounds.assign(bound_ms=run.bounds["bound_ms"].mask(run.bounds["protocol"].isin(grouped)))
 
 
 def _causes(operations: Frame, total: Row, network_ms: float) -> Iterator[tuple[Any, ...]]:
-    """Yield the cells of ``Run.breakdown`` for each finite percentile in ``total``, the summary of ``operations``."""
+    """Yield the cells of ``breakdown`` for each finite percentile in ``total``, the summary of ``operations``."""
     execute = (operations["answered_ns"] - operations["due_ns"]).to_numpy("float64") / 1e6
     commit = execute - (operations["executed_ns"] - operations["committed_ns"]).to_numpy("float64") / 1e6
     slow = operations["path"].eq("slow").to_numpy()
@@ -374,10 +377,10 @@ def _latencies_of_kind(table: str) -> cached_property[Frame]:
     return cached_property(narrowed)
 
 
-class _OneKind(Run):
+class _OneKind(ComparisonFolder):
     """A run whose latencies are those of its reads or its writes. Throughput and availability remain those of all."""
 
-    def __init__(self, whole: Run, kind: str) -> None:
+    def __init__(self, whole: ComparisonFolder, kind: str) -> None:
         super().__init__(whole.folder, whole.manifest)
         self.whole, self.operation_kind, self.recorded = whole, kind, whole.recorded
 
@@ -401,7 +404,7 @@ class _OneKind(Run):
         return rows[rows["kind"].eq("get") == (self.operation_kind == "read")] if len(rows) else rows
 
 
-def load(folder: str | PathLike[str]) -> Run:
+def load(folder: str | PathLike[str]) -> ComparisonFolder:
     """Load the comparison in ``folder``. Raises ``ConfigError`` if there is none.
 
     >>> run = consensus_bench.load("results/reference")  # doctest: +SKIP
@@ -423,4 +426,4 @@ def load(folder: str | PathLike[str]) -> Run:
     missing = [key for key in NEEDED if key not in data]
     if missing:
         raise ConfigError(f"{manifest}: not a comparison's manifest (missing {', '.join(missing)}); repeat the run")
-    return Run(path, data)
+    return ComparisonFolder(path, data)

@@ -3,6 +3,7 @@
 import json
 import lzma
 import os
+import pickle
 import subprocess
 import sys
 from importlib import import_module
@@ -130,6 +131,21 @@ def test_aliases_are_the_same_objects():
     assert import_module("consensus_bench.protocols.raft_messages").RaftOptions is find_protocol("raft").options_type
     assert consensus_bench.Outcome is consensus_bench.ComparisonResult
     assert Snapshot(7, ()).place == 7
+
+
+@pytest.mark.parametrize(
+    ("module", "former", "current"),
+    [
+        ("consensus_bench", "ComparisonResult", "RunOutcome"),
+        ("consensus_bench.experiments.runs.manifest", "ComparisonResult", "RunOutcome"),
+        ("consensus_bench.report", "Run", "ComparisonFolder"),
+        ("consensus_bench.report.load", "Run", "ComparisonFolder"),
+    ],
+)
+def test_a_pickle_finds_a_renamed_class(module, former, current):
+    found = pickle.loads(f"c{module}\n{former}\n.".encode())
+    assert found is getattr(import_module(module), current)
+    assert found.__name__ == current
 
 
 def test_former_keywords():

@@ -10,7 +10,7 @@ import pandas as pd
 from consensus_bench.report.common.estimates import ESTIMATE_ERROR, TIE
 from consensus_bench.report.compare.best import throughput_leaders
 from consensus_bench.report.compare.rows import ScoreRow, score_rows
-from consensus_bench.report.load import Run, load
+from consensus_bench.report.load import ComparisonFolder, load
 from tools.results import groups
 from tools.results.pages import RESULTS
 
@@ -38,7 +38,7 @@ def _placement(rows: Mapping[str, ScoreRow]) -> str:
     )
 
 
-def _hot_key(run: Run, rows: Mapping[str, ScoreRow]) -> str:
+def _hot_key(run: ComparisonFolder, rows: Mapping[str, ScoreRow]) -> str:
     claim = _require("A busy hot key removes that lead", not rows["hot_key_mean_ms"].leaders)
     return (
         f"{claim} Concurrent writes to it need a second round trip and wait for each other. With "
@@ -57,7 +57,7 @@ def _reads(rows: Mapping[str, ScoreRow]) -> str:
     )
 
 
-def _throughput(run: Run, rows: Mapping[str, ScoreRow]) -> str:
+def _throughput(run: ComparisonFolder, rows: Mapping[str, ScoreRow]) -> str:
     row = rows["max_throughput_best_ops"]
     low, high = (row.cells[pick(row.values, key=row.values.__getitem__)] for pick in (min, max))
     is_tie = max(row.values.values()) <= (1 + ESTIMATE_ERROR) * min(row.values.values())

@@ -15,13 +15,13 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.runs.manifest import ComparisonResult
+from consensus_bench.experiments.runs.manifest import RunOutcome
 from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput.search import NOT_SATURATED
 from consensus_bench.experiments.throughput.tasks import Findings, Search
 
 
-def checked(result: ComparisonResult) -> Path:
+def checked(result: RunOutcome) -> Path:
     """Return the folder of a run that passed all checks."""
     if not result.ok:
         raise RuntimeError(result.violations)

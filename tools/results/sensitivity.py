@@ -18,7 +18,7 @@ from consensus_bench.report.compare.best import latency_leaders
 from consensus_bench.report.compare.lead_limits import LeadLimits, lead_limits
 from consensus_bench.report.compare.recovery import longer_tails
 from consensus_bench.report.compare.rows import score_rows
-from consensus_bench.report.load import Run, load
+from consensus_bench.report.load import ComparisonFolder, load
 from tools.results.pages import RESULTS, ROOT, replace_block, table
 from tools.results.runs import checked
 
@@ -57,12 +57,12 @@ _RANKED: Final = {
 """The rows whose leaders are compared, with their headings."""
 
 
-def winners(run: Run) -> dict[str, tuple[str, ...]]:
+def winners(run: ComparisonFolder) -> dict[str, tuple[str, ...]]:
     """Return the leaders of each ranked row."""
     return dict.fromkeys(_RANKED, ()) | {row.key: row.leaders for row in score_rows(run) if row.key in _RANKED}
 
 
-def sensitivity_tables(runs: Mapping[str, Run]) -> str:
+def sensitivity_tables(runs: Mapping[str, ComparisonFolder]) -> str:
     """Tabulate the values and the leaders of ``runs``. A leader that differs from the first run's is bold."""
     default = next(iter(runs.values()))
     headings = [" / ".join(map(display_name, default.protocols)), *(heading for heading, _, _ in _VALUES.values())]
@@ -74,7 +74,7 @@ def sensitivity_tables(runs: Mapping[str, Run]) -> str:
     return f"{values}\n\n{stated}"
 
 
-def _values(run: Run) -> list[str]:
+def _values(run: ComparisonFolder) -> list[str]:
     found = {row.key: row.values.values() for row in score_rows(run)}
     return [
         " / ".join(_number(value / divisor, decimals) for value in found.get(key, ()))
@@ -86,12 +86,12 @@ def _number(value: float, decimals: int) -> str:
     return "n/a" if math.isnan(value) else f"{value:.{decimals}f}"
 
 
-def _limits(run: Run) -> LeadLimits:
+def _limits(run: ComparisonFolder) -> LeadLimits:
     leaders = latency_leaders(run)
     return lead_limits(run, leaders) if leaders else LeadLimits(None, None, None, None)
 
 
-def claims(run: Run, most_ops: float = math.inf, *, has_same_load: bool = True) -> tuple[object, ...]:
+def claims(run: ComparisonFolder, most_ops: float = math.inf, *, has_same_load: bool = True) -> tuple[object, ...]:
     """Return what the conclusions state up to the load ``most_ops``, without the levels, which follow the capacity.
 
     The row of the hot key is a claim about one load, which determines how many writes to that key overlap.
@@ -103,7 +103,7 @@ def claims(run: Run, most_ops: float = math.inf, *, has_same_load: bool = True) 
     return leaders, [level is not None for level in limits], longer_tails(run)
 
 
-def _stated(run: Run, usual: Mapping[str, tuple[str, ...]]) -> list[str]:
+def _stated(run: ComparisonFolder, usual: Mapping[str, tuple[str, ...]]) -> list[str]:
     cells = []
     for key, names in winners(run).items():
         text = joined(map(display_name, names)) if names else "none"

@@ -315,7 +315,7 @@ ATTRIBUTES: Final = {
     "report.failover.results": {
         "FailoverResults": {"struck_nobody": "no_effect_messages", "sites_left": "surviving_sites"}
     },
-    "report.load": {"Run": {"still_waiting": "latency_survival"}},
+    "report.load": {"ComparisonFolder": {"still_waiting": "latency_survival"}},
     "report.study.curves": {"Curves": {"answers": "findings", "question": "spec"}},
     "simulation.clients": {
         "Population": {"go_on": "resume", "open_requests": "in_flight"},

@@ -41,7 +41,7 @@ from consensus_bench.experiments.metrics._treatment import faults_before_load
 from consensus_bench.experiments.metrics.intervals import more_seeds, runs_for
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import Job, Notify, run_scenario, run_tasks
-from consensus_bench.experiments.runs.manifest import ComparisonResult, manifest_of
+from consensus_bench.experiments.runs.manifest import RunOutcome, manifest_of
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.run_folder import COMPARE_FILES, Done
 from consensus_bench.experiments.runs.runner import Progress, load_results, silent
@@ -102,7 +102,7 @@ def early_scorecard(show: _Listener, preview: _Listener | None = None) -> Iterat
 
 def compare(
     scenario: Scenario | Path | str | None = None, *, progress: Progress = silent, **changes: Any
-) -> ComparisonResult:
+) -> RunOutcome:
     """Run a comparison and write its tables. The public ``consensus_bench.compare`` also checks metrics against the
     caller's limits, and provides data frames and figures."""
     where = "" if scenario is None or isinstance(scenario, Scenario) else f"scenario {scenario}"
@@ -135,7 +135,7 @@ def plan_comparison(scenario: Scenario, where: str, notify: Notify) -> Job:
     """Resolve the scenario. ``notify`` is told if the comparison is unusually large."""
     setup = prepare(scenario, where)
 
-    def run(progress: Progress) -> ComparisonResult:
+    def run(progress: Progress) -> RunOutcome:
         if notify and (note := size_note(setup)):
             notify(f"note: {note}")
         return run_prepared(setup, progress)
@@ -143,7 +143,7 @@ def plan_comparison(scenario: Scenario, where: str, notify: Notify) -> Job:
     return Job([entry.label for entry in setup.entries], run, partial(check_measured, setup=setup))
 
 
-def run_prepared(setup: Setup, progress: Progress = silent) -> ComparisonResult:
+def run_prepared(setup: Setup, progress: Progress = silent) -> RunOutcome:
     """Run a scenario and write its folder; finished runs are reused. On Ctrl-C, write the tables of the finished runs
     and raise ``Interrupted``."""
     runs = plan(setup)

@@ -27,7 +27,7 @@ from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import Job, Notify, run_scenario, run_tasks
 from consensus_bench.experiments.runs.limits import Limit
 from consensus_bench.experiments.runs.manifest import (
-    ComparisonResult,
+    RunOutcome,
     Violation,
     manifest_settings,
 )
@@ -50,7 +50,7 @@ def _check_kinds(setup: Setup, limits: list[Limit]) -> None:
             refuse_gap_limit(setup, limit, "longest_wait_ms")
 
 
-def run_failover(setup: Setup, progress: Progress = silent) -> ComparisonResult:
+def run_failover(setup: Setup, progress: Progress = silent) -> RunOutcome:
     """Run the unfinished trials and write the folder.
 
     On Ctrl-C, write the tables of the finished trials and raise ``Interrupted``.

@@ -11,7 +11,7 @@ from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import scenario_toml
 from consensus_bench.experiments.runs.checkpoints import Checkpoints, R
 from consensus_bench.experiments.runs.limits import Limit
-from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, ComparisonResult, result_in
+from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, RunOutcome, result_in
 from consensus_bench.experiments.runs.provenance import code_state
 from consensus_bench.experiments.runs.run_folder import Done, run_in_folder
 from consensus_bench.experiments.runs.runner import Progress, T, Work, execute
@@ -25,7 +25,7 @@ class Job(NamedTuple):
 
     protocols: list[str]
     """The labels to which a limit may refer."""
-    run: Callable[[Progress], ComparisonResult]
+    run: Callable[[Progress], RunOutcome]
     """Executes the unfinished tasks and writes the tables. Raises ``Interrupted`` after Ctrl-C."""
     check_limits: Callable[[list[Limit]], None] = lambda _limits: None
     """Raises ``ConfigError`` if these settings do not measure a limited metric."""
@@ -64,7 +64,7 @@ def run_scenario(
     do: Callable[[Checkpoints[R]], Done],
     files: Sequence[str],
     extra_keys: Mapping[str, Any] | None = None,
-) -> ComparisonResult:
+) -> RunOutcome:
     """Call ``run_in_folder`` for a scenario, and save the scenario with any ``extra_keys`` in the folder."""
     scenario = setup.scenario
     identity = scenario.identity()

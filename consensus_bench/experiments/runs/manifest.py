@@ -1,5 +1,5 @@
 """Builds ``manifest.json``, which records a benchmark's settings and violations, and converts it to a
-``ComparisonResult``."""
+``RunOutcome``."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Violation(msgspec.Struct, frozen=True):
     replay: str
 
 
-class ComparisonResult(msgspec.Struct, frozen=True):
+class RunOutcome(msgspec.Struct, frozen=True):
     """The outcome of a benchmark."""
 
     folder: Path
@@ -57,10 +57,13 @@ class ComparisonResult(msgspec.Struct, frozen=True):
         return not self.violations
 
 
-def result_in(found: RunFolder) -> ComparisonResult:
+ComparisonResult = RunOutcome  # the name up to 0.5.0
+
+
+def result_in(found: RunFolder) -> RunOutcome:
     """Build the result from the folder's manifest."""
     violations = msgspec.convert(found.manifest["violations"], list[Violation])
-    return ComparisonResult(found.path, violations, found.manifest["undecided"], found.manifest["runs"], found.reused)
+    return RunOutcome(found.path, violations, found.manifest["undecided"], found.manifest["runs"], found.reused)
 
 
 def manifest_of(

@@ -33,7 +33,7 @@ from consensus_bench.experiments.runs.checkpoints import (
 )
 from consensus_bench.experiments.runs.job import Job, Notify
 from consensus_bench.experiments.runs.limits import Limit
-from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, ComparisonResult, Violation
+from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, RunOutcome, Violation
 from consensus_bench.experiments.runs.measure import NO_ERROR
 from consensus_bench.experiments.runs.provenance import versions
 from consensus_bench.experiments.runs.run_folder import FORMAT, STUDY_FILES, Interrupted
@@ -76,7 +76,7 @@ def plan_study(settings: StudyOptions, where: str, notify: Notify) -> Job:
     """Plan the runs. ``notify`` receives the estimated time and disk space."""
     study = prepare_study(settings.data, where, notify)
 
-    def run(progress: Progress) -> ComparisonResult:
+    def run(progress: Progress) -> RunOutcome:
         with closing(Cluster(settings.dask, notify or print_note)) if settings.dask else nullcontext() as cluster:
             return run_study(study, settings.out, settings.jobs, settings.shard, progress, notify, cluster)
 
@@ -101,7 +101,7 @@ def run_study(
     progress: Progress = silent,
     announce: Callable[[str], None] | None = None,
     cluster: Cluster | None = None,
-) -> ComparisonResult:
+) -> RunOutcome:
     """Execute the unfinished runs of a study, or of its ``shard`` (I, N), in ``jobs`` processes or on ``cluster``.
 
     Before the runs start, ``announce`` receives a message with the number of runs and the estimated time and disk
@@ -200,7 +200,7 @@ def _run_on_cluster(
     return cluster.lost
 
 
-def _outcome(store: StudyFolder, runs: list[StudyRun], lost: Sequence[StudyRun], *, reused: bool) -> ComparisonResult:
+def _outcome(store: StudyFolder, runs: list[StudyRun], lost: Sequence[StudyRun], *, reused: bool) -> RunOutcome:
     violations: list[Violation] = []
     undecided: list[str] = []
     done = 0
@@ -210,7 +210,7 @@ def _outcome(store: StudyFolder, runs: list[StudyRun], lost: Sequence[StudyRun],
         violations += result.violations
         undecided += (f"{v.protocol}, seed {v.seed}, {v.purpose}: {v.property}: {v.detail}" for v in result.undecided)
     violations += [violation(run, NO_ERROR, "its process ended abruptly, perhaps for lack of memory") for run in lost]
-    return ComparisonResult(store.folder, violations, undecided, done, reused=reused)
+    return RunOutcome(store.folder, violations, undecided, done, reused=reused)
 
 
 def _earlier_folder(study: Study) -> Path | None:
@@ -295,7 +295,7 @@ def _write_manifest(
             return
 
 
-def _manifest(study: Study, started: float, result: ComparisonResult) -> dict[str, Any]:
+def _manifest(study: Study, started: float, result: RunOutcome) -> dict[str, Any]:
     return {
         "format": FORMAT,
         "kind": KIND,

@@ -12,7 +12,7 @@ from consensus_bench.experiments.config.run_list import Run, leader_capacity, pl
 from consensus_bench.experiments.metrics.by_kind import check_kind
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import Job, Notify, run_scenario, run_tasks
-from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, ComparisonResult, manifest_of
+from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, RunOutcome, manifest_of
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.run_folder import Done
 from consensus_bench.experiments.runs.runner import Progress, load_results, silent
@@ -57,7 +57,7 @@ def plan_throughput(scenario: Throughput, where: str, _notify: Notify) -> Job:
     return Job([entry.label for entry in setup.entries], partial(run_throughput, setup))
 
 
-def run_throughput(setup: Setup, progress: Progress = silent) -> ComparisonResult:
+def run_throughput(setup: Setup, progress: Progress = silent) -> RunOutcome:
     """Run or resume the searches and write the folder. Raises ``Interrupted`` after Ctrl-C."""
     planned, runs = searches(setup), [run for run in plan(setup) if run.purpose == "load"]
     write = partial(_write, setup, runs, planned)

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.frames import Frame, Series
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 FULL_UTILISATION: Final = 0.985
 """The utilisation at which a resource is saturated."""
@@ -37,7 +37,7 @@ class Peak(NamedTuple):
         return f"{self.ops:,.0f}" if self.saturated else f"≥ {self.ops:,.0f} ({NOT_SATURATED})"
 
 
-def peak(run: Run, protocol: str) -> Peak:
+def peak(run: ComparisonFolder, protocol: str) -> Peak:
     """Return the highest throughput that ``protocol`` reached in the run's load sweep."""
     levels = run.load[run.load["protocol"] == protocol]
     return Peak(float(levels["throughput_ops"].max()), bool(saturated(levels).any()))
@@ -73,7 +73,7 @@ def too_short(rows: Frame, measured_s: Series | float) -> Series:
     return _median_censored(rows) & keeps_up & (rows["silence_ms"] < OUTAGE_MS) & rows["unanswered"].eq(0)
 
 
-def too_short_for(run: Run) -> list[str]:
+def too_short_for(run: ComparisonFolder) -> list[str]:
     """Return the protocols that lack a mean latency only because the run was too short."""
     s, scenario = run.summary, run.recorded.scenario
     rows = s[(s["seed"] != "ALL") & (s["site"] != "ALL") & s["mean_ms"].eq(math.inf)]
@@ -81,7 +81,7 @@ def too_short_for(run: Run) -> list[str]:
     return [protocol for protocol in run.protocols if short.get(protocol, False)]
 
 
-def infinite_labels(run: Run) -> dict[str, str]:
+def infinite_labels(run: ComparisonFolder) -> dict[str, str]:
     """Return the text that replaces an infinite latency in tables, by protocol."""
     return dict.fromkeys(run.protocols, "unbounded") | dict.fromkeys(too_short_for(run), TOO_SHORT)
 
@@ -141,7 +141,7 @@ def hosted_libraries(manifest: AnyManifest) -> list[str]:
     ]
 
 
-def offered_load(run: Run) -> list[str]:
+def offered_load(run: ComparisonFolder) -> list[str]:
     """Return a note that names the protocols that were not saturated in the runs that measure latency."""
     s, used, workload = run.summary, run.resources, run.recorded.workload
     backlog = s["p50_ms"].eq(math.inf) | _falls_behind(s, workload.rate)

@@ -10,7 +10,7 @@ from consensus_bench.experiments.upgrades.folders import this_release
 from consensus_bench.report.common.formatting import display_name, plural
 from consensus_bench.report.common.page import MISSING, Section, Table
 from consensus_bench.report.frames import records, split_by
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 VERDICTS: Final = {"violated": "VIOLATED", "not decided": "inconclusive", "holds": "passed"}
 """The display text of each verdict, worst first."""
@@ -21,11 +21,11 @@ def check_label(name: str) -> str:
     return "every operation completes" if name == ANSWERED else name
 
 
-def _count(run: Run, verdict: str) -> int:
+def _count(run: ComparisonFolder, verdict: str) -> int:
     return int(run.checks["verdict"].eq(verdict).sum()) if len(run.checks) else 0
 
 
-def safety(run: Run, protocol: str) -> str:
+def safety(run: ComparisonFolder, protocol: str) -> str:
     """Return the worst verdict of any run of ``protocol``. The liveness and no-exception checks count only if
     violated."""
     if not len(run.checks):
@@ -35,7 +35,7 @@ def safety(run: Run, protocol: str) -> str:
     return next((label for verdict, label in VERDICTS.items() if verdict in found), MISSING)
 
 
-def alerts(run: Run) -> list[str]:
+def alerts(run: ComparisonFolder) -> list[str]:
     """Return warnings about violations and unfinished runs."""
     violated = _count(run, "violated")
     text = [f"VIOLATED: {plural(violated, 'check')} failed; the affected runs are excluded."] if violated else []
@@ -54,7 +54,7 @@ def interrupted(manifest: AnyManifest) -> list[str]:
     return [f"Interrupted: the results cover {done} of {planned} runs. {advice}"]
 
 
-def tally(run: Run) -> str:
+def tally(run: ComparisonFolder) -> str:
     """Summarize how many checks ran and how many did not pass."""
     counts = {"violated": _count(run, "violated"), "inconclusive": _count(run, "not decided")}
     not_passed = [f"{count} {verdict}" for verdict, count in counts.items() if count]
@@ -62,7 +62,7 @@ def tally(run: Run) -> str:
     return f"{checks}, {', '.join(not_passed) or 'all passed'}" if len(run.checks) else "No run finished"
 
 
-def verification(run: Run) -> Section:
+def verification(run: ComparisonFolder) -> Section:
     """Build the Verification section, with the verdict for each property and protocol."""
     section = Section("checks", "Verification", result=f"{tally(run)}.")
     if not len(run.checks):

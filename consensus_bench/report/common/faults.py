@@ -8,7 +8,7 @@ from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.frames import Frame, records, split_by
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
 from consensus_bench.simulation.faults.kinds import KINDS, AdminCommand, Fault
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
@@ -107,7 +107,7 @@ def outcomes(faults: Frame) -> list[str]:
     return lines
 
 
-def without_target(run: Run) -> list[str]:
+def without_target(run: ComparisonFolder) -> list[str]:
     """Describe the scenario's faults that were never injected, by protocol.
 
     A fault is not injected if its trigger never fires, its target is down, or it is an admin command that the protocol
@@ -127,7 +127,7 @@ def without_target(run: Run) -> list[str]:
     return lines
 
 
-def effects(run: Run) -> list[str]:
+def effects(run: ComparisonFolder) -> list[str]:
     """Summarize which faults had an effect, and the outcomes of admin commands."""
     notable, not_injected = outcomes(with_cities(run.faults, Places(run.recorded))), without_target(run)
     if len(run.faults) and not not_injected and (run.faults["outcome"] == TOOK_EFFECT).all():

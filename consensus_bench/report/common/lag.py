@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.frames import records
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 if TYPE_CHECKING:
     from consensus_bench.report.frames import Frame
 
 
-def falling_behind(run: Run) -> list[str]:
+def falling_behind(run: ComparisonFolder) -> list[str]:
     """Return one line on the replicas that fall behind in a comparison, or else at its maximum throughput."""
     if line := _line(run, _flagged(run.resources)):
         return [f"{line}, so only a quorum is up to date."]
@@ -27,7 +27,7 @@ def _flagged(table: Frame) -> list[tuple[str, str]]:
     return [(row["protocol"], row["site"]) for row in records(table) if row.get("falls_behind") == 1]
 
 
-def _line(run: Run, flagged: list[tuple[str, str]]) -> str:
+def _line(run: ComparisonFolder, flagged: list[tuple[str, str]]) -> str:
     """Name the sites, grouped by the protocols under which they fall behind."""
     groups: dict[tuple[str, ...], list[str]] = {}
     for site in run.recorded.sites:
@@ -40,5 +40,5 @@ def _line(run: Run, flagged: list[tuple[str, str]]) -> str:
     )
 
 
-def _named(run: Run, sites: Iterable[str]) -> str:
+def _named(run: ComparisonFolder, sites: Iterable[str]) -> str:
     return joined(map(Places(run.recorded).city, dict.fromkeys(sites)))

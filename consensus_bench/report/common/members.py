@@ -5,7 +5,7 @@ from __future__ import annotations
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.frames import Frame, records
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT
 from consensus_bench.simulation.faults.kinds import ChangeMembers
 from consensus_bench.simulation.faults.parsing import parse_fault
@@ -13,7 +13,7 @@ from consensus_bench.simulation.faults.parsing import parse_fault
 CHANGE_MEMBERS = str(ChangeMembers.__struct_config__.tag)
 
 
-def membership_changes(run: Run) -> Frame:
+def membership_changes(run: ComparisonFolder) -> Frame:
     """Return the rows of ``faults.csv`` for the membership changes that took effect, in the order of time."""
     faults = run.faults
     if not len(faults):
@@ -21,7 +21,7 @@ def membership_changes(run: Run) -> Frame:
     return faults[faults["kind"].eq(CHANGE_MEMBERS) & faults["outcome"].eq(TOOK_EFFECT)].sort_values("start_ms")
 
 
-def member_lines(run: Run) -> list[str]:
+def member_lines(run: ComparisonFolder) -> list[str]:
     """List the successive memberships of the protocols whose membership changed."""
     changes, city = membership_changes(run), Places(run.recorded).city
     by_history: dict[str, list[str]] = {}

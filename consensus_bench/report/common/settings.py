@@ -21,7 +21,7 @@ from consensus_bench.report.common.formatting import Places, display_name, plura
 from consensus_bench.report.common.page import MISSING, Section, Table, collapsed
 from consensus_bench.report.common.roles import leader_notes
 from consensus_bench.report.common.variants import variants
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.topology.matrix import split_zone
 
 KEYS: Final = {
@@ -38,7 +38,7 @@ KEYS: Final = {
 _ROTATED: Final = "one hot key for {conflict:g} % of operations, otherwise private keys in rotation"
 
 
-def settings(run: Run) -> Section:
+def settings(run: ComparisonFolder) -> Section:
     """Build the Configuration section from the run's manifest."""
     manifest = run.recorded
     rows = _rows(manifest)

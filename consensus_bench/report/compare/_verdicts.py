@@ -9,12 +9,12 @@ from consensus_bench.report._memo import remembered
 from consensus_bench.report.common._verdicts import injected_rows
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.frames import split_by
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 
 
 @remembered
-def spared(run: Run) -> list[str]:
+def spared(run: ComparisonFolder) -> list[str]:
     """Return the protocols that a fault missed although it hit another. Unlisted faults count by their kind."""
     if not len(run.faults) or not len(run.summary):
         return []
@@ -28,16 +28,18 @@ def spared(run: Run) -> list[str]:
     return [name for name in run.protocols if name in found]
 
 
-def without_spared(run: Run) -> Run:
+def without_spared(run: ComparisonFolder) -> ComparisonFolder:
     """Return the run as if only the protocols that every fault hit had taken part. Its ``summary`` may be empty."""
     if not (left_out := spared(run)):
         return run
-    part = Run(run.folder, run.manifest | {"protocols": [name for name in run.protocols if name not in left_out]})
+    part = ComparisonFolder(
+        run.folder, run.manifest | {"protocols": [name for name in run.protocols if name not in left_out]}
+    )
     part.summary, part.operation_kind = run.summary[~run.summary["protocol"].isin(left_out)], run.operation_kind
     return part
 
 
-def growing(run: Run) -> list[str]:
+def growing(run: ComparisonFolder) -> list[str]:
     """Return the protocols whose median latency grows with the run. They cannot lead, even in availability."""
     medians = overall(run)["p50_ms"]
     return list(medians.index[medians == math.inf])

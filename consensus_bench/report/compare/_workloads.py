@@ -11,7 +11,7 @@ from consensus_bench.report.compare.best import leading, leading_in_latency
 from consensus_bench.report.compare.stale_reads import is_comparable
 from consensus_bench.report.compare.summary import kinds_of, overall
 from consensus_bench.report.frames import Frame, Row, Series, records, split_by
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 
 class Means(NamedTuple):
@@ -28,7 +28,7 @@ class Means(NamedTuple):
 
 
 @remembered
-def means_by_workload(run: Run) -> list[Means]:
+def means_by_workload(run: ComparisonFolder) -> list[Means]:
     """Return the scenario's workload, its reads and its writes if it has both, and then the other workloads."""
     workload = run.recorded.workload
     label, phrase = _mix(run), "overall" if 0 < workload.reads < 1 else f"for {_mix(run)}"
@@ -40,22 +40,22 @@ def means_by_workload(run: Run) -> list[Means]:
     return [*found, *_others(run)] if len(run.workloads) else found
 
 
-def _mix(run: Run) -> str:
+def _mix(run: ComparisonFolder) -> str:
     reads = run.recorded.workload.reads
     return {0.0: "writes", 1.0: "reads"}.get(reads) or f"{100 * reads:.3g} % reads"
 
 
-def _with_hot_key(run: Run, percent: float) -> str:
+def _with_hot_key(run: ComparisonFolder, percent: float) -> str:
     return f"{_mix(run)}, {percent:g} % on the hot key"
 
 
-def _own(run: Run, label: str, phrase: str) -> Means:
+def _own(run: ComparisonFolder, label: str, phrase: str) -> Means:
     ms = overall(run)["mean_ms"]
     leaders = leading_in_latency(run, ms, "execute", "mean_ms") if is_comparable(run) else None
     return Means(f"{run.operation_kind or 'execute'}_mean_ms", label, phrase, ms, leaders)
 
 
-def _others(run: Run) -> Iterator[Means]:
+def _others(run: ComparisonFolder) -> Iterator[Means]:
     for name, rows in split_by(run.workloads, "workload").items():
         by_seed: Frame = rows.pivot(index="seed", columns="protocol", values="sites_mean_ms")
         ms = by_seed.T["ALL"].reindex(run.protocols)
@@ -63,7 +63,7 @@ def _others(run: Run) -> Iterator[Means]:
         yield Means(f"{name}_mean_ms", *_wording(run, rows.iloc[0]), ms, leaders)
 
 
-def _wording(run: Run, row: Row) -> tuple[str, str]:
+def _wording(run: ComparisonFolder, row: Row) -> tuple[str, str]:
     """Return the label and the phrase for a row of ``workloads.csv``."""
     if row["workload"] == "hot_key":
         return _with_hot_key(run, row["conflict_percent"]), f"with {row['conflict_percent']:g} % on the hot key"
@@ -74,7 +74,7 @@ def _wording(run: Run, row: Row) -> tuple[str, str]:
     return f"{row['read_percent']:g} % linearizable reads, best mode", f"with {row['read_percent']:g} % reads"
 
 
-def choices_tables(run: Run) -> list[Table]:
+def choices_tables(run: ComparisonFolder) -> list[Table]:
     """Tabulate the read mode and the sites that each protocol got, if there are such workloads."""
     if not len(run.workloads):
         return []

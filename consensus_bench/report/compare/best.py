@@ -13,7 +13,7 @@ from consensus_bench.report.compare._verdicts import growing, without_spared
 from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, MIN_SAMPLES
 from consensus_bench.report.compare.summary import by_site_weights, mean_over_sites, overall
 from consensus_bench.report.frames import Frame, Series
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 SIMILAR: Final = 0.1
 """The relative uncertainty of a measurement with one seed."""
@@ -38,18 +38,18 @@ def highest(values: Series, tolerance: float, at_least: Collection[str] = ()) ->
     return str(ranked.index[0]) if ranked.iloc[0] > (1 + tolerance) * ranked.iloc[1] else None
 
 
-def fastest(run: Run, values: Series, metric: str, name: str) -> str | None:
+def fastest(run: ComparisonFolder, values: Series, metric: str, name: str) -> str | None:
     """Return the protocol that is alone in ``leading_in_latency``, if there is one."""
     leaders = leading_in_latency(run, values, metric, name) or []
     return leaders[0] if len(leaders) == 1 else None
 
 
-def latency_leaders(run: Run) -> list[str]:
+def latency_leaders(run: ComparisonFolder) -> list[str]:
     """Return the protocols with the lowest mean latency, which tie with each other, or none if no other is slower."""
     return leading_in_latency(run, overall(run)["mean_ms"], "execute", "mean_ms") or []
 
 
-def leading_in_latency(run: Run, values: Series, metric: str, name: str) -> list[str] | None:
+def leading_in_latency(run: ComparisonFolder, values: Series, metric: str, name: str) -> list[str] | None:
     """Like ``leading``. The ``values`` are the statistic ``name`` of the latency ``metric``.
 
     A percentile needs enough samples, and a leader must not be less available than another protocol.
@@ -89,7 +89,7 @@ def _is_faster(by_seed: Frame, protocol: str, other: str) -> bool:
 
 
 @remembered
-def _by_seed(run: Run, metric: str, name: str) -> Frame:
+def _by_seed(run: ComparisonFolder, metric: str, name: str) -> Frame:
     """Return the statistic with a row per seed and a column per protocol."""
     rows = run.summary[(run.summary["metric"] == metric) & (run.summary["seed"] != "ALL")]
     if name == "mean_ms":
@@ -105,7 +105,7 @@ class _ThroughputLeaders(NamedTuple):
 
 
 @remembered
-def throughput_leaders(run: Run) -> _ThroughputLeaders:
+def throughput_leaders(run: ComparisonFolder) -> _ThroughputLeaders:
     """Compare the protocols with the scenario's options, without batching, with thrifty quorums, and at their best.
 
     Leaders must be ahead of all others by more than the estimates' error each time, with any seed and any plausible
@@ -132,7 +132,7 @@ def throughput_leaders(run: Run) -> _ThroughputLeaders:
     return _ThroughputLeaders(leaders, "lead")
 
 
-def _best_variants(run: Run, searches: Frame) -> Frame:
+def _best_variants(run: ComparisonFolder, searches: Frame) -> Frame:
     """Return each protocol's highest throughput among ``searches``, and its range."""
     by_variant = searches.groupby(["protocol", "variant"]).agg(
         ops=("max_throughput_ops", "mean"), low=("low_ops", "min"), high=("high_ops", "max")

@@ -13,7 +13,7 @@ from consensus_bench.report.compare.significance import percentile
 from consensus_bench.report.compare.stale_reads import stale_protocols
 from consensus_bench.report.compare.summary import kinds_of, latency_name, load_sweep
 from consensus_bench.report.frames import Row, records
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 RESOURCES: Final = {"cpu": "CPU", "network_card": "network", "disk": "disk"}
 OPEN_LOOP: Final = (
@@ -26,7 +26,7 @@ _NO_SWEEP: Final = (
 )
 
 
-def has_estimates(run: Run) -> bool:
+def has_estimates(run: ComparisonFolder) -> bool:
     """Whether a comparison searched for the maximum throughput."""
     return len(run.scorecard) > 0 and bool(run.scorecard["max_throughput_ops"].notna().any())
 
@@ -46,7 +46,7 @@ def bottleneck(cell: object) -> str:
     return cell if isinstance(cell, str) else MISSING
 
 
-def sweep_bottleneck(run: Run, protocol: str) -> str:
+def sweep_bottleneck(run: ComparisonFolder, protocol: str) -> str:
     """Return the bottleneck of ``protocol`` at the lowest offered load that saturated it."""
     levels = run.load[run.load["protocol"] == protocol].sort_values("offered_ops", kind="stable")
     if not len(full := levels[saturated(levels)]):
@@ -61,7 +61,7 @@ def _busiest(level: Row) -> str:
     return f"{RESOURCES_THAT_LIMIT.get(resource, resource)} at {level['busiest_site']}"
 
 
-def sensitivity(run: Run) -> list[str]:
+def sensitivity(run: ComparisonFolder) -> list[str]:
     """Describe the increase in CPU time per message that would end a protocol's lead in unbatched throughput."""
     if not len(run.scorecard):
         return []
@@ -76,7 +76,7 @@ def sensitivity(run: Run) -> list[str]:
     return sentences
 
 
-def throughput_section(run: Run) -> Section:
+def throughput_section(run: ComparisonFolder) -> Section:
     """Build the Throughput section of a comparison."""
     section = Section("load", "Throughput")
     section.figures = [("searches", "Maximum throughput by options."), ("cpu", "CPU time without batching.")]
@@ -95,7 +95,7 @@ def throughput_section(run: Run) -> Section:
     return section
 
 
-def estimates_table(run: Run) -> Table:
+def estimates_table(run: ComparisonFolder) -> Table:
     """Tabulate each search for the maximum throughput, with the options and the route that it used."""
     places, rows = Places(run.recorded), []
     for search in records(run.in_order(run.capacity)):
@@ -116,7 +116,7 @@ def _options(search: Row) -> str:
     return ", ".join([*options, f"route={search['route']}"])
 
 
-def load_table(run: Run) -> Table:
+def load_table(run: ComparisonFolder) -> Table:
     """Tabulate the load sweep. Each seed has its own rows, because percentiles cannot be averaged."""
     seed = ["seed"] if run.load["seed"].nunique() > 1 else []
     places, rows = Places(run.recorded), []

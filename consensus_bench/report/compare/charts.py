@@ -28,7 +28,7 @@ from consensus_bench.report.compare.summary import (
     sites_of,
 )
 from consensus_bench.report.frames import Frame, Series, records, split_by
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 CAUSE_COLOURS: Final = ("#c9d1d8", "#333333", "#E69F00", "#CC79A7")
 _MAX_REPLICAS: Final = 5
@@ -43,16 +43,16 @@ _VARIANTS: Final = {
 }
 
 
-def _latency(run: Run) -> str:
+def _latency(run: ComparisonFolder) -> str:
     return latency_name(run).lower()
 
 
-def _row_y(run: Run, site: str, protocol: str) -> float:
+def _row_y(run: ComparisonFolder, site: str, protocol: str) -> float:
     """Return the y coordinate of a protocol within its site's row."""
     return run.client_sites.index(site) + 0.84 * ((run.protocols.index(protocol) + 0.5) / len(run.protocols) - 0.5)
 
 
-def _site_axis(axes: Any, run: Run) -> None:
+def _site_axis(axes: Any, run: ComparisonFolder) -> None:
     places = Places(run.recorded)
     axes.set_yticks(range(len(run.client_sites)), [textwrap.fill(places.city(site), 14) for site in run.client_sites])
     axes.set_ylim(len(run.client_sites) - 0.5, -0.5)
@@ -72,7 +72,7 @@ def _throughput_axis(axes: Any) -> None:
     axes.set_xlabel("throughput, ops/s")
 
 
-def latency_by_site(axes: Any, run: Run) -> None:
+def latency_by_site(axes: Any, run: ComparisonFolder) -> None:
     """Draw p50 (marker), p99 (end of the line, given enough samples) and the lower bound by site and protocol."""
     sites, labels = sites_of(run), infinite_labels(run)
     looks = Looks(run.protocols)
@@ -104,7 +104,7 @@ def latency_by_site(axes: Any, run: Run) -> None:
     axes.set_xlabel(f"{_latency(run)}, ms: p50 (marker) to p99")
 
 
-def breakdown(axes: Any, run: Run, name: str) -> None:
+def breakdown(axes: Any, run: ComparisonFolder, name: str) -> None:
     """Draw the percentile ``name`` as a stacked bar for each site and protocol."""
     rows = breakdown_at(run, name)
     y = [_row_y(run, row["site"], row["protocol"]) for row in records(rows)]
@@ -124,7 +124,7 @@ def breakdown(axes: Any, run: Run, name: str) -> None:
     axes.set_xlabel(f"{name} {_latency(run)}, ms")
 
 
-def maximum(axes: Any, run: Run) -> None:
+def maximum(axes: Any, run: ComparisonFolder) -> None:
     """Draw each protocol's maximum throughput as a bar."""
     ops = run.by_protocol(run.throughput)["max_throughput_ops"]
     bars = axes.barh(range(len(ops)), ops, 0.6, color=[*map(Looks(run.protocols).colour, ops.index)])
@@ -136,7 +136,7 @@ def maximum(axes: Any, run: Run) -> None:
     _throughput_axis(axes)
 
 
-def _grouped_bars(axes: Any, run: Run, groups: Mapping[str, Series], text: Callable[[float], str]) -> None:
+def _grouped_bars(axes: Any, run: ComparisonFolder, groups: Mapping[str, Series], text: Callable[[float], str]) -> None:
     """Draw a group of labelled bars for each series in ``groups``, which is indexed by protocol."""
     looks, height = Looks(run.protocols), 0.8 / len(run.protocols)
     for number, protocol in enumerate(run.protocols):
@@ -152,7 +152,7 @@ def _grouped_bars(axes: Any, run: Run, groups: Mapping[str, Series], text: Calla
     axes.grid(axis="y", visible=False)
 
 
-def searches(axes: Any, run: Run) -> None:
+def searches(axes: Any, run: ComparisonFolder) -> None:
     """Draw the result of each kind of search for the maximum throughput."""
     found = run.capacity.groupby(["variant", "protocol"], sort=False)["max_throughput_ops"].mean()
     groups = {label: found[variant] for variant, label in _VARIANTS.items() if variant in found}
@@ -160,7 +160,7 @@ def searches(axes: Any, run: Run) -> None:
     _throughput_axis(axes)
 
 
-def cpu(axes: Any, run: Run) -> None:
+def cpu(axes: Any, run: ComparisonFolder) -> None:
     """Draw the CPU time per operation at the maximum throughput, which in a comparison is the unbatched one."""
     rows = run.capacity[run.capacity["variant"].isin(["configured", "unbatched"])].groupby("protocol")
     columns = {"busiest replica": "busiest_cpu_us_per_op", "all replicas": "cpu_us_per_op"}
@@ -168,7 +168,7 @@ def cpu(axes: Any, run: Run) -> None:
     axes.set_xlabel("CPU time per operation, µs")
 
 
-def messages(axes: Any, run: Run) -> None:
+def messages(axes: Any, run: ComparisonFolder) -> None:
     """Draw the messages per committed command."""
     rows = run.costs.groupby("protocol")
     columns = {"in and out, busiest replica": "leader_messages_per_commit", "sent, all replicas": "messages_per_commit"}
@@ -176,7 +176,7 @@ def messages(axes: Any, run: Run) -> None:
     axes.set_xlabel("messages per committed command")
 
 
-def utilization(axes: Any, run: Run) -> None:
+def utilization(axes: Any, run: ComparisonFolder) -> None:
     """Draw the CPU utilization of each replica, or of the busiest ones if there are many."""
     used = run.resources.groupby(["site", "protocol"], sort=False)["cpu"].mean()
     busiest, city = used.groupby("site").max().nlargest(_MAX_REPLICAS).index, Places(run.recorded).city
@@ -185,14 +185,14 @@ def utilization(axes: Any, run: Run) -> None:
     axes.set_xlabel("CPU utilization, %")
 
 
-def _load_latencies(run: Run, name: str) -> Frame:
+def _load_latencies(run: ComparisonFolder, name: str) -> Frame:
     """Return the load levels with the percentile ``name`` as ``ms``: infinite if saturated, NaN with few samples."""
     levels = load_sweep(run).sort_values("offered_ops", kind="stable")
     ms = levels[f"{name}_ms"].mask(levels["count"] < MIN_SAMPLES.get(f"{name}_ms", 0))
     return levels.assign(ms=ms.mask(levels["saturated"].eq(1), math.inf) if "saturated" in levels else ms)
 
 
-def load_with_tail(axes: Any, run: Run) -> None:
+def load_with_tail(axes: Any, run: ComparisonFolder) -> None:
     """Draw the median and p99 (thin) against achieved throughput, and the scorecard's estimate with batching."""
     tails, looks = _load_latencies(run, "p99"), Looks(run.protocols)
     tails = tails.assign(ms=tails["ms"].where(tails["ms"] < math.inf))
@@ -205,7 +205,7 @@ def load_with_tail(axes: Any, run: Run) -> None:
         axes.set_ylabel(f"{_latency(run)}, ms: p50 and p99")
 
 
-def _estimates(axes: Any, run: Run) -> None:
+def _estimates(axes: Any, run: ComparisonFolder) -> None:
     """Mark the scorecard's other throughputs, which the sweep did not run, on a logarithmic axis."""
     looks = Looks(run.protocols)
     for row in [row for row in score_rows(run) if row.topic == "throughput"][1:]:
@@ -218,7 +218,7 @@ def _estimates(axes: Any, run: Run) -> None:
             axes.annotate(row.label.strip(), at, (-4, 0), place, "offset points", rotation=90, ha="right", size="small")
 
 
-def load(axes: Any, run: Run, name: str, least_top_ms: float = 0.0) -> None:
+def load(axes: Any, run: ComparisonFolder, name: str, least_top_ms: float = 0.0) -> None:
     """Draw the percentile ``name`` against achieved throughput, with one line per seed.
 
     Unbounded latency is drawn as a thin line to a marker at the top.
@@ -246,7 +246,7 @@ def load(axes: Any, run: Run, name: str, least_top_ms: float = 0.0) -> None:
     _throughput_axis(axes)
 
 
-def crash(axes: Any, run: Run) -> None:
+def crash(axes: Any, run: ComparisonFolder) -> None:
     """Draw the service around a leader crash, from the trials behind the scorecard's downtime."""
     other_sites, crashed_site, _ = RECOVERIES
     if len(trial_times(run, WAITS[0])):
@@ -266,7 +266,7 @@ def crash(axes: Any, run: Run) -> None:
     axes.set_xlabel("time since the crash, s")
 
 
-def _availability(axes: Any, run: Run, trials: Frame, where: str) -> None:
+def _availability(axes: Any, run: ComparisonFolder, trials: Frame, where: str) -> None:
     """Draw the share of the trials in which clients are served. It is back at 50 % at the median downtime."""
     end_s = 1.08 * max(filter(math.isfinite, trials["value"]), default=0) / 1000 or 1
     for protocol, rows in split_by(run.in_order(trials), "protocol").items():
@@ -277,7 +277,7 @@ def _availability(axes: Any, run: Run, trials: Frame, where: str) -> None:
     axes.set(xlim=(-0.15 * end_s, end_s), ylim=(-3, 104), ylabel=f"availability at {where}, %")
 
 
-def conflict(axes: Any, run: Run, name: str = "mean") -> None:
+def conflict(axes: Any, run: ComparisonFolder, name: str = "mean") -> None:
     """Draw the mean or a percentile of the latency by conflict rate. A cross marks a point with few samples."""
     looks, sweeps, least = Looks(run.protocols), _conflict_levels(run), MIN_SAMPLES.get(f"{name}_ms", 0)
     for protocol in run.protocols:
@@ -291,7 +291,7 @@ def conflict(axes: Any, run: Run, name: str = "mean") -> None:
     axes.set(xlabel="operations on the hot key, %", ylabel=f"{name} {_latency(run)}, ms")
 
 
-def fast_path(axes: Any, run: Run) -> None:
+def fast_path(axes: Any, run: ComparisonFolder) -> None:
     """Draw the share of commands on the fast path by conflict rate."""
     looks = Looks(run.protocols)
     for protocol in run.protocols:
@@ -301,7 +301,7 @@ def fast_path(axes: Any, run: Run) -> None:
     axes.set(xlabel="operations on the hot key, %", ylabel="commands on the fast path, %", ylim=(-3, 103))
 
 
-def timeline(axes: Any, run: Run) -> None:
+def timeline(axes: Any, run: ComparisonFolder) -> None:
     """Draw total throughput for each full second under load, averaged over seeds."""
     data = run.timeline[run.timeline["second"] < max(1, int(run.recorded.scenario.duration))]
     looks = Looks(run.protocols)

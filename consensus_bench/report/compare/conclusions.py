@@ -23,7 +23,7 @@ from consensus_bench.report.compare.rows import Topic
 from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP
 from consensus_bench.report.compare.stale_reads import is_comparable, labelled
 from consensus_bench.report.compare.summary import overall
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 _MOST: Final = 3
 
@@ -37,7 +37,7 @@ class _Conclusion(NamedTuple):
 
 
 @remembered
-def conclusions(run: Run) -> list[_Conclusion]:
+def conclusions(run: ComparisonFolder) -> list[_Conclusion]:
     """Return the first few of: the leads in latency, the other leads, and the ties. A single protocol has none.
 
     Where a lead ends is stated only if the user chose the levels of a sweep, which then replaces the other workloads.
@@ -63,7 +63,7 @@ def _with_verb(protocols: Sequence[str], singular: str, plural: str) -> str:
     return f"{_names(protocols)} {singular if len(protocols) == 1 else plural}"
 
 
-def _availability(run: Run) -> list[_Conclusion]:
+def _availability(run: ComparisonFolder) -> list[_Conclusion]:
     """Compare availability. A difference replaces latency, which would favour a protocol that rarely responds."""
     table = overall(run)
     behind = table["in_time_share"] < table["in_time_share"].max() - MAX_AVAILABILITY_GAP
@@ -76,7 +76,7 @@ def _availability(run: Run) -> list[_Conclusion]:
     return [_Conclusion("availability", f"Highest availability: {names}.", winners)]
 
 
-def _latency(run: Run) -> list[_Conclusion]:
+def _latency(run: ComparisonFolder) -> list[_Conclusion]:
     """Write a sentence for each set of leaders. Reads and writes are named only if they have other leaders."""
     own, *others = means_by_workload(run)
     kinds = [f"{kind}_mean_ms" for kind in OPERATION_KINDS]
@@ -99,7 +99,7 @@ def _lead(leaders: Sequence[str], rows: Sequence[Means]) -> str:
 
 
 @remembered
-def limits_of_lead(run: Run) -> list[_Conclusion]:
+def limits_of_lead(run: ComparisonFolder) -> list[_Conclusion]:
     """Say between which levels of the sweeps the leaders in mean latency lose that lead, and get the worst p99."""
     if not (len(run.conflict) or len(run.load)) or not is_comparable(run) or not (leaders := latency_leaders(run)):
         return []
@@ -115,7 +115,7 @@ def limits_of_lead(run: Run) -> list[_Conclusion]:
     return sentences
 
 
-def _throughput(run: Run) -> Iterator[_Conclusion]:
+def _throughput(run: ComparisonFolder) -> Iterator[_Conclusion]:
     leaders, verdict = throughput_leaders(run)
     if verdict == "unknown" or not is_comparable(run):
         return
@@ -127,7 +127,7 @@ def _throughput(run: Run) -> Iterator[_Conclusion]:
     yield _Conclusion("throughput", text, tuple(leaders))
 
 
-def _waits(run: Run) -> Iterator[_Conclusion]:
+def _waits(run: ComparisonFolder) -> Iterator[_Conclusion]:
     """Compare the longest waits, which is how an outage of some groups shows."""
     if len(run.scorecard) and (medians := run.by_protocol(run.scorecard)[WAITS[0]].dropna()).size > 1:
         times = under_each({str(name): outage_text(ms) for name, ms in medians.items()})
@@ -135,7 +135,7 @@ def _waits(run: Run) -> Iterator[_Conclusion]:
         yield _Conclusion("failover", text, tuple(first_to_recover(run, WAITS[0])))
 
 
-def _failover(run: Run) -> Iterator[_Conclusion]:
+def _failover(run: ComparisonFolder) -> Iterator[_Conclusion]:
     if has_several_groups(run.recorded):
         yield from _waits(run)
         return

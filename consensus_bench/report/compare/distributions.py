@@ -13,19 +13,19 @@ from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.compare.stale_reads import labelled
 from consensus_bench.report.compare.summary import availability_label, latency_name, overall
 from consensus_bench.report.frames import Frame, indexed_rows, split_by
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.simulation.workload import HOT_KEY
 
 _MIN_CONTENDED: Final = 20
 """The number of operations on the hot key that each protocol needs for a distribution."""
 
 
-def legend_name(run: Run, protocol: str) -> str:
+def legend_name(run: ComparisonFolder, protocol: str) -> str:
     """Return the protocol's name in a legend. It mentions stale reads, unless reads and writes share the legend."""
     return display_name(protocol) if run.operation_kind else labelled(run, protocol)
 
 
-def _survival(run: Run, protocol: str, operations: Frame) -> tuple[Any, Any]:
+def _survival(run: ComparisonFolder, protocol: str, operations: Frame) -> tuple[Any, Any]:
     """Return sorted latencies in ms and the share above each, with each site weighted as in the scorecard."""
     import numpy as np
 
@@ -42,7 +42,7 @@ def _survival(run: Run, protocol: str, operations: Frame) -> tuple[Any, Any]:
     return values, np.average(above, axis=0, weights=[run.shares[site] for site in curves])
 
 
-def _draw_latencies(axes: Any, run: Run, operations: Frame, tail: bool = False) -> None:
+def _draw_latencies(axes: Any, run: ComparisonFolder, operations: Frame, tail: bool = False) -> None:
     import numpy as np
 
     totals, looks = indexed_rows(overall(run)), Looks(run.protocols)
@@ -73,7 +73,7 @@ def _share_axis(axes: Any, label: str, is_log: bool = False) -> None:
     axes.set_ylabel(label)
 
 
-def distribution(axes: Any, run: Run, tail: bool = False) -> None:
+def distribution(axes: Any, run: ComparisonFolder, tail: bool = False) -> None:
     """Draw the latency CDF or, with ``tail``, its complement on a log scale.
 
     The CDF stays below 100 % if the run was too short to measure the latency of some operations.
@@ -81,7 +81,7 @@ def distribution(axes: Any, run: Run, tail: bool = False) -> None:
     _draw_latencies(axes, run, run.operations, tail)
 
 
-def has_two_kinds_of_key(run: Run) -> bool:
+def has_two_kinds_of_key(run: ComparisonFolder) -> bool:
     """Whether every protocol has enough operations on the hot key, and some on private keys."""
     workload = run.recorded.workload
     if workload.keys != "conflict" or not 0 < workload.conflict < 100 or not len(run.operations):
@@ -92,7 +92,7 @@ def has_two_kinds_of_key(run: Run) -> bool:
     return bool(counts.min() >= _MIN_CONTENDED and not is_hot.all())
 
 
-def by_key(axes: Any, run: Run, contended: bool) -> None:
+def by_key(axes: Any, run: ComparisonFolder, contended: bool) -> None:
     """Draw the latency CDF of the operations on the hot key, or of the others, on the same scale."""
     _draw_latencies(axes, run, run.operations[run.operations["key"].eq(HOT_KEY) == contended])
     measured = run.operations.query("measured")
@@ -100,19 +100,19 @@ def by_key(axes: Any, run: Run, contended: bool) -> None:
     axes.set_title("Hot key" if contended else "Private keys", loc="left", fontsize="medium")
 
 
-def contended_median_ms(run: Run, protocol: str) -> float:
+def contended_median_ms(run: ComparisonFolder, protocol: str) -> float:
     """Return the median latency on the hot key, which is infinite if most operations did not complete."""
     values, slower = _survival(run, protocol, run.operations[run.operations["key"].eq(HOT_KEY)])
     return next((float(ms) for ms, share in zip(values, slower, strict=True) if share <= 0.5), math.inf)
 
 
-def trial_times(run: Run, metric: str) -> Frame:
+def trial_times(run: ComparisonFolder, metric: str) -> Frame:
     """Return the rows of ``scorecard_samples.csv`` that give the downtime ``metric`` of single trials."""
     samples = run.scorecard_samples
     return samples[samples["metric"].eq(metric) & samples["seed"].ne("ALL")] if len(samples) else samples
 
 
-def downtime(axes: Any, run: Run, metric: str) -> None:
+def downtime(axes: Any, run: ComparisonFolder, metric: str) -> None:
     """Draw the share of the trials that have recovered by each time. It stays below 100 % if some never do."""
     looks, trials = Looks(run.protocols), trial_times(run, metric)
     end_s = 1.08 * max(filter(math.isfinite, trials["value"]), default=0) / 1000 or 1

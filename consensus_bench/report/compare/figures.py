@@ -24,7 +24,7 @@ from consensus_bench.report.compare.over_time import latency_timeline
 from consensus_bench.report.compare.significance import MIN_SAMPLES
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.topology.matrix import Topology
 
 if TYPE_CHECKING:
@@ -40,13 +40,13 @@ class Chart(NamedTuple):
     """
 
     draw: Callable[..., None]
-    has_data: Callable[[Run], bool]
+    has_data: Callable[[ComparisonFolder], bool]
     beside: str = ""
     bar_inches: float = 0.0
     table: str = ""
 
 
-def _has(table: str) -> Callable[[Run], bool]:
+def _has(table: str) -> Callable[[ComparisonFolder], bool]:
     return lambda run: len(getattr(run, table)) > 0
 
 
@@ -66,7 +66,7 @@ def _downtime(metric: str) -> Chart:
     )
 
 
-def _has_tail_by_conflict(run: Run) -> bool:
+def _has_tail_by_conflict(run: ComparisonFolder) -> bool:
     return len(run.conflict) > 0 and not (run.conflict["count"] < MIN_SAMPLES["p99_ms"]).all()
 
 
@@ -104,19 +104,19 @@ def _width() -> float:
     return float(plt.rcParams["figure.figsize"][0])
 
 
-def _drawings(chart: Chart, run: Run) -> list[tuple[Chart, Run]]:
+def _drawings(chart: Chart, run: ComparisonFolder) -> list[tuple[Chart, ComparisonFolder]]:
     parts = [part for part in kinds_of(run, chart.table) if chart.has_data(part)] if chart.table else []
     return [(chart, part) for part in parts or [run] if chart.has_data(part)]
 
 
-def _title(part: Run) -> str:
+def _title(part: ComparisonFolder) -> str:
     title = f"{part.operation_kind.capitalize()}s"
     if stale := stale_protocols(part):
         title += ", possibly stale" + ("" if is_comparable(part) else f" under {joined(map(display_name, stale))}")
     return textwrap.fill(title, 30)
 
 
-def _figure(name: str, run: Run, alone: bool = False) -> Figure:
+def _figure(name: str, run: ComparisonFolder, alone: bool = False) -> Figure:
     import matplotlib.pyplot as plt
 
     first = CHARTS[name]
@@ -137,7 +137,7 @@ def _figure(name: str, run: Run, alone: bool = False) -> Figure:
     return figure
 
 
-def timeline(run: Run) -> Figure:
+def timeline(run: ComparisonFolder) -> Figure:
     """Draw throughput over time, with a lane below it for each kind of fault."""
     import matplotlib.pyplot as plt
 
@@ -163,7 +163,7 @@ def _topology(recorded: RecordedTopology) -> Topology:
     )  # fmt: skip
 
 
-def world(run: Run) -> Figure:
+def world(run: ComparisonFolder) -> Figure:
     """Draw a world map of the replicas and clients, with the RTTs between the replicas."""
     import matplotlib.pyplot as plt
 
@@ -178,12 +178,12 @@ def world(run: Run) -> Figure:
     return figure
 
 
-def has_places(run: Run) -> bool:
+def has_places(run: ComparisonFolder) -> bool:
     """Whether the sites of ``run`` can be put on a map."""
     return any(map(run.recorded.topology.location, run.recorded.topology.sites))
 
 
-FIGURES: Final[dict[str, tuple[Callable[[Run], Figure], Callable[[Run], bool]]]] = {
+FIGURES: Final[dict[str, tuple[Callable[[ComparisonFolder], Figure], Callable[[ComparisonFolder], bool]]]] = {
     **{name: (partial(_figure, name), chart.has_data) for name, chart in CHARTS.items()},
     "timeline": (timeline, _has("timeline")),
     "latency_timeline": (latency_timeline, _has("operations")),
@@ -193,7 +193,7 @@ FIGURES: Final[dict[str, tuple[Callable[[Run], Figure], Callable[[Run], bool]]]]
 """Figure name -> (a function that draws it, a function that checks whether a run has the data for it)."""
 
 
-def panel(run: Run, name: str) -> Figure:
+def panel(run: ComparisonFolder, name: str) -> Figure:
     """Draw the figure ``name`` at the size used in reports."""
     if name == "world":
         return world(run)
@@ -201,7 +201,7 @@ def panel(run: Run, name: str) -> Figure:
         return _figure(name, run, alone=name not in _PAIRS) if name in CHARTS else FIGURES[name][0](run)
 
 
-class RunWithFigures(Run, Folder):
+class RunWithFigures(ComparisonFolder, Folder):
     """A run that displays its summary in a notebook and can draw the figures of its report."""
 
     def _charts(self, kind: str = "") -> Charts:

@@ -23,7 +23,7 @@ from consensus_bench.report.compare.summary import (
     sites_of,
 )
 from consensus_bench.report.frames import Frame, Row, indexed_rows, records, split_by
-from consensus_bench.report.load import Run, bounds_of_each_operation
+from consensus_bench.report.load import ComparisonFolder, bounds_of_each_operation
 
 CAUSES: Final = {
     "network_ms": "network minimum",
@@ -45,7 +45,7 @@ NOTES: Final = (
 )
 
 
-def latency_section(run: Run) -> Section:
+def latency_section(run: ComparisonFolder) -> Section:
     """Build the Latency section. The run's summary must not be empty."""
     significance, kinds = differences(run), kinds_of(run)
     section = Section("sites", "Latency", result=" ".join(filter(None, map(_site_range, kinds or [run]))))
@@ -69,7 +69,7 @@ def latency_section(run: Run) -> Section:
     return section
 
 
-def _site_range(run: Run) -> str:
+def _site_range(run: ComparisonFolder) -> str:
     """Give each protocol's medians at its fastest and its slowest site."""
     sites, city, labels = sites_of(run).dropna(subset="p50_ms"), Places(run.recorded).city, infinite_labels(run)
     ranges = {}
@@ -81,12 +81,12 @@ def _site_range(run: Run) -> str:
     return f"Median {latency_name(run).lower()} by site: {under_each(ranges)}." if ranges else ""
 
 
-def has_commits(run: Run) -> bool:
+def has_commits(run: ComparisonFolder) -> bool:
     """Whether the operations are all writes. A read need not be committed, so it has no commit latency."""
     return run.operation_kind == "write" or not run.recorded.workload.reads
 
 
-def _conflict_levels(run: Run) -> Frame:
+def _conflict_levels(run: ComparisonFolder) -> Frame:
     """Return ``conflict_sweeps`` with the latencies of the main runs where a level is only a shorter one of those.
 
     That is the scenario's own conflict rate, and every rate for a protocol that ignores keys. The scorecard's other
@@ -109,7 +109,7 @@ def _conflict_levels(run: Run) -> Frame:
     return sweeps
 
 
-def breakdown_at(run: Run, name: str) -> Frame:
+def breakdown_at(run: ComparisonFolder, name: str) -> Frame:
     """The rows of the breakdown for "p50" or "p99" that have enough samples.
 
     There are none if the membership changed, because the network minimum assumes the first members.
@@ -125,7 +125,7 @@ def breakdown_at(run: Run, name: str) -> Frame:
     return rows.assign(queueing_ms=remainder.mask(is_mixed), unattributed_ms=remainder.where(is_mixed))
 
 
-def _breakdowns(run: Run) -> list[Table]:
+def _breakdowns(run: ComparisonFolder) -> list[Table]:
     places, tables = Places(run.recorded), []
     for name in ("p50", "p99"):
         found, rows = breakdown_at(run, name), []
@@ -142,7 +142,7 @@ def _breakdowns(run: Run) -> list[Table]:
     return tables
 
 
-def _of_kind(run: Run) -> Table:
+def _of_kind(run: ComparisonFolder) -> Table:
     """Tabulate the latency of the reads or the writes, by site and for all sites."""
     found = by_site_and_protocol(sites_of(run))
     found |= {("ALL", protocol): {**row} for protocol, row in indexed_rows(overall(run)).items() if row["count"] >= 0}
@@ -158,7 +158,7 @@ def _of_kind(run: Run) -> Table:
     return Table(f"{latency_name(run)} by site.", columns, rows, texts=2, grouped=True)
 
 
-def _by_site(run: Run) -> Table:
+def _by_site(run: ComparisonFolder) -> Table:
     found = by_site_and_protocol(sites_of(run))
     bounds = by_site_and_protocol(run.bounds[run.bounds["metric"] == "execute"])
     places, labels, rows = Places(run.recorded), infinite_labels(run), []
@@ -174,7 +174,7 @@ def _by_site(run: Run) -> Table:
     return Table("Execution latency by site.", columns, rows, texts=2, grouped=True)
 
 
-def _all_sites(run: Run) -> Table:
+def _all_sites(run: ComparisonFolder) -> Table:
     names = {"sites_mean_ms": "mean ms", "p50_ms": "p50 ms", "p99_ms": "p99 ms", "p999_ms": "p99.9 ms"}
     labels = infinite_labels(run)
     rows = [

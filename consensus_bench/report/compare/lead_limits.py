@@ -12,7 +12,7 @@ from consensus_bench.report.compare.best import SIMILAR
 from consensus_bench.report.compare.significance import MIN_SAMPLES
 from consensus_bench.report.compare.summary import by_site_weights, overall
 from consensus_bench.report.frames import Frame, Series
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 _Levels: TypeAlias = tuple[float, float]
 _MEAN_NOISE: Final = 0.025
@@ -28,19 +28,19 @@ class LeadLimits(NamedTuple):
     tail_ops: float | None
 
 
-def lead_limits(run: Run, leaders: Sequence[str]) -> LeadLimits:
+def lead_limits(run: ComparisonFolder, leaders: Sequence[str]) -> LeadLimits:
     """Compare the ``leaders`` in mean latency with the other protocols at each level of the sweeps."""
     return LeadLimits(*(levels and levels[1] for levels in _crossings(run, leaders)))
 
 
-def brackets(run: Run, leaders: Sequence[str]) -> list[_Levels | None]:
+def brackets(run: ComparisonFolder, leaders: Sequence[str]) -> list[_Levels | None]:
     """For each field of ``LeadLimits``, return the lower and the higher level between which the change happens."""
     tails = overall(run)["p99_ms"]
     found = [levels and (min(levels), max(levels)) for levels in _crossings(run, leaders)]
     return found if tails[[*leaders]].min() < tails.drop([*leaders]).max() else [*found[:2], None, None]
 
 
-def _crossings(run: Run, leaders: Sequence[str]) -> list[_Levels | None]:
+def _crossings(run: ComparisonFolder, leaders: Sequence[str]) -> list[_Levels | None]:
     conflicts = by_site_weights(run.conflict)
     conflicts = conflicts[conflicts["metric"] == "execute"] if len(conflicts) else conflicts
     own_ops = two_digits(overall(run)["throughput_ops"][[*leaders]].mean())

@@ -12,7 +12,7 @@ from consensus_bench.report.common.faults import shade
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import Section, Table
 from consensus_bench.report.common.style import PANEL, drawing, legend_above, save
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -24,7 +24,7 @@ FEW_SAMPLES: Final = 15
 events."""
 
 
-def metrics_section(run: Run) -> Section:
+def metrics_section(run: ComparisonFolder) -> Section:
     """Build the section, with a chart per metric and site, and a table of summary statistics."""
     charted, values = _charted(run), run.metrics.groupby(["metric", "site", "protocol"], sort=False)["value"]
     statistics = run.in_order(values.agg(["size", "mean", "min", "max"]).reset_index())
@@ -48,26 +48,26 @@ def metrics_section(run: Run) -> Section:
     return Section("metrics", "Recorded metrics", text, [table], figures)
 
 
-def draw_metrics(run: Run, folder: Path) -> dict[str, str]:
+def draw_metrics(run: ComparisonFolder, folder: Path) -> dict[str, str]:
     """Save the charts of ``metrics_section`` in ``folder`` and return their SVG by name."""
     with drawing(PANEL):
         named = {f"metric-{number}": series for number, series in enumerate(_charted(run), 1)}
         return {name: save(_figure(run, [series]), folder, name) for name, series in named.items()}
 
 
-def metrics_figure(run: Run) -> Figure:
+def metrics_figure(run: ComparisonFolder) -> Figure:
     """Draw all metric charts in one figure."""
     return _figure(run, _charted(run))
 
 
-def _charted(run: Run) -> list[tuple[str, str]]:
+def _charted(run: ComparisonFolder) -> list[tuple[str, str]]:
     """The (metric, site) pairs to draw. If there are too many, only the first few sites of each metric are kept."""
     series = run.metrics[["metric", "site"]].drop_duplicates()
     kept = series.groupby("metric").cumcount().sort_values(kind="stable").index[:MAX_CHARTS]
     return list(series.loc[kept].sort_values("metric", kind="stable").itertuples(index=False, name=None))
 
 
-def _figure(run: Run, series: list[tuple[str, str]]) -> Figure:
+def _figure(run: ComparisonFolder, series: list[tuple[str, str]]) -> Figure:
     import matplotlib.pyplot as plt
 
     width = plt.rcParams["figure.figsize"][0]
@@ -80,7 +80,7 @@ def _figure(run: Run, series: list[tuple[str, str]]) -> Figure:
     return figure
 
 
-def _chart(axes: Any, run: Run, metric: str, site: str) -> None:
+def _chart(axes: Any, run: ComparisonFolder, metric: str, site: str) -> None:
     samples = run.metrics[run.metrics["metric"] == metric]
     seed = samples.loc[samples["site"] == site, "seed"].iloc[0]
     samples = samples[samples["seed"] == seed]

@@ -17,7 +17,7 @@ from consensus_bench.report.compare.figures import FIGURES
 from consensus_bench.report.compare.rows import ScoreRow, score_rows
 from consensus_bench.report.compare.rows import row_table as row_table
 from consensus_bench.report.compare.scorecard import setup_text, warnings
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 LOAD_CAPTION: Final = "Latency by load."
 _MAX_COLUMNS: Final = 3
@@ -40,7 +40,7 @@ TIMELINES: Final = {
 """The captions of the figures over time."""
 
 
-def _topics(run: Run) -> dict[str, _Topic]:
+def _topics(run: ComparisonFolder) -> dict[str, _Topic]:
     """Return the cards by topic. An open loop's timeline shows latency, since its throughput follows the arrivals."""
     timeline = "latency_timeline" if run.recorded.workload.rate or run.replayed else "timeline"
     return {
@@ -51,7 +51,7 @@ def _topics(run: Run) -> dict[str, _Topic]:
     }
 
 
-def opening(run: Run) -> Section:
+def opening(run: ComparisonFolder) -> Section:
     """Build the first section. A topic that the run did not measure has no card."""
     rows, topics = score_rows(run), _topics(run)
     table = row_table(run.protocols, rows)
@@ -78,7 +78,7 @@ def card_table(protocols: Sequence[str], rows: Sequence[ScoreRow]) -> Table:
     return Table("", columns, lines, best=frozenset((column - 1, row + 1, 0) for row, column, _ in table.best))
 
 
-def first_row(run: Run, topic: str) -> str:
+def first_row(run: ComparisonFolder, topic: str) -> str:
     """Return the scorecard's first row on ``topic`` as a sentence, or return "" if it has none."""
     row = next((row for row in score_rows(run) if row.topic == topic), None)
     if row is None:

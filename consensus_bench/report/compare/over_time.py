@@ -12,7 +12,7 @@ from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import Table, latency_cell
 from consensus_bench.report.common.style import BOUND, legend_above
 from consensus_bench.report.frames import Frame, split_by
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -23,13 +23,13 @@ _LOG_SCALE_RATIO: Final = 10
 """The scale is logarithmic if the highest latency is this many times the median."""
 
 
-def _latencies(run: Run) -> Frame:
+def _latencies(run: ComparisonFolder) -> Frame:
     """Return the completed operations with their latency ``ms``."""
     rows = run.operations[run.operations["answered_ns"].notna()]
     return rows.assign(ms=(rows["answered_ns"] - rows["due_ns"]).astype("float64") / NS_PER_MS)
 
 
-def latency_timeline(run: Run) -> Figure:
+def latency_timeline(run: ComparisonFolder) -> Figure:
     """Draw each site's mean latency by the time of arrival, with a panel per protocol."""
     import matplotlib.pyplot as plt
 
@@ -67,7 +67,7 @@ def latency_timeline(run: Run) -> Figure:
     return figure
 
 
-def before_and_after(run: Run, faults: Frame) -> Table:
+def before_and_after(run: ComparisonFolder, faults: Frame) -> Table:
     """Tabulate each site's mean latency before the first of ``faults`` in its run, and after the last has ended."""
     spans = faults.groupby(["protocol", "seed"]).agg(start_ms=("start_ms", "min"), end_ms=("end_ms", "max"))
     measured = _latencies(run).query("measured").astype({"protocol": str, "seed": str, "site": str})

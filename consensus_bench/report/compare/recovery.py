@@ -14,7 +14,7 @@ from consensus_bench.report.common.impact import CRASHED_SITE, OTHER_SITES, down
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.stale_reads import is_comparable
 from consensus_bench.report.frames import Frame, Series
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 HEADING: Final = "Downtime after a crash, median (s)"
 _ROWS: Final = dict(zip(RECOVERIES, (OTHER_SITES, CRASHED_SITE, "  writes to the hot key"), strict=True))
@@ -24,12 +24,12 @@ _RESOLUTION_MS: Final = 100
 """The mean time between a site's requests in a probe trial."""
 
 
-def has_recoveries(run: Run) -> bool:
+def has_recoveries(run: ComparisonFolder) -> bool:
     """Whether the run measured the three recovery times. Earlier releases measured two others."""
     return bool(run.scorecard.reindex(columns=list(RECOVERIES)).notna().to_numpy().any())
 
 
-def recovery_rows(run: Run) -> dict[str, list[str]]:
+def recovery_rows(run: ComparisonFolder) -> dict[str, list[str]]:
     """Return the rows by name, or none if the run had no crash trials."""
     if not len(run.scorecard) or not (run.recorded.crash or has_estimates(run)):
         return {}
@@ -43,7 +43,7 @@ def recovery_rows(run: Run) -> dict[str, list[str]]:
     return {HEADING: [""] * len(card), **rows}
 
 
-def recovery_winners(run: Run) -> dict[str, str | None]:
+def recovery_winners(run: ComparisonFolder) -> dict[str, str | None]:
     """Return the protocol that recovers first by the name of the row, or None for a tie."""
     if not has_recoveries(run):
         return {}
@@ -53,7 +53,7 @@ def recovery_winners(run: Run) -> dict[str, str | None]:
     return {name: first[column][0] if len(first[column]) == 1 else None for column, name in _ROWS.items()}
 
 
-def recovery_notes(run: Run) -> list[str]:
+def recovery_notes(run: ComparisonFolder) -> list[str]:
     """Name the settings that the rows follow."""
     crash = run.recorded.crash
     if crash is None or not has_recoveries(run):
@@ -63,7 +63,7 @@ def recovery_notes(run: Run) -> list[str]:
     return [f"election timeout {timeouts}", f"client timeout {crash.client_timeout_ms / 1000:g} s"]
 
 
-def first_to_recover(run: Run, column: str) -> list[str]:
+def first_to_recover(run: ComparisonFolder, column: str) -> list[str]:
     """Return the protocols whose median ``column`` is not significantly above the lowest, or none if that is all."""
     medians, times = run.by_protocol(run.scorecard)[column].dropna(), _trials(run, column)
     if len(medians) < 2 or math.isinf(medians.min()):
@@ -79,7 +79,7 @@ def first_to_recover(run: Run, column: str) -> list[str]:
     return tied if len(tied) < len(medians) else []
 
 
-def longer_tails(run: Run) -> list[tuple[str, str]]:
+def longer_tails(run: ComparisonFolder) -> list[tuple[str, str]]:
     """Return the pairs with similar median downtimes in which the first has significantly more long outages."""
     medians, times = run.by_protocol(run.scorecard)[RECOVERIES[0]].dropna(), _trials(run, RECOVERIES[0])
     pairs = []
@@ -98,7 +98,7 @@ def _chance(ours: Series, theirs: Series) -> float:
     return ways / math.comb(total, hits)
 
 
-def _trials(run: Run, column: str) -> Frame:
+def _trials(run: ComparisonFolder, column: str) -> Frame:
     """Return the downtimes with a row per seed and a column per protocol. The number of trials differs."""
     samples = run.scorecard_samples
     return samples[samples["metric"] == column].pivot(index="seed", columns="protocol", values="value")

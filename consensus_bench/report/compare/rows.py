@@ -25,7 +25,7 @@ from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, MI
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of, overall, sites_of
 from consensus_bench.report.frames import Series
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 Topic: TypeAlias = Literal["availability", "latency", "throughput", "failover", "tolerance"]
 _GAP_RESOLUTION_MS: Final = 100
@@ -57,7 +57,7 @@ class ScoreRow(NamedTuple):
 
 
 @remembered
-def score_rows(run: Run) -> list[ScoreRow]:
+def score_rows(run: ComparisonFolder) -> list[ScoreRow]:
     """Return the rows of everything that the run measured. The first row of a topic is its headline."""
     rows = [*_availability(run), *_leader_changes(run), *_latency(run)] if len(run.summary) else []
     return [*rows, *_throughput(run), *_failover(run), *_tolerance(run)]
@@ -117,7 +117,7 @@ def _row(
     return ScoreRow(key, topic, label, unit, numbers, {name: cell(value) for name, value in numbers.items()}, best)
 
 
-def _scorecard_column(run: Run, name: str) -> Series:
+def _scorecard_column(run: ComparisonFolder, name: str) -> Series:
     """Return a column of ``scorecard.csv`` by protocol. It is NaN if the folder lacks it."""
     return run.by_protocol(run.scorecard.reindex(columns=["protocol", name]))[name]
 
@@ -126,7 +126,7 @@ def _scorecard_column(run: Run, name: str) -> Series:
 
 
 @remembered
-def degraded(run: Run) -> bool:
+def degraded(run: ComparisonFolder) -> bool:
     """Whether to show availability next to latency: the run had faults, or slow or missing responses."""
     sites = sites_of(run)
     affected = (
@@ -135,7 +135,7 @@ def degraded(run: Run) -> bool:
     return bool(len(run.faults) or run.recorded.scenario.faults or affected.any())
 
 
-def _availability(run: Run) -> Iterator[ScoreRow]:
+def _availability(run: ComparisonFolder) -> Iterator[ScoreRow]:
     if not degraded(run):
         return
 
@@ -154,7 +154,7 @@ def _availability(run: Run) -> Iterator[ScoreRow]:
             yield _row(key, "availability", label, "", table[key], lambda count: number(count, 0))
 
 
-def _outages(run: Run) -> Iterator[tuple[str, str, Series]]:
+def _outages(run: ComparisonFolder) -> Iterator[tuple[str, str, Series]]:
     """Yield the key, label and times of each row. Gaps would not show an outage of some groups."""
     if has_several_groups(run.recorded):
         if len(run.operations):
@@ -169,14 +169,14 @@ def _outages(run: Run) -> Iterator[tuple[str, str, Series]]:
         yield key, label, gaps.mask(gaps.index.isin(_never_recovering(run, by)), math.inf)
 
 
-def _causes(run: Run) -> dict[str, str]:
+def _causes(run: ComparisonFolder) -> dict[str, str]:
     """Return the cause for each protocol that a row of ``_outages`` shows as not recovering."""
     down = {name for _, _, ms in _outages(run) for name in ms.index[ms == math.inf]} if degraded(run) else set()
     causes = _scorecard_column(run, "cause").astype(object).fillna("this folder does not record why")
     return {name: Places(run.recorded).named(causes[name]) for name in run.protocols if name in down}
 
 
-def _never_recovering(run: Run, by: list[str]) -> list[str]:
+def _never_recovering(run: ComparisonFolder, by: list[str]) -> list[str]:
     """Return the protocols under which a group of clients waits in vain from before the end of the load onwards."""
     operations = run.operations
     if not len(operations) or not overall(run)["unanswered"].any():
@@ -188,7 +188,7 @@ def _never_recovering(run: Run, by: list[str]) -> list[str]:
     return list(is_down.index[is_down.to_numpy(bool)].get_level_values("protocol"))
 
 
-def _leader_changes(run: Run) -> Iterator[ScoreRow]:
+def _leader_changes(run: ComparisonFolder) -> Iterator[ScoreRow]:
     counts = _scorecard_column(run, "leader_changes")
     if (counts > 0).any():
         label = "Leader changes, most in a run" if len(run.recorded.seeds) > 1 else "Leader changes"
@@ -198,7 +198,7 @@ def _leader_changes(run: Run) -> Iterator[ScoreRow]:
 # Latency
 
 
-def _latency(run: Run) -> Iterator[ScoreRow]:
+def _latency(run: ComparisonFolder) -> Iterator[ScoreRow]:
     """Yield the percentiles and the means. With reads, each kind of operation replaces the commit latency."""
     reads = run.recorded.workload.reads
     for part in kinds_of(run) or [run]:
@@ -210,7 +210,7 @@ def _latency(run: Run) -> Iterator[ScoreRow]:
         yield row if index else row._replace(heading="Mean latency at the client")
 
 
-def _percentiles(run: Run, metric: str, label: str) -> Iterator[ScoreRow]:
+def _percentiles(run: ComparisonFolder, metric: str, label: str) -> Iterator[ScoreRow]:
     """Yield the median, and the highest percentile for which there are enough operations."""
     median = _percentile(run, metric, "p50", label)
     yield median
@@ -219,7 +219,7 @@ def _percentiles(run: Run, metric: str, label: str) -> Iterator[ScoreRow]:
         yield _paired(f"{label}, p50 / {name}", median, _percentile(run, metric, name, label), rounded)
 
 
-def _percentile(run: Run, metric: str, name: str, label: str) -> ScoreRow:
+def _percentile(run: ComparisonFolder, metric: str, name: str, label: str) -> ScoreRow:
     """A lead in commit latency counts only if the clients see it, so the leaders must also lead in execution."""
     column = f"{name}_ms"
     values = {each: overall(run, each)[column] for each in (metric, "execute")}
@@ -229,12 +229,12 @@ def _percentile(run: Run, metric: str, name: str, label: str) -> ScoreRow:
     return _with_latencies(run, key, f"{label}, {name}", values[metric], leaders[0] if is_seen else None)
 
 
-def _with_latencies(run: Run, key: str, label: str, values: Series, leaders: list[str] | None) -> ScoreRow:
+def _with_latencies(run: ComparisonFolder, key: str, label: str, values: Series, leaders: list[str] | None) -> ScoreRow:
     row, infinite = _led_by(_row(key, "latency", label, "ms", values, latency_cell), leaders), infinite_labels(run)
     return row._replace(cells={name: latency_cell(ms, infinite[name]) for name, ms in row.values.items()})
 
 
-def _staleness(run: Run) -> Iterator[ScoreRow]:
+def _staleness(run: ComparisonFolder) -> Iterator[ScoreRow]:
     if stale := stale_protocols(run):
         key = "staleness_p99_ms"
         row = _row(key, "latency", "  staleness, p99", "ms", overall(run)[key], latency_cell)
@@ -244,7 +244,7 @@ def _staleness(run: Run) -> Iterator[ScoreRow]:
 # Throughput
 
 
-def _throughput(run: Run) -> Iterator[ScoreRow]:
+def _throughput(run: ComparisonFolder) -> Iterator[ScoreRow]:
     if not has_estimates(run):
         yield from _sweep_peak(run)
         return
@@ -264,11 +264,11 @@ def _throughput(run: Run) -> Iterator[ScoreRow]:
         yield _led_by(row, leaders if ops.notna().all() else None)
 
 
-def _unsaturated(run: Run, column: str) -> list[str]:
+def _unsaturated(run: ComparisonFolder, column: str) -> list[str]:
     return [str(name) for name, limit in _scorecard_column(run, column).items() if limit == NOT_SATURATED]
 
 
-def _estimate(run: Run, key: str, label: str, at_least: list[str]) -> ScoreRow:
+def _estimate(run: ComparisonFolder, key: str, label: str, at_least: list[str]) -> ScoreRow:
     return _with_rates(key, label, _scorecard_column(run, key), at_least)
 
 
@@ -277,7 +277,7 @@ def _with_rates(key: str, label: str, ops: Series, at_least: list[str]) -> Score
     return row._replace(cells={name: throughput_cell(n, at_least=name in at_least) for name, n in row.values.items()})
 
 
-def _sweep_peak(run: Run) -> Iterator[ScoreRow]:
+def _sweep_peak(run: ComparisonFolder) -> Iterator[ScoreRow]:
     if len(run.load):
         ops = run.load.groupby("protocol")["throughput_ops"].max().reindex(run.protocols)
         unsaturated = [name for name in run.protocols if not peak(run, name).saturated]
@@ -288,13 +288,13 @@ def _sweep_peak(run: Run) -> Iterator[ScoreRow]:
 # Failover
 
 
-def _tolerance(run: Run) -> Iterator[ScoreRow]:
+def _tolerance(run: ComparisonFolder) -> Iterator[ScoreRow]:
     if counts := notable_tolerance(run.recorded):
         cells = {name: str(count) for name, count in counts.items()}
         yield ScoreRow("tolerated_failures", "tolerance", TOLERATED, "", {**counts}, cells)
 
 
-def _failover(run: Run) -> Iterator[ScoreRow]:
+def _failover(run: ComparisonFolder) -> Iterator[ScoreRow]:
     if not len(run.scorecard) or not (run.recorded.crash or has_estimates(run)):
         return
     other_sites, crashed_site, contended = RECOVERIES

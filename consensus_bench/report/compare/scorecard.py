@@ -26,12 +26,12 @@ from consensus_bench.report.compare.rows import degraded as degraded
 from consensus_bench.report.compare.stale_reads import stale_note
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.frames import indexed_rows
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 MAX_SENTENCES: Final = 3
 
 
-def summary(run: Run) -> Section:
+def summary(run: ComparisonFolder) -> Section:
     """Build the opening section of the report."""
     figures = [
         ("latency_by_site", "Latency by site."),
@@ -43,25 +43,25 @@ def summary(run: Run) -> Section:
     return brief(run).section(figures)
 
 
-def brief(run: Run) -> Brief:
+def brief(run: ComparisonFolder) -> Brief:
     """Return the short answer of a comparison."""
     table = msgspec.structs.replace(scorecard(run), caption="")  # the setup has the same conditions
     return Brief(setup_text(run), table, [each.text for each in conclusions(run)], warnings(run))
 
 
-def setup_text(run: Run) -> str:
+def setup_text(run: ComparisonFolder) -> str:
     """State the conditions and the roles."""
     return " ".join([f"{conditions(run.recorded)}.", *member_lines(run), *role_lines(run.recorded)])
 
 
-def scorecard(run: Run) -> Table:
+def scorecard(run: ComparisonFolder) -> Table:
     """Build the table, with one column per protocol. Metrics that were not measured are omitted."""
     table = row_table(run.protocols, score_rows(run))
     checks = ["Safety checks", *(safety(run, name) for name in run.protocols)]
     return msgspec.structs.replace(table, caption=conditions(run.recorded), rows=[*table.rows, checks])
 
 
-def warnings(run: Run) -> list[str]:
+def warnings(run: ComparisonFolder) -> list[str]:
     """Say what went wrong in the run, or was unusual. A normal run has no warnings."""
     if not len(run.summary):
         return _problems(run)
@@ -69,13 +69,13 @@ def warnings(run: Run) -> list[str]:
     return [*_problems(run), *stale_note(run), *falling_behind(run), *leadership_lines(run.recorded), *omission]
 
 
-def sentences(run: Run) -> list[str]:
+def sentences(run: ComparisonFolder) -> list[str]:
     """Return the problems of a run and then its conclusions. A note on stale reads is never left out."""
     text = [*_problems(run), *(each.text for each in conclusions(run))]
     return [*text[:MAX_SENTENCES], *(stale_note(run) if len(run.summary) else [])]
 
 
-def first_paragraph(run: Run) -> str:
+def first_paragraph(run: ComparisonFolder) -> str:
     """Join ``sentences`` into one paragraph. A single protocol has no conclusions, so its mean latency is stated."""
     text = sentences(run)
     if len(run.protocols) == 1 and len(run.summary) and math.isfinite(ms := overall(run)["sites_mean_ms"].iloc[0]):
@@ -83,13 +83,13 @@ def first_paragraph(run: Run) -> str:
     return " ".join(text)
 
 
-def _problems(run: Run) -> list[str]:
+def _problems(run: ComparisonFolder) -> list[str]:
     if not len(run.summary):
         return [*alerts(run), "No results: no latency run finished and passed its checks."]
     return [*alerts(run), *_verdict_notes(run)]
 
 
-def _verdict_notes(run: Run) -> list[str]:
+def _verdict_notes(run: ComparisonFolder) -> list[str]:
     """Say why protocols do not recover, lack a mean latency or are not ranked."""
     causes, crashes = _causes(run), _scorecard_column(run, "failover_cause").dropna()
     after_crash = {str(name): Places(run.recorded).named(cause) for name, cause in crashes.items()}
@@ -97,7 +97,7 @@ def _verdict_notes(run: Run) -> list[str]:
     return [*down, *_no_mean(run, explained=causes), *not_ranked(spared(run), MISSED)]
 
 
-def _no_mean(run: Run, explained: Collection[str]) -> list[str]:
+def _no_mean(run: ComparisonFolder, explained: Collection[str]) -> list[str]:
     """Explain why protocols have no finite mean latency, in one sentence per cause."""
     short, by_cause = too_short_for(run), dict[str, list[str]]()
     for protocol, row in indexed_rows(overall(run)).items():

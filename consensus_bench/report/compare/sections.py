@@ -26,7 +26,7 @@ from consensus_bench.report.compare.step_by_step import step_by_step
 from consensus_bench.report.compare.summary import kinds_of, with_kind
 from consensus_bench.report.frames import indexed_rows, records
 from consensus_bench.report.live import live_sections
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 _CONFLICTS: Final = (
     "The conflict rate is the share of operations on one hot key. For the rest, each closed-loop client uses its "
@@ -40,7 +40,7 @@ _OWN_ORDER: Final = (
 )
 
 
-def sections(run: Run) -> list[Section]:
+def sections(run: ComparisonFolder) -> list[Section]:
     """Build the report of one comparison, without the sections for which it has no results.
 
     Runs that failed a check are excluded from the results.
@@ -65,7 +65,7 @@ def sections(run: Run) -> list[Section]:
     return [*live_sections(run.folder, run.recorded), first, *others]
 
 
-def _over_time(run: Run) -> Section:
+def _over_time(run: ComparisonFolder) -> Section:
     outcomes = " ".join(f"{line[0].upper()}{line[1:]}." for line in effects(run))
     has_faults = len(run.faults) > 0 or bool(run.recorded.scenario.faults)
     section = Section("faults", "Faults" if has_faults else "Leader changes", result=outcomes or _elections(run))
@@ -87,7 +87,7 @@ def _over_time(run: Run) -> Section:
     return section
 
 
-def _elections(run: Run) -> str:
+def _elections(run: ComparisonFolder) -> str:
     if not len(run.leader_changes):
         return ""
     counts = run.leader_changes["protocol"].value_counts()
@@ -95,7 +95,7 @@ def _elections(run: Run) -> str:
     return f"Leader changes in all runs together: {under_each(by_protocol)}."
 
 
-def _failover(run: Run) -> Section:
+def _failover(run: ComparisonFolder) -> Section:
     section = Section("failover", "Failover")
     has_groups = has_several_groups(run.recorded)
     for slow, quick in longer_tails(run)[:1] if has_recoveries(run) and len(run.scorecard_samples) else ():
@@ -115,7 +115,7 @@ def _failover(run: Run) -> Section:
     return section
 
 
-def _conflict(run: Run) -> Section:
+def _conflict(run: ComparisonFolder) -> Section:
     section = Section("conflict", "Conflicts", notes=[_CONFLICTS])
     section.figures = [
         ("keys", f"Latency by key, with {run.recorded.workload.conflict:g} % on the hot key."),
@@ -136,7 +136,7 @@ def _conflict(run: Run) -> Section:
     return section
 
 
-def _by_key(run: Run) -> Table:
+def _by_key(run: ComparisonFolder) -> Table:
     """Tabulate the percentiles on private keys and on the hot key for which every protocol has enough samples."""
     rows = []
     for keys, label in (("private", "Private keys"), ("contended", "Hot key")):
@@ -148,7 +148,7 @@ def _by_key(run: Run) -> Table:
     return Table("", ["Latency at the client", *map(display_name, run.protocols)], rows)
 
 
-def _conflict_table(run: Run) -> Table:
+def _conflict_table(run: ComparisonFolder) -> Table:
     metrics = ("commit", "execute") if has_commits(run) else ("execute",)
     wide: dict[tuple[str, str, float], dict[str, Any]] = {}
     for r in records(_conflict_levels(run)):
@@ -184,7 +184,7 @@ def _merged(rows: list[list[str]], level: int) -> list[list[str]]:
     return [group[0] for group in groups]
 
 
-def _resources(run: Run) -> Section:
+def _resources(run: ComparisonFolder) -> Section:
     section = Section("resources", "Resource use", collapsed=True)
     if len(run.costs):
         digits = {"messages": 2, "bytes": 0, "fsyncs": 2, "leader_messages": 2}

@@ -22,7 +22,7 @@ from consensus_bench.report.compare.summary import (
 )
 from consensus_bench.report.compare.warmup import warm_up
 from consensus_bench.report.frames import Frame, Row
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 MIN_SAMPLES: Final = {"p99_ms": 1_000, "p999_ms": 10_000}
 """A percentile with fewer samples is left blank, because fewer than ten operations would lie above it."""
@@ -40,7 +40,7 @@ def milliseconds(value: float, infinite: str = "unbounded") -> str:
     return number(value, 3 if 0 < value < 0.05 else 1, infinite)
 
 
-def means_by_seed(run: Run) -> Frame:
+def means_by_seed(run: ComparisonFolder) -> Frame:
     """Return the mean execution latency over sites in ms, with a row per seed and a column per protocol.
 
     A seed is omitted unless every protocol has a value for it.
@@ -50,7 +50,7 @@ def means_by_seed(run: Run) -> Frame:
     return mean_over_sites(run, s, ["protocol", "seed"]).unstack("protocol").reindex(columns=run.protocols).dropna()
 
 
-def _uses_medians(run: Run) -> bool:
+def _uses_medians(run: ComparisonFolder) -> bool:
     """Whether the run had both faults and an outage, in which case medians are compared.
 
     Outages make the results heavy-tailed, so a confidence interval for the mean would understate the uncertainty.
@@ -58,7 +58,7 @@ def _uses_medians(run: Run) -> bool:
     return len(run.faults) > 0 and has_outage(run.summary)
 
 
-def speedup_summary(run: Run) -> str:
+def speedup_summary(run: ComparisonFolder) -> str:
     """Describe each protocol's speedup over the slowest one.
 
     Omitted are protocols with unbounded latency, with stale reads unlike the others, or whose availability differs from
@@ -89,7 +89,7 @@ def speedup_summary(run: Run) -> str:
     return f"{'; '.join(parts)} (mean over sites, 95 % confidence, {len(means)} seeds)" if parts else ""
 
 
-def speedup_summaries(run: Run) -> list[str]:
+def speedup_summaries(run: ComparisonFolder) -> list[str]:
     """Return ``speedup_summary`` for the reads and for the writes, or else for all operations, if it is not empty."""
     summaries = []
     for part in kinds_of(run) or [run]:
@@ -99,7 +99,7 @@ def speedup_summaries(run: Run) -> list[str]:
     return summaries
 
 
-def _names(run: Run, *protocols: str) -> str:
+def _names(run: ComparisonFolder, *protocols: str) -> str:
     return joined(labelled(run, protocol) for protocol in protocols)
 
 
@@ -107,7 +107,7 @@ def _are(names: list[str]) -> str:
     return "is" if len(names) == 1 else "are"
 
 
-def differences(run: Run) -> Section:
+def differences(run: ComparisonFolder) -> Section:
     """Build the Significance section: confidence intervals, and the difference and ratio of each protocol pair."""
     section = Section("differences", "Significance")
     means = means_by_seed(run)
@@ -130,7 +130,7 @@ def differences(run: Run) -> Section:
     return section
 
 
-def _pairs(run: Run, means: Frame) -> Table:
+def _pairs(run: ComparisonFolder, means: Frame) -> Table:
     centre, quotient = (median_interval, median_ratio) if _uses_medians(run) else (interval, ratio)
     rows, availability = [], overall(run)["in_time_share"]
     for i, a in enumerate(run.protocols):
@@ -155,7 +155,7 @@ def _pairs(run: Run, means: Frame) -> Table:
     return Table(caption, columns, rows, collapsed=with_kind(run, "Significance"))
 
 
-def _percentiles(run: Run, means: Frame) -> Table:
+def _percentiles(run: ComparisonFolder, means: Frame) -> Table:
     """Tabulate confidence intervals. Each run is one observation, because its operations are not independent."""
     s = run.summary
     s = by_site_weights(s[(s["seed"] != "ALL") & (s["metric"] == "execute") & (s["site"] == "ALL")])
@@ -180,7 +180,7 @@ def _percentiles(run: Run, means: Frame) -> Table:
     )
 
 
-def _cell(run: Run, protocol: str, values: list[float]) -> str:
+def _cell(run: ComparisonFolder, protocol: str, values: list[float]) -> str:
     if not values or math.isnan(sum(values)):
         return ""
     if math.isinf(max(values)):

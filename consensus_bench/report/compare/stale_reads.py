@@ -12,7 +12,7 @@ from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import Table, number
 from consensus_bench.report.compare.summary import by_site_and_protocol, overall
 from consensus_bench.report.frames import Row, records
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 _TIMES: Final = {"staleness_p50_ms": "p50 ms", "staleness_p99_ms": "p99 ms", "staleness_max_ms": "max ms"}
 _MEANING: Final = (
@@ -21,28 +21,28 @@ _MEANING: Final = (
 )
 
 
-def stale_protocols(run: Run) -> list[str]:
+def stale_protocols(run: ComparisonFolder) -> list[str]:
     """The protocols whose reads may be stale. There are none if the workload, or this part of it, has no reads."""
     return [] if run.operation_kind == "write" else with_local_reads(run.recorded, run.protocols)
 
 
-def is_comparable(run: Run) -> bool:
+def is_comparable(run: ComparisonFolder) -> bool:
     """Whether all protocols give the same guarantee."""
     return len(stale_protocols(run)) in (0, len(run.protocols))
 
 
-def labelled(run: Run, protocol: str) -> str:
+def labelled(run: ComparisonFolder, protocol: str) -> str:
     """Return the protocol's name for a ranking or a legend."""
     is_odd = not is_comparable(run) and protocol in stale_protocols(run)
     return f"{display_name(protocol)} (stale reads)" if is_odd else display_name(protocol)
 
 
-def stale_note(run: Run) -> list[str]:
+def stale_note(run: ComparisonFolder) -> list[str]:
     """Return a sentence on the protocols with local reads, if there are any."""
     return local_reads_note(stale_protocols(run), run.protocols)
 
 
-def staleness_rows(run: Run) -> dict[str, list[str]]:
+def staleness_rows(run: ComparisonFolder) -> dict[str, list[str]]:
     """Return the scorecard's rows on local reads, if there are any."""
     if not (stale := stale_protocols(run)):
         return {}
@@ -52,7 +52,7 @@ def staleness_rows(run: Run) -> dict[str, list[str]]:
     }
 
 
-def staleness_tables(run: Run) -> list[Table]:
+def staleness_tables(run: ComparisonFolder) -> list[Table]:
     """Tabulate the staleness by site, if there are local reads."""
     found = by_site_and_protocol(run.summary.query("seed == 'ALL' and metric == 'execute' and staleness_count > 0"))
     places, rows = Places(run.recorded), []

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from consensus_bench.report.common.page import Section
 from consensus_bench.report.common.style import drawing, save
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.player.figure import operations_figure
 from consensus_bench.report.player.page import player, player_script
 from consensus_bench.report.player.stored import LIVE, read_scenes
@@ -15,14 +15,14 @@ _KEY = "why"
 _FIGURE = "critical_path"
 
 
-def step_by_step(run: Run) -> Section:
+def step_by_step(run: ComparisonFolder) -> Section:
     """Embed the stored scenes, or say why there are none."""
     section = Section(_KEY, "Step by step")
     _fill(section, run)
     return section
 
 
-def add_late_scenes(parts: list[Section], run: Run) -> None:
+def add_late_scenes(parts: list[Section], run: ComparisonFolder) -> None:
     """Update the section among ``parts``, which were built before the scenes were stored."""
     for section in parts:
         if section.key == _KEY:
@@ -31,7 +31,7 @@ def add_late_scenes(parts: list[Section], run: Run) -> None:
             _fill(section, run)
 
 
-def _fill(section: Section, run: Run) -> None:
+def _fill(section: Section, run: ComparisonFolder) -> None:
     if run.recorded.live:
         section.text.append(f"Not shown: {LIVE}.")
     elif (stored := read_scenes(run.folder)) is None:
@@ -47,7 +47,7 @@ def _fill(section: Section, run: Run) -> None:
             )
 
 
-def draw_critical_path(run: Run, folder: Path) -> dict[str, str]:
+def draw_critical_path(run: ComparisonFolder, folder: Path) -> dict[str, str]:
     """Save the first side-by-side scene as a figure, if there is one, and return its SVG by name."""
     stored = read_scenes(run.folder)
     if stored is None:

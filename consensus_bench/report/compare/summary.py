@@ -11,29 +11,29 @@ from consensus_bench.report.common.estimates import TIE, mean_by_share
 from consensus_bench.report.common.formatting import display_name, percent
 from consensus_bench.report.common.members import membership_changes
 from consensus_bench.report.frames import Frame, Row, Series, records
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 TIE_TOLERANCE: Final = TIE
 """Latencies within this relative difference count as equal."""
 
 
-def kinds_of(run: Run, table: str = "summary") -> list[Run]:
+def kinds_of(run: ComparisonFolder, table: str = "summary") -> list[ComparisonFolder]:
     """Return the run's reads and its writes, if it has both and ``table`` tells them apart. Otherwise return none."""
     parts = [*run.by_kind.values()]
     return parts if all(len(getattr(part, table)) for part in parts) else []
 
 
-def latency_name(run: Run) -> str:
+def latency_name(run: ComparisonFolder) -> str:
     """Return "Read latency" or "Write latency" for one of ``kinds_of``, and otherwise "Execution latency"."""
     return f"{run.operation_kind or 'execution'} latency".capitalize()
 
 
-def with_kind(run: Run, label: str) -> str:
+def with_kind(run: ComparisonFolder, label: str) -> str:
     """Append ", reads" or ", writes" to ``label`` for one of ``kinds_of``."""
     return f"{label}, {run.operation_kind}s" if run.operation_kind else label
 
 
-def sites_of(run: Run) -> Frame:
+def sites_of(run: ComparisonFolder) -> Frame:
     """Return the summary's execution latency rows for each site, pooled over seeds."""
     s = run.summary
     return s[(s["seed"] == "ALL") & (s["metric"] == "execute") & (s["site"] != "ALL")]
@@ -45,7 +45,7 @@ def by_site_and_protocol(rows: Frame) -> dict[tuple[str, str], dict[str, Any]]:
 
 
 @remembered
-def overall(run: Run, metric: str = "execute") -> Frame:
+def overall(run: ComparisonFolder, metric: str = "execute") -> Frame:
     """Return one summary row per protocol, pooled over seeds and sites.
 
     Its latencies weight the sites by their shares. The mean is NaN if a site has no operations, because a mean over
@@ -66,12 +66,12 @@ def by_site_weights(rows: Frame) -> Frame:
     return rows.assign(**{plain: rows[name].astype(float).fillna(rows[plain]) for plain, name in names.items()})
 
 
-def load_sweep(run: Run) -> Frame:
+def load_sweep(run: ComparisonFolder) -> Frame:
     """Return the load sweep, in the order of the protocols."""
     return by_site_weights(run.in_order(run.load))
 
 
-def lower_bounds(run: Run) -> dict[str, float]:
+def lower_bounds(run: ComparisonFolder) -> dict[str, float]:
     """Return the least time in which each site can reach a quorum, in ms. Reads need not reach one.
 
     There are none if the membership changed, because they assume the first members.
@@ -81,12 +81,12 @@ def lower_bounds(run: Run) -> dict[str, float]:
     return dict(run.bounds.groupby("site")["floor_ms"].min())
 
 
-def mean_over_sites(run: Run, rows: Frame, by: list[str]) -> Series:
+def mean_over_sites(run: ComparisonFolder, rows: Frame, by: list[str]) -> Series:
     """Return the mean latency over client sites, weighted by ``run.shares``, or NaN if a site has no value."""
     return mean_by_share(rows, "mean_ms", rows["site"].map(run.shares).astype(float), by, sort=True)
 
 
-def conflict_sweeps(run: Run) -> Frame:
+def conflict_sweeps(run: ComparisonFolder) -> Frame:
     """Return the conflict sweep, followed by its repetition with the published execution order under other labels."""
     import pandas as pd
 

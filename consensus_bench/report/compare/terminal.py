@@ -46,7 +46,7 @@ from consensus_bench.report.compare.summary import (
 from consensus_bench.report.compare.warmup import warm_up_warning
 from consensus_bench.report.frames import indexed_rows
 from consensus_bench.report.live import live_sections
-from consensus_bench.report.load import Run, load
+from consensus_bench.report.load import ComparisonFolder, load
 
 if TYPE_CHECKING:
     from rich.console import Console, RenderableType
@@ -63,7 +63,7 @@ def print_summary(folder: str | Path, console: Console) -> None:
     print_conclusions(run, console, print_scores(run, console))
 
 
-def print_scores(run: Run, console: Console) -> list[ScoreRow]:
+def print_scores(run: ComparisonFolder, console: Console) -> list[ScoreRow]:
     """Print the setup and the table, which do not need the sweeps. Returns the table's rows."""
     rows = score_rows(run)
     print_paragraphs([setup_text(run)], console)
@@ -72,7 +72,7 @@ def print_scores(run: Run, console: Console) -> list[ScoreRow]:
     return rows
 
 
-def _preview(run: Run) -> RenderableType:
+def _preview(run: ComparisonFolder) -> RenderableType:
     """Render the setup and the rows that an unfinished run has measured."""
     from rich.console import Group
     from rich.text import Text
@@ -81,7 +81,7 @@ def _preview(run: Run) -> RenderableType:
     return Group(Text(f"{setup_text(run)}\n"), _grid(row_table(run.protocols, rows)), Text())
 
 
-def print_conclusions(run: Run, console: Console, printed: Sequence[ScoreRow]) -> None:
+def print_conclusions(run: ComparisonFolder, console: Console, printed: Sequence[ScoreRow]) -> None:
     """Print what follows the table. A load sweep can overturn a ``printed`` estimate, which is then corrected."""
     cells = {row.key: row.cells for row in printed}
     if corrected := [row._replace(pair=None) for row in score_rows(run) if row.cells != cells.get(row.key)]:
@@ -129,7 +129,7 @@ def _next_after_details(folder: Path) -> str:
     return shlex.join(["view", str(folder)])
 
 
-def _at_offered_load(run: Run) -> Table:
+def _at_offered_load(run: ComparisonFolder) -> Table:
     labels = infinite_labels(run)
     rows = [
         [p, number(r["sites_mean_ms"], infinite=labels[p]), number(r["throughput_ops"], 0), fast_share(run, p)]
@@ -139,7 +139,7 @@ def _at_offered_load(run: Run) -> Table:
     return Table("", columns, rows)
 
 
-def fast_share(run: Run, protocol: str) -> str:
+def fast_share(run: ComparisonFolder, protocol: str) -> str:
     """Format the share of measured operations on the fast path, or return "" if the protocol has no fast path."""
     operations = run.operations
     if not len(operations):
@@ -149,7 +149,7 @@ def fast_share(run: Run, protocol: str) -> str:
     return f"{(known == 'fast').mean():.1%}" if len(known) else ""
 
 
-def bar_chart(run: Run, width: int = WIDTH) -> str:
+def bar_chart(run: ComparisonFolder, width: int = WIDTH) -> str:
     """Render median execution latency by site and protocol as text bars; ``|`` marks the lower bound."""
     s = sites_of(run)
     found = by_site_and_protocol(s)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from consensus_bench.report.common.caveats import has_outage
 from consensus_bench.report.common.formatting import display_name, joined
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 if TYPE_CHECKING:
     import numpy as np
@@ -21,7 +21,7 @@ MAX_BIAS: Final = 0.01
 """Warn if the initial transient outlasts the warm-up and shifts the mean latency by more than this fraction."""
 
 
-def warm_up(run: Run) -> str:
+def warm_up(run: ComparisonFolder) -> str:
     """Return a note on whether the warm-up was long enough.
 
     The note is empty if the run is too short to check. It is also empty if the run has faults, user processes,
@@ -30,13 +30,13 @@ def warm_up(run: Run) -> str:
     return _verdict(run)[0]
 
 
-def warm_up_warning(run: Run) -> list[str]:
+def warm_up_warning(run: ComparisonFolder) -> list[str]:
     """Return the note of ``warm_up`` only if the warm-up was too short."""
     note, is_too_short = _verdict(run)
     return [note] if is_too_short else []
 
 
-def _verdict(run: Run) -> tuple[str, bool]:
+def _verdict(run: ComparisonFolder) -> tuple[str, bool]:
     scenario = run.recorded.scenario
     if len(run.faults) or run.replayed or scenario.processes or not len(run.operations) or _has_stalls(run):
         return "", False
@@ -62,13 +62,13 @@ def _verdict(run: Run) -> tuple[str, bool]:
     return f"warm-up: steady state after {max(settled):.2g} s, measurement starts at {from_s:g} s", False
 
 
-def _has_stalls(run: Run) -> bool:
+def _has_stalls(run: ComparisonFolder) -> bool:
     """Whether the leader changed during the measurement, or a site had an outage after the first election."""
     is_elected_late = run.recorded.settings.get("leader") == "none"
     return len(run.leader_changes) > 0 or (has_outage(run.summary) and not is_elected_late)
 
 
-def _means(run: Run, protocol: str, bucket_s: float) -> NDArray[np.float64]:
+def _means(run: ComparisonFolder, protocol: str, bucket_s: float) -> NDArray[np.float64]:
     """Return the mean latency in each bucket of arrival time, pooled over seeds.
 
     Latencies are divided by their site's mean, so that a changing mix of sites does not look like a trend.

@@ -22,7 +22,7 @@ from consensus_bench.report.compare.stale_reads import labelled
 from consensus_bench.report.compare.step_by_step import add_late_scenes, draw_critical_path
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.frames import indexed_rows
-from consensus_bench.report.load import Run, load
+from consensus_bench.report.load import ComparisonFolder, load
 
 
 def write_report(folder: str | Path, *, await_scenes: Callable[[], object] | None = None) -> Path:
@@ -35,7 +35,7 @@ def write_report(folder: str | Path, *, await_scenes: Callable[[], object] | Non
 
 
 @remembering()
-def _write_report_of(run: Run, await_scenes: Callable[[], object] | None = None) -> Path:
+def _write_report_of(run: ComparisonFolder, await_scenes: Callable[[], object] | None = None) -> Path:
     parts = sections(run)
     names = [name for part in parts for name in part.figure_names if name in FIGURES]
 
@@ -50,7 +50,7 @@ def _write_report_of(run: Run, await_scenes: Callable[[], object] | None = None)
     return write_run_report(run, f"Consensus protocols compared{_title_suffix(run)}", parts, draw)
 
 
-def _title_suffix(run: Run) -> str:
+def _title_suffix(run: ComparisonFolder) -> str:
     """Return the title's suffix, which is empty for a run with the default name."""
     return "" if run.name == Scenario().name else f": {run.name}"
 
@@ -65,7 +65,7 @@ def write_comparison(folders: Sequence[str | Path], out: str | Path) -> Path:
 
 
 @remembering()
-def _write_side_by_side(runs: list[Run], target: Path) -> None:
+def _write_side_by_side(runs: list[ComparisonFolder], target: Path) -> None:
     labels = _labels(runs)
     parts, drawn = [_side_by_side(runs, labels)], {}
     for run, label in zip(runs, labels, strict=True):
@@ -79,13 +79,13 @@ def _write_side_by_side(runs: list[Run], target: Path) -> None:
     write_page(target, "Runs compared: " + ", ".join(labels), parts, drawn)
 
 
-def _labels(runs: list[Run]) -> list[str]:
+def _labels(runs: list[ComparisonFolder]) -> list[str]:
     names = [run.name for run in runs]
     names = [n if names.count(n) == 1 else run.folder.name for n, run in zip(names, runs, strict=True)]
     return [n if names.count(n) == 1 else f"{n}-{i + 1}" for i, n in enumerate(names)]
 
 
-def _side_by_side(runs: list[Run], labels: list[str]) -> Section:
+def _side_by_side(runs: list[ComparisonFolder], labels: list[str]) -> Section:
     rows = []
     base = overall(runs[0])["sites_mean_ms"]
     for run, label in zip(runs, labels, strict=True):
@@ -102,7 +102,7 @@ def _side_by_side(runs: list[Run], labels: list[str]) -> Section:
     return Section("runs", "Side by side", text, [Table(caption, columns, rows, texts=2)])
 
 
-def draw_panels(run: Run, folder: Path, names: Sequence[str], prefix: str = "") -> dict[str, str]:
+def draw_panels(run: ComparisonFolder, folder: Path, names: Sequence[str], prefix: str = "") -> dict[str, str]:
     """Save the figures in ``names`` for which the run has data, and return their SVG by name."""
     drawn = {}
     with drawing():

@@ -28,7 +28,7 @@ from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.experiments.metrics.intervals import interval
 from consensus_bench.experiments.runs import job
 from consensus_bench.experiments.runs import measure as measuring
-from consensus_bench.experiments.runs.manifest import ComparisonResult
+from consensus_bench.experiments.runs.manifest import RunOutcome
 from consensus_bench.experiments.runs.measure import NO_ERROR, measure
 from consensus_bench.experiments.runs.run_folder import Interrupted
 from consensus_bench.experiments.runs.tables import _busiest
@@ -54,13 +54,13 @@ def contents(folder: Path) -> dict[str, bytes]:
 
 
 @pytest.fixture(scope="module")
-def done(tmp_path_factory: pytest.TempPathFactory) -> ComparisonResult:
+def done(tmp_path_factory: pytest.TempPathFactory) -> RunOutcome:
     """A finished comparison with two protocols, two seeds and both sweeps."""
     scenario = small(protocols=LEADERS, seeds=2, load_rates=[50, 200], conflict_levels=[0, 100], conflict_duration=2.0)
     return compare(scenario, out=tmp_path_factory.mktemp("done") / "run")
 
 
-def test_the_folder_has_every_table_and_no_checkpoints(done: ComparisonResult) -> None:
+def test_the_folder_has_every_table_and_no_checkpoints(done: RunOutcome) -> None:
     names = {path.name for path in done.folder.iterdir()}
     assert names == {
         *TABLES,
@@ -75,7 +75,7 @@ def test_the_folder_has_every_table_and_no_checkpoints(done: ComparisonResult) -
     assert done.runs == 2 * 2 + 2 * 2 + 2 * 2
 
 
-def test_the_summary_is_tidy_and_complete(done: ComparisonResult) -> None:
+def test_the_summary_is_tidy_and_complete(done: RunOutcome) -> None:
     found = rows(done.folder, "summary.csv")
     assert ",".join(found[0]) == (
         "protocol,seed,site,metric,count,throughput_ops,mean_ms,p50_ms,p90_ms,p95_ms,p99_ms,p999_ms,max_ms,"
@@ -99,7 +99,7 @@ def test_the_summary_is_tidy_and_complete(done: ComparisonResult) -> None:
     assert len(found) == len(combinations)
 
 
-def test_the_summary_matches_the_operations(done: ComparisonResult) -> None:
+def test_the_summary_matches_the_operations(done: RunOutcome) -> None:
     operations = pd.read_parquet(done.folder / "operations.parquet")
     counted = operations[operations.measured & (operations.protocol == "multi-paxos")]
     latency_ms = ((counted.answered_ns - counted.due_ns) / 1e6).astype(float)
@@ -114,7 +114,7 @@ def test_the_summary_matches_the_operations(done: ComparisonResult) -> None:
     assert float(pooled["p50_ms"]) == pytest.approx(latency_ms.quantile(0.5, interpolation="lower"), abs=1e-6)
 
 
-def test_operations_have_the_documented_columns(done: ComparisonResult) -> None:
+def test_operations_have_the_documented_columns(done: RunOutcome) -> None:
     operations = pd.read_parquet(done.folder / "operations.parquet")
     assert list(operations.columns) == [
         "protocol", "seed", "site", "client", "sequence", "key", "kind", "due_ns", "sent_ns", "committed_ns",
@@ -128,7 +128,7 @@ def test_operations_have_the_documented_columns(done: ComparisonResult) -> None:
     assert operations[~operations.measured].due_ns.max() < 500_000_000  # only the warm-up is unmeasured
 
 
-def test_the_timeline_counts_every_response_once(done: ComparisonResult) -> None:
+def test_the_timeline_counts_every_response_once(done: RunOutcome) -> None:
     timeline = pd.read_parquet(done.folder / "timeline.parquet")
     operations = pd.read_parquet(done.folder / "operations.parquet")
     assert timeline.completed_ops.sum() == operations.answered_ns.notna().sum()
@@ -137,7 +137,7 @@ def test_the_timeline_counts_every_response_once(done: ComparisonResult) -> None
     assert one.second.tolist() == list(range(len(one)))
 
 
-def test_sweeps_have_one_row_per_level(done: ComparisonResult) -> None:
+def test_sweeps_have_one_row_per_level(done: RunOutcome) -> None:
     load = rows(done.folder, "load.csv")
     assert [(r["protocol"], r["offered_ops"]) for r in load] == [
         ("multi-paxos", "50.0"), ("fixed-primary", "50.0"), ("multi-paxos", "200.0"), ("fixed-primary", "200.0"),
@@ -156,7 +156,7 @@ def test_the_most_overloaded_cpu_is_the_bottleneck() -> None:
     assert _busiest(setup, usage) == (SITES[1], "cpu", 1.0)
 
 
-def test_the_manifest_reproduces_the_run(done: ComparisonResult) -> None:
+def test_the_manifest_reproduces_the_run(done: RunOutcome) -> None:
     manifest = json.loads((done.folder / "manifest.json").read_bytes())
     assert manifest["complete"] is True
     assert manifest["protocols"] == ["multi-paxos", "fixed-primary"]
@@ -168,7 +168,7 @@ def test_the_manifest_reproduces_the_run(done: ComparisonResult) -> None:
     assert shlex.split(manifest["command"])[:2] == ["consensus-bench", "compare"]
 
 
-def test_every_run_is_checked_for_linearizability(done: ComparisonResult) -> None:
+def test_every_run_is_checked_for_linearizability(done: RunOutcome) -> None:
     checks = json.loads((done.folder / "checks.json").read_bytes())
     checked = {
         (c["protocol"], c["seed"], c["purpose"], c["level"]) for c in checks if c["property"] == "linearizability"
@@ -189,13 +189,13 @@ def test_seeds_are_added_until_the_precision_is_reached(tmp_path: Path) -> None:
     assert compare(small(), **changes).reused
 
 
-def test_a_finished_folder_is_not_run_again(done: ComparisonResult, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_finished_folder_is_not_run_again(done: RunOutcome, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(job, "execute", lambda *_: pytest.fail("ran again"))
     again = compare(done.folder / "scenario.toml", out=done.folder)
     assert again == msgspec.structs.replace(done, reused=True)
 
 
-def test_a_folder_of_another_run_is_refused_and_left_alone(done: ComparisonResult) -> None:
+def test_a_folder_of_another_run_is_refused_and_left_alone(done: RunOutcome) -> None:
     before = contents(done.folder)
     with pytest.raises(ConfigError, match="duration"):
         compare(done.folder / "scenario.toml", out=done.folder, duration=2.5)
@@ -203,7 +203,7 @@ def test_a_folder_of_another_run_is_refused_and_left_alone(done: ComparisonResul
 
 
 @pytest.mark.slow
-def test_output_is_independent_of_the_number_of_processes(done: ComparisonResult, tmp_path: Path) -> None:
+def test_output_is_independent_of_the_number_of_processes(done: RunOutcome, tmp_path: Path) -> None:
     again = compare(done.folder / "scenario.toml", out=tmp_path / "again", jobs=2)
     assert contents(again.folder) == contents(done.folder)
 

@@ -20,7 +20,7 @@ from consensus_bench.experiments.throughput.tasks import Findings, scorecard_sea
 from consensus_bench.report import load
 from consensus_bench.report.compare.rows import score_rows
 from consensus_bench.report.compare.warmup import warm_up
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 
 @pytest.mark.slow
@@ -30,11 +30,11 @@ def test_the_table_precedes_the_sweeps_and_changes_no_result(tmp_path: Path, mon
     early, previews, shares = [], [], []
 
     def show(folder: Path, manifest: dict[str, Any]) -> None:
-        run = Run(folder, manifest)
+        run = ComparisonFolder(folder, manifest)
         early.append((len(run.load) + len(run.conflict), [row.cells for row in score_rows(run)]))
 
     def preview(folder: Path, manifest: dict[str, Any]) -> None:
-        rows = score_rows(Run(folder, manifest))
+        rows = score_rows(ComparisonFolder(folder, manifest))
         previews.append({row.key: (row.topic, row.cells) for row in rows if not math.isnan(row.values["raft"])})
 
     with early_scorecard(show, preview):

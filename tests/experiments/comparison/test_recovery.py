@@ -24,7 +24,7 @@ from consensus_bench.experiments.runs.runner import load_results
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.report.compare.recovery import first_to_recover, recovery_rows
 from consensus_bench.report.compare.summary import conflict_sweeps
-from consensus_bench.report.load import Run, load
+from consensus_bench.report.load import ComparisonFolder, load
 
 OTHER, CRASHED, CONTENDED = RECOVERIES
 
@@ -126,7 +126,7 @@ def test_recovery_times_within_the_noise_tie(tmp_path: Path) -> None:
     trials = {"a": [1500, 1700, 1900], "b": [1600, 1850, 2000], "c": [0, 0, 0]}
     rows = [(name, seed, OTHER, ms) for name, times in trials.items() for seed, ms in enumerate(times)]
     options = {name: {"election_timeout_ms": [1000, 2000]} for name in trials}
-    run = Run(tmp_path, {"protocols": [*trials], "options": options, "crash": {"client_timeout_ms": 500}})
+    run = ComparisonFolder(tmp_path, {"protocols": [*trials], "options": options, "crash": {"client_timeout_ms": 500}})
     run.scorecard_samples = pd.DataFrame(rows, columns=["protocol", "seed", "metric", "value"])
     run.scorecard = pd.DataFrame(
         {"protocol": [*trials], OTHER: [1700, 1850, 0], CRASHED: math.nan, CONTENDED: math.nan}

@@ -39,7 +39,7 @@ from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.metrics.intervals import MIN_RUNS, interval
 from consensus_bench.experiments.runs.checkpoints import write_manifest
-from consensus_bench.experiments.runs.manifest import ComparisonResult
+from consensus_bench.experiments.runs.manifest import RunOutcome
 from consensus_bench.experiments.runs.run_folder import Interrupted
 from consensus_bench.experiments.runs.tables import SUMMARY
 from consensus_bench.experiments.study.dask_executor import Cluster
@@ -70,12 +70,12 @@ def values(text: str, key: str = "clients") -> tuple[Any, ...]:
 
 
 @pytest.fixture(scope="module")
-def reference(tmp_path_factory: pytest.TempPathFactory) -> ComparisonResult:
+def reference(tmp_path_factory: pytest.TempPathFactory) -> RunOutcome:
     """The reference study, run in one process."""
     return run_study(study(), str(tmp_path_factory.mktemp("study") / "reference"), jobs=1)
 
 
-def test_a_row_for_each_combination_protocol_seed_site_and_metric(reference: ComparisonResult) -> None:
+def test_a_row_for_each_combination_protocol_seed_site_and_metric(reference: RunOutcome) -> None:
     frame = pd.read_parquet(reference.folder / "results")
     assert reference.ok
     assert reference.runs == RUNS
@@ -85,7 +85,7 @@ def test_a_row_for_each_combination_protocol_seed_site_and_metric(reference: Com
     assert len(frame) == 2 * 2 * 2 * 2 * (len(SITES) + 1) * 2
 
 
-def test_results_match_compare(reference: ComparisonResult, tmp_path: Path) -> None:
+def test_results_match_compare(reference: RunOutcome, tmp_path: Path) -> None:
     one = {**DATA, "protocols": ["raft"], "workload": {"clients": 2}, "options": {"raft": {"batch_size": 8}}}
     result = compare(**one, load_rates=[], conflict_levels=[], jobs=1, out=tmp_path / "compare")
     with (result.folder / "summary.csv").open(encoding="utf-8", newline="") as file:
@@ -101,7 +101,7 @@ def test_results_match_compare(reference: ComparisonResult, tmp_path: Path) -> N
 
 
 @pytest.mark.slow
-def test_resuming_in_two_processes_writes_the_same_bytes(reference: ComparisonResult, tmp_path: Path) -> None:
+def test_resuming_in_two_processes_writes_the_same_bytes(reference: RunOutcome, tmp_path: Path) -> None:
     def interrupt_after_two(finished: int, _planned: int, _share: float) -> None:
         if finished >= 2:
             raise KeyboardInterrupt
@@ -119,7 +119,7 @@ def test_resuming_in_two_processes_writes_the_same_bytes(reference: ComparisonRe
 @pytest.mark.slow
 @pytest.mark.parametrize("shared", [False, True])
 def test_shards_are_merged_by_copying_their_folders_or_share_one(
-    reference: ComparisonResult, tmp_path: Path, shared: bool
+    reference: RunOutcome, tmp_path: Path, shared: bool
 ) -> None:
     merged = tmp_path / "merged"
     for number in (1, 2, 3):
@@ -136,7 +136,7 @@ def test_shards_are_merged_by_copying_their_folders_or_share_one(
 
 
 @pytest.mark.slow
-def test_a_study_can_be_extended_in_place(reference: ComparisonResult, tmp_path: Path) -> None:
+def test_a_study_can_be_extended_in_place(reference: RunOutcome, tmp_path: Path) -> None:
     shutil.copytree(reference.folder, tmp_path / "grown")
     finished: list[int] = []
     grown = study(seeds=3, vary={**VARY, "clients": [1, 2, 3]})
@@ -333,7 +333,7 @@ def test_the_replay_command_has_the_settings_of_its_run() -> None:
 
 
 @pytest.mark.slow
-def test_a_cluster_that_loses_a_worker_writes_the_same_bytes(reference: ComparisonResult, tmp_path: Path) -> None:
+def test_a_cluster_that_loses_a_worker_writes_the_same_bytes(reference: RunOutcome, tmp_path: Path) -> None:
     distributed = pytest.importorskip("distributed", reason="Dask is not installed: pip install distributed")
     with (
         distributed.LocalCluster(2, threads_per_worker=1, dashboard_address=None, host="127.0.0.1") as workers,
@@ -431,7 +431,7 @@ def test_a_study_of_elections_starts_at_the_given_seed() -> None:
 def test_a_repeated_study_reuses_its_folder_until_an_input_changes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def run(rtt_ms: int) -> ComparisonResult:
+    def run(rtt_ms: int) -> RunOutcome:
         Path("rtt.csv").write_text(f"source,destination,rtt_ms\na,b,{rtt_ms}\na,c,90\nb,c,90\n")
         changes = {"topology": "rtt.csv", "sites": ("a", "b", "c"), "protocols": ["raft"], "seeds": 1}
         return run_study(study(**changes, vary={"clients": [1]}), jobs=1)

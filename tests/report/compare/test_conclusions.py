@@ -26,7 +26,7 @@ from consensus_bench.report.compare.recovery import first_to_recover, longer_tai
 from consensus_bench.report.compare.rows import score_rows, throughput_cell
 from consensus_bench.report.compare.sections import sections
 from consensus_bench.report.compare.terminal import print_conclusions, print_scores
-from consensus_bench.report.load import Run
+from consensus_bench.report.load import ComparisonFolder
 
 REFERENCE = Path(__file__).parents[3] / "results/reference"
 OTHER_SITES = "failover_other_sites_ms"
@@ -34,12 +34,14 @@ USUAL = [1500 + 10 * trial for trial in range(60)]
 
 
 @pytest.fixture
-def run(tmp_path: Path) -> Run:
+def run(tmp_path: Path) -> ComparisonFolder:
     """Raft has a mean latency of 71 ms, and EPaxos of 91 ms."""
     return load(run_folder.write(tmp_path))
 
 
-def with_searches(run: Run, raft: dict[str, float], epaxos: dict[str, float], spread: float = 1.0) -> Run:
+def with_searches(
+    run: ComparisonFolder, raft: dict[str, float], epaxos: dict[str, float], spread: float = 1.0
+) -> ComparisonFolder:
     rows = [
         (protocol, variant, ops, int(variant == "unbatched"), ops / factor, ops * factor)
         for protocol, found, factor in (("raft", raft, 1.0), ("epaxos", epaxos, spread))
@@ -63,18 +65,20 @@ def with_searches(run: Run, raft: dict[str, float], epaxos: dict[str, float], sp
         slow_if(True, {}, 1.0, ([], "unknown")),
     ],
 )
-def test_a_lead_in_throughput_must_survive(run: Run, epaxos: dict[str, float], spread: float, expected: Any) -> None:
+def test_a_lead_in_throughput_must_survive(
+    run: ComparisonFolder, epaxos: dict[str, float], spread: float, expected: Any
+) -> None:
     raft = {"unbatched": 14.0, "thrifty": 21.0, "tuned": 96.0}
     assert throughput_leaders(with_searches(run, raft, epaxos, spread)) == expected
 
 
-def test_a_lead_in_latency_must_survive_the_seeds(run: Run) -> None:
+def test_a_lead_in_latency_must_survive_the_seeds(run: ComparisonFolder) -> None:
     assert latency_leaders(run) == ["raft"]
     run.summary.loc[(run.summary["protocol"] == "raft") & (run.summary["seed"] == "1"), "mean_ms"] = 90
     assert latency_leaders(run) == [] and [each.winners for each in conclusions(run)] == [()]
 
 
-def test_a_second_seed_does_not_remove_a_large_lead(run: Run) -> None:
+def test_a_second_seed_does_not_remove_a_large_lead(run: ComparisonFolder) -> None:
     run.summary.loc[(run.summary["protocol"] == "raft") & (run.summary["seed"] == "1"), "mean_ms"] = 40
     assert latency_leaders(run) == ["raft"]
 
@@ -85,7 +89,7 @@ def sweep(level: str, raft: list[tuple[float, ...]], epaxos: list[tuple[float, .
     return table.assign(metric="execute", count=2000, mean_ms=1.0)
 
 
-def test_the_sweeps_show_where_a_lead_ends(run: Run) -> None:
+def test_the_sweeps_show_where_a_lead_ends(run: ComparisonFolder) -> None:
     flat = [(level, 90, 200) for level in (0, 10, 25, 50)]
     run.conflict = sweep("conflict_percent", [(0, 70, 150), (10, 80, 230), (25, 89, 300), (50, 150, 400)], flat)
     ours = [(100, 70, 900), (1000, 70, 215), (3000, 70, 300), (5000, math.inf, math.inf), (9000, math.inf, math.inf)]
@@ -107,7 +111,9 @@ def test_the_sweeps_show_where_a_lead_ends(run: Run) -> None:
         ([math.inf] * 9, ["epaxos"], []),
     ],
 )
-def test_failover_differences_must_be_significant(run: Run, raft: list[float], first: Any, longer: Any) -> None:
+def test_failover_differences_must_be_significant(
+    run: ComparisonFolder, raft: list[float], first: Any, longer: Any
+) -> None:
     times = {"raft": raft, "epaxos": USUAL}
     rows = [(name, str(seed), OTHER_SITES, ms) for name in times for seed, ms in enumerate(times[name])]
     run.scorecard_samples = pd.DataFrame(rows, columns=["protocol", "seed", "metric", "value"])
@@ -118,7 +124,9 @@ def test_failover_differences_must_be_significant(run: Run, raft: list[float], f
 @pytest.mark.parametrize(
     ("count", "tails"), [(1000, ["commit_p99_ms"]), (999, ["commit_p90_ms"]), slow_if(True, 99, [])]
 )
-def test_the_tail_is_the_highest_percentile_with_enough_samples(run: Run, count: int, tails: list[str]) -> None:
+def test_the_tail_is_the_highest_percentile_with_enough_samples(
+    run: ComparisonFolder, count: int, tails: list[str]
+) -> None:
     run.summary["count"] = count
     assert [row.key for row in score_rows(run) if row.topic == "latency"] == [
         "commit_p50_ms",
@@ -127,7 +135,7 @@ def test_the_tail_is_the_highest_percentile_with_enough_samples(run: Run, count:
     ]
 
 
-def with_workloads(run: Run, **means: tuple[float, float]) -> Run:
+def with_workloads(run: ComparisonFolder, **means: tuple[float, float]) -> ComparisonFolder:
     """Give Raft and EPaxos the same ``means`` with every seed."""
     rows = [
         (protocol, workload, seed, ms, 25.0, 90.0)
@@ -141,12 +149,14 @@ def with_workloads(run: Run, **means: tuple[float, float]) -> Run:
 
 
 @pytest.mark.parametrize(("epaxos_ms", "leaders"), [(94, ("epaxos",)), (96, ()), (105, ()), (106, ("raft",))])
-def test_a_lead_in_another_workload_must_exceed_a_tie(run: Run, epaxos_ms: float, leaders: tuple[str, ...]) -> None:
+def test_a_lead_in_another_workload_must_exceed_a_tie(
+    run: ComparisonFolder, epaxos_ms: float, leaders: tuple[str, ...]
+) -> None:
     rows = {row.key: row for row in score_rows(with_workloads(run, best_sites=(100, epaxos_ms)))}
     assert rows["best_sites_mean_ms"].leaders == leaders
 
 
-def test_workloads_with_the_same_leaders_share_a_sentence(run: Run) -> None:
+def test_workloads_with_the_same_leaders_share_a_sentence(run: ComparisonFolder) -> None:
     with_workloads(run, hot_key=(70, 71), best_reads=(70, 35), best_sites=(50, 100))
     found = conclusions(run)
     assert [each.winners for each in found] == [("raft",), (), ("epaxos",)]
@@ -156,7 +166,7 @@ def test_workloads_with_the_same_leaders_share_a_sentence(run: Run) -> None:
 @pytest.mark.parametrize(
     ("levels", "bracket"), [((500, 700, 1000, 1500), (700, 1500)), ((700, 5000), (700, 5000)), ((500, 700), None)]
 )
-def test_every_grid_brackets_the_same_crossing(run: Run, levels: tuple[int, ...], bracket: Any) -> None:
+def test_every_grid_brackets_the_same_crossing(run: ComparisonFolder, levels: tuple[int, ...], bracket: Any) -> None:
     """Raft's p99 passes EPaxos' at 1,000 ops/s."""
     ours, theirs = ([(ops, 70, ops / 5) for ops in levels], [(ops, 90, 200) for ops in levels])
     run.load = sweep("offered_ops", ours, theirs)
@@ -185,7 +195,7 @@ def test_the_setup_gives_uneven_shares_of_the_clients() -> None:
 
 
 @pytest.mark.slow
-def test_a_row_that_changes_after_it_was_printed_is_corrected(run: Run) -> None:
+def test_a_row_that_changes_after_it_was_printed_is_corrected(run: ComparisonFolder) -> None:
     printed = print_scores(run, Console(file=StringIO()))
     run.load["throughput_ops"] = 123.0
     print_conclusions(run, Console(file=(out := StringIO())), printed)
