@@ -52,15 +52,15 @@ from consensus_bench.protocols.epaxos.repair.fences import RepairReply
 from consensus_bench.protocols.epaxos.repair.repair import Repair
 from consensus_bench.protocols.epaxos.snapshots import IMAGE, Image, Install, RepairFetch, Snapshots
 
-ABSTENTION: Final = "tests/protocols/test_epaxos_abstention.py::"
-CORE: Final = "tests/protocols/test_epaxos.py::"
-GRAPH: Final = "tests/protocols/test_epaxos_graph.py::"
-NOOPS: Final = "tests/protocols/test_epaxos_noops.py::"
-NUMBERING: Final = "tests/protocols/test_epaxos_numbering.py::"
-PROGRAM: Final = "tests/protocols/test_epaxos_repair_program.py::"
-READS: Final = "tests/protocols/test_epaxos_reads.py::"
-REPAIR: Final = "tests/protocols/test_epaxos_repair.py::"
-RECOVERY: Final = "tests/protocols/test_epaxos_recovery.py::"
+ABSTENTION: Final = "tests/protocols/epaxos/test_epaxos_abstention.py::"
+CORE: Final = "tests/protocols/epaxos/test_epaxos.py::"
+GRAPH: Final = "tests/protocols/epaxos/test_epaxos_graph.py::"
+NOOPS: Final = "tests/protocols/epaxos/test_epaxos_noops.py::"
+NUMBERING: Final = "tests/protocols/epaxos/test_epaxos_numbering.py::"
+PROGRAM: Final = "tests/protocols/epaxos/test_epaxos_repair_program.py::"
+READS: Final = "tests/protocols/epaxos/test_epaxos_reads.py::"
+REPAIR: Final = "tests/protocols/epaxos/test_epaxos_repair.py::"
+RECOVERY: Final = "tests/protocols/epaxos/test_epaxos_recovery.py::"
 
 
 class Mutant(EPaxos):

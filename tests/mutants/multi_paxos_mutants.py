@@ -33,21 +33,29 @@ from consensus_bench.protocols.multi_paxos.repair.repair import Repair, RepairRe
 from consensus_bench.protocols.multi_paxos.snapshots import Install, Snapshots
 from consensus_bench.protocols.multi_paxos.transfer import Resigned, Transfer
 
-SCRIPTED: Final = "tests/protocols/test_multi_paxos.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+SCRIPTED: Final = (
+    "tests/protocols/multi_paxos/test_multi_paxos.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+)
 SNAPSHOTS: Final = (
-    "tests/protocols/test_multi_paxos_snapshots.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+    "tests/protocols/multi_paxos/test_multi_paxos_snapshots.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 )
-LEASES: Final = "tests/protocols/test_multi_paxos_reads.py::test_a_non_exclusive_lease_causes_stale_reads"
-EPOCHS: Final = "tests/protocols/test_multi_paxos_epochs.py::" + ("test_a_request_has_no_effect_in_a_later_epoch")
-CHECKS: Final = "tests/protocols/test_multi_paxos_check_quorum.py::test_a_partitioned_leader_steps_down"
-LEARNING: Final = (
-    "tests/protocols/test_multi_paxos_repair_learning.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+LEASES: Final = "tests/protocols/multi_paxos/test_multi_paxos_reads.py::test_a_non_exclusive_lease_causes_stale_reads"
+EPOCHS: Final = "tests/protocols/multi_paxos/test_multi_paxos_epochs.py::" + (
+    "test_a_request_has_no_effect_in_a_later_epoch"
 )
-REPAIRS: Final = "tests/protocols/test_multi_paxos_repair.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
-GRAY: Final = "tests/protocols/test_multi_paxos_check_quorum.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
-READ_INDEX: Final = "tests/protocols/test_follower_reads.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
-ROLES: Final = "tests/protocols/test_roles.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
-UNREADABLE: Final = "tests/protocols/test_unreadable_records.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+CHECKS: Final = "tests/protocols/multi_paxos/test_multi_paxos_check_quorum.py::test_a_partitioned_leader_steps_down"
+LEARNING: Final = "tests/protocols/multi_paxos/test_multi_paxos_repair_learning.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+REPAIRS: Final = (
+    "tests/protocols/multi_paxos/test_multi_paxos_repair.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+)
+GRAY: Final = "tests/protocols/multi_paxos/test_multi_paxos_check_quorum.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+READ_INDEX: Final = (
+    "tests/protocols/common/test_follower_reads.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+)
+ROLES: Final = "tests/protocols/common/test_roles.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+UNREADABLE: Final = (
+    "tests/protocols/common/test_unreadable_records.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+)
 FREQUENT_ELECTIONS: Final[dict[str, Any]] = {"pre_vote": False, "check_quorum": False}
 """PreVote and CheckQuorum are disabled, because they make elections rare."""
 
@@ -392,7 +400,8 @@ class RepairedValuesNotDurable(Repair):
 
 
 @with_part(
-    Mutant, killed_by="tests/protocols/test_multi_paxos_repair.py::test_replies_to_an_earlier_incarnation_are_ignored"
+    Mutant,
+    killed_by="tests/protocols/multi_paxos/test_multi_paxos_repair.py::test_replies_to_an_earlier_incarnation_are_ignored",
 )
 class CountsStaleRepairReplies(Repair):
     """Counts replies to repair queries that it sent before a restart."""
@@ -406,7 +415,7 @@ class CountsStaleRepairReplies(Repair):
 @with_part(
     Mutant,
     guards="liveness",
-    killed_by="tests/protocols/test_multi_paxos_repair.py::test_a_reply_triggers_queries_at_most_once",
+    killed_by="tests/protocols/multi_paxos/test_multi_paxos_repair.py::test_a_reply_triggers_queries_at_most_once",
 )
 class ResendsQueriesOnEveryReply(Repair):
     """Sends new repair queries even after a stale reply, which causes a message storm."""
@@ -423,7 +432,9 @@ class CountsPromisesFromBeforeDiskLoss(Mutant):
     """Counts promises that it requested before losing its disk."""
 
     __slots__ = ()
-    killed_by = "tests/protocols/test_multi_paxos_repair.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+    killed_by = (
+        "tests/protocols/multi_paxos/test_multi_paxos_repair.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+    )
 
     def on_promise(self, ctx: Context, source: int, message: Promise) -> None:
         super().on_promise(ctx, source, msgspec.structs.replace(message, incarnation=self.repair.incarnation))
@@ -431,7 +442,7 @@ class CountsPromisesFromBeforeDiskLoss(Mutant):
 
 @with_part(
     Mutant,
-    killed_by="tests/protocols/test_multi_paxos_repair_learning.py::"
+    killed_by="tests/protocols/multi_paxos/test_multi_paxos_repair_learning.py::"
     + ("test_lost_state_is_unrecoverable_with_a_quorum_of_one"),
     settings={**FREQUENT_ELECTIONS, "phase1_quorum": 3, "phase2_quorum": 1},
 )
@@ -596,7 +607,8 @@ class ForgetsGrantedLeases(Leases):
 
 @with_part(
     Mutant,
-    killed_by="tests/protocols/test_multi_paxos_reads.py::" + ("test_a_new_grant_does_not_override_a_forgotten_one"),
+    killed_by="tests/protocols/multi_paxos/test_multi_paxos_reads.py::"
+    + ("test_a_new_grant_does_not_override_a_forgotten_one"),
     settings={**FREQUENT_ELECTIONS, "reads": "lease"},
 )
 class NewGrantEndsRestartWait(Leases):
@@ -611,7 +623,7 @@ class NewGrantEndsRestartWait(Leases):
 
 @with_part(
     Mutant,
-    killed_by="tests/protocols/test_multi_paxos_reads.py::test_an_old_leader_is_granted_no_lease",
+    killed_by="tests/protocols/multi_paxos/test_multi_paxos_reads.py::test_an_old_leader_is_granted_no_lease",
     settings={**FREQUENT_ELECTIONS, "reads": "lease"},
 )
 class GrantsLeaseToDeposedLeader(Leases):
@@ -693,7 +705,7 @@ class ReadQuorumTooSmall(QuorumReads):
 
 @with_part(
     Mutant,
-    killed_by="tests/protocols/test_multi_paxos_reads.py::test_a_reply_to_an_earlier_incarnation_is_ignored",
+    killed_by="tests/protocols/multi_paxos/test_multi_paxos_reads.py::test_a_reply_to_an_earlier_incarnation_is_ignored",
     settings={**FREQUENT_ELECTIONS, "reads": "quorum"},
 )
 class CountsStaleReadReplies(QuorumReads):
@@ -707,7 +719,7 @@ class CountsStaleReadReplies(QuorumReads):
 
 @with_part(
     Mutant,
-    killed_by="tests/protocols/test_multi_paxos_reads.py::"
+    killed_by="tests/protocols/multi_paxos/test_multi_paxos_reads.py::"
     + ("test_a_replica_with_a_lost_disk_does_not_reply_to_read_queries"),
     settings={**FREQUENT_ELECTIONS, "reads": "quorum"},
 )
@@ -726,7 +738,7 @@ class RepliesToReadsAfterDiskLoss(QuorumReads):
 @with_part(
     Mutant,
     guards="liveness",
-    killed_by="tests/protocols/test_multi_paxos_reads.py::test_the_leader_fills_a_slot_that_a_read_waits_for",
+    killed_by="tests/protocols/multi_paxos/test_multi_paxos_reads.py::test_the_leader_fills_a_slot_that_a_read_waits_for",
     settings={**FREQUENT_ELECTIONS, "reads": "quorum"},
 )
 class IgnoresFillRequests(QuorumReads):
@@ -740,7 +752,7 @@ class IgnoresFillRequests(QuorumReads):
 
 @with_part(
     Mutant,
-    killed_by="tests/protocols/test_multi_paxos_transfer.py::"
+    killed_by="tests/protocols/multi_paxos/test_multi_paxos_transfer.py::"
     + ("test_the_old_leader_does_not_read_when_its_successor_may_lead"),
     settings={**FREQUENT_ELECTIONS, "reads": "lease"},
 )
@@ -755,7 +767,7 @@ class KeepsLeaseDuringTransfer(Leases):
 
 @with_part(
     Mutant,
-    killed_by="tests/protocols/test_multi_paxos_transfer.py::test_no_lease_is_held_when_a_late_take_over_arrives",
+    killed_by="tests/protocols/multi_paxos/test_multi_paxos_transfer.py::test_no_lease_is_held_when_a_late_take_over_arrives",
     settings={**FREQUENT_ELECTIONS, "reads": "lease"},
 )
 class RenewsLeaseAfterFailedTransfer(Transfer):
@@ -770,7 +782,7 @@ class RenewsLeaseAfterFailedTransfer(Transfer):
 
 @with_part(
     Mutant,
-    killed_by="tests/protocols/test_multi_paxos_transfer.py::"
+    killed_by="tests/protocols/multi_paxos/test_multi_paxos_transfer.py::"
     + ("test_a_transfer_overrides_leases_only_up_to_its_ballot"),
     settings={**FREQUENT_ELECTIONS, "reads": "lease"},
 )
@@ -786,7 +798,8 @@ class TransferOverridesLaterLeases(Leases):
 @with_part(
     Mutant,
     guards="liveness",
-    killed_by="tests/protocols/test_multi_paxos_transfer.py::" + ("test_proposing_during_a_transfer_starves_it"),
+    killed_by="tests/protocols/multi_paxos/test_multi_paxos_transfer.py::"
+    + ("test_proposing_during_a_transfer_starves_it"),
 )
 class ProposesDuringTransfer(Transfer):
     """Keeps proposing during a leadership transfer, so the target cannot catch up."""

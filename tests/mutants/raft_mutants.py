@@ -43,15 +43,15 @@ from consensus_bench.protocols.raft.snapshots import InstallSnapshot, Snapshots
 from consensus_bench.protocols.raft.transfer import TimeoutNow, Transfer
 
 TEST: Final = "test_a_schedule_breaks_the_mutant_and_not_the_protocol"
-SCRIPTED: Final = f"tests/protocols/test_raft.py::{TEST}"
-MEMBERSHIP: Final = f"tests/protocols/test_raft_membership.py::{TEST}"
-READS: Final = f"tests/protocols/test_raft_reads.py::{TEST}"
-FOLLOWER_READS: Final = f"tests/protocols/test_follower_reads.py::{TEST}"
-SNAPSHOTS: Final = f"tests/protocols/test_raft_snapshots.py::{TEST}"
-TRANSFER: Final = f"tests/protocols/test_raft_transfer.py::{TEST}"
-ROLES: Final = f"tests/protocols/test_roles.py::{TEST}"
-UNREADABLE: Final = f"tests/protocols/test_unreadable_records.py::{TEST}"
-REPAIR: Final = f"tests/protocols/test_raft_repair.py::{TEST}"
+SCRIPTED: Final = f"tests/protocols/raft/test_raft.py::{TEST}"
+MEMBERSHIP: Final = f"tests/protocols/raft/test_raft_membership.py::{TEST}"
+READS: Final = f"tests/protocols/raft/test_raft_reads.py::{TEST}"
+FOLLOWER_READS: Final = f"tests/protocols/common/test_follower_reads.py::{TEST}"
+SNAPSHOTS: Final = f"tests/protocols/raft/test_raft_snapshots.py::{TEST}"
+TRANSFER: Final = f"tests/protocols/raft/test_raft_transfer.py::{TEST}"
+ROLES: Final = f"tests/protocols/common/test_roles.py::{TEST}"
+UNREADABLE: Final = f"tests/protocols/common/test_unreadable_records.py::{TEST}"
+REPAIR: Final = f"tests/protocols/raft/test_raft_repair.py::{TEST}"
 
 
 class Mutant(Raft):
@@ -717,7 +717,7 @@ class HeartbeatsOmitIndexes(Mutant):
 
 @with_part(
     _Reader,
-    killed_by="tests/protocols/test_raft_membership.py::test_learners_cannot_confirm_leadership",
+    killed_by="tests/protocols/raft/test_raft_membership.py::test_learners_cannot_confirm_leadership",
     settings={"reads": "index", "first_members": 3},
     replicas=5,
 )
@@ -908,7 +908,7 @@ class ReportsConfigurationAfterLogLoss(_Repair):
     """Reports a configuration to a peer under repair although it has lost its own log."""
 
     __slots__ = ()
-    killed_by = "tests/protocols/test_raft_repair.py::test_a_server_with_a_lost_log_reports_no_configuration"
+    killed_by = "tests/protocols/raft/test_raft_repair.py::test_a_server_with_a_lost_log_reports_no_configuration"
 
     def on_ask_term(self, ctx: Context, source: int, message: AskTerm) -> None:
         ctx.send(source, TermReply(message.process, self.current_term, NEVER, self.membership.members, message.round))
@@ -1138,7 +1138,9 @@ class SurveyIgnoresMembership(Survey):
         return msgspec.structs.replace(super().report(raft, request), members=raft.membership.everyone)
 
 
-@with_part(Mutant, killed_by="tests/protocols/test_unreadable_records.py::test_a_snapshot_from_a_peer_brings_its_term")
+@with_part(
+    Mutant, killed_by="tests/protocols/common/test_unreadable_records.py::test_a_snapshot_from_a_peer_brings_its_term"
+)
 class IgnoresTermOfPeerSnapshot(Salvage):
     """Installs a peer's snapshot without adopting the peer's term."""
 

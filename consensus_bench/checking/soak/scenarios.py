@@ -71,7 +71,7 @@ _VARIANTS: Final = 4
 AT_DEFAULT: Final = {
     "clock_drift_bound": "scenarios with leases have no clock faults",
     "lease_ms": "random scenarios never draw lease reads; only those of liveness_scenarios.py do",
-    "epochs": "tests/protocols/test_multi_paxos_epochs.py tests this option under random schedules",
+    "epochs": "tests/protocols/multi_paxos/test_multi_paxos_epochs.py tests this option under random schedules",
     "execution_order": "the non-default value, 'published', can livelock under load",
     "last_votes": "the default (true) also covers the code for false, which runs whenever the leader does not wait",
     "whole_ticks": "it only shortens the election timeout, which is drawn; a soak of raft-etcd has it on",

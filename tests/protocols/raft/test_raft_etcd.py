@@ -219,7 +219,7 @@ def test_earlier_scenarios_keep_their_reaction_to_stalls(text, enabled, label, t
 
 
 def test_earlier_traces_keep_their_behaviour(tmp_path):
-    stored = read_trace(Path(__file__).parents[1] / "mutants/executions/raft-VotesForAnyLog.json")
+    stored = read_trace(Path(__file__).parents[2] / "mutants/executions/raft-VotesForAnyLog.json")
     write_trace(tmp_path / "old.json", msgspec.structs.replace(stored, protocol="raft-etcd"))
     options = read_trace(tmp_path / "old.json").options
     assert [options[name] for name in (*ADDED, *STALL_OPTIONS)] == [False] * 7

@@ -11,7 +11,7 @@ import consensus_bench
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.protocols.raft import Raft
 
-SPEC = f"{Path(__file__).parents[2] / 'docs/examples/tie_break.py'}:TieBreakRaft"
+SPEC = f"{Path(__file__).parents[3] / 'docs/examples/tie_break.py'}:TieBreakRaft"
 TieBreakRaft = find_protocol(SPEC)
 
 
