@@ -90,14 +90,17 @@ def _number(given: Any) -> float:
         return math.nan
 
 
-def read_measurement(text: str, member: str = "") -> Measurement | None:
-    """The disks that ``text`` measures, or None if it is not a measurement. ``member`` selects one of several."""
+def read_measurement(text: str, member: str = "", strict: bool = True) -> Measurement | None:
+    """The disks that ``text`` measures, or None if it is not a measurement. ``member`` selects one of several.
+
+    Unless ``strict``, a report is accepted even if its times are not those of a log's fsync.
+    """
     text = without_prefixes(normalized(text))  # pasted output may have colours and no-break spaces
-    if found := read_histogram(text, member):
+    if found := read_histogram(text, member, strict):
         return found
     if member:
         raise ConfigError(f"#{member} selects a member, but only a Prometheus histogram has members")
-    return read_fio(text) or read_pg_test_fsync(text)
+    return read_fio(text, strict) or read_pg_test_fsync(text, strict)
 
 
 def measured_disk(text: str) -> dict[str, Any] | None:

@@ -25,6 +25,8 @@ class Conditions(NamedTuple):
     in_flight: int | None = None
     block_bytes: float | None = None
     error: str = ""
+    fault: str = ""
+    """Another reason why the times are not those of an fsync."""
 
     def described(self) -> list[str]:
         """The known conditions, for the line that says how the file was read."""
@@ -37,10 +39,12 @@ class Conditions(NamedTuple):
         )
         return [text.format(value) for value, text in formats if value is not None]
 
-    def checked(self, advice: str = f"measure with: {FIO_COMMAND}") -> list[str]:
-        """Raise ``ConfigError`` if the times are not those of a log's fsync, and return the warnings otherwise."""
+    def checked(self, advice: str = f"measure with: {FIO_COMMAND}", strict: bool = True) -> list[str]:
+        """Return the warnings. If ``strict``, times that are not those of a log's fsync raise ``ConfigError``."""
         per_sync = 1 if self.writes_per_sync is None else self.writes_per_sync
         faults = [f"the measurement failed with {self.error}"] if self.error else []
+        if self.fault:
+            faults.append(self.fault)
         if per_sync > _ONE_TO_ONE:
             faults.append(f"has {round(per_sync, 1):,g} writes per sync, but a log syncs every write")
         doubts = []
@@ -54,6 +58,6 @@ class Conditions(NamedTuple):
             doubts.append(f"{self.syncs:g} fsyncs are too few for a p99")
         elif self.syncs and self.seconds and self.seconds < _BRIEF_S and self.syncs < _BRIEF_SYNCS:
             doubts.append(f"{self.seconds:.2g} s are too short to show the disk's stalls")
-        if faults:
+        if faults and strict:
             raise ConfigError("; ".join([*faults, *doubts, advice]))
-        return [f"{doubt}; {advice}" for doubt in doubts]
+        return [f"{doubt}; {advice}" for doubt in (*faults, *doubts)]

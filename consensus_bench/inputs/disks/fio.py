@@ -20,7 +20,10 @@ _PREFIXES: Final = {"": 1, "k": 1e3, "M": 1e6}
 _NUMBER: Final = r"\d+(?:\.\d+)?"
 _SIGNATURE: Final = re.compile(r"^[ \t]*(?:fio-\d|[^\s#]+: \(groupid=\d|3;fio-\d)", re.M)
 _WRITE_SECTION: Final = re.compile(
-    rf"^[ \t]*write: IOPS=({_NUMBER})([kM]?)(.*?)(?=^[ \t]*(?:trim:|fsync/)|\Z)", re.M | re.S
+    rf"^[ \t]*(?:write|mixed): IOPS=({_NUMBER})([kM]?)(.*?)(?=^[ \t]*(?:trim:|fsync/)|\Z)", re.M | re.S
+)
+_ISSUED: Final = re.compile(
+    r"issued rwts: total=(\d{1,18}),(\d{1,18}),\d+,(\d{1,18})(?:\s+short=(\d{1,18}),(\d{1,18}))?"
 )
 _SYNCHRONOUS_ENGINE: Final = re.compile(r"p?v?sync2?|mmap")
 """These engines ignore ``iodepth``."""
@@ -28,6 +31,8 @@ _MINOR_SHARE: Final = 0.25
 """Writes that take less than this share of the fsync time only copy to the page cache."""
 _NO_WAIT_MS: Final = 0.01
 """An fsync that returns sooner has not waited for a disk."""
+_NO_FLUSH_MS: Final = 0.1
+"""A sync that usually returns sooner may only have started the write-out."""
 
 
 class _Times(NamedTuple):
@@ -53,16 +58,18 @@ class _Job(NamedTuple):
     seconds: float | None
     block_bytes: float | None
     error: str
+    is_durable: bool
+    is_unified: bool = False
 
 
-def read_fio(text: str) -> Measurement | None:
+def read_fio(text: str, strict: bool = True) -> Measurement | None:
     """The measurement in ``text``, or None if it is not fio's output."""
     if reports := len(_summary("sync").findall(text)):
         _require_one(reports)
-        return _measurement(_text_job(text))
+        return _measurement(_text_job(text), strict)
     if reports := text.count('"fio version"'):
         _require_one(reports)
-        return _measurement(_json_job(text))
+        return _measurement(_json_job(text), strict)
     if _SIGNATURE.search(text):
         _require_one(0)
     return None
@@ -83,22 +90,26 @@ def _conditions(job: _Job) -> Conditions:
     per_sync = job.writes / job.syncs if job.syncs and job.writes is not None else None
     if per_sync is None and (at_least := job.writes_per_s * job.sync.mean / 1000 / in_flight) > 4:
         per_sync = at_least  # the syncs were not counted, but the run had no time for more of them
-    return Conditions(job.syncs or job.writes, job.seconds, per_sync, in_flight, job.block_bytes, job.error)
+    fault = "" if job.is_durable else "its syncs make nothing durable, as with sync_file_range or the engine null"
+    return Conditions(job.syncs or job.writes, job.seconds, per_sync, in_flight, job.block_bytes, job.error, fault)
 
 
-def _measurement(job: _Job) -> Measurement:
+def _measurement(job: _Job, strict: bool) -> Measurement:
     sync, write, conditions = job.sync, job.write, _conditions(job)
-    warnings = conditions.checked()
+    warnings = conditions.checked(strict=strict)
     if write is None or write.mean < _MINOR_SHARE * sync.mean:
         used, disk = "fio's sync times", _disk(sync, 0)
     else:
         used = f"fio's write times (mean {write.mean:.3g} ms) plus its sync times (mean {sync.mean:.3g} ms)"
         disk = _disk(write, sync.mean) if write.mean > sync.mean else _disk(sync, write.mean)
     if write and write.mean > sync.mean and write.mean * job.writes_per_s / 1000 > 1.5 * job.threads:
-        raise ConfigError(f"the write times exceed the sync times, and include queueing; measure with: {FIO_COMMAND}")
+        queueing = Conditions(fault="the write times exceed the sync times, and include queueing")
+        warnings += queueing.checked(strict=strict)
+    if job.is_unified and disk.at(50) < _NO_FLUSH_MS:
+        warnings.append(f"a unified report does not tell fsync from sync_file_range; measure with: {FIO_COMMAND}")
     if job.writes_per_s and (interval := 1000 * job.threads / job.writes_per_s) > 4 * disk.mean_ms:
         gap = f"a write and its sync take {disk.mean_ms:.3g} ms, which does not account for {interval:.3g} ms per write"
-        if sync.mean < _NO_WAIT_MS < interval:
+        if strict and sync.mean < _NO_WAIT_MS < interval:
             raise ConfigError(f"{gap}; measure with: {FIO_COMMAND}")
         warnings.append(f"{gap}; unless the job also reads or pauses, use: {FIO_COMMAND}")
     disk = disk._replace(warnings=(*disk.warnings, *warnings))
@@ -143,9 +154,13 @@ def _text_job(text: str) -> _Job:
     options = _found(rf"^[ \t]*{name} \(g=\d+\): (.*)", head)
     section = _WRITE_SECTION.search(before)
     times = section[3] if section else ""
-    # fio counts fsync in the last field of "total", but fdatasync in the first of "short".
-    issued = re.search(r"issued rwts: total=\d+,(\d{1,18}),\d+,(\d{1,18})(?:\s+short=(\d{1,18}))?", after)
-    writes = int(issued[1]) if issued else None
+    # fio counts fsync in the last field of "total", but fdatasync and sync_file_range in the first two of "short".
+    counts = _ISSUED.search(after)
+    reads, writes, fsyncs, fdatasyncs, ranges = map(int, counts.groups("0")) if counts else (0, 0, 0, 0, 0)
+    is_unified = section is not None and section[0].lstrip().startswith("mixed")
+    if is_unified:  # every request then counts as a read, and every sync_file_range as an fdatasync
+        writes = reads
+    engine = _found(r"ioengine=(\w+)", options)
     block_bytes = _bytes(_found(r"\(W\) [^-]+-(\w+)", options))
     if not block_bytes and writes:
         block_bytes = _bytes(_found(r"\(([\w.]+)/\d+msec\)", times)) / writes
@@ -155,13 +170,20 @@ def _text_job(text: str) -> _Job:
         _whole_write(_text_times(times, "lat"), _text_times(times, "clat")),
         writes_per_s=float(section[1]) * _PREFIXES[section[2]] if section else 0,
         threads=max(1, int(_found(r"\A\d+, jobs=(\d{1,9})\)", before) or 1)),
-        depth=_depth(_found(r"ioengine=(\w+)", options), int(depth or 1)),
-        writes=writes,
-        syncs=int(issued[2]) or int(issued[3] or 0) if issued else 0,
+        depth=_depth(engine, int(depth or 1)),
+        writes=writes if counts else None,
+        syncs=fsyncs or fdatasyncs,
         seconds=int(_found(r"/(\d{1,12})msec\)", times) or 0) / 1000 or None,
         block_bytes=block_bytes or None,
         error=_found(r"\b(err= ?[1-9]\d*(?: \(.*\))?):", before),
+        is_durable=_is_durable(engine, fsyncs + fdatasyncs, ranges),
+        is_unified=is_unified,
     )
+
+
+def _is_durable(engine: str, syncs: int, ranges: int) -> bool:
+    """sync_file_range neither writes metadata nor flushes the disk's cache, so a few fsyncs among them do not help."""
+    return engine != "null" and ranges <= syncs
 
 
 def _found(pattern: str, text: str) -> str:
@@ -208,17 +230,21 @@ def _json_job(text: str) -> _Job:
         writes, runtime_ms = write.get("total_ios"), write.get("runtime", 0)
         grouped = round(job.get("job_runtime", 0) / runtime_ms) if runtime_ms else 1  # the jobs' times add up
         mean_block = write.get("io_bytes", 0) / writes if writes else 0
+        sizes = options.get("bs", "").split(",")  # of reads, writes and trims; an empty one is the default
+        engine = options.get("ioengine", "psync")
+        flushes = job["sync"].get("total_ios", 0) + job.get("read", {}).get("short_ios", 0)
         return _Job(
             sync,
             _whole_write(_json_times(write.get("lat_ns", {})), _json_times(write.get("clat_ns", {}))),
             writes_per_s=float(write.get("iops", 0)),
             threads=max(1, grouped, int(options.get("numjobs", 1))),
-            depth=_depth(options.get("ioengine", "psync"), int(options.get("iodepth", 1))),
+            depth=_depth(engine, int(options.get("iodepth", 1))),
             writes=None if writes is None else int(writes),
             syncs=int(syncs or 0),
             seconds=runtime_ms / 1000 or None,
-            block_bytes=max(mean_block, _bytes(options.get("bs", ""))) or None,
+            block_bytes=max(mean_block, _bytes(sizes[:2][-1])) or None,
             error=f"err={job['error']}" if job.get("error") else "",
+            is_durable=_is_durable(engine, flushes, write.get("short_ios", 0)),
         )
     except ConfigError:
         raise

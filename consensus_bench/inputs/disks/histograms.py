@@ -61,12 +61,12 @@ class _Series:
         return all(low <= high for low, high in pairwise([0, *gains]))
 
 
-def read_histogram(text: str, member: str = "") -> Measurement | None:
+def read_histogram(text: str, member: str = "", strict: bool = True) -> Measurement | None:
     """The measurement in ``text``, or None if it has no metrics. ``member`` is a label's value that selects series."""
     if not is_prometheus(text):
         return None
     samples = read_samples(text, _FSYNC)
-    metric = _metric(samples)
+    metric = _metric(samples, strict)
     unit, unit_ms = _unit(metric)
     series = _series([sample for sample in samples if re.sub("_(bucket|sum)$", "", sample.name) == metric], metric)
     members = _members(series)
@@ -109,12 +109,13 @@ def _repeated_scrapes(series: Sequence[_Series]) -> tuple[str, ...]:
     return ()
 
 
-def _metric(samples: Sequence[Sample]) -> str:
+def _metric(samples: Sequence[Sample], strict: bool) -> str:
     """The name of the histogram. Of several, use that of the write-ahead log."""
     names = sorted({sample.name.removesuffix("_bucket") for sample in samples if "le" in sample.labels})
     logs = [name for name in names if not _OTHER_FILES.search(name)]
-    if names and not logs:
+    if names and not logs and strict:
         raise ConfigError(f"{names[0]} does not time the fsyncs of a log; use {_SOUGHT}")
+    logs = logs or names
     chosen = [name for name in logs if name.endswith(_KNOWN)]
     chosen = chosen or [name for name in logs if not name or re.search("wal|log", name)] or logs
     if len(chosen) > 1:

@@ -125,9 +125,89 @@ def test_other_formats_need_as_many_samples(text):
 def test_pg_test_fsync_gives_the_mean_of_one_durable_write():
     assert (disk(PG).mean_ms, disk(PG).warnings) == (1.25, ())
     assert disk(PG.replace("n/a", "50,000 ops/sec")).mean_ms == 20
-    for damaged in (PG * 2, PG[:70], PG + "pg_test_fsync: error: fsync failed"):
+    for damaged in (PG * 2, PG[:70], PG.replace("n/a", "pg_test_fsync: error: fsync failed")):
         with pytest.raises(ConfigError):
             read_measurement(damaged)
+
+
+def test_an_error_after_the_table_for_one_write_does_not_matter():
+    assert disk(PG + "        fsync      pg_test_fsync: error: write failed: Invalid argument") == disk(PG)
+
+
+def translated(duration, one, two, unit, unavailable):
+    replacements = {
+        "5 seconds per test": duration,
+        "Compare file sync methods using one 8kB write": one,
+        "Compare file sync methods using two 8kB writes": two,
+        "ops/sec": unit,
+        "n/a": unavailable,
+    }
+    text = PG
+    for english, other in replacements.items():
+        text = text.replace(english, other)
+    return text
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        ("5 Sekunden pro Test", "Methoden bei einem Vorgang aus 8kB", "Methoden bei zwei aus je 8kB", "Op./s", "entf."),
+        ("5 secondes par test", "En utilisant une écriture de 8 Ko ", "En utilisant deux de 8 Ko ", "ops/sec", "n/a"),
+        ("на тест 5 сек.", "При однократной записи 8 КБ", "При двухкратной записи 8 КБ", "оп/с", "н/д"),
+        ("テスト１件あたり 5秒", "１個の 8kB write", "２個の 8kB write", "操作/秒", "利用不可"),
+    ],
+    ids=["de", "fr", "ru", "ja"],
+)
+def test_translated_output_gives_the_same_disk(words):
+    text = translated(*words)
+    assert read_measurement(text) == read_measurement(PG)
+    assert read_measurement(text.replace("\n", "\n> ")) == read_measurement(PG)
+    with pytest.raises(ConfigError, match="LC_ALL=C"):
+        read_measurement(text[text.index(words[2]) :])  # only the table for two writes
+
+
+def test_an_unknown_language_gets_advice():
+    with pytest.raises(ConfigError, match="LC_ALL=C"):
+        read_measurement(translated("5 s", "Yksi 8kB", "Kaksi 8kB", "op/s", "-"))
+
+
+@pytest.mark.parametrize("rate", ["\n800.000", "**800.000**", "| 800,000"])
+def test_a_wrapped_or_marked_rate_is_read(rate):
+    assert disk(PG.replace("800.000", rate)).mean_ms == 1.25
+
+
+@pytest.mark.parametrize("end", ["fdatasync", "800.000", "n/a"])
+def test_another_method_does_not_stand_in_for_a_missing_rate(end):
+    with pytest.raises(ConfigError, match="has no rate for f"):
+        read_measurement(PG[: PG.index(end)] + "^C")
+
+
+def test_another_method_stands_in_for_an_unavailable_one():
+    assert disk(PG.replace("800.000 ops/sec    1250 usecs/op", "n/a")).mean_ms == 0.5
+
+
+def test_syncs_that_make_nothing_durable_are_refused():
+    ranges = json.loads(fio_json())
+    ranges["jobs"][0]["write"]["short_ios"] = 4999
+    for text in (fio_text("0,0 short=0,{syncs}"), json.dumps(ranges), fio_text(engine="null"), fio_json(engine="null")):
+        with pytest.raises(ConfigError, match="nothing durable"):
+            read_measurement(text)
+
+
+def test_a_unified_report_counts_its_writes_as_reads():
+    def unified(**job):
+        return fio_fdatasync(**job).replace("write:", "mixed:").replace("total=0,5000", "total=5000,0")
+
+    assert read_measurement(unified()) == read_measurement(fio_fdatasync())
+    with pytest.raises(ConfigError, match="50 writes per sync"):
+        read_measurement(unified(syncs=100))
+    fast = unified().replace("(usec)", "(nsec)").replace("IOPS=625", "IOPS=500k")
+    assert "sync_file_range" in disk(fast).warnings[0]
+
+
+@pytest.mark.parametrize(("sizes", "warnings"), [("1m,4k", 0), ("4k,1m", 1), ("1m,", 0), ("1m", 1), ("4k,4k,1m", 0)])
+def test_only_the_size_of_writes_counts(sizes, warnings):
+    assert len(disk(fio_json().replace('"ioengine"', f'"bs": "{sizes}", "ioengine"')).warnings) == warnings
 
 
 @pytest.mark.parametrize(("start", "step"), [(1_700_000_000_000, 150_000), (1_700_000_000, 150)], ids=["ms", "s"])
