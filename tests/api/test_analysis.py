@@ -255,3 +255,20 @@ def test_a_notebook_shows_the_answer_first_and_one_figure(pair, tmp_path):
     assert "&emsp;" in load(run_folder.write(tmp_path))._repr_html_()  # it has enough operations for a p99
     offered = {name for name in dir(pair[1]) if not name.startswith("_")}
     assert offered >= {"scores", "latencies", "plot"} and len(offered) < 25 and "recorded" not in offered
+
+
+def test_the_kinds_of_result_have_the_members_that_the_manual_promises():
+    kinds = {name: kind for name in consensus_bench.__all__ if isinstance(kind := getattr(consensus_bench, name), type)}
+    results = {name: kind for name, kind in kinds.items() if name.endswith(("Result", "Comparison"))}
+    assert {name for name, kind in results.items() if hasattr(kind, "latencies")} == {"Comparison", "FailoverResult"}
+    for name in (
+        "Comparison",
+        "FailoverResult",
+        "ThroughputResult",
+        "ElectionsResult",
+        "StudyResult",
+        "PlanResult",
+        "SoakResult",
+    ):
+        assert hasattr(results[name], "scores")
+        assert hasattr(results[name], "__fspath__")
