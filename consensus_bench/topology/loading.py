@@ -27,6 +27,7 @@ from consensus_bench.topology._readers.assembly import assemble
 from consensus_bench.topology._readers.notices import log_parsing
 from consensus_bench.topology._readers.pairs import Table
 from consensus_bench.topology._readers.pings import read_pings
+from consensus_bench.topology._readers.saved import parse_saved_table
 from consensus_bench.topology._readers.tables import parse_table
 from consensus_bench.topology.matrix import (
     ZONE_RTT_MS,
@@ -141,13 +142,17 @@ _parse_table = lru_cache(maxsize=1)(parse_table)
 
 
 def _load_table(file: Traversable, metadata: Traversable, given: TableFormat) -> Topology:
-    table = _parse_table(read_bytes(file), str(file), given)
+    if given.rules:
+        table, notice, _ = parse_saved_table(read_bytes(file), str(file), given)
+        table = table._replace(warnings=(notice, *table.warnings)) if notice else table
+    else:
+        table = _parse_table(read_bytes(file), str(file), given)
     return _build(_stem(file), str(file), table, _read_metadata(metadata), given)
 
 
 def _load_pings(folder: Path, given: TableFormat) -> Topology:
     """Load a folder with one ping file per source region."""
-    if flags := msgspec.structs.replace(given, zero="").flags():
+    if flags := msgspec.structs.replace(given, zero="", rules="").flags():
         raise ConfigError(f"{folder}: {flags[0]} does not apply to ping output")
     kinds = ([*folder.glob(f"*.{kind}"), *folder.glob(f"*.{kind}.gz")] for kind in _PING_EXTENSIONS)
     region_files = sorted(next(filter(None, kinds), []))

@@ -25,6 +25,8 @@ class TableFormat(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True,
     sheet: str = ""
     where: str = ""
     """Selects rows, as in "tier=premium,size=64"."""
+    rules: Literal["", "0.5.0"] = ""
+    """Accepts a table that only releases up to this one accepted."""
 
     @classmethod
     def of(cls, given: TableFormat | Mapping[str, str] | None) -> TableFormat:

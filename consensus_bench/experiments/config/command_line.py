@@ -60,7 +60,7 @@ def _workload(scenario: Scenario, default_clients: int) -> list[str]:
     for field in (f for f in workload.__struct_fields__ if f not in ("name", "swaps", "layout")):
         value = getattr(workload, field)
         if value != getattr(preset, field) or value != getattr(implied, field):
-            given[field] = value
+            given[field] = workload.skew if field == "zipf_constant" else value
     if parse_workload(given) != workload:
         given["swaps"] = workload.swaps  # needed only if it differs from the default for this share of reads
     for field, value in list(given.items())[1:]:

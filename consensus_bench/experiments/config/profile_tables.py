@@ -45,6 +45,8 @@ COST_KEYS: Final = tuple(key for key in NUMBER_KEYS if key != _TIMER_KEY)
 """The numbers that every profile has."""
 _MACHINE_KEYS: Final = (*NUMBER_KEYS, PERCENTILES_KEY)
 _LOGNORMAL_KEYS: Final = ("fsync_ms", "fsync_cv")
+UNCHECKED: Final = "@1"
+"""After the name of a disk report, this turns the reasons to reject it into warnings. Saved studies rely on it."""
 _SITES: Final = "sites."
 _EXPECTED: Final = "a profile in TOML, the output of fio or pg_test_fsync, or a Prometheus histogram"
 _RESOLUTION: Final = 0.001
@@ -161,10 +163,10 @@ def _is_path(given: Any) -> bool:
 
 def _from_file(name: str | Path, folder: Path, for_site: bool = False) -> tuple[Profile, dict[str, Any] | None]:
     """Read a profile. If the file is the measurement of a disk, also return the keys that it sets."""
-    path, member = _located(name, folder)
+    path, member = _located(str(name).removesuffix(UNCHECKED), folder)
     text = read_document(path, _EXPECTED, MAX_BYTES)
     try:
-        if measurement := read_measurement(text, member):
+        if measurement := read_measurement(text, member, strict=not str(name).endswith(UNCHECKED)):
             if for_site and len(measurement.disks) > 1:
                 raise ConfigError(f"is given for one site, but {several_disks(list(measurement.disks), str(path))}")
             selected, keys = f"#{member}" if member else "", profile_keys(measurement)
@@ -184,6 +186,12 @@ def _from_file(name: str | Path, folder: Path, for_site: bool = False) -> tuple[
     if disks := _disks_with_percentiles(profile):
         announce_measurement(str(path), Measurement("percentiles", disks))
     return profile, None
+
+
+def measurement_in(name: str) -> Measurement | None:
+    """Read the file ``name`` without announcing it. Return None if it is not the report of a measurement."""
+    path, member = _located(name.removesuffix(UNCHECKED), Path())
+    return read_measurement(read_document(path, _EXPECTED, MAX_BYTES), member, strict=not name.endswith(UNCHECKED))
 
 
 def _located(name: str | Path, folder: Path) -> tuple[Path, str]:

@@ -19,6 +19,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import named_in
 from consensus_bench.experiments.config import conditions, flag_values
 from consensus_bench.experiments.config import shared_settings as shared
+from consensus_bench.experiments.config._saved_inputs import with_former_inputs
 from consensus_bench.experiments.config._trial_length import extra_s
 from consensus_bench.experiments.config.fields import Config, Setting, as_text
 from consensus_bench.experiments.config.profile_tables import inlined, overridden, parse_profile, resolved
@@ -34,6 +35,7 @@ from consensus_bench.experiments.upgrades.scenarios import (
 )
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS as WORKLOAD_KEYS
 from consensus_bench.inputs.workloads.sources import (
+    YCSB_VERSION_KEY,
     is_workload_file,
     parse_workload,
     trace_end_s,
@@ -406,6 +408,7 @@ def read_toml(
         raise ConfigError(f"scenario {error}") from error
     if not data:
         note(f"scenario {path} is empty, so every setting has its default")
+    version = data.get("version")
     try:
         for key in ("options", "defaults"):
             _require_tables(data.get(key, {}), key)
@@ -417,7 +420,7 @@ def read_toml(
     for text in notes:
         note(text)
     data.setdefault("name", re.sub(r"[^A-Za-z0-9._-]+", "-", path.stem))
-    return resolve_paths(data, path)
+    return with_former_inputs(resolve_paths(data, path), version, path)
 
 
 def resolve_paths(data: dict[str, Any], path: Path) -> dict[str, Any]:
@@ -500,13 +503,15 @@ def merged(base: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any
     if isinstance(base.get("options"), Mapping):
         base = {**base, "options": {name: _without(table, set_for_all) for name, table in base["options"].items()}}
     if "topology" in changes and changes["topology"] != base.get("topology"):
-        base = _without(base, ["table"])  # these parsing options were meant for the old topology file
+        old, base = base.get("table"), _without(base, ["table"])  # it was meant for the old topology file
+        if isinstance(old, Mapping) and "rules" in old:  # they apply to every file
+            base = {**base, "table": {"rules": old["rules"]}}
     if isinstance(changes.get("workload"), str):
         changes = {**changes, "workload": {"preset": changes["workload"]}}
     if _replaces_workload_file(base.get("workload"), changes.get("workload")):
         old, base = base.get("workload"), _without(base, ["workload"])
-        if isinstance(old, Mapping) and VERSION_KEY in old:  # it belongs to the scenario's format, not to one file
-            base = {**base, "workload": {VERSION_KEY: old[VERSION_KEY]}}
+        if isinstance(old, Mapping) and (versions := old.keys() & {VERSION_KEY, YCSB_VERSION_KEY}):
+            base = {**base, "workload": {key: old[key] for key in sorted(versions)}}  # they apply to every file
     elif isinstance(changes.get("workload"), Mapping) and "preset" in changes["workload"] and "workload" in base:
         base = {**base, "workload": without_preset_values(base["workload"], changes["workload"]["preset"])}
     out = {**base, **{key: value for key, value in changes.items() if key not in _NESTED}}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from consensus_bench.contract.registry import find_protocol, protocol_names
 from consensus_bench.experiments.config.profile_tables import resolved
@@ -15,7 +15,11 @@ from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.upgrades._durations import with_former_duration
 from consensus_bench.experiments.upgrades.manifests import upgrade_manifest
 from consensus_bench.experiments.upgrades.releases import BEFORE_ADDED_OPTIONS, FIRST, FORMER_DEFAULTS, default_values
+from consensus_bench.inputs.workloads.sources import YCSB_VERSION_KEY
 from consensus_bench.inputs.workloads.trace_version_1 import FORMER_COLUMN_KEYS
+
+_NOT_COMPARED: Final = ("name", "release", "table.rules", f"workload.{YCSB_VERSION_KEY}")
+"""The last two only preserve how the earlier run read its files."""
 
 
 def differences(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:
@@ -27,7 +31,7 @@ def differences(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:
         names = [name for name in names if name != "zone_rtt_ms"]
     if any(map(_is_before_trace_settings, (before, after))):  # the rerun names the columns that were chosen then
         names = [name for name in names if name.removeprefix("workload.") not in FORMER_COLUMN_KEYS]
-    pairs = {name: (a.get(name), b.get(name)) for name in sorted(names) if name not in ("name", "release")}
+    pairs = {name: (a.get(name), b.get(name)) for name in sorted(names) if name not in _NOT_COMPARED}
     return {name: pair for name, pair in pairs.items() if pair[0] != pair[1]}
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 from collections.abc import Mapping
 from importlib.metadata import version
@@ -23,6 +24,15 @@ def other_release(manifest: Mapping[str, Any]) -> str:
     if not (isinstance(code, Mapping) and "version" in code):
         return "an earlier release"
     return "" if code["version"] == this_release() else f"release {code['version']}"
+
+
+def saving_release(path: Path) -> str:
+    """The version of the release that saved the scenario ``path``, according to the manifest beside it, or ""."""
+    try:
+        manifest = json.loads(path.with_name("manifest.json").read_bytes())
+        return str(manifest["code"]["version"]) if path.name == "scenario.toml" else ""
+    except (OSError, ValueError, RecursionError, LookupError, TypeError):
+        return ""
 
 
 def how_to_continue(folder: Path, manifest: Mapping[str, Any]) -> str:

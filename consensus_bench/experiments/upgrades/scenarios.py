@@ -37,8 +37,8 @@ from consensus_bench.simulation.workload import PRESETS
 VERSION: Final = 6
 """Version 1 is the format without the key ``version``. Version 2 records the defaults. Version 3 lists the kinds of a
 nemesis, and has the ``workload`` keys that say how to read a trace. Version 4 has ``route``, ``method``, version 2
-of the shipped profiles, and preloaded YCSB records. Version 5 only adds keys, such as those of groups. Version 6 is
-that of release 0.6.0."""
+of the shipped profiles, and preloaded YCSB records. Version 5 only adds keys, such as those of groups. Version 6 reads
+input files more strictly; see config/_saved_inputs.py."""
 
 _ALWAYS_SAVED: Final = {
     "client_sites",

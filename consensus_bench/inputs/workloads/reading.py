@@ -56,6 +56,8 @@ def _ycsb_reading(workload: Workload, sites: int) -> tuple[list[str], list[str]]
         )
     else:
         notes.append("--rate selects an open loop, so threadcount is ignored")
+    if workload.skew != in_file.skew and workload.keys in ("scrambled", "latest"):
+        notes.append(f"the scenario's Zipfian constant {workload.skew:g} replaces the file's {in_file.skew:g}")
     if ignored:
         notes.append(f"ignored YCSB properties: {', '.join(ignored)}")
     return notes, warnings

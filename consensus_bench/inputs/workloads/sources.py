@@ -26,6 +26,12 @@ _FIELDS: Final = tuple(name for name in Workload.__struct_fields__ if name not i
 WORKLOAD_KEYS: Final = ("preset", *_FIELDS, *TRACE_KEYS)
 _KEY_DISTRIBUTIONS: Final = get_args(get_type_hints(Workload)["keys"])
 _MAX_PROPERTIES_BYTES: Final = 1 << 20
+_ALWAYS_SAVED: Final = {
+    "preset", "clients", "think_ms", "rate", "keys", "conflict", "records", "hot_keys", "hot_move_every", "reads",
+    "swaps", "inserts", "size", "preloaded",
+}  # fmt: skip
+YCSB_VERSION_KEY: Final = "ycsb_version"
+"""A key of ``workload``. With the value 1, a YCSB file is read as up to release 0.4.0. It is valid for any workload."""
 
 
 def is_workload_file(name: object) -> bool:
@@ -33,6 +39,11 @@ def is_workload_file(name: object) -> bool:
     if not isinstance(name, str) or name in PRESETS:
         return False
     return bool(re.search(r"[./\\]|.{60}", name)) or Path(name).is_file()
+
+
+def is_complete(table: Any) -> bool:
+    """Whether ``table`` has every value of a workload that is no trace, as when it is saved. It then needs no file."""
+    return isinstance(table, Mapping) and table.keys() >= _ALWAYS_SAVED and table["keys"] not in ("trace", "trace-mix")
 
 
 def with_default_clients(given: Any, clients: int) -> Any:
@@ -53,6 +64,8 @@ def parse_workload(given: Any) -> Workload:
     table = {"preset": given} if isinstance(given, str) else given
     if not isinstance(table, Mapping):
         raise ConfigError("workload: must be a preset name, a file path or a table")
+    if YCSB_VERSION_KEY in table:
+        table = _with_former_properties(table)
     if VERSION_KEY in table:
         table = _with_former_reading(table)
     for key in table:
@@ -66,7 +79,12 @@ def parse_workload(given: Any) -> Workload:
         raise ConfigError(f"workload.keys = {changes['keys']!r}: choose from {', '.join(_KEY_DISTRIBUTIONS)}")
     name = str(table.get("preset", "conflict"))
     records = str(changes.get("records", ""))
-    base = _from_file(name, layout, "size" in changes, records) if is_workload_file(name) else preset(name)
+    if not is_workload_file(name):
+        base = preset(name)
+    elif is_complete(table):
+        base = Workload(name=name)
+    else:
+        base = _from_file(name, layout, "size" in changes, records)
     for key in () if base.from_trace else layout:
         raise ConfigError(f"workload.{key}: applies only to a trace; pass one with --workload FILE")
     try:
@@ -97,6 +115,28 @@ def _with_former_reading(table: Mapping[str, Any]) -> dict[str, Any]:
     return {"preloaded": False, **layout, **found}
 
 
+def _with_former_properties(table: Mapping[str, Any]) -> dict[str, Any]:
+    """Replace the key ``ycsb_version`` with the values that a YCSB file had in that version."""
+    found = dict(table)
+    if (version := found.pop(YCSB_VERSION_KEY)) != 1:
+        raise ConfigError(f"workload.{YCSB_VERSION_KEY} = {version!r}: must be 1; omit it to read a YCSB file as usual")
+    name = str(found.get("preset", "conflict"))
+    if is_complete(found) or not is_ycsb_file(name):
+        return found
+    records = str(found.get("records", ""))
+    workload, _ = parse_ycsb(decoded(read_bytes(Path(name)), name), name, records, has_variants=False)
+    return workload_table(workload) | ({"preloaded": False} if VERSION_KEY in found else {}) | found
+
+
+def is_ycsb_file(name: str) -> bool:
+    """Whether ``name`` refers to an existing YCSB file."""
+    try:
+        is_small = is_workload_file(name) and Path(name).stat().st_size <= _MAX_PROPERTIES_BYTES
+        return is_small and _is_properties(read_bytes(Path(name)), name)
+    except (OSError, ValueError, ConfigError):
+        return False
+
+
 def workload_table(workload: Workload) -> dict[str, Any]:
     """The inverse of ``parse_workload``."""
     values = {key: getattr(workload, key) for key in _settable(workload)}
@@ -121,11 +161,14 @@ def without_preset_values(table: Any, successor: Any) -> Any:
 def source_table(workload: Workload) -> dict[str, Any]:
     """The keys that are needed to read the preset or file of ``workload``, without any other override."""
     table: dict[str, Any] = {"preset": workload.name, **layout_of(workload)}
-    if ycsb_of(workload):
-        try:
-            parse_workload(table)
-        except ConfigError:  # the file leaves recordcount to the command line
-            table["records"] = workload.records
+    if workload.from_trace or not is_workload_file(workload.name):
+        return table
+    if not ycsb_of(workload):  # a saved scenario has outlived its file
+        return workload_table(workload)
+    try:
+        parse_workload(table)
+    except ConfigError:  # the file leaves recordcount to the command line
+        table["records"] = workload.records
     return table
 
 
@@ -167,9 +210,14 @@ def trace_end_s(workload: Workload, warmup_s: float) -> float:
 
 
 def ycsb_of(workload: Workload) -> tuple[Workload, list[str]] | None:
-    """The result of ``parse_ycsb`` for the file that ``workload`` names, or None if it names no YCSB file."""
-    is_file = workload.name not in PRESETS and not workload.from_trace and Path(workload.name).is_file()
-    return found if is_file and isinstance(found := _read(workload, str(workload.records)), tuple) else None
+    """The result of ``parse_ycsb`` for the file that ``workload`` names, or None if it names no valid YCSB file."""
+    if workload.from_trace or not is_workload_file(workload.name):
+        return None
+    try:
+        found = _read(workload, str(workload.records))
+    except ConfigError:
+        return None
+    return found if isinstance(found, tuple) else None
 
 
 def _from_file(name: str, layout: Mapping[str, str], has_size: bool, records: str) -> Workload:

@@ -34,6 +34,8 @@ _VARIANTS: Final = {
     r"limit\.ops": "target",
 }
 """Maps the names that YCSB-cpp and other variants of YCSB use to the supported ones."""
+CPP_SKEW: Final = "zipfian_const"
+"""YCSB-cpp applies it only to ``zipfian``, and not to ``latest`` (``CoreWorkload::Init``)."""
 _MAY_BE_SKEW: Final = re.compile(r"zipf|^(?!.*clock)[^.]*(?:theta|skew)[^.]*$", re.I)
 _USED_ONLY_BY: Final = {
     "zipfianconstant": ("scrambled", "latest"), "hotspotdatafraction": ("hotspot",), "hotspotopnfraction": ("hotspot",)
@@ -57,8 +59,9 @@ def _unescaped(escape: re.Match[str]) -> str:
 class _Properties:
     """A Java properties file. As in Java, the last value of a repeated name wins."""
 
-    def __init__(self, text: str, file: str) -> None:
+    def __init__(self, text: str, file: str, has_variants: bool) -> None:
         self.file = file
+        self.has_variants = has_variants
         self.values: dict[str, str] = {}
         self.spelled: dict[str, str] = {}
         self._lines: dict[str, int] = {}
@@ -75,7 +78,10 @@ class _Properties:
             self._set(name, value, number)
 
     def _set(self, spelled: str, value: str, line: int) -> None:
-        name = next((name for pattern, name in _VARIANTS.items() if re.fullmatch(pattern, spelled, re.I)), spelled)
+        variants = _VARIANTS if self.has_variants else {}
+        name = next((name for pattern, name in variants.items() if re.fullmatch(pattern, spelled, re.I)), spelled)
+        if name == "target" and re.fullmatch(r"-\d+", value):  # like 0, this means no limit
+            value = "0"
         if self.spelled.get(name, spelled) != spelled and self.values[name] != value:
             raise self.error(name, f"contradicts {spelled}={value} in line {line}; keep one of them")
         self.values[name], self.spelled[name], self._lines[name] = value, spelled, line
@@ -107,12 +113,13 @@ class _Properties:
         return int(text)
 
 
-def parse_ycsb(text: str, file: str, records: str = "") -> tuple[Workload, list[str]]:
+def parse_ycsb(text: str, file: str, records: str = "", has_variants: bool = True) -> tuple[Workload, list[str]]:
     """The workload that ``text`` describes, and the names of the properties that have no effect.
 
-    ``records`` overrides ``recordcount``, like YCSB's ``-p``, if it is a valid count.
+    ``records`` overrides ``recordcount``, like YCSB's ``-p``, if it is a valid count. Without ``has_variants``, the
+    properties of other programs than YCSB have no effect, as up to release 0.4.0.
     """
-    properties = _Properties(text, file)
+    properties = _Properties(text, file, has_variants)
     if re.fullmatch(r"[1-9]\d{0,17}", records) and int(records) <= MAX_RECORDS:
         properties.set_record_count(records)
     if "recordcount" not in properties.values:
@@ -121,6 +128,9 @@ def parse_ycsb(text: str, file: str, records: str = "") -> tuple[Workload, list[
     size = properties.count("fieldcount", 10, MAX_SIZE) * properties.count("fieldlength", 100, MAX_SIZE)
     if size > MAX_SIZE:
         raise properties.error("fieldlength", f"fieldcount x fieldlength must be at most {MAX_SIZE} bytes")
+    is_latest = properties.values.get("requestdistribution") == "latest"
+    if is_latest and properties.spelled.get("zipfianconstant") == CPP_SKEW:
+        del properties.values["zipfianconstant"]
     skew = properties.number("zipfianconstant", ZIPF_CONSTANT, MAX_ZIPF_CONSTANT)
     workload = Workload(
         name=file,
@@ -132,7 +142,8 @@ def parse_ycsb(text: str, file: str, records: str = "") -> tuple[Workload, list[
         **_operation_mix(properties),
         **_key_distribution(properties),
     )
-    used = [name for name in _SUPPORTED if workload.keys in _USED_ONLY_BY.get(name, (workload.keys,))]
+    supported = properties.values.keys() & _SUPPORTED
+    used = [name for name in supported if workload.keys in _USED_ONLY_BY.get(name, (workload.keys,))]
     return workload, [spelled for name, spelled in properties.spelled.items() if name not in used]
 
 
@@ -143,7 +154,7 @@ def _refuse_unsupported(properties: _Properties) -> None:
     for name in values:
         if name not in known and "." not in name and (close := get_close_matches(name.lower(), known, 1, 0.88)):
             raise properties.error(name, f"unknown property; did you mean '{close[0]}'?")
-        if name not in known and _MAY_BE_SKEW.search(name):
+        if properties.has_variants and name not in known and _MAY_BE_SKEW.search(name):
             raise properties.error(name, "unknown property; did you mean 'zipfianconstant'?")
         operation = name.removesuffix("proportion")
         if operation not in (name, *_PROPORTIONS) and properties.number(name, 0):

@@ -18,6 +18,7 @@ from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.experiments.study.spec import KIND
 from consensus_bench.experiments.study.store import read_results
+from consensus_bench.experiments.upgrades.folders import this_release
 from consensus_bench.report.common.caveats import (
     FULL_AVAILABILITY,
     TOO_SHORT,
@@ -29,6 +30,8 @@ from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.formatting import joined, percent
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.study.curves import AVERAGED, Curves, Line, PlotSpec, Points, value_text
+from consensus_bench.topology import topology_names
+from consensus_bench.topology._readers.saved import FORMER_RULES
 
 _LOAD_SETTINGS: Final = ("rate", "clients", "workload.rate", "workload.clients")
 _MAX_CHOICES: Final = 12
@@ -77,9 +80,10 @@ def varied_columns(results: Frame) -> list[str]:
 
 def cluster_of(manifest: Manifest) -> Scenario:
     """Return a scenario with only the study's topology and sites."""
-    return Scenario.of(
-        {key: value for key, value in manifest.settings.items() if key in ("topology", "table", "sites")}
-    )
+    data = {key: value for key, value in manifest.settings.items() if key in ("topology", "table", "sites")}
+    if manifest.code.version != this_release() and data.get("topology") not in (None, *topology_names()):
+        data["table"] = {**data.get("table", {}), "rules": FORMER_RULES}
+    return Scenario.of(data)
 
 
 def _omitted(found: Curves, across: Curves) -> list[str]:

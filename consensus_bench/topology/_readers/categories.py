@@ -54,7 +54,9 @@ def _number(text: str) -> Decimal | None:
     return Decimal(text.replace(",", ".")) if is_plain else None
 
 
-def mixed_categories(layout: Layout, rtt_ms: Sequence[float], has_samples: bool, where: str) -> str:
+def mixed_categories(
+    layout: Layout, rtt_ms: Sequence[float], has_samples: bool, where: str, strict: bool = True
+) -> str:
     """Describe the first pair whose RTT depends on another column, or return "". ``rtt_ms`` is by entry.
 
     Raises ``ConfigError`` instead unless the rows may be samples of one quantity.
@@ -68,7 +70,7 @@ def mixed_categories(layout: Layout, rtt_ms: Sequence[float], has_samples: bool,
         is_one_quantity = not column.may_name_measures and median(ratio for _, ratio in ratios) <= _ONE_QUANTITY
         advice = column.advice(where, column.values[0] if is_one_quantity else "")
         warnings.append(f"{entry.row.where}: the rows of {entry.source},{entry.destination} differ in {advice}")
-        if not is_one_quantity:
+        if strict and not is_one_quantity:
             raise ConfigError(warnings[-1])
     if warnings and not has_samples:
         raise ConfigError(warnings[0])

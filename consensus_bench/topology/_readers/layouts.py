@@ -77,9 +77,9 @@ class Layout(NamedTuple):
 
 def find_layout(sheet: Sheet, quantity: Quantity, given: TableFormat) -> Layout | None:
     """Detect the table in ``sheet``, or return None if there is none. ``given`` has the user's overrides."""
-    rows = sheet.load()
+    rows, strict = sheet.load(), not given.rules
     labels = cache(lambda column: set(map(site_key, {row.cell(column) for row in rows})))
-    for header, below in _headers(rows):
+    for header, below in _headers(rows, strict):
         body = [row for row in below if not row.is_comment and row.cells != header.cells]
         footer = list(takewhile(_is_prose, reversed(body)))
         body = body[: len(body) - len(footer)]
@@ -98,9 +98,9 @@ def find_layout(sheet: Sheet, quantity: Quantity, given: TableFormat) -> Layout 
         if has_header and _may_be_matrix(header, body, labels):
             found = _matrix(header, body, sheet.delimiter, notes, given)
         found = found or _pairs(header, body, sheet.delimiter, quantity, given)
-        if not found and has_header and _lacks_row_names(header, body):
+        if not found and has_header and _lacks_row_names(header, body, strict):
             found = _square(header, body, sheet.delimiter, notes, given, "rows in the order of the columns")
-        if found and found.is_matrix and _has_no_names(header, body):
+        if strict and found and found.is_matrix and _has_no_names(header, body):
             break
         if found:
             return found._replace(notes=notes)
@@ -112,7 +112,7 @@ def _notes(sheet: Sheet, surrounding: Sequence[Row]) -> tuple[str, ...]:
     return (*sheet.notes, *(separator.join(filter(None, row.cells)) for row in surrounding))
 
 
-def _headers(rows: Sequence[Row]) -> Iterator[tuple[Row, Sequence[Row]]]:
+def _headers(rows: Sequence[Row], strict: bool) -> Iterator[tuple[Row, Sequence[Row]]]:
     """Yield each candidate header with the rows below it.
 
     The candidates are, in order: the top rows, the comments above them, and a generated header for a table that has
@@ -126,16 +126,16 @@ def _headers(rows: Sequence[Row]) -> Iterator[tuple[Row, Sequence[Row]]]:
             yield rows[position], rows[position + 1 :]
     first = rows[data[0]]
     if all(len(rows[position].cells) == len(first.cells) for position in data):
-        yield _generated_header([rows[position] for position in data]), rows
+        yield _generated_header([rows[position] for position in data], strict), rows
 
 
-def _generated_header(rows: Sequence[Row]) -> Row:
+def _generated_header(rows: Sequence[Row], strict: bool) -> Row:
     """Number the columns. If only one is numeric, name it "value"."""
     first = rows[0]
     columns = [{row.cells[n] for row in rows} for n in range(len(first.cells))]
     numeric = [n for n, cells in enumerate(columns) if any(map(is_number, cells)) and all(map(_is_value, cells))]
     titles = [f"column {n + 1}" for n in range(len(columns))]
-    if len(numeric) == 1 and not _has_rival(numeric[0], first, columns):
+    if len(numeric) == 1 and not (strict and _has_rival(numeric[0], first, columns)):
         titles[numeric[0]] = "value"
     return first.with_cells(titles)
 
@@ -272,13 +272,13 @@ def _bare_title(title: str) -> str:
     return match[2] if (match := _SITE_TITLE.fullmatch(title)) else title
 
 
-def _lacks_row_names(header: Row, body: Sequence[Row]) -> bool:
+def _lacks_row_names(header: Row, body: Sequence[Row], strict: bool) -> bool:
     """Whether these are a square of numbers under site names. Its diagonal confirms the order."""
     sites = list(takewhile(bool, header.cells))
     if len(body) != len(sites) or any(is_number(site) or _is_non_site(site) for site in sites):
         return False
     is_caption = any(site.casefold() in LATENCY_WORDS for site in sites)  # "RTT in ms" above three columns
-    return not is_caption and _is_square(body)
+    return not (strict and is_caption) and _is_square(body)
 
 
 def _is_square(body: Sequence[Row]) -> bool:

@@ -16,7 +16,7 @@ from consensus_bench.tabular.numbers import decimal_mark, is_missing, split_numb
 from consensus_bench.topology._readers.categories import mixed_categories, selected_rows
 from consensus_bench.topology._readers.headers import LATENCY_WORDS, ONE_WAY, SAMPLE_WORDS, UNITS, statistic, words
 from consensus_bench.topology._readers.layouts import Entry, Layout
-from consensus_bench.topology._readers.measures import describe, labels_unit
+from consensus_bench.topology._readers.measures import describe, describe_as_formerly, labels_unit, round_trip_rows
 from consensus_bench.topology._readers.plausibility import SAME_PLACE_MS
 from consensus_bench.topology._readers.scale import MS_PER_UNIT, PLAUSIBLE_MS, latency_kind, text_unit, title_unit
 from consensus_bench.topology.matrix import BASE_STATISTICS, site_key
@@ -57,6 +57,8 @@ class Table(NamedTuple):
     """The names of the tables, if several were merged."""
     is_unit_assumed: bool = False
     is_one_way: bool = False
+    round_trip_rows: str = ""
+    """With the former rules, the value of ``where`` that leaves out the rows of other measures, if there is one."""
 
 
 class _Number(NamedTuple):
@@ -73,7 +75,8 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
     names, titles, where = tuple(layout.titles), list(layout.titles.values()), layout.header.where
     base = next(names.index(name) for name in BASE_STATISTICS if name in names)
     entries = _without_lost_probes(layout)
-    described = describe(whole, layout._replace(entries=entries), given.where)
+    answered = layout._replace(entries=entries)
+    described = describe_as_formerly(layout) if given.rules else describe(whole, answered, given.where)
     columns = [_numbers(entries, column) for column in range(len(names))]
     # A JSON key "us" is more likely to mean the United States than microseconds.
     keys = [key for key in sheet.name.split(".") if key != "us"]
@@ -102,9 +105,7 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
         Pair(e.row.where, e.source, e.destination, tuple(map(dict.get, values, e.cells, missing))) for e in entries
     ]
     has_samples = _has_samples(layout)
-    mixed = mixed_categories(
-        layout._replace(entries=entries), [s.values[base] for s in samples], has_samples, given.where
-    )
+    mixed = mixed_categories(answered, [s.values[base] for s in samples], has_samples, given.where, not given.rules)
     pairs = _medians(samples, base, given) if has_samples else samples
 
     is_unit_assumed = evidence == "assumed" and not any(number.unit for number in columns[base].values())
@@ -135,6 +136,7 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
         warnings,
         is_unit_assumed=is_unit_assumed,
         is_one_way=kind == "one-way",
+        round_trip_rows=round_trip_rows(answered, given.where) if given.rules else "",
     )
 
 

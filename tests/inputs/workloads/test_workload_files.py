@@ -197,3 +197,17 @@ def test_unsupported_ycsb_properties_are_named(line):
 def test_only_an_unescaped_backslash_continues_a_property(line, reads):
     workload, ignored = parse_ycsb(f"recordcount=\\u0035\n{line}\nreadproportion=0.1 \nupdateproportion=0.9", "file")
     assert (workload.records, workload.reads, len(ignored)) == (5, pytest.approx(reads), 1)
+
+
+@pytest.mark.parametrize("lines", ["limit.ops=-1", "target=-5", "target=0\nlimit.ops=-1"])
+def test_a_negative_limit_means_none(lines):
+    assert parse_ycsb(f"recordcount=9\n{lines}", "f") == parse_ycsb("recordcount=9", "f")
+
+
+@pytest.mark.parametrize(
+    ("name", "keys", "skew"),
+    [("zipfian_const", "latest", 0.99), ("zipfian_const", "zipfian", 0.5), ("zipfianconstant", "latest", 0.5)],
+)
+def test_the_constant_of_ycsb_cpp_does_not_skew_latest(name, keys, skew):
+    workload, ignored = parse_ycsb(f"recordcount=9\nupdateproportion=0\nrequestdistribution={keys}\n{name}=0.5", "f")
+    assert (workload.skew, ignored) == (skew, [name] if skew == 0.99 else [])
