@@ -6,19 +6,20 @@ import itertools
 import os
 import subprocess
 import sys
-from collections.abc import Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from pathlib import Path
 from random import Random
 from typing import Any
 
 import msgspec
+import offenders
 import pytest
 from checking_helpers import slow_except
 from recordings import EXAMPLE, MILD_FAULTS, SUBJECT_IDS, SUBJECTS, Incarnation, new_replica, record, scheduler
 
 from consensus_bench.checking.harness.durability import forgotten
 from consensus_bench.checking.random_runs import Faults, Load, Scheduler
-from consensus_bench.contract import Command, ConfigError, Entry, Message, Replica
+from consensus_bench.contract import Command, ConfigError, Entry, Message, PropertyViolated, Replica
 from consensus_bench.contract.context import COMMIT, PERSIST, SET_TIMER
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.contract.steps import Deliver, Recover, Request, step, write
@@ -294,3 +295,29 @@ def test_clusters_of_unusual_size_work(spec: str, settings: dict[str, Any], size
         return
     for seed in SEEDS:
         scheduler(spec, settings, seed, size=size, faults=Faults(steps=400), load=SHORT).run()
+
+
+OFFENDERS: list[tuple[type, Callable[..., None]]] = [
+    (offenders.SharesItsLog, test_steps_are_deterministic_on_clones),
+    (offenders.SharesItsLog, test_a_diverging_clone_does_not_affect_the_original),
+    (offenders.CountsInAGlobal, test_steps_are_deterministic_on_clones),
+    (offenders.SendsAList, test_messages_are_values_of_known_types_and_sizes),
+    (offenders.SendsUndeclaredMessage, test_messages_are_values_of_known_types_and_sizes),
+    (offenders.WritesAList, test_persisted_values_are_immutable),
+    (offenders.LosesASlot, test_durable_attributes_are_restored),
+    (offenders.LosesASlot, test_cluster_survives_a_crash_at_any_write),
+    (offenders.DependsOnDiskOrder, test_every_durable_prefix_can_be_recovered_from),
+    (offenders.FailsOnEmptyDisk, test_every_durable_prefix_can_be_recovered_from),
+    (offenders.AssumesOrderedDelivery, test_redelivering_old_messages_is_safe),
+    (offenders.ReportsUncommittedEntries, test_views_are_well_formed),
+]
+"""Each contract violation in offenders.py, and a test above that must detect it."""
+
+
+@pytest.mark.parametrize(
+    ("offender", "check"), OFFENDERS, ids=[f"{offender.__name__}-{check.__name__}" for offender, check in OFFENDERS]
+)
+def test_a_contract_violation_is_detected(offender: type, check: Callable[..., None]) -> None:
+    spec = f"{Path(offenders.__file__)}:{offender.__name__}"
+    with pytest.raises((AssertionError, TypeError, KeyError, PropertyViolated)):
+        check(spec, {})

@@ -33,7 +33,7 @@ from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.recorder import Recorder
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.workload import Workload
-from test_world import world
+from worlds import world
 
 faults = tuple(map(parse_fault, ("crash-leader@1+1", "lossy-link:p0|p1@1+1,rate=0.1", "clock-drift:p2@0+3,ppm=50000")))
 transfers = tuple(map(parse_fault, ("pause:p0@0.4+0.2", "hand-over:p0@0.5", "hand-over:leader@1.2")))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 import pytest
-from test_hosted_runs import simulate
+from hosted_clusters import simulate
 
 from consensus_bench.checking.random_runs.episodes import Episodes
 from consensus_bench.checking.random_runs.seeds import run_seeds

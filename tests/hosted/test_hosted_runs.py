@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
+from hosted_clusters import SITES, SMALL, simulate
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -27,26 +28,12 @@ from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import trials
-from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.hosted.disk import command_of, payload_of
 from consensus_bench.simulation.world import World
 
 ROOT = Path(__file__).parents[2]
 EXAMPLE = f"exec:{ROOT / 'docs/examples/raft_host.py'}"
 FEATURED = f"exec:{Path(__file__).with_name('featured_host.py')}"
-SITES = ["Virginia", "Oregon", "Dublin"]
-SMALL = {"sites": SITES, "clients": 1, "runs": 1, "duration": 2, "jobs": 1}
-
-
-def simulate(spec, faults=(), **options):
-    workload = {"clients": 1, "reads": 0.5, "swaps": 0.5, "conflict": 100}
-    data = {"sites": SITES, "seeds": 1, "duration": 5, "load_rates": [], "conflict_levels": [], "workload": workload}
-    data |= {"protocols": [spec], "faults": faults, "options": {"*": options}, "client_timeout_ms": 500}
-    run = plan(prepare(make_scenario(data)))[0]
-    world = World(run.settings)
-    result, _ = run_and_check(run.key, world, bool)
-    assert [check for check in result.checks if check.verdict != "holds"] == []
-    return world
 
 
 @given(st.builds(Command, kind=st.sampled_from(["get", "put", "swap"]), key=st.integers() | st.text()) | st.just(NOOP))

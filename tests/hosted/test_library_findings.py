@@ -3,39 +3,14 @@
 from __future__ import annotations
 
 import pytest
+from hosted_clusters import ALL, READS, WRITES, cluster, elect
 from stored_seeds import first_hit
 
-from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.checking.random_runs.recorder import execution_of
 from consensus_bench.checking.soak.liveness_scenarios import EVERY, KINDS, draw_liveness
 from consensus_bench.checking.soak.run import Verdict, run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed, draw
 from consensus_bench.checking.soak.schedules import schedule_violated, with_schedules
-from consensus_bench.contract import Command
-
-ALL = (0, 1, 2)
-WRITES = [Command(0, number, "swap", 0, number) for number in range(1, 10)]
-READS = [Command(1, number, "get", 0) for number in (1, 2)]
-
-
-def cluster(spec, **settings):
-    """Return a cluster that has executed the first write, and its leader."""
-    network = ManualNetwork(spec, settings, 3, [*WRITES, *READS])
-    for me in ALL:
-        network.fire(me, "tick")
-    leader = elect(network, ALL)
-    network.submit(leader, WRITES[0])
-    network.exchange(ALL)
-    return network, leader
-
-
-def elect(network, group):
-    for me in 5 * group:
-        network.fire(me, "burst")
-        network.exchange(group)
-        if leaders := [each for each in network.execution.world.leaders() if each in group]:
-            return leaders[0]
-    raise AssertionError("no leader")
 
 
 def results(network):

@@ -6,9 +6,8 @@ import re
 from pathlib import Path
 
 import pytest
+from hosted_clusters import ALL, SMALL, WRITES, cluster, simulate
 from released import invoke
-from test_hosted_runs import SMALL, simulate
-from test_library_findings import ALL, WRITES, cluster
 
 import consensus_bench
 from consensus_bench.checking.soak.liveness_scenarios import draw_liveness

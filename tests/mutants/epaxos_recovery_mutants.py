@@ -96,7 +96,10 @@ class CountsStaleTryPreAcceptReply(_Recovery):
 
     __slots__ = ()
     settings: ClassVar[dict[str, Any]] = {"rules": "sosp13"}
-    killed_by = "tests/protocols/epaxos/test_epaxos_stale_replies.py::test_a_stale_reply_exposes_the_mutant_and_not_the_protocol"
+    killed_by = (
+        "tests/protocols/epaxos/test_epaxos_stale_replies.py::"
+        "test_a_stale_reply_exposes_the_mutant_and_not_the_protocol"
+    )
 
     def on_try_pre_accept_reply(self, ctx: Context, source: int, message: TryPreAcceptReply) -> None:
         super().on_try_pre_accept_reply(ctx, source, _as_current(message, self.recovering))

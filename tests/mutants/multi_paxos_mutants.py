@@ -44,11 +44,17 @@ EPOCHS: Final = "tests/protocols/multi_paxos/test_multi_paxos_epochs.py::" + (
     "test_a_request_has_no_effect_in_a_later_epoch"
 )
 CHECKS: Final = "tests/protocols/multi_paxos/test_multi_paxos_check_quorum.py::test_a_partitioned_leader_steps_down"
-LEARNING: Final = "tests/protocols/multi_paxos/test_multi_paxos_repair_learning.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+LEARNING: Final = (
+    "tests/protocols/multi_paxos/test_multi_paxos_repair_learning.py::"
+    "test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+)
 REPAIRS: Final = (
     "tests/protocols/multi_paxos/test_multi_paxos_repair.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 )
-GRAY: Final = "tests/protocols/multi_paxos/test_multi_paxos_check_quorum.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+GRAY: Final = (
+    "tests/protocols/multi_paxos/test_multi_paxos_check_quorum.py::"
+    "test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+)
 READ_INDEX: Final = (
     "tests/protocols/common/test_follower_reads.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 )

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from checking_helpers import ROOT, assert_confirmed, slow_if
 from click.testing import CliRunner
-from test_mutants import SCORED, correct
+from mutant_catalog import SCORED, correct
 
 from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.explorer.campaign import explore

@@ -22,6 +22,7 @@ from typing import Any
 
 import pytest
 from checking_helpers import slow_if, violation_in
+from mutant_catalog import MODULES, MUTANTS, correct
 from stored_seeds import first_hit
 
 from consensus_bench.checking.random_runs import (
@@ -37,10 +38,6 @@ from consensus_bench.contract import Replica
 from consensus_bench.contract.registry import find_protocol, make_options
 
 ROOT = Path(__file__).parents[2]
-FILES = sorted(Path(__file__).parent.glob("*_mutants.py"))
-MODULES = [importlib.import_module(file.stem) for file in FILES if file.stem != Path(__file__).stem]
-SCORED: list[type[Replica]] = [mutant for module in MODULES for mutant in module.MUTANTS]
-MUTANTS = SCORED + [mutant for module in MODULES for mutant in getattr(module, "UNSCORED", ())]
 
 FAULT_PROFILES: dict[str, tuple[type[RandomRun[Any]], AnyFaults | None, Load | None]] = {
     "default": (Scheduler, None, None),
@@ -114,11 +111,6 @@ def name_of(mutant: type[Replica]) -> str:
 
 RANDOMIZED = [mutant for mutant in MUTANTS if not hasattr(mutant, "killed_by")]
 DIRECTED = [mutant for mutant in MUTANTS if hasattr(mutant, "killed_by")]
-
-
-def correct(mutant: type[Replica]) -> type[Replica]:
-    """Return the protocol that the mutant is derived from."""
-    return next(base for base in mutant.__mro__ if base.__module__.startswith("consensus_bench.protocols."))  # type: ignore[no-any-return]
 
 
 def test_mutants_have_unique_names_and_docstrings() -> None:
@@ -208,6 +200,7 @@ def test_a_directed_test_depends_on_the_bug(mutant: Any, monkeypatch: pytest.Mon
     """A directed test asserts that its mutant misbehaves, so it must fail once the mutant's bug is fixed."""
     fixed = without_bug(mutant)
     file, _, name = mutant.killed_by.partition("::")
+    monkeypatch.syspath_prepend((ROOT / file).parent)
     importlib.import_module(Path(file).stem)  # so that the modules it imports keep the real mutant
     find_protocol(f"{mutant.__module__}:{mutant.__name__}")  # may reload the module, which would undo the patch
     monkeypatch.setattr(sys.modules[mutant.__module__], mutant.__name__, fixed)

@@ -197,3 +197,33 @@ class EPaxosCluster:
         """Return the command and dependencies that ``r`` has committed in ``instance``, or None."""
         commit = self.replicas[r].log[instance[0]].get(instance[1])
         return None if commit is None else (commit.command, commit.deps)
+
+
+def fire_short_timers(cluster):
+    for r in cluster.up():
+        for name in ("batch", "open"):
+            if cluster.timers[r].pop(name, None) is not None:
+                cluster.timer(r, name)
+
+
+def submit(cluster, r, *commands):
+    for command in commands:
+        cluster.request(r, command)
+    fire_short_timers(cluster)
+
+
+def run_until(cluster, done):
+    for _ in range(40):
+        for _ in range(3):
+            cluster.settle()
+            fire_short_timers(cluster)
+        if done():
+            return
+        cluster.pass_time()
+    raise AssertionError("the cluster has stalled")
+
+
+def complete(cluster, r, command):
+    """Run ``command`` at ``r`` until it is acknowledged."""
+    submit(cluster, r, command)
+    run_until(cluster, lambda: (r, command) in cluster.responses)

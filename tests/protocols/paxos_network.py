@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection
 from typing import Any
 
 from consensus_bench.checking.random_runs import World
-from consensus_bench.contract import Cluster, Command, Message, PropertyViolated, Replica
+from consensus_bench.contract import LOST, Cluster, Command, Message, PropertyViolated, Replica
 from consensus_bench.contract.context import BROADCAST_UNSYNCED
 from consensus_bench.contract.registry import make_options
 
@@ -137,3 +137,12 @@ def violated(schedule: Callable[[type[Replica]], Any], protocol: type[Replica]) 
     except PropertyViolated as violation:
         return violation.name
     return None
+
+
+def damage_disk(network: Network, me: int, *keys: Any) -> None:
+    """Restart a replica with the records ``keys`` corrupt, or with its whole disk lost if none are given."""
+    network.world.crash(me)
+    network.stalled_disks.discard(me)
+    network.world.damage(me, keys or LOST)
+    network.world.restart(me)
+    network._sync()

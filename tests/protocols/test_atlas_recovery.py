@@ -11,7 +11,7 @@ from typing import Any
 
 import atlas_mutants as mutants
 import pytest
-from test_atlas import FIRST, OTHER_KEY, A, B, Network, too_few_report_a_dependency
+from atlas_network import FIRST, OTHER_KEY, A, B, Network, too_few_report_a_dependency
 
 from consensus_bench.checking.harness.execution import Execution
 from consensus_bench.checking.harness.manual import ViolationFound

@@ -8,7 +8,7 @@ from typing import Any
 
 import mencius_mutants as mutants
 import pytest
-from test_mencius import KILLS, OTHER, PHASE_1, PHASE_2, READ, A, B, Network, Schedule
+from mencius_network import OTHER, PHASE_1, PHASE_2, READ, A, B, Network, Schedule, kills
 
 from consensus_bench.checking.harness.durability import DURABILITY
 from consensus_bench.checking.harness.execution import Execution
@@ -232,7 +232,7 @@ _EARLY = (
     [
         (mutants.RevokerIgnoresVotes, _a_revoker_overlooks_a_value_that_nobody_knows_is_chosen, 3),
         (mutants.SuggestImpliesEarlierSkips, _a_suggestion_overtakes_an_undecided_one, 3),
-        *(row for row in KILLS if row[0] in _EARLY),
+        *(row for row in kills() if row[0] in _EARLY),
     ],
 )
 def test_an_invariant_fails_before_replicas_disagree(mutant: type[Mencius], schedule: Schedule, size: int) -> None:

@@ -104,3 +104,13 @@ def loaded_settings(protocol: str, faults: Sequence[Any] = (), **changes: Any) -
         "geography": geography(MATRIX),
     }
     return Settings(protocol=protocol, faults=parse_faults(faults), **{**settings, **changes})
+
+
+def latencies_ms(world: World, site: int, since_s: float = 0.0) -> list[float]:
+    column = world.operations.column
+    chosen = (column("site") == site) & (column("due_ns") >= since_s * 1e9) & (column("answered_ns") > 0)
+    return list((column("answered_ns") - column("due_ns"))[chosen] / 1e6)
+
+
+STAR = "partition:us-west-2|eu-west-1|ap-northeast-1|ap-southeast-1@1"
+"""Only the first replica keeps a majority."""

@@ -7,8 +7,9 @@ from typing import Any
 
 import numpy as np
 import pytest
+from fault_worlds import STAR, latencies_ms
 from group_runs import run
-from test_closed_form import geography_of, quorum_ms
+from worlds import geography_of, quorum_ms
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import make_options
@@ -21,12 +22,6 @@ from consensus_bench.simulation.world import Settings, World
 from consensus_bench.topology import load_topology
 
 SIZES = [(3, 1), (4, 1), (5, 1), (5, 2), (6, 2), (7, 1), (7, 2), (7, 3), (9, 4)]
-
-
-def latencies_ms(world: World, site: int, since_s: float = 0.0) -> list[float]:
-    column = world.operations.column
-    chosen = (column("site") == site) & (column("due_ns") >= since_s * 1e9) & (column("answered_ns") > 0)
-    return list((column("answered_ns") - column("due_ns"))[chosen] / 1e6)
 
 
 def idle_world(topology: str, sites: list[str], f: int) -> World:
@@ -94,10 +89,6 @@ def test_the_healthy_sites_resume(f: int, faults: list[str], healthy: list[int])
     for site in healthy:
         late_ms = latencies_ms(world, site, since_s=9)
         assert len(late_ms) >= 8 and max(late_ms) < 1000
-
-
-STAR = "partition:us-west-2|eu-west-1|ap-northeast-1|ap-southeast-1@1"
-"""Only the first replica keeps a majority."""
 
 
 def test_the_best_reads_take_one_round_trip_to_a_majority() -> None:

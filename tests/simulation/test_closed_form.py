@@ -20,6 +20,7 @@ import random
 
 import numpy as np
 import pytest
+from worlds import NS_PER_MS, geography_of, quorum_ms, round_trip_ms
 
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import find_profile
@@ -28,7 +29,6 @@ from consensus_bench.simulation.world import Settings, World
 from consensus_bench.topology import Topology, load_topology, summarise, topology_names
 from consensus_bench.topology.deployment import resolve_sites
 
-NS_PER_MS = 1e6
 TOLERANCE_MS = 0.01
 SUBSETS = 15
 
@@ -50,20 +50,6 @@ def medians_ms(protocol: str, geography: Geography, leader: int | None) -> list[
     measured = (column("due_ns") > world.warmup_ns) & (column("answered_ns") > 0)
     sites = range(len(geography.clients))
     return [float(np.median(latency[measured & (column("site") == i)])) / NS_PER_MS for i in sites]
-
-
-def geography_of(topology: Topology, sites: list[str]) -> Geography:
-    all_sites = tuple(range(len(sites)))
-    return Geography(tuple(sites), topology.delays_ns(sites), all_sites, all_sites)
-
-
-def round_trip_ms(g: Geography, a: int, b: int) -> float:
-    return (g.one_way_ns[a][b] + g.one_way_ns[b][a]) / NS_PER_MS
-
-
-def quorum_ms(g: Geography, at: int, size: int) -> float:
-    """Return the RTT from ``at`` to the farthest of its ``size - 1`` nearest peers."""
-    return sorted(round_trip_ms(g, at, r) for r in g.replicas)[size - 1]
 
 
 def leader_ms(g: Geography, client: int, leader: int) -> float:

@@ -7,9 +7,9 @@ from random import Random
 import msgspec
 import numpy as np
 import pytest
+from fault_worlds import STAR, latencies_ms
 from group_runs import run
-from test_atlas_runs import STAR, latencies_ms
-from test_closed_form import geography_of, quorum_ms
+from worlds import geography_of, quorum_ms
 
 from consensus_bench.protocols.mencius import Mencius
 from consensus_bench.simulation.profiles import find_profile

@@ -7,30 +7,14 @@ from typing import Any
 import pytest
 import simpy
 from checking_helpers import slow_except
-from worlds import geography
+from worlds import MATRIX, geography, world
 
 from consensus_bench.simulation.events import Arrival, Response
-from consensus_bench.simulation.network import Geography, Jitter
-from consensus_bench.simulation.profiles import find_profile
+from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import SECOND_NS, Settings, World
+from consensus_bench.simulation.world import SECOND_NS
 
 PROTOCOLS = ("multi-paxos", "raft", "epaxos")
-MATRIX = [[0.0, 20, 40, 60, 80], [20, 0, 30, 50, 70], [40, 30, 0, 20, 60], [60, 50, 20, 0, 90], [80, 70, 60, 90, 0]]
-
-
-def world(protocol: str, **changes: Any) -> World:
-    where: Geography = changes.pop("geography", geography(MATRIX))
-    settings: dict[str, Any] = {
-        "workload": Workload(clients=4, conflict=20.0, reads=0.3, swaps=0.2),
-        "profile": find_profile("m5-large"),
-        "jitter": Jitter("lognormal", 0.05),
-        "seed": 3,
-        "first_leader": 0,
-        "duration_s": 3.0,
-        "warmup_s": 0.5,
-    }
-    return World(Settings(protocol=protocol, geography=where, **{**settings, **changes}))
 
 
 @pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))

@@ -6,10 +6,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from consensus_bench.contract import Cluster, Command, Context, Message, Replica, View
-from consensus_bench.simulation.network import NO_JITTER, Geography
+from consensus_bench.simulation.network import NO_JITTER, Geography, Jitter
 from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import Settings, World
+from consensus_bench.topology import Topology
 
 MS = 1_000_000
 
@@ -93,3 +94,37 @@ def toy_world(toy: type[Replica], where: Geography, profile: Profile | None = No
     )  # fmt: skip
     assert isinstance(world, ToyWorld)
     return world
+
+
+NS_PER_MS = 1e6
+
+
+def geography_of(topology: Topology, sites: list[str]) -> Geography:
+    all_sites = tuple(range(len(sites)))
+    return Geography(tuple(sites), topology.delays_ns(sites), all_sites, all_sites)
+
+
+def round_trip_ms(g: Geography, a: int, b: int) -> float:
+    return (g.one_way_ns[a][b] + g.one_way_ns[b][a]) / NS_PER_MS
+
+
+def quorum_ms(g: Geography, at: int, size: int) -> float:
+    """Return the RTT from ``at`` to the farthest of its ``size - 1`` nearest peers."""
+    return sorted(round_trip_ms(g, at, r) for r in g.replicas)[size - 1]
+
+
+MATRIX = [[0.0, 20, 40, 60, 80], [20, 0, 30, 50, 70], [40, 30, 0, 20, 60], [60, 50, 20, 0, 90], [80, 70, 60, 90, 0]]
+
+
+def world(protocol: str, **changes: Any) -> World:
+    where: Geography = changes.pop("geography", geography(MATRIX))
+    settings: dict[str, Any] = {
+        "workload": Workload(clients=4, conflict=20.0, reads=0.3, swaps=0.2),
+        "profile": find_profile("m5-large"),
+        "jitter": Jitter("lognormal", 0.05),
+        "seed": 3,
+        "first_leader": 0,
+        "duration_s": 3.0,
+        "warmup_s": 0.5,
+    }
+    return World(Settings(protocol=protocol, geography=where, **{**settings, **changes}))

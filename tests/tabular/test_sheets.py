@@ -7,7 +7,6 @@ import pytest
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.tabular import parquet, parse_sheets
-from consensus_bench.topology import load_topology
 
 RECORD = '{"a": 1, "b": "x"}\n'
 
@@ -51,9 +50,8 @@ def test_too_many_parquet_rows_are_refused_before_any_is_read(monkeypatch):
         next(parse_sheets(data.getvalue(), "f")[0].rows)
 
 
-def test_a_page_with_a_table_per_period_names_the_flag_that_chooses_one(tmp_path):
-    table = "## Week\n\n| RTT (ms) | a | b |\n|---|---|---|\n| a | | {0} |\n| b | {0} | |\n\n"
-    (page := tmp_path / "page.md").write_text("{: #top}\n" + table.format(30) + table.format(35))
-    with pytest.raises(ConfigError, match=r"\(1, 2\) with --table-sheet"):
-        load_topology(str(page))
-    assert load_topology(str(page), table={"sheet": "2"}).rtt("a", "b") == 35
+def test_delimited_text_is_parsed_row_by_row() -> None:
+    [found] = parse_sheets(b'op,key\nget,a\nput,"broken', "trace.csv")
+    assert [next(found.rows).cells for _ in range(2)] == [("op", "key"), ("get", "a")]
+    with pytest.raises(ConfigError, match=r"trace\.csv:3"):
+        next(found.rows)

@@ -11,7 +11,7 @@ import pandas as pd
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.tabular import files, parse_sheets, sheet
+from consensus_bench.tabular import files, sheet
 from consensus_bench.topology import Topology, load_topology, topology_names
 from consensus_bench.topology._readers import assembly
 
@@ -182,13 +182,6 @@ def test_limits(
         load_topology(str(file))
 
 
-def test_delimited_text_is_parsed_row_by_row() -> None:
-    [found] = parse_sheets(b'op,key\nget,a\nput,"broken', "trace.csv")
-    assert [next(found.rows).cells for _ in range(2)] == [("op", "key"), ("get", "a")]
-    with pytest.raises(ConfigError, match=r"trace\.csv:3"):
-        next(found.rows)
-
-
 @pytest.mark.slow
 def test_thousands_of_probes_against_a_few_sites(tmp_path: Path) -> None:
     probes = "".join(f"\np{n},{site},{10 + n % 50}" for n in range(2000) for site in ("elm", "fir", "oak"))
@@ -305,3 +298,11 @@ def test_the_only_column_that_can_hold_latencies_needs_no_name(tmp_path: Path, r
 def test_text_among_the_values_does_not_change_the_layout(tmp_path: Path, rows: str, cause: str) -> None:
     with pytest.raises(ConfigError, match=cause):
         load(tmp_path, "\n".join(rows.split()))
+
+
+def test_a_page_with_a_table_per_period_names_the_flag_that_chooses_one(tmp_path: Path) -> None:
+    table = "## Week\n\n| RTT (ms) | a | b |\n|---|---|---|\n| a | | {0} |\n| b | {0} | |\n\n"
+    (page := tmp_path / "page.md").write_text("{: #top}\n" + table.format(30) + table.format(35))
+    with pytest.raises(ConfigError, match=r"\(1, 2\) with --table-sheet"):
+        load_topology(str(page))
+    assert load_topology(str(page), table={"sheet": "2"}).rtt("a", "b") == 35

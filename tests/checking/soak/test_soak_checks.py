@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
 
 import pytest
 from checking_helpers import violation_in
 from msgspec.structs import replace
+from short_scenario import scenario
 from stored_seeds import first_hit
 from text_checks import numbers
 
@@ -22,26 +22,15 @@ from consensus_bench.checking.soak.scenarios import Fixed, within_fault_model
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import Scenario, make_scenario
+from consensus_bench.experiments.config.scenario import Scenario
 
 SUBJECTS = Path(__file__).parents[1] / "soak_subjects.py"
-SITES = ["us-east-1", "us-east-2", "ca-central-1", "us-west-1", "us-west-2"]
 
 
 def first_of(kind: str, protocol: str, replicas: int) -> Scenario:
     drawn = draw_liveness(protocol, EVERY * list(KINDS).index(kind), Fixed(replicas))
     assert drawn is not None and drawn.name == kind
     return drawn
-
-
-def scenario(protocol: str, faults: list[str], **options: Any) -> Scenario:
-    return make_scenario(
-        {
-            "protocols": [f"it={protocol}"], "sites": SITES, "client_sites": SITES[2:3], "leader": SITES[0], "seed": 1,
-            "duration": 1.5, "warmup": 0.0, "load_rates": "off", "conflict_levels": "off", "workload": {"clients": 2},
-            "faults": faults, "options": {"it": {"election_timeout_ms": [200, 300], "retry_ms": 200, **options}},
-        }
-    )  # fmt: skip
 
 
 def test_a_conflict_forgotten_at_a_restart_is_found_before_agreement_fails() -> None:

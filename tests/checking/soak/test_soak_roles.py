@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from checking_helpers import mutant, slow
 from paxos_network import Network
-from test_soak_checks import scenario
+from short_scenario import scenario
 
 from consensus_bench.checking.random_runs.faults import survivable
 from consensus_bench.checking.soak.checks import LEADERSHIP

@@ -8,10 +8,11 @@ import msgspec
 import pytest
 from checking_helpers import slow
 from fault_worlds import loaded
+from loaded_runs import with_leader, writes
 from paxos_network import Network, put
 from worlds import MS, geography
 
-from consensus_bench.contract import LOST, Command
+from consensus_bench.contract import LOST
 from consensus_bench.contract.values import wire_bytes
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.measure import run_and_check
@@ -32,16 +33,6 @@ from consensus_bench.simulation.workload import Workload
 both_protocols = pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
 MARK_REPAIR = "clock-skew:p0,when=replica repaired,offset=1 ms,duration=1 ms"
 """A harmless fault that is triggered by the end of a repair, so that the fault log records that time."""
-
-
-def writes(count: int, size: int) -> list[Command]:
-    return [Command(0, n, "put", n, n, size) for n in range(1, count + 1)]
-
-
-def with_leader(protocol: Any, **options: Any) -> Network:
-    network = Network(protocol, 3, 0, **options)
-    network.exchange()
-    return network
 
 
 def bytes_to(network: Network, me: int) -> int:

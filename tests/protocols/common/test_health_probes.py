@@ -1,7 +1,7 @@
 """All protocols need the same evidence against a slow disk."""
 
 import pytest
-from test_health import ALL, A, Run
+from health_runs import ALL, A, Run
 
 from consensus_bench.protocols.common.health import ROUNDS, Health
 from consensus_bench.protocols.common.round_trips import RoundTrips

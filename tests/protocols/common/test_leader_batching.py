@@ -3,9 +3,8 @@
 import numpy as np
 import pytest
 from fault_worlds import loaded
+from loaded_runs import latencies_ms, with_leader, writes
 from paxos_network import put
-from test_epaxos_flow import latencies_ms
-from test_flow_control import with_leader, writes
 
 from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.explorer.campaign import explore

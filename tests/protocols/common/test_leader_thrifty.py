@@ -5,8 +5,8 @@ from collections import Counter
 import pytest
 from checking_helpers import slow_except
 from fault_worlds import MATRIX, loaded
+from loaded_runs import latencies_ms
 from paxos_network import Network, put
-from test_epaxos_flow import latencies_ms
 from worlds import geography
 
 from consensus_bench.checking.random_runs import run_seeds

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from raft_network import MS
-from test_follower_reads import GET, A, B, Readers, both_batchings, both_protocols
+from read_network import GET, A, B, Readers, both_batchings, both_protocols
 
 from consensus_bench.contract import ChangeMembers, Command, HandOver
 from consensus_bench.protocols.raft import Raft

@@ -11,9 +11,8 @@ import multi_paxos_mutants
 import pytest
 import raft_mutants
 from checking_helpers import slow_except
-from paxos_network import PLAIN, Network, put, violated
+from paxos_network import PLAIN, Network, damage_disk, put, violated
 from raft_network import MS, A, B, C, D, RaftNetwork, disk
-from test_multi_paxos_repair import damage_disk
 
 from consensus_bench.contract import (
     CORRUPT,

@@ -6,7 +6,7 @@ import pytest
 from checking_helpers import slow_except
 from epaxos_cluster import EPaxosCluster, put
 from fault_worlds import MATRIX, loaded
-from test_epaxos_flow import large, latencies_ms
+from loaded_runs import large, latencies_ms
 from worlds import geography
 
 from consensus_bench.checking.explorer.bounds import Bounds

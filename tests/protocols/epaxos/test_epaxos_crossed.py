@@ -2,7 +2,7 @@
 
 import pytest
 from checking_helpers import slow_except
-from epaxos_cluster import MS, EPaxosCluster, get, put
+from epaxos_cluster import MS, EPaxosCluster, complete, get, put, run_until, submit
 
 from consensus_bench.contract import CORRUPT
 from consensus_bench.contract.steps import Deliver
@@ -23,36 +23,6 @@ def start(size, options):
     cluster = EPaxosCluster(size, **options)
     cluster.clocks_ns = [(1000 + 300 * r) * MS for r in range(size)]
     return cluster
-
-
-def fire_short_timers(cluster):
-    for r in cluster.up():
-        for name in ("batch", "open"):
-            if cluster.timers[r].pop(name, None) is not None:
-                cluster.timer(r, name)
-
-
-def submit(cluster, r, *commands):
-    for command in commands:
-        cluster.request(r, command)
-    fire_short_timers(cluster)
-
-
-def run_until(cluster, done):
-    for _ in range(40):
-        for _ in range(3):
-            cluster.settle()
-            fire_short_timers(cluster)
-        if done():
-            return
-        cluster.pass_time()
-    raise AssertionError("the cluster has stalled")
-
-
-def complete(cluster, r, command):
-    """Run ``command`` at ``r`` until it is acknowledged."""
-    submit(cluster, r, command)
-    run_until(cluster, lambda: (r, command) in cluster.responses)
 
 
 def repair(cluster, r, at_message=-1, interrupt=None):

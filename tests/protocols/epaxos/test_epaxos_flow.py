@@ -5,11 +5,9 @@ from collections import Counter
 import pytest
 from epaxos_cluster import EPaxosCluster, put
 from fault_worlds import loaded
-from msgspec import structs
-from worlds import MS, geography
+from loaded_runs import large, latencies_ms
+from worlds import geography
 
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.protocols.common.flow_control import CHUNK_BYTES
 from consensus_bench.protocols.common.quorums import fast_quorum
 from consensus_bench.protocols.epaxos.messages import Accept, Committed, Fetch, PreAccept, PreAcceptOk, Recover
@@ -20,18 +18,6 @@ from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology.closed_forms import epaxos_fast_quorum
 
 TRIANGLE = geography([[0, 40, 50], [40, 0, 80], [50, 80, 0]], clients=(0,))
-
-
-def large(client, key=None, size=500_000):
-    return structs.replace(put(client, key or str(client)), size=size)
-
-
-def latencies_ms(world, after_s=0):
-    result, operations = run_and_check("run", world, lambda: False)
-    assert [check for check in result.checks if check.verdict == "violated"] == []
-    due, responded = column(operations, "due_ns"), column(operations, "answered_ns")
-    assert (responded >= 0).all()
-    return (responded - due)[due >= after_s * 1e9] / MS
 
 
 @pytest.mark.parametrize("thrifty", [False, True])

@@ -5,7 +5,7 @@ from contextlib import nullcontext
 import epaxos_mutants as mutants
 import pytest
 from epaxos_cluster import EPaxosCluster, get, put
-from test_epaxos_abstention import STAR, corrupt, dequeue, every_rule_set, propose, recovers, vote
+from epaxos_steps import STAR, corrupt, dequeue, every_rule_set, propose, recovers, vote
 
 from consensus_bench.contract import LOST
 from consensus_bench.contract import steps as inputs

@@ -3,10 +3,9 @@
 from collections import Counter
 
 import pytest
-from epaxos_cluster import MS, EPaxosCluster, put
+from epaxos_cluster import MS, EPaxosCluster, complete, put, run_until, submit
+from loaded_runs import large
 from msgspec.structs import replace
-from test_epaxos_crossed import complete, run_until, submit
-from test_epaxos_flow import large
 
 from consensus_bench.contract.steps import Deliver
 from consensus_bench.experiments.config.resolve import prepare

@@ -8,8 +8,7 @@ import multi_paxos_mutants as mutants
 import numpy as np
 import pytest
 from fault_worlds import loaded
-from paxos_network import Network, put, sent
-from test_multi_paxos_repair import damage_disk
+from paxos_network import Network, damage_disk, put, sent
 from worlds import MS
 
 from consensus_bench.checking.random_runs import run_seeds

@@ -8,7 +8,7 @@ import multi_paxos_mutants as mutants
 import pytest
 from checking_helpers import slow_except
 from fault_worlds import loaded
-from paxos_network import PLAIN, Network, put, sent, violated
+from paxos_network import PLAIN, Network, damage_disk, put, sent, violated
 
 from consensus_bench.checking.random_runs import Faults, run_seeds
 from consensus_bench.contract import CORRUPT, LOST, Cluster, Replica
@@ -23,15 +23,6 @@ from consensus_bench.simulation.workload import Workload
 
 A, B, C = (put(1, client=client) for client in range(1, 4))
 LOST_DISK = {LOST: True}
-
-
-def damage_disk(network: Network, me: int, *keys: Any) -> None:
-    """Restart a replica with the records ``keys`` corrupt, or with its whole disk lost if none are given."""
-    network.world.crash(me)
-    network.stalled_disks.discard(me)
-    network.world.damage(me, keys or LOST)
-    network.world.restart(me)
-    network._sync()
 
 
 def restarted(

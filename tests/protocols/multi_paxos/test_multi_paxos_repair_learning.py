@@ -6,8 +6,7 @@ from typing import Any
 
 import multi_paxos_mutants as mutants
 import pytest
-from paxos_network import Network, put, violated
-from test_multi_paxos_repair import damage_disk
+from paxos_network import Network, damage_disk, put, violated
 
 from consensus_bench.contract import Replica
 from consensus_bench.protocols.multi_paxos import MultiPaxos

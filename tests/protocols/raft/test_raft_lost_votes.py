@@ -1,7 +1,7 @@
 """Raft repairs lost disks only while fewer than half of the voters have lost theirs."""
 
 import pytest
-from test_health import FIVE, B, C, E, Run
+from health_runs import FIVE, B, C, E, Run
 
 from consensus_bench.experiments.metrics.latency import column
 

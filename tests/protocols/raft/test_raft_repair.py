@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 import raft_mutants as mutants
 from damage import DAMAGES, damaged, resumes_service
+from raft_damage import NOW, PROCESS, damage, restarted, sent
 from raft_network import MS, PLAIN, A, B, C, RaftNetwork, disk, entries, violated
 
 from consensus_bench.contract import CORRUPT, LOST, Cluster, Effect, PropertyViolated, Snapshot
@@ -20,20 +21,8 @@ from consensus_bench.protocols.raft.elections import PreVote, PreVoteReply
 from consensus_bench.protocols.raft.repair.repair import UNKNOWN, AskTerm, TermReply
 from consensus_bench.protocols.raft.transfer import TimeoutNow
 
-NOW = 7_000_000_000
-PROCESS = 7
-"""The identifier of the server's process after the restart (``ctx.incarnation``)."""
 ALL = (0b111,)
 """The configuration in which all three servers are members, as a bit mask."""
-
-
-def restarted(records: Mapping[Any, Any], size: int = 3, me: int = 1) -> tuple[Raft, list[Effect]]:
-    raft = Raft(me, Cluster(size), RaftOptions())
-    return raft, step(raft, Recover(records, PROCESS), clock_ns=NOW)
-
-
-def sent(effects: list[Effect], kind: type) -> list[Any]:
-    return [b for _, _, b in effects if isinstance(b, kind)]
 
 
 def receive_terms(raft: Raft, *replies: tuple[int, int, int], round_number: int = 0) -> list[Effect]:
@@ -193,16 +182,6 @@ def test_the_leader_resets_the_progress_of_a_follower_with_a_lost_log() -> None:
 
 
 # --- schedules that kill mutants --------------------------------------------------------------------------------------
-
-
-def damage(network: RaftNetwork, me: int, records: Mapping[Any, Any], restart: bool = True) -> None:
-    """Crash ``me``, corrupt the keys in ``records`` (or wipe its disk if they include LOST), and by default restart
-    it."""
-    network.world.crash(me)
-    network.world.damage(me, LOST if LOST in records else tuple(records))
-    network.now_ns += 1
-    if restart:
-        network.world.restart(me)
 
 
 def acknowledged_and_damaged(protocol: type[Raft], records: Mapping[Any, Any]) -> RaftNetwork:

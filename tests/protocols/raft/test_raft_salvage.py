@@ -5,8 +5,8 @@ from __future__ import annotations
 from itertools import product
 
 import pytest
+from raft_damage import damage, restarted, sent
 from raft_network import PLAIN, A, B, C, D, RaftNetwork, disk, entries, violated
-from test_raft_repair import damage, restarted, sent
 
 from consensus_bench.checking.attacks.rules import with_part
 from consensus_bench.contract import CORRUPT, LOST, OPERATOR, ChangeMembers, Context

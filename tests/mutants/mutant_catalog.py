@@ -1,0 +1,18 @@
+"""The mutants of all protocols."""
+
+from __future__ import annotations
+
+import importlib
+from pathlib import Path
+
+from consensus_bench.contract import Replica
+
+FILES = sorted(Path(__file__).parent.glob("*_mutants.py"))
+MODULES = [importlib.import_module(file.stem) for file in FILES if not file.stem.startswith("test_")]
+SCORED: list[type[Replica]] = [mutant for module in MODULES for mutant in module.MUTANTS]
+MUTANTS = SCORED + [mutant for module in MODULES for mutant in getattr(module, "UNSCORED", ())]
+
+
+def correct(mutant: type[Replica]) -> type[Replica]:
+    """Return the protocol that the mutant is derived from."""
+    return next(base for base in mutant.__mro__ if base.__module__.startswith("consensus_bench.protocols."))  # type: ignore[no-any-return]
