@@ -365,7 +365,7 @@ def _matrix(
             continue
         names = set(map(site_key, {row.cell(corner) for row in body} - {""}))
         directions, sites, units = zip(*(_split_title(cell, names) for cell in header.cells), strict=True)
-        if corner == 0 and (combined := _combined_names(sites[1:], body)):
+        if corner == 0 and (combined := _combined_names(sites[1:], body, not given.rules)):
             sites = tuple(combined.get(site, site) for site in sites)
             body = [row.with_cells([combined.get(row.cell(0), row.cell(0)), *row.cells[1:]]) for row in body]
             names = {site_key(row.cell(0)) for row in body}
@@ -469,7 +469,7 @@ def _is_non_site(name: str) -> bool:
     return _NON_SITE_WORDS.issuperset(site_key(name).replace("_", " ").split() or [""]) or name in ("#", "...")
 
 
-def _combined_names(columns: Sequence[str], body: Sequence[Row]) -> dict[str, str]:
+def _combined_names(columns: Sequence[str], body: Sequence[Row], strict: bool) -> dict[str, str]:
     """Map the differing row and column labels of a square matrix to combined names, such as "Tokyo (NRT)".
 
     The labels of row n and column n denote the same site if the cell at which they cross is missing or 0.
@@ -478,7 +478,7 @@ def _combined_names(columns: Sequence[str], body: Sequence[Row]) -> dict[str, st
     known = {*map(site_key, names)} & {*map(site_key, columns)}
     if len(names) != len(columns) or not all(_is_value(cell) for row in body for cell in row.cells[1:]):
         return {}
-    if all(map(_is_value, (*names, *columns))) and not _counts(columns):
+    if strict and all(map(_is_value, (*names, *columns))) and not _counts(columns):
         return {}  # the first column and row of a matrix without names
     combined: dict[str, str] = {}
     for number, (row, column) in enumerate(zip(body, columns, strict=True), 1):

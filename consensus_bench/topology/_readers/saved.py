@@ -37,7 +37,8 @@ def parse_saved_table(data: bytes, file: str, given: TableFormat) -> SavedTable:
             with suppress(ConfigError):
                 corrected = parse_table(data, file, replace(usual, where=former.round_trip_rows))
                 notice = f"corrected: earlier releases mixed its rows; only those with {former.round_trip_rows} count"
-                return SavedTable(corrected, notice, is_usual=False)
+                if _links(corrected) == _links(former):  # the scenario may need any of them
+                    return SavedTable(corrected, notice, is_usual=False)
         return SavedTable(former, f"read as when the scenario was saved; a new command refuses it: {error}", False)
     if _sites(former) != _sites(current):  # the scenario names the former sites
         return SavedTable(former, "read as when the scenario was saved; a new command finds other sites in it", False)
@@ -50,6 +51,10 @@ def parse_saved_table(data: bytes, file: str, given: TableFormat) -> SavedTable:
 
 def _sites(table: Table) -> set[str]:
     return {site for pair in table.pairs for site in (pair.source, pair.destination)}
+
+
+def _links(table: Table) -> set[frozenset[str]]:
+    return {frozenset((pair.source, pair.destination)) for pair in table.pairs}
 
 
 def _values(table: Table) -> list[str]:
