@@ -68,6 +68,14 @@ class Options(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     retry_ms: float = 800.0
     """Timeout after which an unacknowledged protocol message is retransmitted."""
 
+    def _timeout_ranges_ms(self) -> list[tuple[float, float]]:
+        """Return the ranges of the election timeout: one, or one per replica if they differ."""
+        return [self.election_timeout_ms]
+
+    def _longest_timeout_ms(self) -> float:
+        """Return the longest election timeout that any replica can draw."""
+        return max([high for _, high in self._timeout_ranges_ms()])
+
     def validate(self, size: int) -> None:
         """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""
         low, high = self.election_timeout_ms

@@ -96,8 +96,8 @@ class ExtendedRaft(RaftCore):
     succession_type: ClassVar[type[Succession]] = Succession
 
     def __init__(self, me: int, cluster: Cluster, options: RaftOptions) -> None:
-        super().__init__(me, cluster, options)
-        self.election_ns, quorum_timeout_ns = self._timeouts_ns()
+        super().__init__(me, cluster, options._of_replica(me))
+        self.election_ns, quorum_timeout_ns = self._timeouts_ns(self.election_ns)
         self.max_entries = max(self.max_entries, options.batch_size)
         self.batches = options.batch_size > 1
         self.roles = Roles(me, cluster, options)
@@ -114,7 +114,7 @@ class ExtendedRaft(RaftCore):
         self.omits_ack = False
         """True while an ``AppendNoAck`` is handled."""
         self.elections = self.elections_type()
-        self.reads = self.reads_type(cluster.size, options, self.election_ns[0])
+        self.reads = self.reads_type(cluster.size, options, self._shortest_timeout_ns())
         self.follower_reads = self.follower_reads_type(False, self.retry_ns)
         self.transfer = self.transfer_type(cluster.size, quorum_timeout_ns, self.heartbeat_ns)
         self.membership = self.membership_type(cluster.size, options.first_members, mask_of(options.learners))
@@ -129,9 +129,13 @@ class ExtendedRaft(RaftCore):
         )
         self.membership.use_latest(self)
 
-    def _timeouts_ns(self) -> tuple[tuple[int, int], int]:
-        """Return the range of the election timeout, and the time for which a leader stays without a quorum."""
-        return self.election_ns, self.election_ns[0]
+    def _timeouts_ns(self, given_ns: tuple[int, int]) -> tuple[tuple[int, int], int]:
+        """Return the effective range of an election timeout, and the time for which a leader stays without a quorum."""
+        return given_ns, given_ns[0]
+
+    def _shortest_timeout_ns(self) -> int:
+        """Return the shortest effective election timeout of any server, which limits a lease (reads.py)."""
+        return min([self._timeouts_ns((ns(low), ns(high)))[0][0] for low, high in self.options._timeout_ranges_ms()])
 
     # --- startup and timers -------------------------------------------------------------------------------------------
 

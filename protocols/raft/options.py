@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Literal, Self
+
+import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.protocols.common.leadership import NEVER
@@ -55,6 +57,8 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     """Replicas that store the log and serve reads as with ``follower_reads``, but never vote or lead."""
     preferred_leaders: tuple[int, ...] = ()
     """Leadership moves to the first of these replicas that has been healthy for three election timeouts."""
+    replica_timeouts_ms: tuple[float, ...] = ()
+    """LOW,HIGH of each replica in turn, in place of ``election_timeout_ms``. A scenario can set them by site."""
 
     # --- library options (raft.py) ------------------------------------------------------------------------------------
 
@@ -116,6 +120,25 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     """With ``follower_reads``, each replica has one request for a read index in flight, as in etcd. Reads that arrive
     meanwhile share the next one, which saves messages and can double their latency."""
 
+    def _timeout_ranges_ms(self) -> list[tuple[float, float]]:
+        limits = self.replica_timeouts_ms or self.election_timeout_ms
+        return list(zip(limits[::2], limits[1::2], strict=True))
+
+    def _of_replica(self, replica: int) -> Self:
+        """Return these options with the ``election_timeout_ms`` of one replica."""
+        if not self.replica_timeouts_ms:
+            return self
+        return msgspec.structs.replace(self, election_timeout_ms=self._timeout_ranges_ms()[replica])
+
+    def _validate_replica_timeouts(self, size: int) -> None:
+        if len(self.replica_timeouts_ms) != 2 * size:
+            raise ConfigError(f"replica_timeouts_ms: expected LOW,HIGH for each of the {size} replicas")
+        for replica in range(size):
+            try:
+                msgspec.structs.replace(self._of_replica(replica), replica_timeouts_ms=()).validate(size)
+            except ConfigError as error:
+                raise ConfigError(f"at replica {replica}, {error}") from error
+
     def validate(self, size: int) -> None:
         """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""
         super().validate(size)
@@ -141,3 +164,5 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
             raise ConfigError('reads = "lease": needs check_quorum = true, so that followers withhold their votes')
         if not 0 <= self.clock_drift_bound < 1:
             raise ConfigError(f"clock_drift_bound = {self.clock_drift_bound}: must be at least 0 and below 1")
+        if self.replica_timeouts_ms:
+            self._validate_replica_timeouts(size)

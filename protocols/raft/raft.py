@@ -70,10 +70,10 @@ class Raft(ExtendedRaft):
 
     # --- elections: tick_timeouts, whole_ticks, timeout_per_term, polled_timeouts, sticky_leader, dial_peers ----------
 
-    def _timeouts_ns(self) -> tuple[tuple[int, int], int]:
+    def _timeouts_ns(self, given_ns: tuple[int, int]) -> tuple[tuple[int, int], int]:
         if self.options.tick_timeouts:
-            return ticked_timeouts(self.election_ns, self.heartbeat_ns, self.options.whole_ticks)
-        return super()._timeouts_ns()
+            return ticked_timeouts(given_ns, self.heartbeat_ns, self.options.whole_ticks)
+        return super()._timeouts_ns(given_ns)
 
     def _follow(self, ctx: Context, term: int, leader: int) -> None:
         super()._follow(ctx, term, leader)

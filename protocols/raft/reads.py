@@ -13,6 +13,9 @@ In both modes the leader must first commit an entry of its own term, or its comm
 are applied immediately, so the state machine never lags behind the commit index. With ``follower_reads``, the leader
 sends its commit index under the same conditions, and the contacted server reads (common/follower_reads.py).
 
+With ``replica_timeouts_ms``, each follower promises for its own minimum timeout, so the lease lasts for the shortest
+of all servers. This includes non-members, because a membership change can make them voters within the term.
+
 A restarted follower has forgotten its promise, so it grants no votes until the minimum election timeout has passed
 since the restart. In a leadership transfer (transfer.py), followers vote despite their promises, and the TimeoutNow
 message that starts this election can arrive arbitrarily late. A leader that has sent TimeoutNow therefore holds no

@@ -16,7 +16,7 @@ import msgspec
 
 from consensus_bench.checking.attacks.rules import raft as rules
 from consensus_bench.checking.attacks.rules import with_part
-from consensus_bench.contract import CORRUPT, Command, Context, Snapshot
+from consensus_bench.contract import CORRUPT, Command, Context, Snapshot, ns
 from consensus_bench.protocols.common.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
 from consensus_bench.protocols.common.leadership import NEVER, NO_LEASE
 from consensus_bench.protocols.common.quorums import majority
@@ -618,6 +618,25 @@ class VotesDuringLease(_LeaseHolder):
     reads_type = Broken
 
 
+class LeasesForItsOwnTimeout(_LeaseHolder):
+    """Holds a lease for its own election timeout, although a follower with a shorter one promises less."""
+
+    __slots__ = ()
+
+    def _shortest_timeout_ns(self) -> int:
+        return self.election_ns[0]
+
+
+class LeaseIgnoresNonMembers(_LeaseHolder):
+    """Limits its lease by the timeouts of the first members only."""
+
+    __slots__ = ()
+
+    def _shortest_timeout_ns(self) -> int:
+        members = self.options._timeout_ranges_ms()[: self.options.first_members or None]
+        return min(self._timeouts_ns((ns(low), ns(high)))[0][0] for low, high in members)
+
+
 @with_part(_LeaseHolder)
 class IgnoresLeaseAfterTermChange(Reads):
     """Ignores a lease that it granted once it knows no leader, as after a term change."""
@@ -1178,7 +1197,8 @@ MUTANTS: tuple[type[Mutant], ...] = (
     ReportOmitsUnreadableEntries, ReportOmitsSavedEntries, LostEntriesNotDurable, SurveysWithoutFence,
     SurveyIgnoresMembership, IgnoresTermOfPeerSnapshot, ReportAssumesTermOfEarlierEntry,
 )  # fmt: skip
-"""All Raft mutants."""
+"""The Raft mutants that have a mutation score."""
+UNSCORED = (LeasesForItsOwnTimeout, LeaseIgnoresNonMembers)
 
 # Traces and results of earlier releases refer to some mutants by a former name.
 FORMER_NAMES = json.loads(Path(__file__).with_name("former_names.json").read_bytes())["raft"]

@@ -124,7 +124,7 @@ def _tail_by_site(scenario: Scenario, world: SoakWorld, table: Table, is_batched
     """Return the tail latency of each healthy site's batched reads, or of its other operations, after settling."""
     import numpy as np
 
-    since_ns = scenario.faults[0].time_ns("at") + SETTLING_TIMEOUTS * ns(world.options.election_timeout_ms[1])
+    since_ns = scenario.faults[0].time_ns("at") + SETTLING_TIMEOUTS * ns(world.options._longest_timeout_ms())
     due_ns, answered_ns = column(table, "due_ns"), column(table, "answered_ns")
     is_settled = (due_ns >= since_ns) & (answered_ns != NEVER)
     is_read = column(table, "kind") == KIND_CODES["get"]

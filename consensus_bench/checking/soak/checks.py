@@ -102,7 +102,7 @@ def check_steady_state(world: SoakWorld, table: Table) -> Check:
     retry, due = ns(world.options.retry_ms), column(table, "due_ns")
     latency = column(table, "answered_ns") - due
     before = latency[due + latency < min((fault.start_ns for fault in world.fault_log), default=0)]
-    after = latency[due >= world.heal_ns() + SETTLE_TIMEOUTS * ns(world.options.election_timeout_ms[1])]
+    after = latency[due >= world.heal_ns() + SETTLE_TIMEOUTS * ns(world.options._longest_timeout_ms())]
     only_crashes = all(isinstance(fault, Crash) for fault in world.settings.faults)
     applies = only_crashes and not world.workload.rate and retry >= SLOW_RETRY_RTTS * world.rtt_ns()
     applies = applies and STEADY_STATE not in world.protocol.exempt_from

@@ -26,6 +26,7 @@ from consensus_bench.checking.soak.bad_replica import (
 from consensus_bench.checking.soak.checks import SETTLE_TIMEOUTS, SLOW_RETRY_RTTS
 from consensus_bench.checking.soak.faults import changes_members
 from consensus_bench.checking.soak.healthy_sites import ONE_WAY_CUTS
+from consensus_bench.checking.soak.raft_options import draw_timeouts
 from consensus_bench.checking.soak.roles import ROLES
 from consensus_bench.checking.soak.scenarios import (
     MEMBERS_CHANGED,
@@ -149,6 +150,9 @@ class _ScenarioBuilder:
             return None
         low, high = (float(rtts * self.rtt_ms) for rtts in TIMEOUT_RTTS)
         options = self.options | {"election_timeout_ms": (low, high), "heartbeat_ms": low / 4, "retry_ms": low}
+        options |= draw_timeouts(self.protocol, self.base.seeds[0], len(self.sites), (low, high))
+        if "election_timeout_ms" in required | self.fixed.options:  # the scenario's limits assume one timeout
+            options["replica_timeouts_ms"] = []
         options |= {"reads": self.random.choice(read_modes(self.protocol))} | required | self.fixed.options
         if options["reads"] == "lease" and not self.fixed.options.keys() & {"reads", "check_quorum", "heartbeat_ms"}:
             options["check_quorum"] = True

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from random import Random
 from typing import Any, Final
 
@@ -13,6 +14,9 @@ _VARIED: Final = 0.3
 """The fraction of seeds that draw these options. The others test the protocol or preset as it is."""
 _SWITCHES: Final = ("polled_timeouts", "sticky_leader", "dial_peers", "noop_first", "write_before_send")
 _ETCD_SWITCHES: Final = ("timeout_per_term", "sync_blocks_leader", "sync_blocks_follower")
+_UNEQUAL: Final = 0.2
+"""The fraction of seeds that draw a timeout for each replica."""
+_TIMEOUT_FACTORS: Final = (1.0, 1.0, 1.5, 2.5)
 _LEASE_ROUND_TRIPS: Final = 3
 """The quorum check is shortened only if the minimum election timeout lasts this many round trips."""
 
@@ -30,6 +34,15 @@ def draw_raft_options(protocol: type[Replica], seed: int, timing: Timing) -> dic
     if "quorum_timeout_share" in options and timing.timeout_ms[0] < _LEASE_ROUND_TRIPS * timing.rtt_ms:
         options["quorum_timeout_share"] = 1.0
     return options
+
+
+def draw_timeouts(protocol: type[Replica], seed: int, size: int, timeout_ms: Sequence[float]) -> dict[str, Any]:
+    """Return the option ``replica_timeouts_ms``, if ``protocol`` has it. Some seeds lengthen some timeouts."""
+    if "replica_timeouts_ms" not in protocol.options_type.__struct_fields__:
+        return {}
+    random = plain_stream(seed, "soak", "timeouts")
+    factors = [random.choice(_TIMEOUT_FACTORS) for _ in range(size)] if random.random() < _UNEQUAL else []
+    return {"replica_timeouts_ms": [factor * limit for factor in factors for limit in timeout_ms]}
 
 
 def _drawn(random: Random, timing: Timing) -> dict[str, Any]:

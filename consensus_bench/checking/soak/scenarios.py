@@ -25,7 +25,7 @@ import msgspec
 from consensus_bench.checking.random_runs.faults import survivable
 from consensus_bench.checking.soak.faults import START_S, Timing, draw_faults, possible_kinds, turbulent
 from consensus_bench.checking.soak.pairs import Combination, combination, rarity
-from consensus_bench.checking.soak.raft_options import draw_raft_options
+from consensus_bench.checking.soak.raft_options import draw_raft_options, draw_timeouts
 from consensus_bench.checking.soak.roles import draw_roles, fit_roles, may_lead
 from consensus_bench.checking.soak.world import BOUND_S
 from consensus_bench.contract import ConfigError, Replica
@@ -120,7 +120,7 @@ def draw(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario:
     topology, sites, client_sites, timing = _deployment(seed, fixed.replicas)
     duration = round(START_S + timing.faults_s + timing.calm_s, 3)
     drawn, variant = _history(found, fixed.replicas, (seed - 1) // _BLOCK).choice(seed)
-    drawn = drawn | draw_raft_options(found, seed, timing)
+    drawn = drawn | draw_raft_options(found, seed, timing) | draw_timeouts(found, seed, len(sites), timing.timeout_ms)
     options = _with_fixed(drawn, fixed.parsed(found).options, len(sites))
     needs_other_size = fixed.replicas is None and not _accepts(found, options, len(sites))
     if needs_other_size and (sizes := valid_sizes(found, seed, fixed.options, REPLICAS)):
@@ -154,7 +154,7 @@ def draw_options(protocol: type[Replica], seed: int, size: int, settings: dict[s
     """Return random options that include ``settings``, without regard to faults."""
     timing = _deployment(seed, size)[3]
     drawn = _options(protocol, plain_stream(seed, "soak", "options"), size, timing)
-    drawn |= draw_raft_options(protocol, seed, timing)
+    drawn |= draw_raft_options(protocol, seed, timing) | draw_timeouts(protocol, seed, size, timing.timeout_ms)
     drawn |= _roles(protocol, plain_stream(seed, "soak", "roles"), size)
     return _with_fixed(drawn, Fixed(size, settings).parsed(protocol).options, size)
 
@@ -380,6 +380,8 @@ def _with_fixed(drawn: dict[str, Any], fixed: dict[str, Any], size: int) -> dict
     if {"window", "batch_size"} <= options.keys():  # a batch must fit in the window
         adjust(batch_size=max(1, min(int(options["batch_size"]), int(options["window"]))))
         adjust(window=max(int(options["window"]), int(options["batch_size"])))
+    if "election_timeout_ms" in fixed:
+        adjust(replica_timeouts_ms=[])
     fit_roles(options, fixed, size)
     voters = size - len(replicas_in(options, "learners"))
     for one, other in (("phase1_quorum", "phase2_quorum"), ("phase2_quorum", "phase1_quorum")):

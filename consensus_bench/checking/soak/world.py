@@ -68,7 +68,7 @@ class SoakWorld(World):
         """
         if not self._damaged or not self._can_repair():
             return
-        timeout_ns = ns(max(self.options.election_timeout_ms[1], self.options.retry_ms))
+        timeout_ns = ns(max(self.options._longest_timeout_ms(), self.options.retry_ms))
         allowed_ns = alarm.what or REPAIR_TIMEOUTS * timeout_ns + self._catch_up_ns()
         if self.env.now >= self.heal_ns() + allowed_ns:
             self.unrepaired = sorted(self._damaged.intersection(self.live()))
@@ -121,7 +121,7 @@ class SoakWorld(World):
 
     def _await_leader(self) -> None:
         """Run until a witness has handed over and the preferred leader has returned."""
-        timeout_ns = ns(self.options.election_timeout_ms[0])
+        timeout_ns = ns(max(low for low, _ in self.options._timeout_ranges_ms()))
         deadline = self.env.now + _LEADER_TIMEOUTS * timeout_ns
         while any(replicas_in(self.options, role) for role in ROLES):
             views = {me: self.machines[me].replica.view() for me in self.live() if me not in self._damaged}

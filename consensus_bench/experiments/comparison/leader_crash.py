@@ -127,7 +127,7 @@ class _Planner:
     def __init__(self, setup: Setup, entry: ProtocolEntry) -> None:
         self._setup, self._entry = setup, entry
         self._options, self._rtt_ms = entry.all_options(len(setup.sites)), largest_rtt_ms(setup)
-        self._two_elections_s = 2 * (self._options.election_timeout_ms[1] + self._rtt_ms) / 1000
+        self._two_elections_s = 2 * (self._options._longest_timeout_ms() + self._rtt_ms) / 1000
         self._outage_s = self._two_elections_s * (1.5 if setup.witnesses else 1)  # a witness may win an election
         first_election_s = self._two_elections_s if setup.settled_leader is None else 0
         self._warmup_s = max(0.5, 2 * self._rtt_ms / 1000) + first_election_s

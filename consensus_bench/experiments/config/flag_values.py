@@ -6,6 +6,7 @@ In each function, ``name`` is the setting as the user spelled it. It appears in 
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
@@ -107,8 +108,12 @@ _LISTS = ("workload.operation_map", "workload.site_map", "workload.row_filter")
 
 
 def split_target(target: str) -> tuple[str, str, str]:
-    """Split ``TABLE.KEY`` like ``str.partition``. Protocol labels and the keys of a profile may contain dots."""
-    return target.partition(".") if target.startswith("profile.") else target.rpartition(".")
+    """Split ``TABLE.KEY`` like ``str.partition``. Protocol labels and keys that name a site may contain dots."""
+    if target.startswith("profile."):
+        return target.partition(".")
+    if by_site := re.fullmatch(r"(?:(.*?)(\.))??(sites\..+\.[^.]+)", target):
+        return by_site[1] or "", by_site[2] or "", by_site[3]
+    return target.rpartition(".")
 
 
 def option_tables(lines: str | Iterable[str]) -> dict[str, dict[str, str]]:

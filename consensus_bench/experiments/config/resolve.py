@@ -22,6 +22,7 @@ from consensus_bench.contract.registry import (
     protocol_names,
 )
 from consensus_bench.contract.registry import split_entry as split_entry
+from consensus_bench.experiments.config import _site_timeouts
 from consensus_bench.experiments.config._contradictions import warn_of_contradictions
 from consensus_bench.experiments.config._fault_support import (
     check_admin_commands,
@@ -197,7 +198,7 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
     size = len(sites)
     named = resolve_roles(scenario, topology.select(sites, client_sites), sites)
     scenario = msgspec.structs.replace(scenario, protocols=tuple(_with_labels(scenario.protocols)))
-    entries = tuple(_entries(scenario, size, named))
+    entries = tuple(_entries(scenario, topology, sites, named))
     roles = combined([named, *(roles_in(entry.protocol, entry.all_options(size)) for entry in entries)])
     if not users:
         client_sites = default_client_sites(scenario.workload, tuple(sites[r] for r in roles.serving(range(size))))
@@ -240,7 +241,7 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
             if len(set(shares)) == 1
             else tuple(f"{site}={share:.15g}" for site, share in zip(client_sites, shares, strict=True)),
             faults=faults,
-            options={c.label: own for c in entries if (own := _without_roles(c, named))},
+            options={c.label: own for c in entries if (own := _as_given(scenario, c, named))},
             **{role: tuple(sites[replica] for replica in replicas) for role, replicas in named._asdict().items()},
         ),
         topology=msgspec.structs.replace(selected, warnings=(*selected.warnings, *doubts)),
@@ -267,10 +268,11 @@ def _lease_reads(scenario: Scenario, entries: Sequence[ProtocolEntry], reads: fl
     return reads if is_best and {entry.options.get("reads") for entry in with_leader} == {"lease"} else 0.0
 
 
-def _without_roles(entry: ProtocolEntry, named: Roles) -> dict[str, Any]:
-    """The entry's options, except those that follow from the scenario's roles."""
-    implied = role_options(entry.protocol, named)
-    return {name: value for name, value in entry.options.items() if name not in implied}
+def _as_given(scenario: Scenario, entry: ProtocolEntry, named: Roles) -> dict[str, Any]:
+    """The entry's options, except those that follow from the scenario's roles, and with its timeouts by site."""
+    by_site = _site_timeouts.by_site(scenario.options.get("*", {}) | scenario.options.get(entry.label, {}))
+    implied = {*role_options(entry.protocol, named), *([_site_timeouts.BY_REPLICA] if by_site else [])}
+    return {name: value for name, value in entry.options.items() if name not in implied} | by_site
 
 
 def default_sites(topology: Topology) -> tuple[str, ...]:
@@ -311,10 +313,11 @@ def _geography(
     )
 
 
-def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]:
+def _entries(scenario: Scenario, topology: Topology, sites: Sequence[str], named: Roles) -> list[ProtocolEntry]:
     if not scenario.protocols:
         raise ConfigError(f"protocols: name at least one of {', '.join(protocol_names())}")
-    common = scenario.options.get("*", {})
+    common, size = scenario.options.get("*", {}), len(sites)
+    by_site = _site_timeouts.by_site(common)
     found: dict[str, ProtocolEntry] = {}
     for entry in scenario.protocols:
         label, spec = split_entry(entry)
@@ -328,6 +331,7 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
             raise ConfigError(f"protocol '{label}' decides a single command: it cannot serve a workload")
         check_host_faults(scenario, label, protocol)
         options = _shared_options(protocol, common) | scenario.options.get(label, {})
+        options = _site_timeouts.resolved(label, protocol, by_site | options, topology, sites)
         implied = role_options(protocol, named)
         if options.get("reads") == BEST_READS:
             _check_read_batches(label, protocol, options, size)
@@ -340,7 +344,7 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
     known_options = {name for entry in found.values() for name in entry.protocol.options_type.__struct_fields__}
     applied = {name for entry in found.values() for name in _shared_options(entry.protocol, common)}
     for name in common:
-        if name not in applied and (name, common[name]) != ("reads", BEST_READS):
+        if name not in applied and name not in by_site and (name, common[name]) != ("reads", BEST_READS):
             for flag in (each.flag for each in scenario.declared().values() if each.into == f"options.*.{name}"):
                 if name not in GROUP_OPTIONS:
                     raise ConfigError(f"{flag} (the option {name}) does not apply to {', '.join(found)}")
@@ -357,7 +361,8 @@ def _entries(scenario: Scenario, size: int, named: Roles) -> list[ProtocolEntry]
             raise ConfigError(
                 f"options of '{name}': it is labelled {', '.join(labels)}; use {labels[0]}.{next(iter(options))}"
             )
-        _given_options(name, find_protocol(name), options, size)
+        protocol = find_protocol(name)
+        _given_options(name, protocol, _site_timeouts.resolved(name, protocol, options, topology, sites), size)
     return list(found.values())
 
 
@@ -425,7 +430,7 @@ def ineffective_options(scenario: Scenario, entries: Sequence[ProtocolEntry]) ->
     for name, value in scenario.options.get("*", {}).items():
         lacking = [entry.label for entry in entries if name not in entry.options and value != BEST_READS]
         is_setting = hasattr(scenario, name) and name not in Roles._fields  # such as failover's timeouts
-        if lacking and not is_setting and name not in GROUP_OPTIONS:
+        if lacking and not is_setting and name not in GROUP_OPTIONS and not _site_timeouts.BY_SITE.fullmatch(name):
             yield f"option '{name}' does not apply to {', '.join(lacking)}"
     yield from (sentence for _, sentence in _idle_options(scenario, entries))
 
@@ -480,6 +485,8 @@ def _expected(hint: Any) -> str:
         return f"choose from {', '.join(map(str, get_args(hint)))}"
     if hint == tuple[int, ...]:
         return "expected replica numbers, such as 0,2; to name sites, use the flag of the same name"
+    if hint == tuple[float, ...]:
+        return "expected numbers, separated by commas"
     if get_origin(hint) is tuple:
         return "expected LOW,HIGH"
     names = {bool: "true or false", int: "a whole number", float: "a number", str: "text"}

@@ -21,6 +21,7 @@ from consensus_bench.experiments.config import conditions, flag_values
 from consensus_bench.experiments.config import shared_settings as shared
 from consensus_bench.experiments.config._saved_inputs import with_former_inputs
 from consensus_bench.experiments.config._trial_length import extra_s
+from consensus_bench.experiments.config._site_timeouts import flattened
 from consensus_bench.experiments.config.fields import Config, Setting, as_text
 from consensus_bench.experiments.config.profile_tables import inlined, overridden, parse_profile, resolved
 from consensus_bench.experiments.config.setting_names import expand_shorthands
@@ -243,6 +244,7 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         values = without_version(values)
         _require_tables(defaults := values.pop("defaults", {}), "defaults")
         _require_tables(options := values.get("options", {}))
+        values["options"] = options = {label: flattened(label, table) for label, table in options.items()}
         timeouts = {
             key: list(value) if type(value) is tuple else value for key, value in values.items() if key in _TIMEOUTS
         }

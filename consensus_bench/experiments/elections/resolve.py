@@ -140,6 +140,8 @@ def _options(e: Elections, size: int) -> dict[str, Any]:
         raise ConfigError(f"--protocol {e.protocol}: has no leader to elect; choose raft or multi-paxos")
     if "election_timeout_ms" in e.options:
         raise ConfigError("--set election_timeout_ms: give --election-timeout instead")
+    if e.options.get("replica_timeouts_ms"):
+        raise ConfigError("--set replica_timeouts_ms: elections gives all servers one timeout; use failover")
     low, high = e.election_timeout
     basic = {name: value for name, value in BASIC.items() if name in known}
     options = {**basic, "heartbeat_ms": low / 2, **e.options, "election_timeout_ms": (low, high)}

@@ -133,7 +133,8 @@ def fault_spread_ms(scenario: Scenario, options: Options, left_ms: float = math.
     """Return the interval over which trials spread their fault. It leaves half of ``left_ms`` for the recovery."""
     if scenario.method == 1:
         return options.heartbeat_ms
-    return max(options.heartbeat_ms, min(options.election_timeout_ms[0], left_ms / 2))
+    period_ms = max(low for low, _ in options._timeout_ranges_ms())  # of the slowest replica's quorum check
+    return max(options.heartbeat_ms, min(period_ms, left_ms / 2))
 
 
 def fault_delay_ms(seed: int, spread_ms: float) -> float:

@@ -82,11 +82,14 @@ class Probe(msgspec.Struct, frozen=True):
 
 def longer_timers(options: Options, factor: float) -> dict[str, Any]:
     """Return longer timers for a run on slowed machines, so that heartbeats remain a small share of the load."""
-    return {
+    timers: dict[str, Any] = {
         "heartbeat_ms": options.heartbeat_ms * factor,
         "retry_ms": options.retry_ms * factor,
         "election_timeout_ms": [limit * factor for limit in options.election_timeout_ms],
     }
+    if limits := getattr(options, "replica_timeouts_ms", ()):
+        timers["replica_timeouts_ms"] = [limit * factor for limit in limits]
+    return timers
 
 
 def slowed(settings: Settings, factor: float) -> Settings:

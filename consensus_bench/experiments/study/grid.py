@@ -12,6 +12,7 @@ from typing import Any, Final, TypeAlias
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol
+from consensus_bench.experiments.config._site_timeouts import BY_SITE
 from consensus_bench.experiments.config.fields import Config
 from consensus_bench.experiments.config.flag_values import split_target
 from consensus_bench.experiments.config.profile_tables import NUMBER_KEYS, rebased
@@ -236,7 +237,8 @@ def _check_key(key: str, options: Mapping[str, tuple[str, ...]], kind: type[Conf
     dotted = [f"{table}.{option}" for table, names in tables.items() for option in names]
     option_names = [option for names in options.values() for option in names]
     plain = [*(each.name for each in kind.offered() if not each.fixed), "replicas", *WORKLOAD_KEYS, *option_names]
-    if not (setting or key in plain or key in dotted or key.startswith("profile.sites.")):
+    by_site = BY_SITE.fullmatch(split_target(key)[2])
+    if not (setting or key in plain or key in dotted or key.startswith("profile.sites.") or by_site):
         known = dotted if "." in key else plain
         hint = did_you_mean(key, known, "; see the flags of `consensus-bench study --help` and `consensus-bench list`")
         raise ConfigError(f"vary {key}: no such setting{hint}")

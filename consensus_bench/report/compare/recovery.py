@@ -58,7 +58,10 @@ def recovery_notes(run: ComparisonFolder) -> list[str]:
     crash = run.recorded.crash
     if crash is None or not has_recoveries(run):
         return []
-    ranges = {tuple(options["election_timeout_ms"]) for options in run.recorded.options.values()}
+    ranges: set[tuple[float, float]] = set()
+    for options in run.recorded.options.values():
+        limits = options.get("replica_timeouts_ms") or options["election_timeout_ms"]
+        ranges.update(zip(limits[::2], limits[1::2], strict=True))
     timeouts = joined(f"{low / 1000:g} to {high / 1000:g} s" for low, high in sorted(ranges))
     return [f"election timeout {timeouts}", f"client timeout {crash.client_timeout_ms / 1000:g} s"]
 

@@ -97,7 +97,19 @@ def fault_table(run: FailoverResults, fault: str) -> Table:
     rows = [[*row, *("" if number else NO_EFFECT for _ in unaffected)] for number, row in enumerate(table.rows)]
     protocols = [*dict.fromkeys(trials["protocol"]), *unaffected]
     columns = ["Downtime of writes" if _has_local_reads(run) else "", *map(display_name, protocols)]
-    return Table("", columns, [*rows, *_tolerance_rows(run, protocols)])
+    return Table("", columns, [*rows, *_leader_rows(run, trials, protocols), *_tolerance_rows(run, protocols)])
+
+
+def _leader_rows(run: FailoverResults, trials: Frame, protocols: list[str]) -> list[list[str]]:
+    """If timeouts differ by site, count the trials that end with a new leader at each site."""
+    if not any(options.get("replica_timeouts_ms") for options in run.recorded.options.values()):
+        return []
+    leaders = [trials.loc[(trials["site"] == ALL) & (trials["protocol"] == name), "new_leader"] for name in protocols]
+    rows = []
+    for site in run.recorded.sites:
+        counts = [f"{(own == site).sum():,} of {len(own):,}" if own.notna().any() else "" for own in leaders]
+        rows.append([f"New leader in {run.places.city(site)}", *counts])
+    return [row for row in rows if any(row[1:])]
 
 
 def _tolerance_rows(run: FailoverResults, protocols: list[str]) -> list[list[str]]:

@@ -56,6 +56,8 @@ def _options_type(base: type[Options]) -> type:
         for role in _BY_REPLICA_NUMBER:
             if getattr(options, role, None):
                 raise ConfigError(f"{role}: cannot be combined with groups, which --leaders and group_size place")
+        if getattr(options, "replica_timeouts_ms", ()):
+            raise ConfigError("groups have no election timeouts by site")
         base.validate(options, options.group_size or size)
 
     fields = [(name, kind, default) for name, (kind, default) in GROUP_OPTIONS.items()]

@@ -17,6 +17,7 @@ from consensus_bench.checking.harness.world import Summary
 from consensus_bench.checking.random_runs import Faults, Scheduler
 from consensus_bench.contract import (
     OPERATOR,
+    ChangeMembers,
     Cluster,
     Command,
     ConfigError,
@@ -373,6 +374,37 @@ def a_newer_term_after_the_promise(protocol: type[Raft]) -> None:
     an_early_election_after(protocol, learn_higher_term)
 
 
+def a_follower_with_a_shorter_timeout(protocol: type[Raft]) -> None:
+    """Leader 0 has three times the timeout of its followers, which elect 1 as soon as their promises end."""
+    network = RaftNetwork(protocol, 3, 0, reads="lease", replica_timeouts_ms=(3000, 6000, 1000, 2000, 1000, 2000))
+    network.exchange()
+    read_after_promises_of_a_second(network, 1, 2)
+
+
+def new_members_with_a_shorter_timeout(protocol: type[Raft]) -> None:
+    """Servers 3 and 4, which have a third of the others' timeout, replace 1 and 2 during the term of leader 0."""
+    timeouts = (3000, 6000) * 3 + (1000, 2000) * 2
+    network = RaftNetwork(protocol, 5, 0, reads="lease", first_members=3, replica_timeouts_ms=timeouts)
+    network.exchange()
+    network.world.in_flight.append((OPERATOR, 0, ChangeMembers((0, 3, 4))))
+    for _ in range(3):
+        network.exchange()
+        network.fire(0, "heartbeat")
+    network.exchange()
+    assert network.replica(3).view().members == (0b11001,)
+    read_after_promises_of_a_second(network, 3, 4)
+
+
+def read_after_promises_of_a_second(network: RaftNetwork, leader: int, voter: int) -> None:
+    network.now_ns += 10_000 * MS
+    network.fire(0, "heartbeat")
+    network.exchange()
+    network.now_ns += 1000 * MS
+    assert elect_and_write(network, leader, voter)
+    network.submit(0, GET)
+    require_no_stale_read(network)
+
+
 def read_after_a_transfer(protocol: type[Raft], meanwhile: Callable[[RaftNetwork], None]) -> None:
     """Server 0 sends TimeoutNow to 1, and ``meanwhile`` runs before it arrives. Then 2 elects 1, which commits a
     write."""
@@ -431,6 +463,8 @@ def stale_timeout_now(protocol: type[Raft]) -> None:
         (an_early_election, mutants.VotesDuringLease),
         (a_restart_after_the_promise, mutants.ForgetsGrantedLeases),
         (a_newer_term_after_the_promise, mutants.IgnoresLeaseAfterTermChange),
+        (a_follower_with_a_shorter_timeout, mutants.LeasesForItsOwnTimeout),
+        (new_members_with_a_shorter_timeout, mutants.LeaseIgnoresNonMembers),
         (a_transfer_during_a_lease, mutants.KeepsLeaseDuringTransfer),
         (a_lease_after_a_transfer, mutants.RenewsLeaseDuringTransfer),
         (stale_timeout_now, mutants.AcceptsStaleTimeoutNow),
