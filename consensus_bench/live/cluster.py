@@ -141,6 +141,10 @@ class LiveCluster(ABC):
         self.processes[member].send_signal(signal.SIGCONT)
         self.paused.discard(member)
 
+    def stall_disk(self, member: int) -> Callable[[], None]:
+        """Let none of the member's syncs start, and return the function that ends this."""
+        raise NotImplementedError
+
     def is_reachable(self, site: int, member: int) -> bool:
         """Return whether ``member`` is serving, not paused, and not partitioned from the clients at ``site``."""
         is_cut = self.uplinks[site, member].cuts or self.downlinks[site, member].cuts

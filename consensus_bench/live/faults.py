@@ -1,8 +1,8 @@
-"""Injects crashes (SIGKILL), pauses (SIGSTOP) and partitions into a live cluster."""
+"""Injects crashes (SIGKILL), pauses (SIGSTOP), partitions and disk stalls into a live cluster."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 from random import Random
 from typing import Any, TypeAlias
@@ -13,7 +13,7 @@ from consensus_bench.live.clients import Clients
 from consensus_bench.live.cluster import LiveCluster
 from consensus_bench.live.timing import until
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
-from consensus_bench.simulation.faults.kinds import Crash, Fault, Partition, Pause
+from consensus_bench.simulation.faults.kinds import Crash, Fault, Partition, Pause, StallingDisk
 from consensus_bench.simulation.faults.links import SelectedLinks
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.faults.targets import choose, needs_leader, parse_links, parse_selector
@@ -24,11 +24,13 @@ _Active: TypeAlias = tuple[str, Callable[[], None]]
 """The affected sites or links (empty if there are none), and the function that ends the fault."""
 
 
-def check_supported(faults: Iterable[Fault]) -> None:
+def check_supported(faults: Iterable[Fault], only_etcd: bool = False) -> None:
     """Raise ``ConfigError`` for a fault that only the simulator can inject."""
     for fault in faults:
-        if not isinstance(fault, Crash | Pause | Partition):
-            problem = f"{fault.kind} cannot be injected live; choose crash, pause or partition"
+        if not isinstance(fault, Crash | Pause | Partition | StallingDisk):
+            problem = f"{fault.kind} cannot be injected live; choose crash, pause, partition or stalling-disk"
+        elif isinstance(fault, StallingDisk) and not only_etcd:
+            problem = f"{fault.kind} cannot be injected live except into etcd; use --protocols etcd"
         elif isinstance(fault, Crash) and fault.disk != "keep":
             problem = f"disk={fault.disk} cannot be injected live"
         elif isinstance(fault, Crash) and fault.connections != "silent":
@@ -76,7 +78,12 @@ class Injector:
         else:
             chosen = choose(selectors[0], cluster.sites, cluster.leader, rng, cluster.settings.learners)
             members = [member for member in chosen if member in cluster.processes]
-            target, undo = self._crash(members, fault.clients) if isinstance(fault, Crash) else self._pause(members)
+            if isinstance(fault, Crash):
+                target, undo = self._crash(members, fault.clients)
+            elif isinstance(fault, StallingDisk):
+                target, undo = self._stall_disks(chosen)
+            else:
+                target, undo = self._pause(members)
         if not target:
             return
         index = len(self._log)
@@ -117,6 +124,15 @@ class Injector:
                     cluster.resume(member)
 
         return ",".join(cluster.sites[member] for member in paused), resume
+
+    def _stall_disks(self, members: Sequence[int]) -> _Active:
+        ends = [self._cluster.stall_disk(member) for member in members]
+
+        def end_stalls() -> None:
+            for end in ends:
+                end()
+
+        return ",".join(self._cluster.sites[member] for member in members), end_stalls
 
     def _partition(self, fault: Partition, rng: Random) -> _Active:
         cluster = self._cluster

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 from consensus_bench import IS_COMPILED
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol, refuse_hosted
+from consensus_bench.experiments.config._site_timeouts import BY_REPLICA, by_site, flattened
 from consensus_bench.experiments.config.fields import table_at
 from consensus_bench.experiments.config.resolve import Setup, prepare, split_entry
 from consensus_bench.experiments.config.scenario import make_scenario, merged
@@ -17,8 +18,10 @@ from consensus_bench.experiments.failover.scenario import KIND, Failover, is_fai
 from consensus_bench.experiments.upgrades.releases import default_values
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.inputs.workloads.sources import with_default_clients
+from consensus_bench.live.etcd._disk import check_can_stall
 from consensus_bench.live.etcd.binary import ETCD, MODEL, Binary, find_etcd, option_flags
 from consensus_bench.live.faults import check_supported
+from consensus_bench.simulation.faults.kinds import StallingDisk
 from consensus_bench.topology.closed_forms import ROUTES
 
 MAX_VALUE_BYTES: Final = 1 << 20
@@ -68,7 +71,8 @@ def prepare_live(
         data = _without_roles(merged(_with_etcd_timeouts(file, given, list(etcd)), changes))
         data["protocols"] = [f"{etcd_labels[entry]}={MODEL}" if entry in etcd_labels else entry for entry in given]
     data |= {"load_rates": [], "conflict_levels": [], "jobs": data.get("jobs") or 1}
-    data["route"] = _route(data.get("route"), only_etcd=bool(given) and len(etcd_labels) == len(given))
+    only_etcd = bool(given) and len(etcd_labels) == len(given)
+    data["route"] = _route(data.get("route"), only_etcd)
     data = {"name": "live", "seeds": 1, **data}
     if is_failover(file) or changes.keys() & {"faults", "at", "restart_after"}:
         setup = prepare_failover(_with_fault_time(data), where)
@@ -77,12 +81,16 @@ def prepare_live(
             data["workload"] = with_default_clients(data.get("workload", {}), CLIENTS)
         timeouts = {name: data.pop(name) for name in _TIMEOUTS if name in data}
         setup = prepare(make_scenario(merged(data, {"options": {"*": timeouts}}), where), where)
-    check_supported((*setup.scenario.faults, *getattr(setup.scenario, "background", ())))
+    faults = (*setup.scenario.faults, *getattr(setup.scenario, "background", ()))
+    check_supported(faults, only_etcd)
+    if any(isinstance(fault, StallingDisk) for fault in faults):
+        check_can_stall(next(iter(etcd.values())))
     if setup.scenario.workload.size > MAX_VALUE_BYTES:
         raise ConfigError(f"size = {setup.scenario.workload.size}: live runs take values of at most 1MB")
     for entry in setup.entries:
         if entry.label in etcd:
-            option_flags(entry.options, len(setup.sites))
+            for member in range(len(setup.sites)):
+                option_flags(entry.options, len(setup.sites), member)
     return LiveSetup(setup, tuple(given) or setup.scenario.protocols, etcd, data.get("limits", []), etcd_path)
 
 
@@ -136,10 +144,12 @@ def _with_etcd_timeouts(file: Mapping[str, Any], running: list[str], labels: lis
     protocols, Raft's take precedence. ``running`` lists all protocols to run, and ``labels`` the etcd entries. The
     options of the file's protocols that are not in ``running`` are dropped.
     """
-    options = dict(file.get("options", {}))
+    options = {label: flattened(label, table) for label, table in file.get("options", {}).items()}
     specs = {label or spec: spec for label, spec in map(split_entry, _protocols(file))}
     tables = [options[name] for name in sorted(options, key=lambda name: "raft" not in (specs.get(name) or name))]
-    timeouts = {name: table[name] for table in reversed(tables) for name in _TIMEOUTS if name in table}
+    timeouts: dict[str, Any] = {}
+    for table in reversed(tables):
+        timeouts |= {name: table[name] for name in (*_TIMEOUTS, BY_REPLICA) if name in table} | by_site(table)
     for label in (label for label in labels if label not in specs):
         match timeouts.get("election_timeout_ms"):
             case [int() | float() as low, high] if high != 2 * low:

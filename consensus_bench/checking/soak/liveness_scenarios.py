@@ -152,7 +152,7 @@ class _ScenarioBuilder:
         options = self.options | {"election_timeout_ms": (low, high), "heartbeat_ms": low / 4, "retry_ms": low}
         options |= draw_timeouts(self.protocol, self.base.seeds[0], len(self.sites), (low, high))
         if "election_timeout_ms" in required | self.fixed.options:  # the scenario's limits assume one timeout
-            options["replica_timeouts_ms"] = []
+            options["replica_timeouts_ms"] = ()
         options |= {"reads": self.random.choice(read_modes(self.protocol))} | required | self.fixed.options
         if options["reads"] == "lease" and not self.fixed.options.keys() & {"reads", "check_quorum", "heartbeat_ms"}:
             options["check_quorum"] = True

@@ -42,7 +42,7 @@ def draw_timeouts(protocol: type[Replica], seed: int, size: int, timeout_ms: Seq
         return {}
     random = plain_stream(seed, "soak", "timeouts")
     factors = [random.choice(_TIMEOUT_FACTORS) for _ in range(size)] if random.random() < _UNEQUAL else []
-    return {"replica_timeouts_ms": [factor * limit for factor in factors for limit in timeout_ms]}
+    return {"replica_timeouts_ms": tuple(factor * limit for factor in factors for limit in timeout_ms)}
 
 
 def _drawn(random: Random, timing: Timing) -> dict[str, Any]:

@@ -381,7 +381,7 @@ def _with_fixed(drawn: dict[str, Any], fixed: dict[str, Any], size: int) -> dict
         adjust(batch_size=max(1, min(int(options["batch_size"]), int(options["window"]))))
         adjust(window=max(int(options["window"]), int(options["batch_size"])))
     if "election_timeout_ms" in fixed:
-        adjust(replica_timeouts_ms=[])
+        adjust(replica_timeouts_ms=())
     fit_roles(options, fixed, size)
     voters = size - len(replicas_in(options, "learners"))
     for one, other in (("phase1_quorum", "phase2_quorum"), ("phase2_quorum", "phase1_quorum")):

@@ -196,9 +196,10 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
     if len(sites) < MIN_REPLICAS:
         raise ConfigError(f"sites = {','.join(sites)}: too few replicas; tolerating a failure requires {MIN_REPLICAS}")
     size = len(sites)
-    named = resolve_roles(scenario, topology.select(sites, client_sites), sites)
+    located = topology.select(sites, client_sites)
+    named = resolve_roles(scenario, located, sites)
     scenario = msgspec.structs.replace(scenario, protocols=tuple(_with_labels(scenario.protocols)))
-    entries = tuple(_entries(scenario, topology, sites, named))
+    entries = tuple(_entries(scenario, located, sites, named))
     roles = combined([named, *(roles_in(entry.protocol, entry.all_options(size)) for entry in entries)])
     if not users:
         client_sites = default_client_sites(scenario.workload, tuple(sites[r] for r in roles.serving(range(size))))

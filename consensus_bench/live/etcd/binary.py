@@ -15,7 +15,7 @@ from consensus_bench.contract.registry import find_protocol, make_options
 ETCD: Final = "etcd"
 MODEL: Final = "raft-etcd"
 """The simulated counterpart of etcd."""
-OPTIONS: Final = ("heartbeat_ms", "election_timeout_ms", "pre_vote")
+OPTIONS: Final = ("heartbeat_ms", "election_timeout_ms", "replica_timeouts_ms", "pre_vote")
 _INSTALL: Final = "install it (`apt install etcd-server` or `conda install -c conda-forge etcd`) or give --etcd PATH"
 _MAX_ELECTION_MS: Final = 50_000
 
@@ -51,14 +51,14 @@ def environment() -> dict[str, str]:
     }
 
 
-def option_flags(given: Mapping[str, Any], size: int) -> dict[str, Any]:
-    """Return etcd's flags for options of ``raft-etcd``. Raise ``ConfigError`` if etcd cannot honour them."""
+def option_flags(given: Mapping[str, Any], size: int, member: int = 0) -> dict[str, Any]:
+    """Return a member's flags for options of ``raft-etcd``. Raise ``ConfigError`` if etcd cannot honour them."""
     model = find_protocol(MODEL)
     options: Any = make_options(model, dict(given), size)
     for name in given:
         if name not in OPTIONS and getattr(options, name) != getattr(model.options_type(), name):
             raise ConfigError(f"option '{name}' cannot be set for etcd: choose from {', '.join(OPTIONS)}")
-    heartbeat, (low, high) = options.heartbeat_ms, options.election_timeout_ms
+    heartbeat, (low, high) = options.heartbeat_ms, options._of_replica(member).election_timeout_ms
     if heartbeat % 1 or low % 1:
         raise ConfigError("etcd takes heartbeat_ms and election_timeout_ms in whole milliseconds")
     if high != 2 * low:

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Sequence
+import socket
+from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from subprocess import DEVNULL, Popen
 from time import monotonic_ns
@@ -19,6 +20,7 @@ import msgspec
 from consensus_bench.contract import Command, ConfigError
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.live.cluster import LiveCluster
+from consensus_bench.live.etcd._disk import StallableDisk, filtered
 from consensus_bench.live.etcd.binary import Binary, environment, option_flags
 from consensus_bench.live.etcd.gateway import MAX_CONNECTIONS, Gateway, RequestFailed
 from consensus_bench.live.etcd.proxy import ProxyConnection
@@ -26,6 +28,7 @@ from consensus_bench.live.etcd.timestamps import TimestampedSocket
 from consensus_bench.live.sandbox import Sandbox
 from consensus_bench.live.timing import until
 from consensus_bench.live.wire import LOOPBACK, Note, Response
+from consensus_bench.simulation.faults.kinds import StallingDisk
 from consensus_bench.simulation.randomness import plain_stream
 from consensus_bench.simulation.world import Settings
 
@@ -61,8 +64,11 @@ class EtcdCluster(LiveCluster):
         self._gateways = [Gateway(sandbox.reserve_port()) for _ in self.members]
         self._ids: dict[int, str] = {}
         self._exit_causes: dict[int, str] = {}
+        may_stall = any(isinstance(fault, StallingDisk) for fault in settings.faults)
+        self._disks = [StallableDisk() for _ in self.members] if may_stall else []
+        self._own_flags = [option_flags(settings.options, len(self.members), member) for member in self.members]
+        self._timeout_s = max(flags["election-timeout"] for flags in self._own_flags) / 1000
         self._flags = {
-            **option_flags(settings.options, len(self.members)),
             "initial-cluster": ",".join(f"member{member}={url}" for member, url in enumerate(self._urls)),
             "initial-cluster-token": secrets.token_hex(8),
             "logger": "zap",
@@ -80,7 +86,7 @@ class EtcdCluster(LiveCluster):
         wanted = self.settings.first_leader
         while wanted is not None and (leader := self.elections[-1][1]) != wanted:
             with suppress(RequestFailed, TimeoutError):
-                async with asyncio.timeout(2 * self._flags["election-timeout"] / 1000):
+                async with asyncio.timeout(2 * self._timeout_s):
                     await self._gateways[leader].call("maintenance/transfer-leadership", targetID=self._ids[wanted])
             await asyncio.sleep(_RETRY_S)
         await asyncio.gather(*map(self._await_leader, self._gateways))
@@ -88,7 +94,7 @@ class EtcdCluster(LiveCluster):
             # The leader runs CheckQuorum once per election timeout. Sleep for a random fraction of that period, so that
             # the time from the fault to the next check varies between trials.
             phase = plain_stream(self.settings.seed, "phase").random()
-            await asyncio.sleep(phase * self._flags["election-timeout"] / 1000)
+            await asyncio.sleep(phase * self._timeout_s)
         self.clock.epoch_ns = monotonic_ns()
         self.elections, self.suspicions = [(0, self.elections[-1][1])], []
         self.facts.clear()
@@ -124,7 +130,9 @@ class EtcdCluster(LiveCluster):
             self.tasks.spawn(ProxyConnection(self.clock, routes).relay(peer, self._peer_ports[member]))
 
     def launch(self, member: int) -> None:
-        flags = self._flags | {
+        flags = {
+            **self._flags,
+            **self._own_flags[member],
             "name": f"member{member}",
             "data-dir": self.sandbox.directory / f"member{member}",
             "listen-peer-urls": _url(self._peer_ports[member]),
@@ -134,8 +142,21 @@ class EtcdCluster(LiveCluster):
         }
         self._exit_causes.pop(member, None)
         command = [self._binary.path, *(f"--{name}={value}" for name, value in flags.items())]
-        process = self.processes[member] = self.sandbox.spawn(command, stdin=DEVNULL, env=environment())
+        process = self.processes[member] = self._spawn(member, command)
         self.tasks.spawn(self._supervise(member, process))
+
+    def _spawn(self, member: int, command: list[str]) -> Popen[bytes]:
+        if not self._disks:
+            return self.sandbox.spawn(command, stdin=DEVNULL, env=environment())
+        ours, theirs = socket.socketpair()
+        self.tasks.spawn(self._disks[member].serve(self.sandbox.enter_context(ours)))
+        with theirs:
+            command = filtered(command, theirs)
+            return self.sandbox.spawn(command, stdin=DEVNULL, env=environment(), pass_fds=[theirs.fileno()])
+
+    def stall_disk(self, member: int) -> Callable[[], None]:
+        self._disks[member].stall()
+        return self._disks[member].end_stall
 
     async def _supervise(self, member: int, process: Popen[bytes]) -> None:
         joining = self.tasks.spawn(self._await_serving(member))

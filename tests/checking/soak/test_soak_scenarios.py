@@ -156,7 +156,7 @@ def test_drawn_options_are_compatible_with_fixed_ones(protocol: str) -> None:
 def test_drawn_options_are_valid_with_any_one_of_them_fixed(protocol):
     found = find_protocol(protocol)
     drawn = [next(iter(scenarios.draw(protocol, seed, Fixed(5)).options.values())) for seed in range(1, 25)]
-    timing = ("heartbeat_ms", "election_timeout_ms", "retry_ms")
+    timing = ("heartbeat_ms", "election_timeout_ms", "replica_timeouts_ms", "retry_ms")
     for name, value in {pair for options in drawn for pair in options.items() if pair[0] not in timing}:
         for seed in range(1, 13):
             (options,) = scenarios.draw(protocol, seed, Fixed(5, {name: value})).options.values()

@@ -95,13 +95,13 @@ def test_slowed_machines_scale_every_timeout():
 
 @pytest.mark.slow
 def test_failover_counts_the_new_leaders_by_site(tmp_path):
-    options = {"far": by_site(us_west_2=[8000, 16000]), "near": by_site(us_west_2=[300, 600])}
+    options = {"far": by_site(us_west_2=[3000, 300_000]), "near": by_site(us_west_2=[300, 600])}
     data = scenario(options, ["far=raft", "near=raft"]) | {"leader": SITES[0], "workload": {"rate": 5}}
     data["options"]["near"]["sites"]["us-east-1b"] = {"election_timeout_ms": [700, 3000]}
     data["options"]["near"] |= {"pre_vote": False, "check_quorum": False}
-    run_failover(prepare_failover(data | {"seeds": 2, "jobs": 1, "out": str(tmp_path)}))
+    run_failover(prepare_failover(data | {"seeds": 2, "duration": 14, "jobs": 1, "out": str(tmp_path)}))
     run = FailoverResults(tmp_path)
     counts = [row[1:] for row in fault_table(run, "crash-leader").rows if row[0].startswith("New leader in")]
     assert counts == [["0 of 2", "0 of 2"], ["2 of 2", "0 of 2"], ["0 of 2", "2 of 2"]]
     far = run.failover[run.failover["protocol"] == "far"]
-    assert far["elect_ms"].min() > 7900  # the distant member withholds its vote
+    assert far["elect_ms"].min() > 2900  # the distant member withholds its vote
