@@ -143,7 +143,7 @@ class _Planner:
         moving_s = self._two_elections_s if len(setup.preferred_leaders) > 1 else 0
         after_s = usual_s = self._outage_s + moving_s + client_timeout_ms / 1000 + 1
         ends_early = not (setup.witnesses or setup.preferred_leaders)
-        if scenario.method > 1 and (ends_early or self._options.election_timeout_ms[1] > USUAL_ELECTION_MS):
+        if scenario.method > 1 and (ends_early or self._options._longest_timeout_ms() > USUAL_ELECTION_MS):
             after_s += (_PROBED_OUTAGES - 1) * self._outage_s
         after_s = self._limited(after_s, client_timeout_ms)
         at_s = self._crash_s(seed, BEFORE_S)
@@ -173,7 +173,7 @@ class _Planner:
         return replace(run, settings=replace(run.settings, client_timeout_ms=client_timeout_ms, drain_s=self._outage_s))
 
     def _limited(self, after_s: float, client_timeout_ms: float = 0.0) -> float:
-        is_endless = max(client_timeout_ms, self._options.election_timeout_ms[1]) > DISABLED_MS
+        is_endless = max(client_timeout_ms, self._options._longest_timeout_ms()) > DISABLED_MS
         return min(after_s, MAX_AFTER_S) if is_endless or self._setup.scenario.method == 1 else after_s
 
     def _crash_s(self, seed: int, before_s: float) -> float:

@@ -10,6 +10,7 @@ import msgspec
 
 from consensus_bench.contract import ConfigError, Options
 from consensus_bench.contract.registry import _parsed, find_protocol, parse_options, split_entry
+from consensus_bench.experiments.config._site_timeouts import BY_REPLICA, by_site
 
 USUAL_ELECTION_MS: Final = Options().election_timeout_ms[1]
 DISABLED_MS: Final = 600_000
@@ -34,9 +35,9 @@ def _excess(timeout_ms: float, usual_ms: float) -> float:
 
 def _longest_elections_ms(protocols: Iterable[str], options: Mapping[str, Mapping[str, Any]]) -> Iterator[float]:
     for table in options.values():
-        given = _parsed(table.get("election_timeout_ms"), is_list=False)
-        with suppress(msgspec.ValidationError):
-            yield msgspec.convert(given, tuple[float, float], strict=False)[1]
+        for given in (table.get("election_timeout_ms"), table.get(BY_REPLICA), *by_site(table).values()):
+            with suppress(msgspec.ValidationError):
+                yield from msgspec.convert(_parsed(given, is_list=False), tuple[float, ...], strict=False)[1::2]
     for entry in protocols:
         with suppress(ConfigError):
             yield parse_options(find_protocol(split_entry(entry)[1]), {}).election_timeout_ms[1]

@@ -20,8 +20,8 @@ from consensus_bench.contract.registry import named_in
 from consensus_bench.experiments.config import conditions, flag_values
 from consensus_bench.experiments.config import shared_settings as shared
 from consensus_bench.experiments.config._saved_inputs import with_former_inputs
-from consensus_bench.experiments.config._trial_length import extra_s
 from consensus_bench.experiments.config._site_timeouts import flattened
+from consensus_bench.experiments.config._trial_length import extra_s
 from consensus_bench.experiments.config.fields import Config, Setting, as_text
 from consensus_bench.experiments.config.profile_tables import inlined, overridden, parse_profile, resolved
 from consensus_bench.experiments.config.setting_names import expand_shorthands

@@ -88,6 +88,13 @@ def test_a_lease_is_limited_by_the_shortest_timeout_in_ticks():
     assert (replica.election_ns[0], replica.reads.lease_ns) == (2_400_000_000, 900_000_000)
 
 
+def test_trials_last_as_long_as_the_longest_timeout_needs():
+    def duration(options):
+        return prepare_failover(scenario({"raft": options})).scenario.duration
+
+    assert duration(by_site(us_west_2=LONG)) == duration({"election_timeout_ms": LONG}) > duration({})
+
+
 def test_slowed_machines_scale_every_timeout():
     options = EtcdOptions(replica_timeouts_ms=(*USUAL, *USUAL, *LONG))
     assert longer_timers(options, 2)["replica_timeouts_ms"] == [2000, 4000, 2000, 4000, 5000, 10000]
