@@ -5,15 +5,23 @@ from __future__ import annotations
 import math
 import re
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final
+
+from msgspec.structs import replace
 
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.config.flag_values import listed, names
 from consensus_bench.experiments.config.scenario import MIN_REPLICAS
 from consensus_bench.experiments.metrics.by_kind import check_kind
+from consensus_bench.experiments.placement._conditions import slowest_member
+from consensus_bench.experiments.placement.settings import Planning
 from consensus_bench.experiments.placement.steady_state import LIMITED
+from consensus_bench.experiments.placement.system_settings import _SYSTEMS
 from consensus_bench.experiments.runs.limits import Limit, parse_limits
+from consensus_bench.inputs.disks.measurement import Measurement
+from consensus_bench.inputs.notices import note_reading
+from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import majority
@@ -76,6 +84,28 @@ def protocols(given: Sequence[str], demand: Demand) -> list[str]:
         if not found:
             raise ConfigError("--read-by quorum: Raft does not support quorum reads")
     return found
+
+
+def _with_system(given: Planning, named: Collection[str], measurement: Measurement | None) -> Planning:
+    """Apply what the system implies, apart from the ``named`` settings. A scrape of etcd implies that system."""
+    has_other_protocols = bool({"protocol", "protocols"} & {*named}) and given.protocols != ("raft-etcd",)
+    if not given.system and measurement and measurement.metric.startswith("etcd_") and not has_other_protocols:
+        given = replace(given, system="etcd")
+    if given.system and given.read_percent and "read_by" not in named:
+        given = replace(given, read_by=_SYSTEMS[given.system].read_by)
+    if given.system == "etcd" and given.read_percent and given.read_by == "index":
+        given = replace(given, follower_reads=True)
+    return given
+
+
+def _profile(topology: Topology, profile: Profile) -> Profile:
+    """Check the sites of ``profile``, and resolve the disks of a measured cluster's members."""
+    member, profile = slowest_member(profile)
+    if member:
+        note_reading(profile.name, f"the simulations give every replica the disk of the slowest member, {member}")
+    for site in dict.fromkeys(row[0] for row in profile.sites or ()):
+        regions(topology, f"profile.sites.{site}", [site])
+    return profile
 
 
 def limits(given: Sequence[str], protocols: Sequence[str], demand: Demand) -> list[Limit]:

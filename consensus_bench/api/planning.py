@@ -21,20 +21,23 @@ from consensus_bench.contract.output import check_output, images, writing
 from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.config._contradictions import warn_of_contradictions, with_lower_rtts
 from consensus_bench.experiments.config.ignored import ignored_fields, warn_of
+from consensus_bench.experiments.config.profile_tables import _with_measurement
 from consensus_bench.experiments.config.scenario import MIN_REPLICAS, merged, scenario_toml
-from consensus_bench.experiments.placement.results import Plan, Validation
+from consensus_bench.experiments.placement.results import _DEFAULT_RATE, Plan, Validation
 from consensus_bench.experiments.placement.role_effects import role_effects
 from consensus_bench.experiments.placement.settings import Planning
 from consensus_bench.experiments.placement.simulate import scenario_of, tune_timeouts, validate
 from consensus_bench.experiments.placement.steady_state import (
+    _tail_latency,
     closed_form_verdicts,
     latency_limit,
     simulated_verdicts,
     steady_state,
 )
-from consensus_bench.experiments.placement.system_downtime import system_downtimes
+from consensus_bench.experiments.placement.system_downtime import _worst_region_loss, system_downtimes
+from consensus_bench.experiments.placement.system_settings import _SYSTEMS
 from consensus_bench.experiments.placement.timeouts import max_rtt_for, timeouts_for
-from consensus_bench.experiments.placement.traffic import traffic_of
+from consensus_bench.experiments.placement.traffic import _monthly_traffic, traffic_of
 from consensus_bench.experiments.runs.limits import Limit, LimitVerdict
 from consensus_bench.experiments.runs.pool import reusing_workers
 from consensus_bench.experiments.runs.runner import Progress, cores
@@ -42,12 +45,13 @@ from consensus_bench.report.common.folder import Analysis, Charts
 from consensus_bench.report.common.page import Section, collapsed, section_html
 from consensus_bench.report.common.style import displayable, svg
 from consensus_bench.report.placement import text
+from consensus_bench.report.placement._system import system_sections
 from consensus_bench.report.placement.answer import _advice
 from consensus_bench.report.placement.interactive_map import _draw_map, draw_plan, plan_figure, write_planner
 from consensus_bench.report.placement.names import deployment_name
 from consensus_bench.topology import load_topology
 from consensus_bench.topology.matrix import ZONE_RTT_MS
-from consensus_bench.topology.placement import LEADERLESS, Demand, Deployment, Placement, Search
+from consensus_bench.topology.placement import LEADER_BASED, LEADERLESS, Demand, Deployment, Placement, Search
 from consensus_bench.topology.prices import load_prices
 
 if TYPE_CHECKING:
@@ -56,6 +60,7 @@ if TYPE_CHECKING:
 
 RAFT_PLAN: Final = "plan-raft.toml"
 """The scenario file of the best Raft deployment. It is written even if Raft is not among the compared protocols."""
+_SYSTEM_PLANS: Final = {system: f"plan-{system}.toml" for system in _SYSTEMS}
 _NO_ROLES_REASON: Final = "all its replicas vote and order commands, so it has no witnesses or learners"
 
 
@@ -79,7 +84,7 @@ class PlanResult(msgspec.Struct, Analysis, frozen=True):
     @property
     def scenario(self) -> Path:
         """The scenario file of the recommended deployment, for ``compare`` and ``failover``."""
-        return self.folder / "plan.toml"
+        return self.folder / _SYSTEM_PLANS.get(self.plan.system, "plan.toml")
 
     @property
     def violations(self) -> list[str]:
@@ -137,7 +142,7 @@ class PlanResult(msgspec.Struct, Analysis, frozen=True):
         return f"PlanResult in {self.folder}: {_advice(self.plan, self.plan.deployable_first[0])}"
 
     def _repr_html_(self) -> str:
-        ranking, details = text.latency_section(self.plan), text.details(self.plan)
+        ranking, details = text.latency_section(self.plan), _sections(self.plan)
         figure = plan_figure(self.plan.topology, self.demand, first := self.plan.deployable_first[0])
         section = Section("plan", "", figures=[("map", "")], result=_advice(self.plan, first))
         section.headline = [msgspec.structs.replace(table, caption=ranking.title) for table in ranking.tables]
@@ -171,6 +176,8 @@ def plan(
 def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Callable[[Plan], None]) -> PlanResult:
     """Call ``on_ranked`` with the ranking, before any simulation."""
     given = configured(Planning, keywords)
+    profile, measurement = _with_measurement(given.profile)
+    given = inputs._with_system(given, [name for name, value in keywords.items() if value is not None], measurement)
     matrix = load_topology(given.topology, ZONE_RTT_MS if given.zone_rtt_ms is None else given.zone_rtt_ms, given.table)
     demand = Demand(
         users=inputs.users(matrix, given.users),
@@ -189,7 +196,12 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
     if excluded == protocols:
         raise ConfigError(f"--protocols {excluded[0]}: {_NO_ROLES_REASON}")
     protocols = [name for name in protocols if name not in excluded]
-    limits = inputs.limits(given.limits, protocols, demand)
+    own = inputs.protocols([_SYSTEMS[given.system].protocol], demand) if given.system else protocols
+    searched = list(dict.fromkeys([*protocols, *own]))
+    limits = inputs.limits(given.limits, searched, demand)
+    if given.system:  # its preset replaces the other protocols with a leader
+        limits = [each._replace(protocol=own[0]) if each.protocol in LEADER_BASED else each for each in limits]
+    profile = inputs._profile(matrix, profile)
     leader = None if given.leader is None else inputs.leader(matrix, given.leader, protocols)
     most = inputs.cluster_sizes(given.replicas, sys.maxsize)[-1]
     clients = list(demand.users)
@@ -201,7 +213,7 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
     price_list = load_prices(matrix, None if given.prices is None else Path(given.prices))
     max_rtt_ms = math.inf if given.outage is None else max_rtt_for(1000 * given.outage)
     folder = Path(given.out or "results/runs/plan")
-    check_output(folder, "plan.toml", RAFT_PLAN, "plan.json", "plan.html", *images("map"))
+    check_output(folder, "plan.toml", RAFT_PLAN, *_SYSTEM_PLANS.values(), "plan.json", "plan.html", *images("map"))
 
     matrix = matrix.narrowed([*demand.users, *candidates, *roles.named, *roles.choices, *(today or ())])
     loss = None if given.survive == "none" else given.survive
@@ -221,8 +233,11 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
                 advance=advance,
             )
 
-    found = search(placement, protocols, max_rtt_ms, "ranking the deployments")
-    raft = leader_based = next((each for each in found.best if each.leader is not None), None)
+    everything = search(placement, searched, max_rtt_ms, "ranking the deployments")
+    found, requested = everything._of(own), everything._of(protocols)
+    leader_based = next((each for each in found.best if each.leader is not None), None)
+    raft = next((each for each in requested.best if each.leader is not None), None)
+    tuned = raft or leader_based
     raft_demand = msgspec.structs.replace(demand, read_by="log") if given.read_by == "quorum" else demand
     if raft is None or not any(name.startswith("raft") for name in raft.protocols):
         for_raft = Placement(matrix, raft_demand, objective, loss, placement.limits)
@@ -239,7 +254,7 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
         found=found,
         rows=sorted(rows, key=lambda each: each.protocols != best.protocols),
         sizes=sizes,
-        today=None if today is None else placement.with_best_leader(protocols, today),
+        today=None if today is None else placement.with_best_leader(own, today),
         led=leader_based,
         prices=price_list,
         timeouts=None if leader_based is None else timeouts_for(matrix, leader_based.voters),
@@ -250,12 +265,21 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
         per_kind_ms={kind: placement.by_site_ms(best, kind) for kind in kinds if demand.reads},
         calculated_limits=closed_form_verdicts(placement, best, limits),
         not_applicable=dict.fromkeys(excluded, _NO_ROLES_REASON),
+        led_per_kind_ms={
+            kind: placement.by_site_ms(leader_based, kind) for kind in kinds if demand.reads and leader_based
+        },
+        rate=given.rate or _DEFAULT_RATE,
+        profile=profile,
+        stalls=measurement.stalls if measurement else (),
+        max_outage_s=given.outage,
+        system=given.system,
+        leaderless=next((each for each in everything.best if each.leader is None and given.system), None),
     )
     on_ranked(ranked)
     relevant = [raft, *(deployment for deployment, _ in ranked.shown)]
     if lowered := with_lower_rtts(matrix):  # a round trip that is too high may have kept a better deployment out
         otherwise = Placement(lowered, demand, objective, loss, placement.limits)
-        relevant += search(otherwise, protocols, max_rtt_ms, "checking the doubtful round trips").choices(1)
+        relevant += search(otherwise, own, max_rtt_ms, "checking the doubtful round trips").choices(1)
     doubts = (text for each in relevant for text in warn_of_contradictions(matrix, each.replicas, list(demand.users)))
     warnings = tuple(dict.fromkeys([*matrix.warnings, *doubts]))
     ranked = msgspec.structs.replace(ranked, topology=msgspec.structs.replace(matrix, warnings=warnings))
@@ -264,31 +288,43 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
         ranked = msgspec.structs.replace(ranked, role_effects=effects)
     if not given.no_proof:
         with reusing_workers(), progress_or_default(progress) as on_progress:
-            ranked = _with_steady_state(_simulated(ranked, demand, on_progress, given.jobs), placement, limits)
-            if leader_based is not None:
-                downtimes = system_downtimes(matrix, leader_based, ranked.settings, on_progress, given.jobs)
-                ranked = msgspec.structs.replace(ranked, system_downtimes=downtimes)
-    scenarios = {"plan.toml": _scenario(ranked, demand, best), RAFT_PLAN: _scenario(ranked, raft_demand, raft)}
+            ranked = _with_steady_state(_simulated(ranked, demand, tuned, on_progress, given.jobs), placement, limits)
+            ranked = _with_systems(ranked, placement, on_progress, given.jobs)
+        if given.rate and given.system != "cockroachdb":
+            month = _monthly_traffic(matrix, demand, ranked.deployable_first[0], given.size, given.rate)
+            ranked = msgspec.structs.replace(ranked, monthly_traffic=month)
+    scenarios = {
+        "plan.toml": _scenario(ranked, demand, requested.best[0]),
+        RAFT_PLAN: _scenario(ranked, raft_demand, raft),
+    }
+    if given.system:
+        scenarios[_SYSTEM_PLANS[given.system]] = _scenario(ranked, demand, best, rate=ranked.rate)
     _write(ranked, demand, scenarios, folder)
     return PlanResult(folder, ranked, demand, unmeasured)
 
 
-def _simulated(plan: Plan, demand: Demand, progress: Progress, jobs: int) -> Plan:
-    """Add simulated latency, downtime, elections and traffic to ``plan``."""
+def _simulated(plan: Plan, demand: Demand, tuned: Deployment | None, progress: Progress, jobs: int) -> Plan:
+    """Add simulated latency, downtime and traffic to ``plan``, and the elections of ``tuned``."""
     topology, rows = plan.topology, plan.rows
     current = [] if plan.today is None or len(plan.today.replicas) < MIN_REPLICAS else [plan.today]
-    elections = None if plan.led is None else tune_timeouts(topology, demand, plan.led)
-    # If the best deployment needs longer timeouts, lengthen those of the others too, so that downtimes are comparable.
-    factor = elections.timeouts.heartbeat_ms / plan.timeouts.heartbeat_ms if elections and plan.timeouts else 1
-    validations = validate(topology, demand, [*rows, *current], progress, factor, jobs, plan.client_timeout_ms)
+    elections = None if tuned is None else tune_timeouts(topology, demand, tuned)
+    plan = msgspec.structs.replace(plan, elections=elections, timeouts=elections and elections.timeouts)
+    validations = validate(
+        topology,
+        demand,
+        [*rows, *current],
+        progress,
+        plan._timeout_factor,
+        jobs,
+        plan.client_timeout_ms,
+        plan._conditions_of,
+    )
     best = [next(row for row in rows if row.protocols == kind) for kind in dict.fromkeys(row.protocols for row in rows)]
     placements = [(set(row.replicas), row.leader) for row in best]
     best += [row for row in current if (set(row.replicas), row.leader) not in placements]
     return msgspec.structs.replace(
         plan,
         validations=validations,
-        elections=elections,
-        timeouts=elections and elections.timeouts,
         traffic=[each for row in best for each in traffic_of(topology, demand, row, plan.value_bytes)],
     )
 
@@ -296,38 +332,66 @@ def _simulated(plan: Plan, demand: Demand, progress: Progress, jobs: int) -> Pla
 def _with_steady_state(plan: Plan, placement: Placement, limits: Sequence[Limit]) -> Plan:
     """Add the simulated latency of reads and of writes, and the simulated verdicts on ``limits``."""
     validations = [
-        _by_kind(placement, each, validation) if placement.demand.reads else validation
+        _by_kind(plan, placement, each, validation) if placement.demand.reads else validation
         for each, validation in plan.shown
         if validation is not None
     ]
-    verdicts, violated = simulated_verdicts(placement, plan.rows[0], limits)
+    verdicts, violated = simulated_verdicts(placement, plan.rows[0], limits, **_changes(plan, plan.rows[0]))
     validations[0] = msgspec.structs.replace(validations[0], violated=(*validations[0].violated, *violated))
     return msgspec.structs.replace(plan, validations=validations, simulated_limits=verdicts)
 
 
-def _by_kind(placement: Placement, deployment: Deployment, validation: Validation) -> Validation:
+def _with_systems(plan: Plan, placement: Placement, progress: Progress, jobs: int) -> Plan:
+    """Add each system's downtime after a leader crash, and the tail latency and worst region loss of the user's own."""
+    if plan.led is None:
+        return plan
+    downtimes = system_downtimes(plan.topology, plan.led, plan.settings, progress, jobs, plan.profile)
+    plan = msgspec.structs.replace(plan, system_downtimes=downtimes)
+    if (own := plan.own_settings) is None or own.downtime is None:
+        return plan
+    best = plan.rows[0]
+    loss = _worst_region_loss(plan.topology, best, plan._conditions_of(best), own.downtime, progress, jobs)
+    p99_ms, violated = _tail_latency(placement, best, plan.rate, plan.value_bytes, **_changes(plan, best))
+    first, *others = plan.validations
+    first = msgspec.structs.replace(
+        first, violated=(*first.violated, *violated, *(loss[1].violated if loss[1] else ()))
+    )
+    return msgspec.structs.replace(plan, region_loss=loss, p99_ms=p99_ms, validations=[first, *others])
+
+
+def _changes(plan: Plan, deployment: Deployment) -> dict[str, Any]:
+    return plan._conditions_of(deployment).changes(plan.topology, deployment)
+
+
+def _by_kind(plan: Plan, placement: Placement, deployment: Deployment, validation: Validation) -> Validation:
     """Measure reads and writes apart. Their mean uses the planned mix, which a short run only approximates."""
-    state, demand = steady_state(placement, deployment), placement.demand
+    state, demand = steady_state(placement, deployment, **_changes(plan, deployment)), placement.demand
     read_ms, write_ms = (state.mean_ms(kind, demand.users) for kind in ("read", "write"))
     mean_ms = demand.reads * (read_ms or 0.0) + (1 - demand.reads) * (write_ms or 0.0)
     violated = (*validation.violated, *state.violated)
     return msgspec.structs.replace(validation, mean_ms=mean_ms, read_ms=read_ms, write_ms=write_ms, violated=violated)
 
 
-def _scenario(plan: Plan, demand: Demand, deployment: Deployment) -> str:
+def _scenario(plan: Plan, demand: Demand, deployment: Deployment, **workload: float) -> str:
     same_replicas = plan.led is not None and plan.led.replicas == deployment.replicas
     scenario = scenario_of(plan.topology, demand, deployment, plan.timeouts if same_replicas else None)
     if plan.client_timeout_ms != Planning().client_timeout_ms:
         scenario["client_timeout_ms"] = plan.client_timeout_ms
-    return scenario_toml({"name": "plan", **merged(scenario, {"workload": {"size": plan.value_bytes}})})
+    changes = {"workload": {"size": plan.value_bytes, **workload}, **_changes(plan, deployment)}
+    return scenario_toml({"name": "plan", **merged(scenario, changes)})
+
+
+def _sections(plan: Plan) -> list[Section]:
+    return [*system_sections(plan), *text.details(plan)]
 
 
 def _write(plan: Plan, demand: Demand, scenarios: Mapping[str, str], folder: Path) -> None:
     topology, best = plan.topology, plan.found.best[0]
-    with writing(folder, obsolete=images("map")) as stage:
+    with writing(folder, obsolete=[*images("map"), *_SYSTEM_PLANS.values()]) as stage:
         for name, scenario in scenarios.items():
             (stage / name).write_text(scenario, encoding="utf-8")
         (stage / "plan.json").write_text(json.dumps(text.plan_as_data(plan), indent=1), encoding="utf-8")
         choices = plan.deployable_first
-        write_planner(topology, demand, choices, stage / "plan.html", plan.today, text.details(plan), plan.settings)
+        settings = sorted(plan.settings, key=lambda each: each.system.lower() != plan.system)
+        write_planner(topology, demand, choices, stage / "plan.html", plan.today, _sections(plan), settings)
         draw_plan(topology, demand, best, stage)

@@ -165,6 +165,9 @@ class ElectionsSettings(TypedDict, total=False):
 
 
 class PlanSettings(TypedDict, total=False):
+    system: Literal["etcd", "consul", "cockroachdb"]
+    profile: str | Path | Profile | Mapping[str, Any]
+    rate: float | None
     replicas: int | Sequence[int] | str | None
     topology: str | Path
     table: Mapping[str, str]

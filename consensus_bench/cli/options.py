@@ -63,7 +63,7 @@ class _Flag(click.Option):
         if setting.type is bool:
             details["is_flag"] = True
         elif setting.choices:
-            details["type"] = click.Choice(setting.choices)
+            details["type"] = click.Choice(setting.choices, case_sensitive=setting.key != "system")
         elif setting.key == "out":
             details["type"] = click.Path(file_okay=False)
         else:

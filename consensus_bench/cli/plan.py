@@ -22,27 +22,24 @@ MAX_LISTED_SITES = 10
 
 @click.command("plan", cls=Command)
 @flags_of(Planning)
-@click.option(
-    "--system",
-    type=click.Choice(("etcd", "consul", "cockroachdb"), case_sensitive=False),
-    help="Print the settings and the downtime of this system. plan.html and --json have all three.  "
-    "[default: etcd; consul if the only protocol is raft-hashicorp]",
-)
 @details_option
 @click.option("--json", "as_json", is_flag=True, help="Print the deployments as one JSON object.")
-def command(as_json: bool, system: str | None = None, details: bool = False, **flags: Any) -> None:
-    """Find the replica and leader placement with the lowest latency for your users.
+def command(as_json: bool, details: bool = False, **flags: Any) -> None:
+    """Find the replica and leader placement with the lowest latency for your users, and its timeouts.
 
-    Deployments are ranked by their latency, calculated in closed form from measured round-trip times. Without load,
-    jitter and hardware overhead, the simulator matches these values to 0.01 ms. The recommended timeouts, preferred
-    leaders, roles and read mode are translated into settings for etcd, Consul and CockroachDB.
+    If you run etcd, save a member's /metrics to a file and give it as --profile. You get a placement, etcd's flags and
+    a table of what each election timeout gains against the disk's stalls and costs after a crash.
 
-    The command writes plan.toml (the best deployment, as a scenario for `compare` and `failover`), plan-raft.toml (the
-    best Raft deployment, with its timeouts), plan.html (an interactive map) and map.png.
+    Deployments are ranked by their latency, calculated in closed form from measured round-trip times, and the best are
+    then simulated. Without --system, the ranking compares protocols.
+
+    The command writes plan.html (an interactive map), map.png, and scenarios for `compare` and `failover`: plan.toml
+    (the best deployment), plan-raft.toml (the best with Raft) and, with --system, one such as plan-etcd.toml.
 
     \b
+    consensus-bench plan --system etcd --users Virginia=5,Oregon=3 --profile metrics.txt
+    consensus-bench plan --system etcd --users Ohio --candidates Ohio --per-region 3
     consensus-bench plan --users Virginia=5,Frankfurt=3,Tokyo
-    consensus-bench plan --users Virginia,Ohio --system consul
     consensus-bench plan --users Frankfurt,Tokyo --replicas 3 --survive region --today eu-central-1,us-east-1,sa-east-1
     consensus-bench plan --users Virginia,Ohio --candidates Virginia,Ohio --witnesses best
     consensus-bench plan --users Virginia,Sydney --learners Sydney --read-percent 95 --read-by local
@@ -56,7 +53,7 @@ def command(as_json: bool, system: str | None = None, details: bool = False, **f
     if as_json:
         click.echo(json.dumps(result.to_dict(), indent=1))
     else:
-        _print(result, system, details)
+        _print(result, details)
     for each in result.limits:
         if each.verdict in ("exceeded", "inconclusive"):
             print_error(f"limit {each.verdict}: {each}")
@@ -78,23 +75,17 @@ def _print_early(ranked: Plan) -> None:
         _print_ranking(ranked, plain_console())
 
 
-def _print(result: PlanResult, system: str | None, details: bool) -> None:
+def _print(result: PlanResult, details: bool) -> None:
     from consensus_bench.api.planning import RAFT_PLAN
-    from consensus_bench.report.placement.answer import _print_advice, print_settings
+    from consensus_bench.report.placement._system import print_system
+    from consensus_bench.report.placement.answer import _print_advice
     from consensus_bench.report.placement.text import print_tables
 
     plan, console = result.plan, plain_console()
-    warnings = _warnings(result.unmeasured)
-    if system is not None and plan.led is None:
-        warnings.append("--system has no effect: these systems run Raft. Add raft to --protocols.")
-    if system is None:
-        system = "consul" if plan.led is not None and plan.led.protocols == ("raft-hashicorp",) else "etcd"
-    _print_advice(plan, warnings, console)
+    _print_advice(plan, _warnings(result.unmeasured), console)
     if details:
         print_tables(plan, console)
-    for each in plan.settings:
-        if each.system.lower() == system:
-            print_settings(each, console, details)
+    print_system(plan, console, details)
     is_raft = plan.led is not None and plan.led != result.best and plan.led.protocols != ("multi-paxos",)
     scenario = result.folder / RAFT_PLAN if is_raft else result.scenario
     click.echo(closing_lines(result.folder / "plan.html", f"compare {shlex.quote(str(scenario))}"))

@@ -151,6 +151,15 @@ class Search(msgspec.Struct, frozen=True):
             chosen += kept
         return chosen
 
+    def _of(self, protocols: Sequence[str]) -> Search:
+        """Return the result for some of the searched protocols."""
+
+        def narrowed(deployments: list[Deployment]) -> list[Deployment]:
+            own = [(each, tuple(name for name in each.protocols if name in protocols)) for each in deployments]
+            return [msgspec.structs.replace(each, protocols=names) for each, names in own if names]
+
+        return Search(narrowed(self.best), narrowed(self.front), self.considered, narrowed(self.by_size))
+
 
 _Found: TypeAlias = tuple[tuple[float, ...], list[str], int | None]
 """The scores of a deployment, its sites and the index of its leader."""

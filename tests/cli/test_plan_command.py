@@ -116,19 +116,21 @@ def test_the_settings_follow_the_protocol(tmp_path):
     args = ["--topology", write_table(tmp_path, NEAR), "--users", "a", "--protocols"]
     output = plan(tmp_path, *args, "raft-hashicorp")
     assert [name for name, setting in SETTING_OF.items() if setting in output] == ["Consul"]
-    assert "--system" in plan(tmp_path, *args, "epaxos", "--system", "consul")
+    assert SETTING_OF["Consul"] in plan(tmp_path, *args, "epaxos", "--system", "consul")
+    assert load_scenario(tmp_path / "plan.toml").protocols == ("epaxos",)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("system", ["etcd", "cockroachdb"])
-def test_the_output_fits_a_terminal_and_leads_with_raft(system, tmp_path, monkeypatch):
+def test_the_output_fits_a_terminal_and_leads_with_the_system(system, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("consensus_bench.cli.plan.plain_console", lambda: Console(width=80, markup=False))
     args = ["--users", USERS, "--candidates", f"{USERS},Ohio,London", "--today", "Frankfurt,Virginia,Tokyo"]
     lines = plan(Path("out"), *args, "--system", system).splitlines()
     assert len(lines) <= 24 and max(map(len, lines)) <= 80
     assert load_scenario(Path("out/plan.toml")).protocols == ("epaxos",)
-    assert "Raft" in lines[3] and lines[-1].endswith("plan-raft.toml")
+    assert system in lines[3].lower() and lines[-1].endswith(f"plan-{system}.toml")
+    assert sum("EPaxos" in line for line in lines) <= 1
     assert "Northern Virginia (us-east-1)" in Path("out/plan.json").read_text(encoding="utf-8")
 
 

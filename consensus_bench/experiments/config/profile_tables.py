@@ -67,6 +67,11 @@ def parse_profile(given: Any) -> str | Profile:
     return next((name for name in names if profile == find_profile(name)), profile)
 
 
+def _with_measurement(given: Any) -> tuple[Profile, Measurement | None]:
+    """Resolve ``given`` to a profile. If it names the measurement of a disk, also return that."""
+    return _from_file(given, Path()) if _is_path(given) else (find_profile(parse_profile(given)), None)
+
+
 def resolved(given: Any) -> dict[str, Any]:
     """The profile as a table of all costs, independent of files and defaults."""
     profile = find_profile(given if isinstance(given, Profile) else parse_profile(given))
@@ -161,8 +166,8 @@ def _is_path(given: Any) -> bool:
     return isinstance(given, Path) or (isinstance(given, str) and ("." in given or "/" in given))
 
 
-def _from_file(name: str | Path, folder: Path, for_site: bool = False) -> tuple[Profile, dict[str, Any] | None]:
-    """Read a profile. If the file is the measurement of a disk, also return the keys that it sets."""
+def _from_file(name: str | Path, folder: Path, for_site: bool = False) -> tuple[Profile, Measurement | None]:
+    """Read a profile. If the file is the measurement of a disk, also return that."""
     path, member = _located(str(name).removesuffix(UNCHECKED), folder)
     text = read_document(path, _EXPECTED, MAX_BYTES)
     try:
@@ -172,7 +177,7 @@ def _from_file(name: str | Path, folder: Path, for_site: bool = False) -> tuple[
             selected, keys = f"#{member}" if member else "", profile_keys(measurement)
             profile = _from_table({"name": path.name + selected, **keys})
             announce_measurement(f"{path}{selected}", measurement)
-            return profile, keys
+            return profile, measurement
     except ConfigError as error:
         raise ConfigError(f"{path}: {error}") from error
     try:
@@ -233,7 +238,7 @@ def _with_site_files(table: Mapping[str, Any], folder: Path) -> dict[str, Any]:
     flat = _flat(table)
     for key in [key for key in flat if key.startswith(_SITES) and key.endswith(".base") and _is_path(flat[key])]:
         profile, disk = _from_file(flat.pop(key), folder, for_site=True)
-        values = disk or _written({name: getattr(profile, name) for name in _MACHINE_KEYS})
+        values = profile_keys(disk) if disk else _written({name: getattr(profile, name) for name in _MACHINE_KEYS})
         flat = _merged({key.removesuffix("base") + name: value for name, value in values.items()}, flat)
     return flat
 

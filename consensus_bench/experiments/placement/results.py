@@ -10,10 +10,19 @@ import msgspec
 
 from consensus_bench.compat.structs import RenamedFields
 from consensus_bench.experiments.config.shared_settings import FAILOVER_TIMEOUT_MS
+from consensus_bench.experiments.placement._conditions import Conditions
+from consensus_bench.experiments.placement._etcd_timeout import Choice, choose
 from consensus_bench.experiments.placement.system_roles import Layout
-from consensus_bench.experiments.placement.system_settings import SystemDowntime, SystemSettings, system_settings
-from consensus_bench.experiments.placement.timeouts import Timeouts, farthest_pair
+from consensus_bench.experiments.placement.system_settings import (
+    _SYSTEMS,
+    SystemDowntime,
+    SystemSettings,
+    system_settings,
+)
+from consensus_bench.experiments.placement.timeouts import Timeouts, farthest_pair, timeouts_for
 from consensus_bench.experiments.runs.limits import LimitVerdict
+from consensus_bench.inputs.disks._stalls import Stalls
+from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.topology import Topology
 from consensus_bench.topology.placement import Deployment, Objective, ReadMode, Search, region_of
 from consensus_bench.topology.prices import Prices
@@ -22,6 +31,7 @@ TRIALS: Final = 3
 """Trials per fault. A plan needs only the approximate downtime."""
 TOLERATED_RATE: Final = 0.05
 """The fraction of leader crashes that may be followed by a spurious or failed election before timeouts are raised."""
+_DEFAULT_RATE: Final = 200
 
 Flows = dict[tuple[str, str], float]
 
@@ -117,6 +127,13 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
     ``role_effects``, the verdicts on limits and ``per_kind_ms``, the mean latency by kind of operation and client site,
     describe the best deployment. ``read_by`` is None without reads. ``not_applicable`` gives the reason for each
     requested protocol that could not be ranked. ``system_downtimes`` are those of ``led`` under each system, by name.
+    ``led_per_kind_ms`` is ``per_kind_ms`` for ``led``, and ``monthly_traffic`` is the recommended deployment's in a
+    month at ``rate`` operations per second. ``stalls`` are those of the scrape in ``profile``, and ``max_outage_s`` is
+    ``outage_s`` if the user gave it.
+
+    With a ``system``, the deployments are only its own, and ``leaderless`` is the best that it cannot run. ``p99_ms``
+    is then simulated by kind of operation at ``rate``. ``region_loss`` is the region whose loss causes the longest
+    downtime, and that downtime, or None for it if no majority remains.
     """
 
     topology: Topology
@@ -141,6 +158,16 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
     simulated_limits: list[LimitVerdict] = []
     not_applicable: dict[str, str] = {}
     system_downtimes: dict[str, SystemDowntime] = {}
+    led_per_kind_ms: dict[str, dict[str, float]] = {}
+    rate: float = _DEFAULT_RATE
+    monthly_traffic: Traffic | None = None
+    profile: str | Profile = DEFAULT_PROFILE
+    stalls: tuple[Stalls, ...] = ()
+    max_outage_s: float | None = None
+    system: str = ""
+    leaderless: Deployment | None = None
+    p99_ms: dict[str, float | None] = {}
+    region_loss: tuple[str, SystemDowntime | None] | None = None
 
     @property
     def deployable_first(self) -> list[Deployment]:
@@ -170,8 +197,44 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
         coded = [region for region in voters + learners if not self.topology.names_location(region)]
         cities = {region: self.topology.city(region) for region in coded}
         layout = Layout(voters, witnesses, learners, leaders, self.read_by, cities)
-        systems = system_settings(self.timeouts, farthest_pair(self.topology, self.led.replicas)[0], layout)
+        systems = self._settings_of(self.led, layout)
         return [msgspec.structs.replace(each, downtime=self.system_downtimes.get(each.system)) for each in systems]
+
+    @property
+    def own_settings(self) -> SystemSettings | None:
+        """The settings of ``system``, if there is one."""
+        return next((each for each in self.settings if each.system.lower() == self.system), None)
+
+    @property
+    def etcd_timeout(self) -> Choice | None:
+        """How etcd's election timeout was chosen for ``led``."""
+        return None if self.led is None else self._etcd_timeout_of(self.led)
+
+    @property
+    def _timeout_factor(self) -> float:
+        """How much longer than usual the timeouts of ``led`` had to be. It applies to all, to keep them comparable."""
+        if self.led is None or self.timeouts is None:
+            return 1
+        return self.timeouts.heartbeat_ms / timeouts_for(self.topology, self.led.voters).heartbeat_ms
+
+    def _timeouts_of(self, deployment: Deployment) -> Timeouts:
+        return timeouts_for(self.topology, deployment.voters).scaled(self._timeout_factor)
+
+    def _etcd_timeout_of(self, deployment: Deployment) -> Choice:
+        network_ms, voters = self._timeouts_of(deployment).election_timeout_ms[0], deployment.voters
+        return choose(network_ms, farthest_pair(self.topology, voters)[0], len(voters), self.stalls, self.max_outage_s)
+
+    def _settings_of(self, deployment: Deployment, layout: Layout | None = None) -> list[SystemSettings]:
+        rtt_ms, etcd = farthest_pair(self.topology, deployment.replicas)[0], self._etcd_timeout_of(deployment)
+        return system_settings(self._timeouts_of(deployment), rtt_ms, layout, etcd.election_timeout_ms)
+
+    def _conditions_of(self, deployment: Deployment) -> Conditions:
+        """A deployment whose only protocol stands for a system has that system's settings."""
+        for each in self._settings_of(deployment):
+            protocol = _SYSTEMS[self.system].protocol if each.system.lower() == self.system else each.protocol
+            if deployment.protocols == (protocol,):
+                return Conditions(self.profile, each)
+        return Conditions(self.profile)
 
     def validation_of(self, deployment: Deployment) -> Validation | None:
         """The simulation of ``deployment``, if there was one."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar, Final, Literal
+from typing import Annotated, Any, ClassVar, Final, Literal
 
 import msgspec
 from msgspec.structs import replace
@@ -10,10 +10,12 @@ from msgspec.structs import replace
 from consensus_bench.experiments.config import shared_settings as shared
 from consensus_bench.experiments.config.fields import Condition, Config, Setting
 from consensus_bench.experiments.config.flag_values import names
+from consensus_bench.simulation.profiles import DEFAULT_PROFILE
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route
 
 _READS: Final = Condition(lambda given: given.read_percent > 0, "reads; add --read-percent")
 _EPAXOS: Final = Condition(lambda given: "epaxos" in given.protocols, "epaxos")
+_PROOF: Final = Condition(lambda given: not given.no_proof, "simulations; remove --no-proof")
 _LEADER: Final = Condition(lambda given: set(given.protocols) != {"epaxos"}, "protocols with a leader")
 
 
@@ -27,6 +29,16 @@ class Planning(Config, frozen=True, kw_only=True):
     users: Annotated[str | tuple[str, ...] | dict[str, float], Setting(
         "Set the client sites and their relative request rates. This is required.", "SITE=SHARE,...", "Cluster",
         common=True, aliases=("client_sites",), accepts="Mapping[str, float] | Sequence[str]")] = ()
+    system: Annotated[Literal["", "etcd", "consul", "cockroachdb"], Setting(
+        "Plan for this system, with its preset, read mode and settings.", common=True,
+        parse=lambda _flag, name: name.lower(), default_text="etcd if --profile is a scrape of etcd")] = ""
+    profile: Annotated[Any, Setting(
+        "Use this hardware profile or measured disk. With a scrape of etcd's /metrics, choose the election timeout "
+        "that suits the disk.", "NAME|FILE", common=True, accepts="str | Path | Profile | Mapping[str, Any]",
+    )] = DEFAULT_PROFILE
+    rate: Annotated[float | None, Setting(
+        "Give the monthly cost of traffic at this total load. With --system, also simulate the p99 at it.", "OPS/S",
+        "Load", common=True, least=1, most=100_000, needs=(_PROOF,))] = None
     replicas: Annotated[int | tuple[int, ...] | str | None, Setting(
         "Try these numbers of voters, including witnesses.", "COUNT,...", "Cluster", common=True,
         default_text="3,5")] = None
@@ -57,11 +69,12 @@ class Planning(Config, frozen=True, kw_only=True):
         "Rank deployments by their latency after the worst region failure, or after a leader crash.", common=True,
     )] = "none"
     outage: Annotated[float | None, Setting(
-        "Keep replicas close enough to elect a new leader within this time.", "SECONDS", "Cluster")] = None
+        "Keep replicas close enough, and timeouts short enough, to elect a new leader within this time.", "SECONDS",
+        "Cluster")] = None
     read_percent: Annotated[float, replace(shared.READ_PERCENT, aliases=("reads",))] = 0.0
     read_by: Annotated[Literal["log", "index", "lease", "quorum", "local"], Setting(
         "Serve reads through the log, by ReadIndex, under a leader lease, from a quorum, or from the nearest replica's "
-        "possibly stale state.", "", "Load", needs=(_READS,))] = "log"
+        "possibly stale state.", "", "Load", needs=(_READS,), default_text="log, or that of --system")] = "log"
     follower_reads: Annotated[bool, Setting(
         "With --read-by index or lease, serve a read at the replica that the client contacts.", "", "Load",
         needs=(_READS,))] = False

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import pairwise
 from pathlib import Path
 from statistics import fmean, median
@@ -21,6 +21,7 @@ from consensus_bench.experiments.failover.downtime import Recovery, downtime_of,
 from consensus_bench.experiments.failover.scenario import SETTLE_S, prepare_failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, do_trial, trials
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
+from consensus_bench.experiments.placement._conditions import Conditions
 from consensus_bench.experiments.placement.results import TOLERATED_RATE, TRIALS, Elections, Validation
 from consensus_bench.experiments.placement.timeouts import DEFAULTS, Timeouts, timeouts_for
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
@@ -39,6 +40,9 @@ LEADER: Final = ""
 """The fault label of a leader crash. Other trials are labelled with the region that fails."""
 CLIENTS: Final = 2
 """Clients per site, enough to detect an outage there."""
+_RATE: Final = 20
+"""Operations per second and site under a real system. It does not resubmit a request that an election loses, so in a
+closed loop the client timeout would determine the downtime."""
 CRASHES: Final = 50
 """Leader crashes used to measure election time."""
 CRASH_PERIOD: Final = 6
@@ -56,13 +60,14 @@ def validate(
     timeout_factor: float = 1,
     jobs: int = 0,
     client_timeout_ms: float = FAILOVER_TIMEOUT_MS,
+    conditions: Callable[[Deployment], Conditions] = lambda _deployment: Conditions(),
 ) -> list[Validation]:
-    """Simulate each of ``deployments`` with the first of its protocols, on the default machine profile.
+    """Simulate each of ``deployments`` with the first of its protocols, under its ``conditions``.
 
-    Each leader-based deployment uses the timeouts that ``timeouts_for`` recommends, multiplied by ``timeout_factor``.
+    Unless these set the timeouts, they are those that ``timeouts_for`` recommends, multiplied by ``timeout_factor``.
     """
     planned = [
-        _trials(topology, demand, each, f"plan{number}", timeout_factor, client_timeout_ms)
+        _trials(topology, demand, each, f"plan{number}", timeout_factor, client_timeout_ms, conditions(each))
         for number, each in enumerate(deployments)
     ]
     all_trials = [trial for group in planned for trial in group]
@@ -196,6 +201,7 @@ def _trials(
     name: str,
     timeout_factor: float,
     client_timeout_ms: float,
+    conditions: Conditions = Conditions(),  # noqa: B008  # it is immutable
 ) -> list[Trial]:
     """Build trials for the loss of each region, unless that loss leaves no majority.
 
@@ -211,6 +217,7 @@ def _trials(
         if len(voters.difference(lost)) >= majority(len(voters))
     }
     timeouts = timeouts_for(topology, deployment.voters).scaled(timeout_factor) if deployment.leader else DEFAULTS
+    timeouts = conditions.timeouts or timeouts
     retries_ms = max(map(len, survived.values()), default=1) * client_timeout_ms
     shortest_ms, longest_ms = timeouts.election_timeout_ms  # the fault is delayed by up to the shortest
     changes = {
@@ -219,7 +226,8 @@ def _trials(
         "settle": SETTLE_S,
         "duration": FAULT_AT_S + max(_MIN_AFTER_S, (shortest_ms + retries_ms + ELECTIONS * longest_ms) / 1000),
         "client_timeout_ms": client_timeout_ms,
-        "workload": {"clients": CLIENTS},
+        "workload": {"rate": _RATE * len(demand.users)} if conditions.system else {"clients": CLIENTS},
+        **conditions.changes(topology, deployment),
     }
     first = msgspec.structs.replace(deployment, protocols=deployment.protocols[:1])
     leader_trials = trials(prepare_failover(merged(scenario_of(topology, demand, first, timeouts), changes)))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from statistics import fmean
@@ -10,12 +11,19 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from consensus_bench.contract.phases import phase
+from consensus_bench.experiments.config.measured_disks import PERCENTILES_KEY
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import main_settings
 from consensus_bench.experiments.config.scenario import make_scenario, merged
 from consensus_bench.experiments.metrics.by_kind import kinds_in, latency_metrics, prefixed, samples_by_kind, split_kind
 from consensus_bench.experiments.metrics.definition import samples_needed
-from consensus_bench.experiments.metrics.latency import Latencies, column, summarise
+from consensus_bench.experiments.metrics.latency import (
+    Latencies,
+    LatencySamples,
+    column,
+    summarise,
+    weighted_percentile_ms,
+)
 from consensus_bench.experiments.placement.simulate import scenario_of
 from consensus_bench.experiments.runs.limits import Limit, LimitVerdict, Measurements, verdicts
 from consensus_bench.experiments.runs.measure import run_and_check, window_of
@@ -33,6 +41,10 @@ _WARMUP_S: Final = 2.0
 _MIN_SAMPLES: Final = 30
 _MAX_OPERATIONS: Final = 50_000
 """Per client site. A limit that needs more is inconclusive."""
+_TAIL_SAMPLES: Final = 1000
+_MAX_TAIL_OPERATIONS: Final = 20_000
+_TAIL_SECONDS: Final = (2, 600)
+"""The shortest and the longest measurement of a p99."""
 
 
 class _SteadyState(NamedTuple):
@@ -40,6 +52,17 @@ class _SteadyState(NamedTuple):
 
     sites: dict[str, dict[str, Latencies]]
     violated: tuple[str, ...]
+    samples: dict[str, dict[str, LatencySamples]]
+
+    def p99_ms(self, kind: str, weights: Mapping[str, float]) -> float | None:
+        """Return the p99 in which each client site has its weight, or None if there are too few samples."""
+        sites = [site for site, kinds in self.samples.items() if kind in kinds and len(kinds[kind].elapsed_ns)]
+        samples = [self.samples[site][kind] for site in sites]
+        if sum(len(each.elapsed_ns) for each in samples) < samples_needed("p99_ms"):
+            return None
+        if any(self.sites[site][kind].p50_ms == math.inf for site in sites):  # the backlog grows
+            return math.inf
+        return weighted_percentile_ms(samples, [weights[site] for site in sites], 0.99)
 
     def mean_ms(self, kind: str, weights: Mapping[str, float]) -> float | None:
         """Return the weighted mean over the client sites, or None if no operation of ``kind`` completed."""
@@ -75,12 +98,26 @@ def steady_state(
     setup = prepare(make_scenario(merged(scenario_of(placement.topology, demand, first), load | changes)))
     settings = main_settings(setup, setup.entries[0], 1)
     result, table = run_and_check("plan", World(settings), lambda: False)
-    sites = {}
+    sites, samples = {}, {}
     for number, site in enumerate(demand.users):
         rows = table[column(table, "site") == number]
-        samples = samples_by_kind(rows, window_of(settings), "execute", kinds_in(rows))
-        sites[site] = {kind: summarise(each) for kind, each in samples.items()}
-    return _SteadyState(sites, tuple(check.property for check in result.checks if check.verdict == "violated"))
+        samples[site] = samples_by_kind(rows, window_of(settings), "execute", kinds_in(rows))
+        sites[site] = {kind: summarise(each) for kind, each in samples[site].items()}
+    return _SteadyState(sites, tuple(check.property for check in result.checks if check.verdict == "violated"), samples)
+
+
+def _tail_latency(
+    placement: Placement, deployment: Deployment, rate: float, size: int, **changes: Any
+) -> tuple[dict[str, float | None], tuple[str, ...]]:
+    """Return the p99 of each kind of operation at a total of ``rate`` per second, and the violated properties."""
+    demand = placement.demand
+    shares = {kind: share for kind, share in (("read", demand.reads), ("write", 1 - demand.reads)) if share}
+    operations = min(_TAIL_SAMPLES / min(shares.values()), _MAX_TAIL_OPERATIONS)
+    if PERCENTILES_KEY in changes.get("profile", {}):  # a few stalls of a measured disk determine the p99
+        operations = _MAX_TAIL_OPERATIONS
+    duration = _WARMUP_S + min(max(operations / rate, _TAIL_SECONDS[0]), _TAIL_SECONDS[1])
+    state = steady_state(placement, deployment, workload={"rate": rate, "size": size}, duration=duration, **changes)
+    return {kind: state.p99_ms(kind, demand.users) for kind in shares}, state.violated
 
 
 def closed_form_verdicts(placement: Placement, deployment: Deployment, limits: Sequence[Limit]) -> list[LimitVerdict]:
@@ -95,14 +132,14 @@ def closed_form_verdicts(placement: Placement, deployment: Deployment, limits: S
 
 
 def simulated_verdicts(
-    placement: Placement, deployment: Deployment, limits: Sequence[Limit]
+    placement: Placement, deployment: Deployment, limits: Sequence[Limit], **changes: Any
 ) -> tuple[list[LimitVerdict], list[str]]:
     """Like ``closed_form_verdicts``, from a simulation of each protocol. Also return the violated properties."""
     rows: list[dict[str, Any]] = []
     violated: list[str] = []
     for protocol in deployment.protocols:
         if own := [each for each in limits if each.protocol in ("", protocol)]:
-            state = steady_state(placement, msgspec.structs.replace(deployment, protocols=(protocol,)), own)
+            state = steady_state(placement, msgspec.structs.replace(deployment, protocols=(protocol,)), own, **changes)
             rows += _rows(protocol, state)
             violated += state.violated
     return _verdicts(deployment, limits, rows), violated

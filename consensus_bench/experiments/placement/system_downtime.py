@@ -1,10 +1,10 @@
-"""Simulates a leader crash under each system's own preset, with the timeouts that its settings give it."""
+"""Simulates a leader crash or a region's loss under a system's own preset, with the timeouts of its settings."""
 
 from __future__ import annotations
 
 import math
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -16,13 +16,16 @@ from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, do_trial, trials
 from consensus_bench.experiments.metrics.intervals import quantile
-from consensus_bench.experiments.placement.simulate import scenario_of
+from consensus_bench.experiments.placement._conditions import Conditions
+from consensus_bench.experiments.placement.results import TRIALS
+from consensus_bench.experiments.placement.simulate import _crashing, scenario_of
 from consensus_bench.experiments.placement.system_settings import SystemDowntime, SystemSettings
-from consensus_bench.experiments.placement.timeouts import Timeouts
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.runner import Progress, execute, load_results
+from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.topology import Topology
-from consensus_bench.topology.placement import Demand, Deployment
+from consensus_bench.topology.closed_forms import majority
+from consensus_bench.topology.placement import Demand, Deployment, region_of
 
 _TRIALS: Final = 100
 _WRITES_PER_TIMEOUT: Final = 8
@@ -34,10 +37,51 @@ _DURATION: Final = 10
 
 @phase("measuring each system's downtime")
 def system_downtimes(
-    topology: Topology, deployment: Deployment, systems: Sequence[SystemSettings], progress: Progress, jobs: int
+    topology: Topology,
+    deployment: Deployment,
+    systems: Sequence[SystemSettings],
+    progress: Progress,
+    jobs: int,
+    profile: str | Profile = DEFAULT_PROFILE,
 ) -> dict[str, SystemDowntime]:
     """Return the downtime of each system that has a preset, by the system's name."""
-    planned = {each.system: _trials(topology, deployment, each) for each in systems if each.protocol}
+    lost = [site for site in deployment.voters if site == deployment.leader]
+    planned = {
+        each.system: _trials(topology, deployment, Conditions(profile, each), lost) for each in systems if each.protocol
+    }
+    return _executed(planned, progress, jobs)
+
+
+@phase("measuring the loss of each region")
+def _worst_region_loss(
+    topology: Topology,
+    deployment: Deployment,
+    conditions: Conditions,
+    crash: SystemDowntime,
+    progress: Progress,
+    jobs: int,
+) -> tuple[str, SystemDowntime | None]:
+    """Return the region whose loss causes the longest downtime, and that, or None if the loss leaves no majority.
+
+    ``crash`` is the downtime after a crash of the leader alone.
+    """
+    voters: dict[str, list[str]] = {}
+    for site in deployment.voters:
+        voters.setdefault(region_of(topology, site), []).append(site)
+    largest = max(voters, key=lambda region: len(voters[region]))
+    if len(deployment.voters) - len(voters[largest]) < majority(len(deployment.voters)):
+        return largest, None
+    known = {region: crash for region, lost in voters.items() if lost == [deployment.leader]}
+    planned = {
+        region: _trials(topology, deployment, conditions, voters[region]) for region in voters if region not in known
+    }
+    found = known | _executed(planned, progress, jobs)
+    worst = max(found, key=lambda region: found[region].median_ms)
+    violated = sorted({name for each in found.values() for name in each.violated})
+    return worst, msgspec.structs.replace(found[worst], violated=tuple(violated))
+
+
+def _executed(planned: Mapping[str, list[Trial]], progress: Progress, jobs: int) -> dict[str, SystemDowntime]:
     all_trials = [trial for group in planned.values() for trial in group]
     with (
         tempfile.TemporaryDirectory() as folder,
@@ -45,32 +89,38 @@ def system_downtimes(
     ):
         execute(all_trials, parts, do_trial, jobs, progress)
         results = load_results(all_trials, parts)
-    return {system: _downtime([results[trial.key] for trial in group]) for system, group in planned.items()}
+    return {name: _downtime([results[trial.key] for trial in group]) for name, group in planned.items()}
 
 
-def _trials(topology: Topology, deployment: Deployment, system: SystemSettings) -> list[Trial]:
-    """Put clients beside each surviving voter. No system has witnesses or preferred leaders."""
+def _trials(topology: Topology, deployment: Deployment, conditions: Conditions, lost: Sequence[str]) -> list[Trial]:
+    """Crash the voters ``lost``, with clients beside each other one. No system has witnesses or preferred leaders."""
+    assert conditions.system is not None
     voters = msgspec.structs.replace(
         deployment,
-        protocols=(system.protocol,),
+        protocols=(conditions.system.protocol,),
         replicas=tuple(deployment.voters),
         witnesses=(),
         learners=(),
         preferred_leaders=(),
     )
-    survivors = Demand(users={site: 1 for site in voters.replicas if site != voters.leader})
-    timeout_ms = system.election_timeout_ms
-    timeout_s = timeout_ms / 1000
-    scenario = scenario_of(topology, survivors, voters, Timeouts(system.heartbeat_ms, (timeout_ms, 2 * timeout_ms)))
+    survivors = Demand(users={site: 1 for site in voters.replicas if site not in lost})
+    timeout_s = conditions.system.election_timeout_ms / 1000
     changes = {
-        "seeds": _TRIALS,
+        "seeds": _TRIALS if voters.leader in lost else TRIALS,
         "warmup": timeout_s,
         "at": _FAULT_AT * timeout_s,
         "duration": _DURATION * timeout_s,
         "settle": timeout_s / 2,
         "workload": {"rate": _WRITES_PER_TIMEOUT * len(survivors.users) / timeout_s},
+        **conditions.changes(topology, voters),
     }
-    return trials(prepare_failover(merged(scenario, changes)))
+    found = trials(prepare_failover(merged(scenario_of(topology, survivors, voters), changes)))
+    if list(lost) == [voters.leader]:
+        return found
+    numbers = [voters.replicas.index(site) for site in lost]
+    return [
+        msgspec.structs.replace(_crashing(each, lost[0], numbers), key=f"{numbers[0]}-{each.key}") for each in found
+    ]
 
 
 def _downtime(results: Sequence[TrialResult]) -> SystemDowntime:

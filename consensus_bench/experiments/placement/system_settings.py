@@ -7,7 +7,7 @@ system's constraints and their sources.
 from __future__ import annotations
 
 import math
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -18,8 +18,10 @@ from consensus_bench.experiments.placement.system_roles import (
     consul_features,
     etcd_features,
 )
-from consensus_bench.experiments.placement.timeouts import Timeouts
+from consensus_bench.experiments.placement.timeouts import ROUND_TRIPS, Timeouts
+from consensus_bench.topology.placement import ReadMode
 
+_ETCD_DEFAULT_MS: Final = 1000
 ETCD_MAX_ELECTION_MS: Final = 50_000
 ETCD_MIN_ELECTION_TICKS: Final = 5
 
@@ -36,6 +38,21 @@ COCKROACH_LEASE_S: Final = 6
 COCKROACH_MAX_RTT_MS: Final = 400
 _COCKROACH_SUPPORT_MS: Final = 3000
 """The default duration of store liveness support, whose expiry reveals a failure under leader leases."""
+
+
+class _System(NamedTuple):
+    """A system's name, the protocol that stands for it, and its default read mode."""
+
+    name: str
+    protocol: str
+    read_by: ReadMode
+
+
+_SYSTEMS: Final = {
+    "etcd": _System("etcd", "raft-etcd", "index"),
+    "consul": _System("Consul", "raft-hashicorp", "lease"),
+    "cockroachdb": _System("CockroachDB", "raft", "lease"),
+}
 
 
 class SystemDowntime(msgspec.Struct, frozen=True):
@@ -68,11 +85,16 @@ class SystemSettings(msgspec.Struct, frozen=True):
     downtime: SystemDowntime | None = None
 
 
-def system_settings(timeouts: Timeouts, rtt_ms: float, layout: Layout | None = None) -> list[SystemSettings]:
-    """Return each system's nearest valid settings. ``rtt_ms`` is the largest round-trip time between replicas."""
+def system_settings(
+    timeouts: Timeouts, rtt_ms: float, layout: Layout | None = None, etcd_ms: float = _ETCD_DEFAULT_MS
+) -> list[SystemSettings]:
+    """Return each system's nearest valid settings. ``rtt_ms`` is the largest round-trip time between replicas.
+
+    etcd's election timeout is at least ``etcd_ms``, because it must also outlast stalls of the leader's disk.
+    """
     heartbeat_ms, election_ms = timeouts.heartbeat_ms, timeouts.election_timeout_ms[0]
     systems = (
-        (_etcd(heartbeat_ms, election_ms), etcd_features),
+        (_etcd(max(heartbeat_ms, etcd_ms / ROUND_TRIPS), max(election_ms, etcd_ms)), etcd_features),
         (_consul(election_ms, rtt_ms), consul_features),
         (_cockroach(heartbeat_ms, election_ms, rtt_ms), cockroach_features),
     )
@@ -88,6 +110,11 @@ def _etcd(heartbeat_ms: float, election_ms: float) -> SystemSettings:
     timeout = tick * min(ticks, ETCD_MAX_ELECTION_MS // tick)
     flags = f"--heartbeat-interval={tick} --election-timeout={timeout} --pre-vote=true"
     warnings = _capped(timeout, election_ms)
+    if timeout < _ETCD_DEFAULT_MS:
+        warnings.append(
+            f"--outage needs less than etcd's default timeout. Disk stalls over {(timeout - tick) / 1000:.2g} s can "
+            "now cause elections; the default survives 0.9 s."
+        )
     return SystemSettings("etcd", "flags of every member", [flags], tick, timeout, warnings, protocol="raft-etcd")
 
 

@@ -19,6 +19,7 @@ from consensus_bench.contract.values import sizer
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario, merged
+from consensus_bench.experiments.placement._etcd_timeout import MONTH
 from consensus_bench.experiments.placement.results import Flows, Traffic
 from consensus_bench.experiments.placement.simulate import scenario_of
 from consensus_bench.simulation.events import Response
@@ -35,6 +36,8 @@ GB: Final = 1e9
 NO_HEARTBEATS: Final = {"heartbeat_ms": 1e6, "election_timeout_ms": [1e7, 2e7]}
 _READ_PAUSE_MS: Final = 50
 """A read may take no time, so its client must pause."""
+_OPERATIONS: Final = 300
+"""The fewest operations of an open loop."""
 
 
 def traffic_of(topology: Topology, demand: Demand, deployment: Deployment, size: int) -> list[Traffic]:
@@ -46,13 +49,26 @@ def traffic_of(topology: Topology, demand: Demand, deployment: Deployment, size:
     ]
 
 
+def _monthly_traffic(topology: Topology, demand: Demand, deployment: Deployment, size: int, rate: float) -> Traffic:
+    """Measure the gigabytes of 30 days at ``rate`` operations per second, under the deployment's last protocol."""
+    last = msgspec.structs.replace(deployment, protocols=deployment.protocols[-1:])
+    found, millions = traffic_per_operation(topology, demand, last, size, rate=rate), rate * MONTH / MILLION
+    return msgspec.structs.replace(found, gigabytes={flow: millions * gb for flow, gb in found.gigabytes.items()})
+
+
 @phase("measuring traffic")
 def traffic_per_operation(
-    topology: Topology, demand: Demand, deployment: Deployment, size: int, ignored: Collection[str] = ()
+    topology: Topology,
+    demand: Demand,
+    deployment: Deployment,
+    size: int,
+    ignored: Collection[str] = (),
+    rate: float = 0,
 ) -> Traffic:
     """Measure a million operations of the demand's mix under the deployment's first protocol.
 
-    Messages from and to the replicas at the sites ``ignored`` are not counted.
+    Messages from and to the replicas at the sites ``ignored`` are not counted. With a total ``rate``, each site
+    has its share of that load, which determines how many operations share a message.
     """
     total: Flows = defaultdict(float)
     total_share = sum(demand.users.values())
@@ -61,19 +77,24 @@ def traffic_per_operation(
     for kind, of_kind in ((writes, 1 - demand.reads), (msgspec.structs.replace(demand, reads=1.0), demand.reads)):
         for place, share in demand.users.items() if of_kind else ():
             one_site = msgspec.structs.replace(kind, users={place: 1.0})
-            for regions, count in _bytes_per_operation(topology, one_site, first, size, ignored).items():
+            own_rate = rate * of_kind * share / total_share
+            for regions, count in _bytes_per_operation(topology, one_site, first, size, ignored, own_rate).items():
                 total[regions] += of_kind * count * share / total_share * MILLION / GB
     return Traffic(first.protocols[0], deployment.replicas, dict(total))
 
 
 def _bytes_per_operation(
-    topology: Topology, demand: Demand, deployment: Deployment, size: int, ignored: Collection[str]
+    topology: Topology, demand: Demand, deployment: Deployment, size: int, ignored: Collection[str], rate: float = 0
 ) -> Flows:
     (protocol,) = deployment.protocols
     options: dict[str, Any] = dict(NO_HEARTBEATS)
     workload: dict[str, Any] = {"clients": 10, "size": size, "swaps": 0.0}
     if demand.reads:
         workload |= {"preloaded": True, "think_ms": _READ_PAUSE_MS}
+    duration_s = 5.0
+    if rate:
+        workload = {"rate": max(rate, 1), "size": size, "swaps": 0.0, "preloaded": bool(demand.reads)}
+        duration_s = max(_OPERATIONS / workload["rate"], 1.0)
     if protocol == "multi-paxos" and demand.read_by == "lease":
         options["lease_ms"] = options["election_timeout_ms"][0]  # no heartbeat renews the lease
     changes = {
@@ -82,7 +103,7 @@ def _bytes_per_operation(
         "jitter": "none",
         "seeds": 1,
         "warmup": 0.0,
-        "duration": 5.0,
+        "duration": duration_s,
     }
     world = World(plan(prepare(make_scenario(merged(scenario_of(topology, demand, deployment), changes))))[0].settings)
     counted = _count(world, topology, ignored)

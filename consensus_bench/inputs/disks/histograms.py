@@ -12,8 +12,9 @@ from typing import Final
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.inputs.disks._conditions import Conditions
+from consensus_bench.inputs.disks._stalls import GAUGES, Stalls, between_scrapes, gauges_of, since_start
 from consensus_bench.inputs.disks.measurement import MAX_MS, MIN_MS, Disk, Measurement, fitted
-from consensus_bench.inputs.disks.samples import Sample, is_prometheus, read_samples
+from consensus_bench.inputs.disks.samples import Sample, _read_gauges, is_prometheus, read_samples
 from consensus_bench.simulation.percentiles import Percentiles
 
 _FSYNC: Final = re.compile(r"f(?:data)?sync|sync_log|(?:log|wal)_sync", re.I)
@@ -69,7 +70,7 @@ def read_histogram(text: str, member: str = "", strict: bool = True) -> Measurem
     metric = _metric(samples, strict)
     unit, unit_ms = _unit(metric)
     series = _series([sample for sample in samples if re.sub("_(bucket|sum)$", "", sample.name) == metric], metric)
-    members = _members(series)
+    members, copies = _members(series), max(int(each.labels["copy"]) for each in series)
     if member:
         series = [each for name, own in members.items() for each in own if member in (name, *each.labels.values())]
         if not series:
@@ -82,12 +83,22 @@ def read_histogram(text: str, member: str = "", strict: bool = True) -> Measurem
             "the increase between scrapes" if each.seconds else "counts since the process started" for each in series
         }
         reading = "; ".join([reading, *sorted(spans), *_conditions(series).described()])
-    warnings = _repeated_scrapes(series)
+    warnings, gauges = _repeated_scrapes(series), _read_gauges(text, GAUGES)
+    stalls = tuple(_stalls(each, copies, gauges, unit_ms) for each in series) if metric else ()
     if len(disks) > 1 and not _are_alike(disks.values()):
-        return Measurement(f"{reading}; {len(disks)} members", disks, warnings)
+        return Measurement(f"{reading}; {len(disks)} members", disks, warnings, metric, stalls)
     if len(series) > 1:
         reading += f"; summed over {len(disks)} similar members" if len(disks) > 1 else f"; {len(series)} series summed"
-    return Measurement(reading, {"": _disk(series, metric, unit_ms)}, warnings)
+    return Measurement(reading, {"": _disk(series, metric, unit_ms)}, warnings, metric, stalls)
+
+
+def _stalls(series: _Series, copies: int, gauges: Sequence[Sample], unit_ms: float) -> Stalls:
+    fsyncs, own = series.counts[math.inf], gauges_of(series.labels, copies, gauges)
+    bounds = sorted(bound for bound in series.counts if 0 < bound < math.inf)
+    stalls = Stalls({bound * unit_ms / 1000: max(0, fsyncs - series.counts[bound]) for bound in bounds}, fsyncs)
+    if series.seconds:
+        return between_scrapes(stalls, own, series.seconds)
+    return since_start(stalls, own, max(series.scrapes, default=None))
 
 
 def _conditions(series: Sequence[_Series]) -> Conditions:

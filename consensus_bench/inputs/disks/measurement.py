@@ -7,6 +7,7 @@ from itertools import pairwise
 from statistics import NormalDist
 from typing import Final, NamedTuple
 
+from consensus_bench.inputs.disks._stalls import Stalls
 from consensus_bench.simulation.percentiles import Percentiles, mean_ms, percentile_ms
 
 MIN_MS: Final = 0.001
@@ -39,11 +40,16 @@ class Disk(NamedTuple):
 
 
 class Measurement(NamedTuple):
-    """What a file measures. ``reading`` says what was used. ``disks`` is keyed by member, or by "" if it has one."""
+    """What a file measures. ``reading`` says what was used. ``disks`` is keyed by member, or by "" if it has one.
+
+    Only a histogram with counts has a ``metric``, which is its name, and ``stalls``, one entry per series.
+    """
 
     reading: str
     disks: dict[str, Disk]
     warnings: tuple[str, ...] = ()
+    metric: str = ""
+    stalls: tuple[Stalls, ...] = ()
 
 
 def fitted(points: Percentiles, mean: float | None, open_below: bool = False, open_above: bool = False) -> Disk:

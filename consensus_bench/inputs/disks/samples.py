@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import math
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Any, Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
@@ -35,20 +35,30 @@ def is_prometheus(text: str) -> bool:
 
 def read_samples(text: str, wanted: re.Pattern[str]) -> list[Sample]:
     """The buckets and sums of the histograms that have a ``wanted`` name, or none."""
-    found = _query_samples(text) if _is_query_result(text) else _text_samples(text, wanted)
+    found = _query_samples(text) if _is_query_result(text) else _text_samples(text, _HISTOGRAM_LINE, wanted)
     return [sample for sample in found if not sample.name or wanted.search(sample.name)]
+
+
+def _read_gauges(text: str, names: Collection[str]) -> list[Sample]:
+    """The samples with one of ``names``. They are optional, so a damaged one only makes them all unknown."""
+    line = re.compile(rf"({'|'.join(names)})(?=[{{\s])(.*)")
+    try:
+        found = _query_samples(text) if _is_query_result(text) else _text_samples(text, line, re.compile(""))
+        return [sample for sample in found if sample.name in names]
+    except ConfigError:
+        return []
 
 
 def _is_query_result(text: str) -> bool:
     return bool(re.search(r'"(?:metric|resultType)"\s*:', text) and _JSON_START.search(text))
 
 
-def _text_samples(text: str, wanted: re.Pattern[str]) -> Iterator[Sample]:
+def _text_samples(text: str, start: re.Pattern[str], wanted: re.Pattern[str]) -> Iterator[Sample]:
     """Parse each line by itself, because pasted metrics have prompts and other text around them."""
     from prometheus_client.parser import text_string_to_metric_families
 
     for number, line in enumerate(text.split("\n"), 1):
-        found = _HISTOGRAM_LINE.match(line.strip())
+        found = start.match(line.strip())
         if not found or (found[1] and not wanted.search(found[1])):
             continue
         without_exemplar = found[2].partition(" # ")[0]

@@ -13,6 +13,7 @@ from consensus_bench.report.common.brief import Brief, print_brief, print_paragr
 from consensus_bench.report.common.formatting import display_name, joined, plural
 from consensus_bench.report.common.page import Table, print_lines, text_width
 from consensus_bench.report.placement.names import (
+    _system_name,
     cities,
     family,
     leader_first,
@@ -51,6 +52,9 @@ def _print_advice(plan: Plan, warnings: Sequence[str], console: Console) -> None
     conclusions = [_advice(plan, first)]
     if leaderless is not None and leaderless.mean_ms < first.mean_ms:
         conclusions.append(f"{family(leaderless)} is faster, but etcd, Consul and CockroachDB run Raft.")
+    if plan.leaderless is not None and plan.leaderless.mean_ms < first.mean_ms:
+        faster = f"{family(plan.leaderless)} would take {_ms(plan.leaderless.mean_ms)}"
+        conclusions.append(f"{faster}, but {_system_name(plan)} runs Raft.")
     if missing := [str(size) for size in plan.sizes if size not in _by_size(plan)]:
         conclusions.append(f"No deployment of {joined(missing, 'or')} replicas meets the constraints.")
     print_paragraphs([*warnings, " ".join(conclusions)], console)
@@ -73,7 +77,7 @@ def _cities(plan: Plan, each: Deployment) -> str:
 
 def _row(plan: Plan, number: int, each: Deployment) -> list[str]:
     """The sites are listed below the table, so that a row fits 80 columns."""
-    name = "today" if each is plan.today else display_name(each.protocols[-1])
+    name = "today" if each is plan.today else _system_name(plan) or display_name(each.protocols[-1])
     tolerated = plural(len(each.voters) - majority(len(each.voters)), "failure")
     latencies = map(_ms, (each.mean_ms, each.worst_ms, each.after_ms))
     return [f"{number}. {name}", str(len(each.replicas)), tolerated, *latencies]
@@ -96,7 +100,7 @@ def _more_resilient(rows: Sequence[Deployment], best: Deployment) -> Deployment 
 
 def _advice(plan: Plan, best: Deployment) -> str:
     advice = f"Place the replicas in {_where(best)}"
-    if best.read_ms is not None and best.write_ms is not None and len(plan.per_kind_ms) > 1:
+    if best.read_ms is not None and best.write_ms is not None and len(plan.per_kind_ms) > 1 and not plan.p99_ms:
         advice += f"; reads take {_ms(best.read_ms)} and writes {_ms(best.write_ms)}"
     if best.over_limit_ms:
         advice += f"; this misses a limit by {_ms(best.over_limit_ms)}"
@@ -122,13 +126,13 @@ def downtime_sentence(system: SystemSettings) -> str:
     return f"Downtime at the other sites after a leader crash: {median} (p90 {p90})."
 
 
-def print_settings(system: SystemSettings, console: Console, details: bool) -> None:
+def print_settings(system: SystemSettings, console: Console, details: bool, remarks: Sequence[str] = ()) -> None:
     """Print one system's timeouts and downtime, and with ``details`` its notes and its commands for roles and reads."""
     width = text_width(console)
     print_lines([f"{system.system}, in the {system.where}:"], console, width)
     _print_code(system.lines, console)
     downtime = downtime_sentence(system) if system.downtime or details else ""
-    print_lines([downtime, *system.warnings, *(system.notes if details else ())], console, width)
+    print_lines([downtime, *system.warnings, *remarks, *(system.notes if details else ())], console, width)
     if not details and any(feature.supported and feature.lines for feature in system.features):
         print_lines(["The plan also needs the statements that --details prints."], console, width)
     for feature in system.features if details else ():

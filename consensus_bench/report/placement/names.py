@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from consensus_bench.experiments.placement.results import Plan
+from consensus_bench.experiments.placement.system_settings import _SYSTEMS
 from consensus_bench.report.common.formatting import display_name, seconds
 from consensus_bench.topology import Topology
 from consensus_bench.topology.placement import Deployment, region_of
@@ -48,7 +49,11 @@ def cities(topology: Topology, sites: Iterable[str], deployment: Deployment | No
 def deployment_name(plan: Plan, each: Deployment) -> str:
     """Name a row of a table, as in "Raft: Ohio, Oregon, Montreal"."""
     places = cities(plan.topology, leader_first(each), each)
-    return f"{'today' if each is plan.today else family(each)}: {', '.join(places)}"
+    return f"{'today' if each is plan.today else _system_name(plan) or family(each)}: {', '.join(places)}"
+
+
+def _system_name(plan: Plan) -> str:
+    return _SYSTEMS[plan.system].name if plan.system else ""
 
 
 def outage(ms: float) -> str:

@@ -11,7 +11,7 @@ from consensus_bench.experiments.placement.results import Plan, RoleEffect, Traf
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.page import MISSING, Section, Table
-from consensus_bench.report.placement.names import OBJECTIVES, city, family
+from consensus_bench.report.placement.names import OBJECTIVES, _system_name, city, family
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import majority
 from consensus_bench.topology.placement import Deployment, region_of
@@ -49,19 +49,23 @@ def _ms(value: float | None) -> str:
 
 def kinds_section(plan: Plan) -> Section:
     """The mean latency of reads and of writes at each client site, in the recommended deployment."""
-    best, by_kind = plan.found.best[0], plan.per_kind_ms
+    best, by_kind = plan.deployable_first[0], plan.led_per_kind_ms or plan.per_kind_ms
     rows = [[city(plan.topology, site), *(_ms(ms[site]) for ms in by_kind.values())] for site in best.per_site_ms]
     for label, each in (("all sites", best), ("all sites, simulated", plan.validation_of(best))):
         if each is not None:
             rows.append([label, *(_ms(getattr(each, f"{kind}_ms")) for kind in by_kind)])
     text = []
     if plan.read_by == "local":
-        text.append("Local reads may be stale. `consensus-bench compare` measures their staleness for plan.toml.")
+        text.append("Local reads may be stale. `consensus-bench compare` measures their staleness.")
     if plan.read_by in ("index", "lease") and any(each.leader is None for each, _ in plan.shown):
         text.append(
             f"--read-by {plan.read_by} is n/a for EPaxos, which has no leader. It replicates reads like writes."
         )
-    table = Table(f"Mean latency of the recommended deployment ({family(best)}), ms", ["clients", *by_kind], rows)
+    table = Table(
+        f"Mean latency of the recommended deployment ({_system_name(plan) or family(best)}), ms",
+        ["clients", *by_kind],
+        rows,
+    )
     return Section("kinds", "Reads and writes", text, [table])
 
 

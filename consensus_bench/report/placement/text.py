@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from statistics import median
 from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.placement.results import (
     TOLERATED_RATE,
@@ -16,6 +16,7 @@ from consensus_bench.experiments.placement.results import (
     Elections,
     Plan,
     RoleEffect,
+    Traffic,
     Validation,
 )
 from consensus_bench.experiments.placement.timeouts import DEFAULTS, Timeouts, farthest_pair, timeouts_for
@@ -69,12 +70,14 @@ def details(plan: Plan) -> list[Section]:
         (plan.limits, limits_section),
         (plan.per_kind_ms, kinds_section),
         (plan.role_effects, roles_section),
-        (plan.system_downtimes, _downtime_by_system),
+        (plan.system_downtimes and not plan.system, _downtime_by_system),
         (plan.validations, _downtime),
     )
     found = [section(plan) for content, section in optional if content]
-    if plan.led is not None and plan.timeouts is not None:
+    if plan.led is not None and plan.timeouts is not None and not plan.system:
         found.append(timeouts_section(plan.topology, plan.led, plan.timeouts, plan.elections, plan.outage_s))
+        if (etcd_ms := plan.settings[0].election_timeout_ms) > plan.timeouts.election_timeout_ms[0]:
+            found[-1].text.append(f"These suit the network. etcd gets {etcd_ms:,} ms, to outlast stalls of its disk.")
     return [*found, _traffic(plan)] if plan.traffic else found
 
 
@@ -93,7 +96,7 @@ def latency_section(plan: Plan) -> Section:
     text = [f"After failure: {OBJECTIVES[plan.objective]} after {failure}."]
     if plan.validations:
         columns.append("simulated")
-        fsync_ms = find_profile(Scenario().profile).fsync_ms
+        fsync_ms = find_profile(plan.profile).fsync_ms
         text.append(f"Simulated: mean latency with CPU, network and disk overhead, such as {fsync_ms:g} ms per fsync.")
     if failing := dict.fromkeys(family(each) for each in plan.rows if each.over_limit_ms):
         text.append(f"No deployment of {joined(failing, 'or')} meets the limits. The closest are listed.")
@@ -120,16 +123,16 @@ def _downtime(plan: Plan) -> Section:
     rows = [
         [
             deployment_name(plan, each),
-            _by_clients(validation, "leader", validation.leader_dies_ms),
-            _by_clients(validation, validation.worst_region, validation.region_dies_ms),
-            city(plan.topology, validation.worst_region),
+            _by_clients(validation, ["leader"], validation.leader_dies_ms),
+            *_worst_region(plan.topology, validation),
         ]
         for each, validation in plan.shown
         if validation is not None
     ]
     text = (
         f"The longest time without a response, median of {TRIALS} trials; 0 if no gap is longer than usual. Each "
-        "region is lost in turn. Clients whose nearest replica crashed retry at another one after "
+        "region is lost in turn, and each figure is the maximum over them; the region is that of the first. "
+        "Clients whose nearest replica crashed retry at another one after "
         f"{seconds(plan.client_timeout_ms)} (--client-timeout). {MISSING}: there are no such clients."
     )
     if any(each.leader is None for each, _ in plan.shown):
@@ -141,8 +144,22 @@ def _downtime(plan: Plan) -> Section:
     return Section("downtime", "Downtime by protocol", [text], [Table(caption, columns, rows)])
 
 
-def _by_clients(validation: Validation, fault: str, worst_ms: float) -> str:
-    times = [each.get(fault) for each in (validation.other_sites_ms, validation.crashed_site_ms)]
+def _worst_region(topology: Topology, validation: Validation) -> tuple[str, str]:
+    """Return the longest downtimes after the loss of a region, and the region that is worst for the other sites."""
+    regions, at_others = list(validation.downtime_ms), validation.other_sites_ms
+    worst = max(regions, key=lambda region: at_others.get(region, 0), default="")
+    if math.isinf(validation.region_dies_ms):
+        regions = [worst := validation.worst_region]
+    elif not at_others.get(worst):
+        worst = validation.worst_region
+    return _by_clients(validation, regions, validation.region_dies_ms), city(topology, worst)
+
+
+def _by_clients(validation: Validation, faults: Sequence[str], worst_ms: float) -> str:
+    times = [
+        max((each[fault] for fault in faults if fault in each), default=None)
+        for each in (validation.other_sites_ms, validation.crashed_site_ms)
+    ]
     if times == [None, None]:  # the loss leaves no majority, so it was not simulated
         return outage(worst_ms)
     return " / ".join(MISSING if ms is None else outage(ms) for ms in times)
@@ -236,6 +253,9 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
         "limits": msgspec.to_builtins(plan.limits),
         "role_effects": [_effect_as_data(each, plan.prices) for each in plan.role_effects],
         "not_applicable": plan.not_applicable,
+        "system": _system_as_data(plan) if plan.system else None,
+        "etcd_timeout": _etcd_timeout_as_data(plan),
+        "monthly_traffic": plan.monthly_traffic and _month_as_data(plan, plan.monthly_traffic),
         **({"warnings": list(plan.topology.warnings)} if plan.topology.warnings else {}),
         "traffic": [
             {
@@ -251,6 +271,23 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
             for each in plan.traffic
         ],
     }
+
+
+def _system_as_data(plan: Plan) -> Any:
+    region, downtime = plan.region_loss or (None, None)
+    loss = region and {"region": region, "downtime": downtime}
+    data = {"name": plan.system, "rate": plan.rate, "p99_ms": plan.p99_ms, "worst_region_loss": loss}
+    return msgspec.json.decode(msgspec.json.encode(data))
+
+
+def _etcd_timeout_as_data(plan: Plan) -> Any:
+    disks = [{**disk._asdict(), "above": list(disk.above.items())} for disk in plan.stalls]
+    return plan.etcd_timeout and {**msgspec.to_builtins(plan.etcd_timeout), "disks": disks}
+
+
+def _month_as_data(plan: Plan, traffic: Traffic) -> dict[str, Any]:
+    usd = {"usd": traffic.cost_usd(plan.prices), "known_usd": traffic.known_cost_usd(plan.prices)}
+    return {"rate": plan.rate, "gb": traffic.total_gb, "cross_zone_gb": traffic.cross_zone_gb, **usd}
 
 
 def _effect_as_data(effect: RoleEffect, prices: Prices) -> dict[str, Any]:

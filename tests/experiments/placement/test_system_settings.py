@@ -21,7 +21,7 @@ def numbers(system):
 
 def test_nearby_regions():
     etcd, consul, cockroach = settings_for(21)
-    assert etcd.lines == ["--heartbeat-interval=21 --election-timeout=210 --pre-vote=true"]
+    assert etcd.lines == ["--heartbeat-interval=100 --election-timeout=1000 --pre-vote=true"]
     assert consul.lines == ["performance { raft_multiplier = 1 }"]
     assert numbers(cockroach) == [500, 1, 3]
     assert etcd.warnings == consul.warnings == cockroach.warnings == []

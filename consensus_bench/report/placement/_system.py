@@ -1,0 +1,185 @@
+"""What ``plan`` says about the user's own system: its simulated figures, and the timeout that suits its disk."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.experiments.placement._etcd_timeout import ASSUMED_FSYNCS_PER_S, DAY, Choice, Estimate, covered_s
+from consensus_bench.experiments.placement.results import Plan
+from consensus_bench.experiments.placement.system_settings import _ETCD_DEFAULT_MS, SystemDowntime, SystemSettings
+from consensus_bench.report.common.brief import print_paragraphs
+from consensus_bench.report.common.formatting import seconds
+from consensus_bench.report.common.page import Section, Table, print_table
+from consensus_bench.report.placement.answer import print_settings
+from consensus_bench.report.placement.names import city
+from consensus_bench.simulation.profiles import find_profile
+
+if TYPE_CHECKING:
+    from rich.console import Console
+
+_TOO_FEW_DAYS: Final = 3
+_WORTH_TELLING_S: Final = 60
+
+
+def print_system(plan: Plan, console: Console, details: bool) -> None:
+    """Print the settings of the user's system, or else of the likeliest one, and then ``system_sections``."""
+    system = _shown_system(plan)
+    if system is not None:
+        remarks = _disk_notes(plan, system)
+        if plan.system and not details:  # the plan asks for something that the system lacks
+            lacking = (each for each in system.features if not each.supported and each.topic in ("reads", "witnesses"))
+            remarks += [f"{each.topic.capitalize()}: {each.text}" for each in lacking]
+        print_settings(replace(system, downtime=None) if plan.region_loss else system, console, details, remarks)
+    for section in system_sections(plan):
+        if section.key == "disk":
+            console.print(section.title)
+        for table in section.tables:
+            print_table(table, console)
+        print_paragraphs(section.text, console)
+
+
+def _shown_system(plan: Plan) -> SystemSettings | None:
+    name = plan.system or ("consul" if plan.led and plan.led.protocols == ("raft-hashicorp",) else "etcd")
+    return next((each for each in plan.settings if each.system.lower() == name), None)
+
+
+def system_sections(plan: Plan) -> list[Section]:
+    """The simulated figures of the recommended deployment and the table of etcd's timeouts, where there are any."""
+    sections, system, choice = [_simulated_section(plan)], _shown_system(plan), plan.etcd_timeout
+    if system is not None and system.system == "etcd" and choice is not None and choice.estimates:
+        sections.append(_timeout_section(plan, choice))
+    return [each for each in sections if each.tables or each.text]
+
+
+def _simulated_section(plan: Plan) -> Section:
+    """The tail latency, downtime and monthly traffic of the recommended deployment, as far as they were simulated."""
+    system, section = plan.own_settings, Section("system", "Simulated results")
+    if system is not None and not system.protocol:
+        section.text.append(
+            f"{system.system} has no preset: p99, downtime and traffic are unknown for it. "
+            "The simulations of --details and of the scenario are those of plain Raft."
+        )
+        return section
+    if system is not None and system.downtime is not None and plan.region_loss is not None:
+        region, loss = plan.region_loss
+        cells = {f"{kind} p99": _latency(ms) for kind, ms in plan.p99_ms.items()}
+        cells["leader crash"] = _downtime(system.downtime)
+        cells["worst region loss"] = f"{_downtime(loss) if loss else 'no majority'} ({city(plan.topology, region)})"
+        caption = (
+            f"Simulated as {system.protocol} on {find_profile(plan.profile).name} at {plan.rate:,g} ops/s (--rate)"
+        )
+        section.tables.append(Table(caption, [*cells], [[*cells.values()]], texts=0))
+    if traffic := plan.monthly_traffic:
+        usd, gigabytes = traffic.known_cost_usd(plan.prices), rounded(traffic.total_gb + traffic.cross_zone_gb)
+        price = f"${usd:,.2f}" if usd < 10 else f"${usd:,.0f}"
+        if traffic.unpriced(plan.prices):
+            price = f"at least {price}; add --prices" if usd else "no price; add --prices"
+        section.text.append(f"Traffic per month at {plan.rate:,g} ops/s: {gigabytes} GB, {price}.")
+    return section
+
+
+def _latency(ms: float | None) -> str:
+    return "too few samples" if ms is None else f"{rounded(ms)} ms" if math.isfinite(ms) else "overloaded"
+
+
+def _downtime(found: SystemDowntime) -> str:
+    return f"{seconds(found.median_ms)} downtime" if math.isfinite(found.median_ms) else "no recovery"
+
+
+def _disk_notes(plan: Plan, system: SystemSettings) -> list[str]:
+    """Say what stalls of the disk mean for ``system``, unless ``_timeout_section`` does."""
+    profile = find_profile(plan.profile)
+    if system.system == "Consul" and (plan.stalls or profile.fsync_percentiles_ms):
+        return ["Consul keeps a leader whose disk stalls, so no timeout helps against stalls."]
+    if system.system != "etcd":
+        return ["Timeouts are estimated from a disk's stalls only for etcd."] if plan.stalls else []
+    if plan.stalls or system.election_timeout_ms < _ETCD_DEFAULT_MS:  # the settings have a warning
+        return []
+    survived_ms = system.election_timeout_ms - system.heartbeat_ms
+    notes = [f"Disk stalls over {seconds(survived_ms)} can cause elections; give /metrics as --profile."]
+    if (slowest_ms := max((ms for _, ms in profile.fsync_percentiles_ms or ()), default=0)) > survived_ms:
+        notes.append(f"{profile.name} has an fsync of {seconds(slowest_ms)}, but does not say how often that happens.")
+    return notes
+
+
+def _timeout_section(plan: Plan, choice: Choice) -> Section:
+    """Compare election timeouts for etcd by what they gain against stalls and cost after a crash."""
+    rows = [
+        [
+            f"{'> ' if each.election_timeout_ms == choice.election_timeout_ms else ''}{each.election_timeout_ms:,} ms",
+            _elections(each),
+            f"{each.crash_downtime_s:.1f} s",
+            _duration(each.failing_s_per_month),
+        ]
+        for each in choice.estimates
+    ]
+    columns = ["timeout", "needless elections\nper day (range)", "downtime after\na crash", "writes fail\nper month"]
+    text = [*_advice(choice), *_evidence(plan)]
+    return Section("disk", "Election timeout for etcd on this disk", text, [Table(_stalls(plan), columns, rows, 0)])
+
+
+def _stalls(plan: Plan) -> str:
+    """Describe the member with the most stalls of about a second or more."""
+    counts = []
+    for disk in plan.stalls:
+        bound = min(disk.above, key=lambda each: abs(math.log(each)))
+        counts.append((disk.above[bound] / covered_s(disk), bound, disk))
+    _, bound, disk = max(counts, key=lambda each: each[0])
+    return (
+        f"{disk.above[bound]:,.0f} of {disk.fsyncs:,.0f} fsyncs took over {bound:.2g} s, in "
+        f"{_duration(covered_s(disk))}{'' if disk.seconds else ' (assumed)'}"
+        f"{f', on the worst of {len(counts)} disks' if len(counts) > 1 else ''}."
+    )
+
+
+def _advice(choice: Choice) -> Iterator[str]:
+    chosen, *longer = (each for each in choice.estimates if each.election_timeout_ms >= choice.election_timeout_ms)
+    if not longer:
+        reason = "the longest tried"
+    elif longer[0].election_timeout_ms > choice.longest_ms:
+        reason = "as longer ones exceed --outage"
+    else:
+        allowed = " within --outage" if longer[-1].election_timeout_ms > choice.longest_ms else ""
+        reason = f"as longer ones{allowed} do not halve the time in which writes fail"
+    yield f"Use {chosen.election_timeout_ms:,} ms, {reason}."
+    if longer:
+        prevented = _two_digits(chosen.elections_per_day - longer[0].elections_per_day)
+        added_s = longer[0].crash_downtime_s - chosen.crash_downtime_s
+        trade = f"prevent {prevented} elections a day and add {added_s:.1f} s to each crash"
+        yield f"{longer[0].election_timeout_ms:,} ms would {trade}."
+    if choice.shortest_ms == _ETCD_DEFAULT_MS and choice.estimates[0].failing_s_per_month < chosen.failing_s_per_month:
+        yield "Stay at or above etcd's default: the scrape omits CPU and network stalls."
+    if chosen.delayed_s_per_month > _WORTH_TELLING_S:
+        yield f"Stalls also delay writes for {_duration(chosen.delayed_s_per_month)} a month; only a better disk helps."
+
+
+def _evidence(plan: Plan) -> Iterator[str]:
+    seen = [DAY * disk.leader_changes / covered_s(disk) for disk in plan.stalls if disk.leader_changes is not None]
+    if seen:
+        yield f"etcd counted {_two_digits(max(seen))} leader changes a day, from all causes, at its current timeout."
+    if not all(disk.seconds for disk in plan.stalls):
+        yield f"The scrape has no uptime, so {ASSUMED_FSYNCS_PER_S} fsyncs/s are assumed. Give all of /metrics."
+    elif min(map(covered_s, plan.stalls)) < _TOO_FEW_DAYS * DAY:
+        yield f"The scrape covers under {_TOO_FEW_DAYS} days, too little to rule out daily stalls."
+    yield "Writes fail during crashes and elections. One crash a month is assumed."
+
+
+def _elections(each: Estimate) -> str:
+    low, high = map(_two_digits, each.elections_per_day_range)
+    return f"{_two_digits(each.elections_per_day)} ({low}-{high})"
+
+
+def _two_digits(value: float) -> str:
+    return "0" if value < 0.005 else rounded(float(f"{value:.2g}"))
+
+
+def _duration(time_s: float) -> str:
+    for unit, unit_s, least in (("days", DAY, 2), ("h", 3600, 3), ("min", 60, 10)):
+        if time_s >= least * unit_s:
+            return f"{_two_digits(time_s / unit_s)} {unit}"
+    return f"{_two_digits(time_s)} s"

@@ -1,0 +1,160 @@
+"""``plan --system`` and ``plan --profile``: everything is about the user's system and disk."""
+
+import json
+import math
+import re
+from itertools import count
+from pathlib import Path
+
+import pytest
+from blank_figures import skip_rendering, skip_reports
+from click.testing import CliRunner
+
+import consensus_bench
+from consensus_bench.cli.plan import command
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.measured_disks import read_measurement
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import load_scenario
+from consensus_bench.experiments.placement.results import Validation
+from consensus_bench.report.placement.text import _worst_region
+from consensus_bench.topology import load_topology
+
+ZONES = "--users Ohio --candidates Ohio --per-region 3 --replicas 3".split()
+REGIONS = {"users": {"Virginia": 3, "Oregon": 1}, "candidates": ["Virginia", "Ohio", "Oregon"], "replicas": 3}
+WEEK = 7 * 86_400
+
+
+@pytest.fixture(autouse=True)
+def _cheap(monkeypatch):
+    skip_rendering(monkeypatch)
+    skip_reports(monkeypatch)
+    monkeypatch.setattr("consensus_bench.experiments.placement.system_downtime._TRIALS", 5)
+    monkeypatch.setattr("consensus_bench.experiments.placement.simulate.CRASHES", 5)
+
+
+def scrape(stalls=700, uptime=WEEK, changes=15, labels="", time="", slow=1):
+    """A million fsyncs, of which ``stalls`` take 1 to 2 s and seven take longer than any bucket."""
+    counts = {0.002 * slow: 0, 0.004 * slow: 1e6 - 7 - stalls, 1.024: 1e6 - 7 - stalls, 2.048: 1e6 - 7, 8.192: 1e6 - 7}
+    name = "etcd_disk_wal_fsync_duration_seconds_bucket"
+    lines = [f'{name}{{{labels}le="{bound}"}} {n}' for bound, n in (counts | {"+Inf": 1e6}).items()]
+    gauges = {"process_start_time_seconds": 1.7e9, "go_memstats_last_gc_time_seconds": 1.7e9 + uptime}
+    gauges["etcd_server_leader_changes_seen_total"] = changes
+    lines += [f"{name}{f'{{{labels}}}' if labels else ''} {value}" for name, value in gauges.items() if uptime]
+    return "".join(f"{line} {time}\n" for line in lines)
+
+
+def run(tmp_path, *args, text=None):
+    if text is not None:
+        (tmp_path / "metrics.txt").write_text(text)
+        args = (*args, "--profile", str(tmp_path / "metrics.txt"))
+    result = CliRunner().invoke(command, [*args, "--no-proof", "--out", str(tmp_path / "out")], catch_exceptions=False)
+    assert result.exit_code == 0, result.output
+    return result.stdout, json.loads((tmp_path / "out/plan.json").read_bytes())
+
+
+def as_query_result(text):
+    found = re.findall(r'^(\w+)(?:\{le="(.*)"\})? (\S+)', text, re.M)
+    metrics = [({"__name__": name, **({"le": le} if le else {})}, value) for name, le, value in found]
+    return json.dumps({"data": {"result": [{"metric": each, "value": [1.7e9 + 50, value]} for each, value in metrics]}})
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        (scrape(), [(707, WEEK, 14)]),
+        (scrape(uptime=0), [(707, None, None)]),
+        (scrape(uptime=-1.7e9), [(707, None, None)]),
+        (scrape().replace("1700000000.0", "NaN"), [(707, None, None)]),
+        (scrape().replace("1700000000.0", "soon"), [(707, None, None)]),
+        (scrape(time="1700000100000"), [(707, 100, 14)]),
+        (as_query_result(scrape()), [(707, 50, 14)]),
+        (scrape() + scrape(3, 60, 2), [(707, WEEK, 14), (10, 60, 1)]),
+        (scrape(labels='pod="a",') + scrape(3, 60, 2, 'pod="b",'), [(707, WEEK, 14), (10, 60, 1)]),
+        (scrape(labels='pod="a",', uptime=0) + scrape(3, 60, 2, 'pod="b",'), [(707, None, None), (10, 60, 1)]),
+        (scrape(uptime=0) + scrape(3, 60, 2), [(707, None, None), (10, None, None)]),
+        (
+            scrape(0, time="1700000100000").replace("999993.0", "5").replace("1000000.0", "5")
+            + scrape(changes=19, time="1700000400000"),
+            [(707, 300, 4)],
+        ),
+    ],
+    ids=count(),
+)
+def test_a_scrape_gives_its_stalls_and_the_time_that_they_cover(text, expected):
+    found = read_measurement(text).stalls
+    assert [(each.above[1.024], each.seconds, each.leader_changes) for each in found] == expected
+
+
+def test_one_command_gives_a_placement_and_a_timeout_for_the_disk(tmp_path, golden):
+    output, data = run(tmp_path, *ZONES, text=scrape())
+    golden("plan-etcd.txt", output.partition("\n")[2].replace(str(tmp_path), "DIR"))
+    assert (data["system"]["name"], data["etcd_timeout"]["election_timeout_ms"]) == ("etcd", 2000)
+    setup = prepare(load_scenario(Path(output.split()[-1])))
+    [entry] = setup.entries
+    assert (entry.label, list(entry.options["election_timeout_ms"])) == ("raft-etcd", [2000, 4000])
+    assert (setup.profile.name, setup.preferred_leaders) == ("metrics.txt", ())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("flags", "timeout_ms"), [("", 1000), ("--protocols raft-etcd", 1000), ("--outage 0.6", 440)])
+def test_etcd_keeps_its_default_timeout_unless_the_outage_demands_less(tmp_path, flags, timeout_ms):
+    etcd, consul, cockroach = run(tmp_path, *ZONES, *flags.split())[1]["settings"]
+    assert [each["election_timeout_ms"] for each in (etcd, consul, cockroach)] == [timeout_ms, 1000, 1500]
+    assert len(etcd["warnings"]) == (timeout_ms < 1000)
+    saved = load_scenario(tmp_path / "out/plan-raft.toml").options
+    assert saved.get("raft-etcd", {"heartbeat_ms": 100})["heartbeat_ms"] == 100
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("system", "protocol"), [("Consul", "raft-hashicorp"), ("CockroachDB", "raft")])
+def test_other_systems_get_their_read_mode_and_no_table(tmp_path, system, protocol):
+    args = [*ZONES, "--system", system, "--read-percent", "50"]
+    _, plain = run(tmp_path, *args)
+    output, data = run(tmp_path, *args, text=scrape())
+    assert data["settings"][1:] == plain["settings"][1:] and "per day" not in output
+    assert load_scenario(Path(output.split()[-1])).options[protocol]["reads"] == "lease"
+    assert {each["protocol"] for each in data["plans"]} == {protocol}
+    assert load_scenario(tmp_path / "out/plan-raft.toml").protocols == ("multi-paxos", "raft")
+    output, _ = run(tmp_path, *args, "--read-by", "local")
+    assert load_scenario(Path(output.split()[-1])).options[protocol]["reads"] == "local"
+    run(tmp_path, *ZONES)
+    assert not Path(output.split()[-1]).exists()
+
+
+@pytest.mark.slow
+def test_a_profile_may_describe_other_members_and_sites_than_the_plan_has(tmp_path):
+    run(tmp_path, *ZONES, text=scrape(labels='pod="a",') + scrape(labels='pod="b",', slow=8))
+    assert 16 < prepare(load_scenario(tmp_path / "out/plan-etcd.toml")).profile.fsync_ms < 32
+    profile = {"sites": {"Ohio": {"fsync_ms": 9}, "Tokyo": {"fsync_ms": 7}}}
+    result = consensus_bench.plan(**REGIONS, profile=profile, no_proof=True, out=tmp_path / "sites")
+    assert prepare(load_scenario(result.scenario)).profile.at("us-east-2").fsync_ms == 9
+    with pytest.raises(ConfigError, match="Ohoi"):
+        consensus_bench.plan(**REGIONS, profile={"sites": {"Ohoi": {"fsync_ms": 9}}}, out=tmp_path / "typo")
+
+
+@pytest.mark.slow
+def test_the_figures_are_those_of_the_suggested_scenario(tmp_path):
+    result = consensus_bench.plan(**REGIONS, system="etcd", read_percent=50, rate=400, jobs=1, out=tmp_path / "plan")
+    short = {"no_sweeps": True, "runs": 1, "duration": 6, "jobs": 1, "out": tmp_path / "compare"}
+    summary = consensus_bench.compare(result.scenario, **short).summary.query("metric == 'execute'")
+    [oregon, *_] = summary.query("site == 'us-west-2'").itertuples()
+    plan = result.plan
+    assert plan.p99_ms == pytest.approx({"read": oregon.read_p99_ms, "write": oregon.write_p99_ms}, rel=0.1)
+    assert plan.p99_ms["read"] > 1.5 * plan.p99_ms["write"], "a read waits for the previous batch"
+    assert plan.region_loss == ("us-east-1", plan.own_settings.downtime)
+    assert 1000 < plan.region_loss[1].median_ms < 2200
+
+
+@pytest.mark.slow
+def test_monthly_traffic_is_that_of_the_writes_in_thirty_days(tmp_path):
+    plan = consensus_bench.plan(**REGIONS, protocols=["raft"], rate=50, size=4000, jobs=1, out=tmp_path).plan
+    assert plan.monthly_traffic.total_gb == pytest.approx(50 * 2.592 * plan.traffic[0].total_gb, rel=0.02)
+
+
+def test_each_figure_of_the_worst_region_loss_is_a_maximum():
+    topology, a, b = load_topology("aws-2025"), "us-east-1", "us-east-2"
+    found = Validation(0, 0, 3100, (), b, {a: 3000, b: 3100}, {"leader": 9000, a: 1800, b: 0}, {a: 3000, b: 3100})
+    assert _worst_region(topology, found) == ("1.8 s / 3.1 s", "Northern Virginia")
+    fatal = Validation(0, 0, math.inf, (), b, {a: 3000, b: math.inf}, {a: 1800}, {a: 3000})
+    assert _worst_region(topology, fatal) == ("no recovery", "Ohio")

@@ -1,0 +1,70 @@
+"""etcd's election timeout: the floor, the closed form of needless elections, and the choice."""
+
+import math
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from consensus_bench.experiments.placement._etcd_timeout import DAY, choose, estimate
+from consensus_bench.inputs.disks._stalls import Stalls
+
+BOUNDS = [0.001 * 2**power for power in range(14)]
+
+
+def disk(lengths: dict[float, int], days: float | None = 10, fsyncs: float = 1e7) -> Stalls:
+    """``lengths`` maps the duration of stalls to their number."""
+    above = {bound: sum(count for length, count in lengths.items() if length > bound) for bound in BOUNDS}
+    return Stalls(above, fsyncs, days and days * DAY)
+
+
+def test_every_endless_stall_causes_an_election_and_no_short_one_does():
+    found = estimate([disk({0.4: 5000, 60: 30})], 1000, 0, 3)
+    assert found.elections_per_day == pytest.approx(3)
+    assert found.elections_per_day_range == pytest.approx((3, 3.3))
+    # The shorter of two timeouts exceeds 10 ticks by 2.85 on average, and half a tick has passed before the crash.
+    assert found.crash_downtime_s == pytest.approx(1.235 + 0.01)
+    assert found.failing_s_per_month == pytest.approx((90 + 1) * found.crash_downtime_s)
+
+
+def test_a_term_with_a_long_timeout_outlasts_the_stalls_that_end_the_others():
+    """The stalls end only those terms whose followers drew less than about 1 s."""
+    assert estimate([disk({0.9: 10_000})], 700, 0, 3).elections_per_day < 1
+
+
+def test_leadership_settles_on_the_healthy_member():
+    assert estimate([disk({60: 1000}), disk({})], 1000, 0, 3).elections_per_day == pytest.approx(1 / 30, rel=0.01)
+
+
+def test_without_an_uptime_the_time_follows_from_ten_fsyncs_a_second():
+    assert estimate([disk({60: 8}, None, 20 * DAY)], 1000, 0, 3).elections_per_day == pytest.approx(4)
+
+
+@pytest.mark.parametrize(
+    ("network_ms", "disks", "outage_s", "expected_ms"),
+    [
+        (150, [], None, 1000),
+        (2400, [], None, 2400),
+        (150, [], 2.0, 1000),
+        (150, [], 0.6, 440),
+        (150, [disk({})], None, 1000),
+        (150, [disk({60: 100})], None, 1000),
+        (150, [disk({1.5: 500, 3: 1})], None, 2000),
+        (150, [disk({1.5: 500, 3: 1})], 2.0, 1000),
+        (150, [disk({1.5: 500})], 0.6, 440),
+        (80_000, [disk({1.5: 500})], None, 50_000),
+    ],
+)
+def test_the_choice(network_ms, disks, outage_s, expected_ms):
+    assert choose(network_ms, 1, 3, disks, outage_s).election_timeout_ms == expected_ms
+
+
+@settings(derandomize=True, deadline=None, max_examples=20)
+@given(st.dictionaries(st.floats(0.01, 20), st.integers(0, 10_000), max_size=4), st.sampled_from([3, 4, 5, 7]))
+def test_longer_timeouts_cause_fewer_elections_and_estimates_lie_in_their_range(lengths, voters):
+    short, long = (estimate([disk(lengths)], ms, 10, voters) for ms in (700, 3000))
+    assert long.elections_per_day <= short.elections_per_day * (1 + 1e-9)
+    assert short.crash_downtime_s < long.crash_downtime_s
+    for each in (short, long):
+        low, high = each.elections_per_day_range
+        assert low - 1e-9 <= each.elections_per_day <= high < math.inf
