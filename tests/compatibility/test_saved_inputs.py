@@ -136,10 +136,11 @@ def rows(column, **factors):
         (rows("_field", rtt_us=10, jitter_us=1), {"where": "_field=rtt_us"}, 0.2, "corrected"),
         (rows("metric", rtt_us=10, jitter_us=1), {"where": "metric=rtt_us"}, 0.2, None),
         (rows("tier", fast=1), {}, 20, None),
+        (rows("tier", fast=1).replace("value", "rtt_ms_sum"), {}, 20, "as when"),
         (rows("series", rtt_ms=1).replace("rtt_ms", "rtt_us", 1), {}, 20, "as when"),
         ("nan,31,51,61\n32,0,20,80\n52,20,0,90\n62,80,90,0\n", {}, 20, "as when"),
     ],
-    ids=["two columns", "phases", "tiers", "unit", "known unit", "plain", "mixed units", "no names"],
+    ids=["two columns", "phases", "tiers", "unit", "known unit", "plain", "totals", "mixed units", "no names"],
 )
 def test_a_latency_table_is_kept_or_corrected(text, table, rtt_ms, word, warnings):
     Path("t.csv").write_text(text)

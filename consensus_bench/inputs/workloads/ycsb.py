@@ -35,7 +35,7 @@ _VARIANTS: Final = {
 }
 """Maps the names that YCSB-cpp and other variants of YCSB use to the supported ones."""
 CPP_SKEW: Final = "zipfian_const"
-"""YCSB-cpp applies it only to ``zipfian``, and not to ``latest`` (``CoreWorkload::Init``)."""
+"""YCSB-cpp applies it only to ``zipfian``, and not to ``latest`` (its core_workload.cc)."""
 _MAY_BE_SKEW: Final = re.compile(r"zipf|^(?!.*clock)[^.]*(?:theta|skew)[^.]*$", re.I)
 _USED_ONLY_BY: Final = {
     "zipfianconstant": ("scrambled", "latest"), "hotspotdatafraction": ("hotspot",), "hotspotopnfraction": ("hotspot",)

@@ -15,7 +15,7 @@ from consensus_bench.topology.table_format import TableFormat
 FORMER_RULES: Final = "0.5.0"
 
 
-class SavedTable(NamedTuple):
+class _SavedTable(NamedTuple):
     """``notice`` is "" if the reading has not changed. Without ``is_usual``, a new command would not get ``table``."""
 
     table: Table
@@ -23,13 +23,13 @@ class SavedTable(NamedTuple):
     is_usual: bool = True
 
 
-def parse_saved_table(data: bytes, file: str, given: TableFormat) -> SavedTable:
+def parse_saved_table(data: bytes, file: str, given: TableFormat) -> _SavedTable:
     """Prefer the current reading, then that of the rows that are round trips, and then the former one."""
     usual = replace(given, rules="")
     try:
         former = parse_table(data, file, replace(given, rules=FORMER_RULES))
     except ConfigError:
-        return SavedTable(parse_table(data, file, usual))
+        return _SavedTable(parse_table(data, file, usual))
     try:
         current = parse_table(data, file, usual)
     except ConfigError as error:
@@ -38,15 +38,15 @@ def parse_saved_table(data: bytes, file: str, given: TableFormat) -> SavedTable:
                 corrected = parse_table(data, file, replace(usual, where=former.round_trip_rows))
                 notice = f"corrected: earlier releases mixed its rows; only those with {former.round_trip_rows} count"
                 if _links(corrected) == _links(former):  # the scenario may need any of them
-                    return SavedTable(corrected, notice, is_usual=False)
-        return SavedTable(former, f"read as when the scenario was saved; a new command refuses it: {error}", False)
+                    return _SavedTable(corrected, notice, is_usual=False)
+        return _SavedTable(former, f"read as when the scenario was saved; a new command refuses it: {error}", False)
     if _sites(former) != _sites(current):  # the scenario names the former sites
-        return SavedTable(former, "read as when the scenario was saved; a new command finds other sites in it", False)
+        return _SavedTable(former, "read as when the scenario was saved; a new command finds other sites in it", False)
     if _values(former) != _values(current):
         before = ", ".join(part for part in former.reading if part not in current.reading)
         now = ", ".join(part for part in current.reading if part not in former.reading)
-        return SavedTable(current, f"corrected: now {now}; when the scenario was saved, {before}")
-    return SavedTable(current)
+        return _SavedTable(current, f"corrected: now {now}; when the scenario was saved, {before}")
+    return _SavedTable(current)
 
 
 def _sites(table: Table) -> set[str]:
