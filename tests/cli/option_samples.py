@@ -125,6 +125,12 @@ SHARED: dict[str, list[Sample]] = {
     "--jobs": ["1"],
     "--out": [None, "out"],
 }
+REPORTED = {
+    *("--protocols", "--runs", "--rate", "--read-percent", "--read-by"),
+    *("--load-rates", "--conflict-levels", "--fault", "--vary"),
+}
+"""The options that together shape the tables and figures of a benchmark's report. A report is built for each pair of
+these, and for each value of the others. The terminal's summary is printed for every row."""
 OF_OTHER_KINDS: dict[str, list[Sample]] = {
     flag: [None]
     for flag in (

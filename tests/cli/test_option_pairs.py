@@ -15,7 +15,7 @@ import click
 import pytest
 from blank_figures import skip_rendering, skip_reports
 from click.testing import CliRunner
-from option_samples import FILES, MODES, RUNS, SHARED, SUFFIXES, Mode, Sample
+from option_samples import FILES, MODES, REPORTED, RUNS, SHARED, SUFFIXES, Mode, Sample
 
 from consensus_bench import api, experiments, report
 from consensus_bench.checking import soak
@@ -101,6 +101,19 @@ def covering_array(values: dict[str, list[Sample]], excluded: list[tuple[Setting
             yield row
 
 
+def rows_to_report(rows: list[Row]) -> list[Row]:
+    """Choose few of ``rows`` that still contain every setting, and every pair of the ``REPORTED`` ones."""
+
+    def pairs(row: Row) -> set[tuple[Setting, Setting]]:
+        return {(a, b) for a, b in product(row.items(), repeat=2) if a == b or {a[0], b[0]} <= REPORTED}
+
+    missing, chosen = set().union(*map(pairs, rows)), []
+    while missing or not chosen:
+        chosen.append(max(rows, key=lambda row: len(missing & pairs(row))))
+        missing -= pairs(chosen[-1])
+    return chosen
+
+
 class Inputs(dict[str, Path]):
     """Maps the placeholders in samples to paths. Each file or run is created on first use."""
 
@@ -177,6 +190,15 @@ def test_the_rows_cover_every_pair_that_is_not_excluded() -> None:
     assert ("a", "1", "b", "2") not in covered
 
 
+def test_the_reported_rows_cover_every_pair_that_affects_a_report() -> None:
+    names = ("--fault", "--rate", "--size", "--seed")
+    rows: list[Row] = [dict(zip(names, each, strict=True)) for each in product([None, "1"], repeat=4)]
+    chosen = rows_to_report(rows)
+    assert len(chosen) == len({(row["--fault"], row["--rate"]) for row in chosen}) == 4
+    assert len({setting for row in chosen for setting in row.items()}) == 8
+    assert {name for mode in MODES.values() for name in parameters(mode)} >= REPORTED
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("name", MODES)
 @pytest.mark.usefixtures("cheap_runs")
@@ -184,20 +206,22 @@ def test_no_pair_of_options_ends_in_an_internal_error(
     name: str, inputs: Inputs, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     mode = MODES[name]
-    if mode.command == "run":  # the "compare" mode already tests the same report
-        skip_reports(monkeypatch)
     if mode.command == "live":  # only the settings are validated; tests/live starts real clusters
         monkeypatch.setattr("consensus_bench.live.experiment.run_live", lambda *_: click.get_current_context().exit(0))
     values, excluded = samples(mode), conflicts(mode)
     rejected = [{option: values.pop(option)[-1]} for option in mode.rejects.split()]
     plain = {option: each[0] for option, each in values.items()}
     valid = list(covering_array(values, excluded))
+    reported = [] if mode.command == "run" else rows_to_report(valid)  # `run` writes the report of "compare"
     errors: list[Exception] = []
     for row in [*valid, *(plain | dict(settings) for settings in (*rejected, *excluded))]:
         monkeypatch.chdir(tmp_path_factory.mktemp("row"))
         args = command_line(mode, row, inputs)
         try:
-            message = input_error(args)
+            with monkeypatch.context() as patch:
+                if row not in reported:
+                    skip_reports(patch)
+                message = input_error(args)
             assert message is None or row not in valid, (
                 f"a valid row was rejected, so its pairs are untested: {message}"
             )
