@@ -11,8 +11,8 @@ from pathlib import Path
 import click
 import pytest
 
+from consensus_bench.api.kinds import experiment
 from consensus_bench.cli import group
-from consensus_bench.experiments.comparison.limits import OF_COMPARISON, OF_FAILOVER, OF_THROUGHPUT
 
 ROOT = Path(__file__).parents[1]
 PAGES = [
@@ -148,12 +148,10 @@ def test_make_targets_exist() -> None:
         assert set(re.findall(r"`make ([a-z-]+)", page.read_text(encoding="utf-8"))) <= targets, relative_path(page)
 
 
-@pytest.mark.parametrize(
-    ("name", "metrics"),
-    [("compare", OF_COMPARISON), ("live", OF_COMPARISON), ("failover", OF_FAILOVER), ("throughput", OF_THROUGHPUT)],
-)
-def test_the_example_limits_in_the_help_are_valid(name, metrics):
+@pytest.mark.parametrize("name", ["compare", "live", "failover", "throughput"])
+def test_the_example_limits_in_the_help_are_valid(name):
     command = group.get_command(click.Context(group), name)
     [text] = [option.help for option in command.params if option.name == "limits"]
     examples = set(re.findall(r"(\w+)=\d", text))
-    assert examples and examples <= set(metrics)
+    tables = experiment("compare" if name == "live" else name).measurements
+    assert examples and examples <= {metric for table in tables for metric in table.metrics}

@@ -18,7 +18,6 @@ import consensus_bench
 from consensus_bench.checking.soak.campaign import Soak, run_soak
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.elections.run import Elections, prepare, run_elections
 from consensus_bench.experiments.runs.user_protocols import definition_of, spec_of
 from consensus_bench.report import write_report
 
@@ -118,7 +117,7 @@ def test_registered_classes_are_identified_by_name_and_others_by_file() -> None:
 @pytest.mark.slow
 def test_every_kind_of_run_loads_and_displays_its_summary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_rendering(monkeypatch)
-    run_elections(prepare(Elections(trials=20)), tmp_path / "elections", jobs=1)
+    consensus_bench.elections(runs=20, out=tmp_path / "elections", jobs=1)
     run_soak(Soak(protocol="raft", runs=1, replicas=3), tmp_path / "soak", jobs=1)
     folders = {
         run_folder.write(tmp_path / "compare"): "passed",

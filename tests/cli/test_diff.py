@@ -19,6 +19,7 @@ from text_checks import mentions, numbers
 
 import consensus_bench
 from consensus_bench.api.kinds import experiment
+from consensus_bench.api.running import with_limits
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.leader_crash import WAITS
@@ -26,13 +27,11 @@ from consensus_bench.experiments.comparison.limits import (
     BY_PROTOCOL,
     BY_SITE,
     FAILOVER_TAIL,
-    OF_COMPARISON,
-    exceeded,
     parse_limits,
 )
-from consensus_bench.experiments.elections.run import Elections, prepare, run_elections
 from consensus_bench.experiments.elections.tables import write_elections
 from consensus_bench.experiments.metrics.by_kind import split_kind
+from consensus_bench.experiments.runs.manifest import RunOutcome
 
 REFERENCE: Final = Path(__file__).resolve().parents[2] / "results"
 
@@ -169,8 +168,7 @@ def test_failover_is_compared_at_the_worst_site(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_slower_elections_are_a_regression(tmp_path: Path) -> None:
     for name, low in (("a", 300), ("b", 330)):
-        settings = Elections(election_timeout=(low, 600), trials=30)
-        run_elections(prepare(settings), tmp_path / name, jobs=1)
+        consensus_bench.elections(election_timeout=(low, 600), runs=30, out=tmp_path / name, jobs=1)
     status, output = diff(str(tmp_path / "a"), str(tmp_path / "b"), "--threshold", "2%")
     assert status == 1
     assert (totals(output)["compared"], totals(output)["threshold"]) == (10, 2)
@@ -182,7 +180,7 @@ def worse(before: Path | str, after: Path | str) -> set[str]:
 
 
 def elections(folder: Path, times: Any) -> Path:
-    run_elections(prepare(Elections(trials=1)), folder, jobs=1)
+    consensus_bench.elections(runs=1, out=folder, jobs=1)
     write_elections(folder, [each and float(each) for each in times])
     return folder
 
@@ -292,7 +290,8 @@ def test_runs_that_have_nothing_in_common_are_rejected(before: Path, tmp_path: P
 
 def test_limits_are_checked_per_site(before: Path) -> None:
     def violations(*lines: str) -> list[str]:
-        return [*exceeded(before, parse_limits(lines, OF_COMPARISON, ["raft", "epaxos"]))]
+        limits = parse_limits(lines, BY_SITE.metrics, ["raft", "epaxos"])
+        return [*with_limits(RunOutcome(before), limits, save=False).exceeded]
 
     assert violations("mean_ms=110", "in_time_share=0.999") == []
     assert [line.split(":")[0] for line in violations("mean_ms=75")] == ["raft, eu-west-1", "epaxos, eu-west-1"]
@@ -311,4 +310,4 @@ def test_limits_are_checked_per_site(before: Path) -> None:
 )
 def test_invalid_limits_are_rejected(line: str, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
-        parse_limits([line], OF_COMPARISON, ["raft"])
+        parse_limits([line], BY_SITE.metrics, ["raft"])

@@ -19,7 +19,11 @@ from live_support import live_run, needs_etcd, no_leaks, user_protocol  # noqa: 
 from consensus_bench.contract import Cluster, Command, ConfigError, Options
 from consensus_bench.contract.steps import Deliver, Start
 from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.metrics.staleness import summarise_staleness
+from consensus_bench.experiments.metrics.staleness import (
+    StalenessSummary,
+    staleness_cells,
+    staleness_samples,
+)
 from consensus_bench.experiments.runs.measure import ANSWERED, LINEARIZABILITY, NO_ERROR
 from consensus_bench.live import timing
 from consensus_bench.live.driver import Driver
@@ -64,7 +68,7 @@ def test_writes_are_linearizable_and_take_a_round_trip(protocol, monkeypatch):
 def test_local_reads_are_checked_and_have_a_staleness():
     result, table = live_run("raft", options={"raft": {"reads": "local"}}, workload={"reads": 0.7}).measure()
     assert set(verdicts(result).values()) == {"holds"} and CONSISTENT_PREFIX in verdicts(result)
-    staleness = summarise_staleness(table)
+    staleness = StalenessSummary(*staleness_cells([staleness_samples(table)]).values())
     assert staleness.count == (column(table, "kind") == KIND_CODES["get"]).sum()
     assert staleness.max_ms > 0 and staleness.outdated_share > 0
 

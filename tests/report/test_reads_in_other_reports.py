@@ -12,8 +12,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.report.failover.charts import draw_timeline
 from consensus_bench.report.failover.sections import FailoverReport
 from consensus_bench.report.failover.tables import impact_tables, sites_table
-from consensus_bench.report.study.query import mean_latencies
-from consensus_bench.report.study.sections import print_results, print_study
+from consensus_bench.report.study.sections import StudyReport, print_results, print_study
 
 pytestmark = pytest.mark.slow
 
@@ -64,7 +63,9 @@ def test_diff_shows_the_digits_of_a_local_read(tmp_path):
 def test_a_study_prints_its_roles_and_each_kind(tmp_path):
     cluster = {"sites": "Virginia,Ohio,Montreal,Sydney", "learners": "Sydney", "clients": 1, "duration": 3}
     consensus_bench.study({"reads": ["log", "local"]}, **SMALL, **cluster, out=tmp_path)
-    reads, writes = (mean_latencies(tmp_path, kind).set_index("reads")["raft"] for kind in ("read", "write"))
+    report = StudyReport(tmp_path)
+    cells = {measure.column: dict(report.table(measure).rows) for measure in report.measures}
+    reads, writes = cells["read_p50_ms"], cells["write_p50_ms"]
     assert float(reads["local"]) == 0 < float(writes["local"]) == float(writes["log"])
     print_results(tmp_path, console := Console(file=(out := io.StringIO()), width=200))
     print_study(tmp_path, console)

@@ -18,14 +18,14 @@ from blank_figures import skip_rendering
 from click.testing import CliRunner
 from small import BROKEN, HERE, PRIMARY, SITES, search_only, small
 
+from consensus_bench.api.running import with_limits
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.comparison.limits import (
+    BY_PROTOCOL,
     FAILOVER_TAIL,
-    OF_SCORECARD,
     SCORECARD_LATENCIES,
-    exceeded,
     parse_limits,
 )
 from consensus_bench.experiments.comparison.run import compare
@@ -33,12 +33,13 @@ from consensus_bench.experiments.comparison.scorecard import write_scorecard
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.metrics.by_kind import variants
 from consensus_bench.experiments.runs import measure as measuring
+from consensus_bench.experiments.runs.manifest import RunOutcome
 from consensus_bench.experiments.runs.run_folder import Interrupted
 from consensus_bench.experiments.study.run import run_study
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.run import make_throughput, run_throughput
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
-from consensus_bench.report.diff import changes
+from consensus_bench.report.diff import compare_folders
 
 SLOW = {"receive_us": 6666}
 SEARCH = {"sites": SITES, "protocols": ["raft"], "profile": SLOW, "load_rates": [], "jobs": 1}
@@ -93,7 +94,8 @@ def test_the_median_downtime_is_that_of_a_trial(tmp_path: Path) -> None:
     ],
 )
 def test_limits_on_the_scorecard(compared: Path, limit: str, count: int) -> None:
-    assert len([*exceeded(compared, parse_limits([limit], OF_SCORECARD, ["raft"]))]) == count
+    limits = parse_limits([limit], BY_PROTOCOL.metrics, ["raft"])
+    assert len(with_limits(RunOutcome(compared), limits, save=False).exceeded) == count
 
 
 @pytest.mark.slow
@@ -103,9 +105,10 @@ def test_diff_finds_lost_throughput(compared: Path, tmp_path: Path, factor: floa
     table = pd.read_csv(after / "capacity.csv")
     table.loc[table["batch_size"] > 1, "max_throughput_ops"] *= factor
     table.to_csv(after / "capacity.csv", index=False)
-    found, _ = changes(compared, after)
+    found, _ = compare_folders(compared, after)
     pooled = {FAILOVER_TAIL, "leader_changes"}  # not one value per seed
-    assert {change.measure for change in found} >= set(OF_SCORECARD) - {*variants(SCORECARD_LATENCIES), *pooled, *WAITS}
+    expected = set(BY_PROTOCOL.metrics) - {*variants(SCORECARD_LATENCIES), *pooled, *WAITS}
+    assert {change.measure for change in found} >= expected
     batched = {"max_throughput_batched_ops", "max_throughput_best_ops"}
     assert {c.measure for c in found if c.is_worse(0.01)} == (batched if worse else set())
 
@@ -157,7 +160,8 @@ def test_the_command_reports_no_maximum_for_an_unsafe_protocol(tmp_path: Path, m
     assert load["saturated"].tolist() == [0] * 6 + [1]
     checks = pd.read_json(tmp_path / "checks.json").query("protocol == 'raft' and property == 'linearizability'")
     assert len(checks) == len(load) + len(probes) - 2, "the last two probes are also levels of the sweep"
-    assert {change.measure for change in changes(tmp_path, tmp_path)[0]} == {"max_throughput_ops", "cpu_us_per_op"}
+    found, _ = compare_folders(tmp_path, tmp_path)
+    assert {change.measure for change in found} == {"max_throughput_ops", "cpu_us_per_op"}
 
 
 @pytest.mark.slow

@@ -8,11 +8,11 @@ import msgspec
 import pytest
 from small import SITES, small
 
+import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.run import run_prepared
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario, load_scenario, make_scenario, read_toml, scenario_toml
-from consensus_bench.experiments.elections import run as elections
 from consensus_bench.experiments.failover.scenario import Failover, prepare_failover
 from consensus_bench.experiments.runs.checkpoints import check_folder_matches, write_manifest
 from consensus_bench.experiments.runs.provenance import code_hash
@@ -191,9 +191,9 @@ def test_an_edited_latency_table_is_not_served_from_the_cache(tmp_path):
     for rtt_ms in (20, 60):
         table.write_text(f"source,destination,rtt_ms\na,b,{rtt_ms}\na,c,{rtt_ms}\nb,c,{rtt_ms}\n")
         hashes.add(code_hash(prepare(make_scenario({"topology": str(table)}))))
-        prepared = elections.prepare(elections.Elections(topology=str(table), sites=("a", "b", "c"), trials=3))
-        results.append(elections.run_elections(prepared, tmp_path / "out", jobs=1))
-    assert len(hashes) == 2 and not results[1].reused and results[0].elect_ms != results[1].elect_ms
+        result = consensus_bench.elections(topology=str(table), sites="a,b,c", runs=3, out=tmp_path / "out", jobs=1)
+        results.append(result.elect_ms)
+    assert len(hashes) == 2 and not result.reused and results[0] != results[1]
 
 
 def test_the_contents_of_a_trace_and_the_way_to_read_it_are_part_of_a_run(tmp_path):

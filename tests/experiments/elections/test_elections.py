@@ -5,14 +5,16 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol, make_options
-from consensus_bench.experiments.elections.run import Elections, Prepared, elect_ns, prepare, run_elections, summary
+from consensus_bench.experiments.elections.run import Elections, Prepared, elect_ns, prepare, summary
 from consensus_bench.experiments.elections.trial import initial_disks
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.simulation.randomness import plain_stream
@@ -156,14 +158,14 @@ def test_election_times_match_the_raft_thesis(down: int, mean: float, p50: float
 
 @pytest.mark.slow
 def test_results_do_not_depend_on_processes(tmp_path: Path) -> None:
-    p = prepared(trials=120, one_way="constant:10")
-    folders = [run_elections(p, tmp_path / str(jobs), jobs).folder for jobs in (1, 2)]
+    run = partial(consensus_bench.elections, runs=120, one_way="constant:10")
+    folders = [run(out=tmp_path / str(jobs), jobs=jobs).folder for jobs in (1, 2)]
     texts = [(folder / "elections.csv").read_text() for folder in folders]
     assert texts[0] == texts[1]
     assert texts[0].count("\n") == 121
-    assert run_elections(p, folders[0], 1).reused
+    assert run(out=folders[0], jobs=1).reused
     with pytest.raises(ConfigError, match="differs in seed"):
-        run_elections(prepared(trials=120, one_way="constant:10", seed=2), folders[0], 1)
+        run(out=folders[0], jobs=1, seed=2)
 
 
 @pytest.mark.slow

@@ -17,7 +17,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.by_kind import latencies_by_kind, variants
 from consensus_bench.experiments.metrics.latency import Latencies, Window
 from consensus_bench.experiments.throughput.search import meets
-from consensus_bench.report.diff import changes
+from consensus_bench.report.diff import compare_folders
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
 
 pytestmark = pytest.mark.usefixtures("unedited_checkout")
@@ -137,7 +137,7 @@ def test_diff_finds_a_regression_of_one_kind(mixed: Path, tmp_path: Path) -> Non
     pd.read_csv(folder / "summary.csv").eval("write_p50_ms = 2 * write_p50_ms").to_csv(
         folder / "summary.csv", index=False
     )
-    found, _ = changes(mixed, folder)
+    found, _ = compare_folders(mixed, folder)
     assert {"read_mean_ms", "write_execute_p99_ms"} <= {each.measure for each in found}
     assert [each.measure for each in found if each.is_worse(0.5)] == ["write_p50_ms"]
 
@@ -145,7 +145,7 @@ def test_diff_finds_a_regression_of_one_kind(mixed: Path, tmp_path: Path) -> Non
 @pytest.mark.slow
 def test_diff_does_not_repeat_the_only_kind(tmp_path: Path) -> None:
     folder = consensus_bench.compare(**SMALL | {"duration": 1}, out=tmp_path).folder
-    assert not [each for each in changes(folder, folder)[0] if each.measure.startswith(("read_", "write_"))]
+    assert not [each for each in compare_folders(folder, folder)[0] if each.measure.startswith(("read_", "write_"))]
 
 
 def test_an_slo_on_a_missing_kind_is_rejected(tmp_path: Path) -> None:

@@ -13,7 +13,7 @@ from checking_helpers import slow_except
 import consensus_bench
 from consensus_bench.experiments.config.run_list import Run
 from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.metrics.staleness import StalenessSummary, local_read_column, summarise_staleness
+from consensus_bench.experiments.metrics.staleness import local_read_column, staleness_cells, staleness_samples
 from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.runs.parquet import OperationsFile
 from consensus_bench.simulation.faults.parsing import parse_fault
@@ -58,6 +58,10 @@ def latency_ns(table: Any) -> Any:
     return column(table, "answered_ns") - column(table, "due_ns")
 
 
+def cells(table: Any) -> dict[str, Any]:
+    return staleness_cells([staleness_samples(table)])
+
+
 def at(table: Any, site: int) -> Any:
     return table[column(table, "site") == site]
 
@@ -78,7 +82,7 @@ def test_staleness_equals_the_closed_form(protocol: str, conflict: float) -> Non
         assert local_read_column(here, "staleness_ns").tolist() == lags
         outdated = np.array(lags) > 0 if conflict else np.zeros(len(here))
         assert (local_read_column(here, "outdated") == outdated).all()
-    assert 35 < summarise_staleness(at(reads, 2)).p99_ms < 42
+    assert 35 < cells(at(reads, 2))["staleness_p99_ms"] < 42
 
 
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
@@ -113,7 +117,7 @@ def test_reads_move_to_the_next_replica_while_the_nearest_is_down() -> None:
 def test_a_partitioned_replica_falls_behind_by_the_length_of_the_partition(protocol: str) -> None:
     reads, _ = operations(protocol, faults=(parse_fault("partition:c|a,b@1+0.6"),))
     assert not latency_ns(reads).any()
-    assert 550 < summarise_staleness(at(reads, 2)).max_ms < 1500
+    assert 550 < cells(at(reads, 2))["staleness_max_ms"] < 1500
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
@@ -125,8 +129,8 @@ def test_reads_do_not_wait_for_the_disk(protocol: str) -> None:
 def test_the_summary_uses_nearest_ranks_and_skips_other_operations() -> None:
     table = np.zeros((101, len(COLUMNS) + 2), np.int64)
     table[:, -2:] = [*((ms * MS, ms > 75) for ms in range(100, 0, -1)), (NEVER, NEVER)]
-    assert summarise_staleness(table) == StalenessSummary(100, 50.0, 99.0, 100.0, 0.25)
-    assert summarise_staleness(table[:, :-2]) == StalenessSummary(0)
+    assert [*cells(table).values()] == [100, 50.0, 99.0, 100.0, 0.25]
+    assert [*cells(table[:, :-2]).values()] == [0, None, None, None, None]
 
 
 @pytest.mark.parametrize("reads", ["log", "local"])

@@ -6,11 +6,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from text_checks import numbers
 
 import consensus_bench
 from consensus_bench.report import load
-from consensus_bench.report.common.caveats import TOO_SHORT, coordinated_omission, offered_load, peak, too_short_for
-from consensus_bench.report.study.query import mean_latencies
+from consensus_bench.report.common.caveats import TOO_SHORT, coordinated_omission, peak, too_short_for
+from consensus_bench.report.compare.scorecard import scorecard
+from consensus_bench.report.study.sections import StudyReport
 
 SMALL: dict[str, Any] = {"sites": ["us-east-1", "ap-south-1", "sa-east-1"], "seeds": 1, "jobs": 1}
 
@@ -26,8 +28,8 @@ def test_a_growing_backlog_is_saturation_and_any_other_peak_is_a_lower_bound(tmp
     wide, narrow = peak(run, "wide"), peak(run, "narrow")
     assert (wide.saturated, narrow.saturated) == (False, True)
     assert (str(wide), str(narrow)) == (f"≥ {wide.ops:.0f} (not saturated)", f"{narrow.ops:.0f}")
-    (note,) = offered_load(run)
-    assert "wide" in note and "narrow" not in note
+    [peaks] = [row[1:] for row in scorecard(run).rows if row[1].endswith("/s")]
+    assert [cell.startswith("≥") for cell in peaks] == [True, False]
     assert too_short_for(run) == []
 
 
@@ -36,9 +38,13 @@ def test_a_run_as_short_as_one_operation_is_flagged(tmp_path: Path) -> None:
     consensus_bench.study(
         {"duration": [1.25, 4]}, protocols=["raft"], workload={"rate": 100}, out=str(tmp_path), **SMALL
     )
-    short, enough = mean_latencies(tmp_path)["raft"]
+    report = StudyReport(tmp_path)
+    [mean] = [measure for measure in report.measures if measure.column == "mean_ms"]
+    (_, short), (_, enough) = report.table(mean).rows
     assert short == TOO_SHORT
     assert 100 < float(enough) < 400
+    [note] = consensus_bench.plot(tmp_path, "duration").notes
+    assert note.startswith(TOO_SHORT) and numbers(note) == [1.25]
 
 
 @pytest.mark.parametrize(

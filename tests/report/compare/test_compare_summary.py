@@ -20,10 +20,10 @@ from consensus_bench.api.results import _json_value
 from consensus_bench.report import load, print_summary, write_report
 from consensus_bench.report.common.formatting import Places, joined, percent
 from consensus_bench.report.common.variants import variants
+from consensus_bench.report.compare.rows import score_rows
 from consensus_bench.report.compare.scorecard import scorecard, sentences
 from consensus_bench.report.compare.sections import _conflict, sections
 from consensus_bench.report.compare.significance import differences
-from consensus_bench.report.compare.summary import rank_with_ties
 from consensus_bench.report.compare.terminal import print_details
 from consensus_bench.report.failover.fault_names import describe_fault
 from consensus_bench.simulation.faults.kinds import KINDS
@@ -166,11 +166,13 @@ def test_identical_conflict_rows_are_merged(tmp_path: Path) -> None:
     assert [row[:2] for row in table.rows] == [["raft", "0 to 50"], ["epaxos", "0"], ["epaxos", "50"]]
 
 
-def test_nearly_equal_latencies_rank_as_a_tie() -> None:
-    assert rank_with_ties({"multi-paxos": 172.4, "raft": 172.3, "epaxos": 116.5}) == [
-        ["epaxos"],
-        ["multi-paxos", "raft"],
-    ]
+@pytest.mark.slow
+@pytest.mark.parametrize(("epaxos_ms", "leaders"), [(172.4, ()), (116.5, ("epaxos",))])
+def test_nearly_equal_latencies_are_a_tie(tmp_path: Path, epaxos_ms: float, leaders: tuple[str, ...]) -> None:
+    folder = run_folder.write(tmp_path)
+    for protocol, ms in (("raft", 172.3), ("epaxos", epaxos_ms)):
+        edit_summary(folder, protocol, p50_ms=ms)
+    assert {row.key: row.leaders for row in score_rows(load(folder))}["commit_p50_ms"] == leaders
 
 
 def test_only_the_first_mention_of_a_city_includes_its_region() -> None:

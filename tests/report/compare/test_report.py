@@ -29,7 +29,7 @@ from consensus_bench.report import load, print_summary, write_comparison, write_
 from consensus_bench.report.common.markdown import table_markdown
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.settings import settings
-from consensus_bench.report.compare.capacity import sweep_bottleneck, throughput_section
+from consensus_bench.report.compare.capacity import load_table, throughput_section
 from consensus_bench.report.compare.latency import latency_section
 from consensus_bench.report.compare.opening import opening
 from consensus_bench.report.compare.scorecard import scorecard
@@ -329,10 +329,8 @@ def test_an_unsaturated_peak_is_a_lower_bound(tmp_path: Path) -> None:
     table.loc[is_raft, ["busiest_resource", "busiest_site"]] = "cpu", "us-east-1"
     table.to_csv(folder / "load.csv", index=False)
     assert scorecard(load(folder)).rows[3][1:] == ["4k/s", "≥ 5k/s"]
-    assert [sweep_bottleneck(load(folder), name) for name in ("raft", "epaxos")] == [
-        "CPU at us-east-1",
-        "not saturated",
-    ]
+    busiest = {row[0]: row[-2:] for row in load_table(load(folder)).rows}
+    assert busiest["raft"] == ["CPU at us-east-1", "100%"] and busiest["epaxos"][1] == "83%"
 
 
 @pytest.mark.slow

@@ -1,0 +1,79 @@
+"""Released definitions that no command uses any more still give their values."""
+
+import pandas as pd
+import pytest
+import run_folder
+
+import consensus_bench
+from consensus_bench.experiments.comparison.limits import OF_COMPARISON, exceeded, parse_limits
+from consensus_bench.experiments.elections.run import Elections, prepare, run_elections
+from consensus_bench.experiments.metrics.staleness import StalenessSummary, summarise_staleness
+from consensus_bench.report import load
+from consensus_bench.report.common.caveats import TOO_SHORT, offered_load
+from consensus_bench.report.compare.capacity import sweep_bottleneck
+from consensus_bench.report.compare.summary import rank_with_ties
+from consensus_bench.report.diff import changes
+from consensus_bench.report.study.query import mean_latencies
+from consensus_bench.simulation.operations import COLUMNS, NEVER
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    """A comparison in which only Raft is saturated."""
+    folder = run_folder.write(tmp_path_factory.mktemp("retired") / "run")
+    sweep, used = pd.read_csv(folder / "load.csv"), pd.read_csv(folder / "resources.csv")
+    is_raft = sweep["protocol"] == "raft"
+    sweep.loc[is_raft, "utilisation"], sweep.loc[~is_raft, "utilisation"] = 1.0, 0.83
+    sweep.loc[~is_raft, "throughput_ops"] = sweep["offered_ops"]
+    sweep.to_csv(folder / "load.csv", index=False)
+    used.loc[used["protocol"] == "raft", "cpu"] = 1.0
+    used.to_csv(folder / "resources.csv", index=False)
+    return folder
+
+
+def test_rank_with_ties():
+    ranks = rank_with_ties({"multi-paxos": 172.4, "raft": 172.3, "epaxos": 116.5})
+    assert ranks == [["epaxos"], ["multi-paxos", "raft"]]
+
+
+def test_summarise_staleness():
+    table = pd.DataFrame([[0] * len(COLUMNS) + row for row in ([2_000_000, 1], [1_000_000, 0], [NEVER, NEVER])])
+    assert summarise_staleness(table.to_numpy()) == StalenessSummary(2, 1.0, 2.0, 2.0, 0.5)
+
+
+def test_run_elections(tmp_path):
+    result = run_elections(prepare(Elections(trials=3)), tmp_path / "former", jobs=1)
+    assert result.elect_ms == consensus_bench.elections(runs=3, out=tmp_path / "current", jobs=1).elect_ms
+
+
+@pytest.mark.slow
+def test_sweep_bottleneck(folder):
+    found = [sweep_bottleneck(load(folder), name) for name in ("raft", "epaxos")]
+    assert found == ["CPU at us-east-1", "not saturated"]
+
+
+@pytest.mark.slow
+def test_offered_load(folder):
+    [note] = offered_load(load(folder))
+    assert "EPaxos" in note and "Raft" not in note
+
+
+@pytest.mark.slow
+def test_exceeded(folder):
+    lines = exceeded(folder, parse_limits(["raft.mean_ms=1", "epaxos.mean_ms=9000"], OF_COMPARISON, ["raft", "epaxos"]))
+    assert [line.split(",")[0] for line in lines] == ["raft"]
+
+
+@pytest.mark.slow
+def test_changes(folder):
+    found, settings = changes(folder, folder)
+    assert {change.ratio.mean for change in found if change.measure == "mean_ms"} == {1} and settings == []
+
+
+@pytest.mark.slow
+def test_mean_latencies(tmp_path):
+    small = {"protocols": ["raft"], "sites": ["us-east-1", "ap-south-1", "sa-east-1"], "seeds": 1, "jobs": 1}
+    consensus_bench.study({"duration": [1.25, 4]}, workload={"rate": 100, "reads": 0.5}, out=tmp_path, **small)
+    short, enough = mean_latencies(tmp_path)["raft"]
+    assert short == TOO_SHORT and 100 < float(enough) < 400
+    assert 100 < float(mean_latencies(tmp_path, "read")["raft"][1]) < 400
