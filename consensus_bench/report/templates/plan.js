@@ -58,19 +58,12 @@ function latency({ voters, serving, size }, leader, site) {
   return { read, write, mean: write === Infinity ? write : write + reads * (read - write) };
 }
 
-/** A replica's site and another site in use that have no measured round trip, or undefined. */
-function missingPair({ replicas }) {
-  const used = [...replicas, ...Object.keys(state.users).map(Number)];
-  return replicas.flatMap((a) => used.map((b) => [a, b])).find(([a, b]) => roundTrip(a, b) === Infinity);
-}
-
 /** Returns {latencies: {site: latency}, mean, worst: [site, ms], leader} for a deployment whose regions `down` have failed. */
 function evaluate(down, choice = state) {
   const up = choice.replicas.filter((r) => !down.includes(r));
   const cluster = { voters: withRole(up, VOTING, choice), serving: withRole(up, SERVING, choice), size: withRole(choice.replicas, VOTING, choice).length };
-  const unknown = missingPair(choice) && { read: NaN, write: NaN, mean: NaN };
   const withLeader = (leader) => {
-    const latencies = new Map(Object.keys(state.users).map((u) => [Number(u), unknown ?? latency(cluster, leader, Number(u))]));
+    const latencies = new Map(Object.keys(state.users).map((u) => [Number(u), latency(cluster, leader, Number(u))]));
     let total = 0, shares = 0, worst = [null, -1];
     for (const [site, { mean }] of latencies) {
       total += state.users[site] * mean; shares += state.users[site];
@@ -86,7 +79,7 @@ function evaluate(down, choice = state) {
 // --- the page ------------------------------------------------------------------------------------------------------
 
 const name = (i) => data.sites[i].place;
-const ms = (value) => (Number.isFinite(value) ? value.toFixed(1) : Number.isNaN(value) ? "n/a" : "no majority");
+const ms = (value) => (Number.isFinite(value) ? value.toFixed(1) : "no majority");
 const kinds = data.demand.reads > 0 && data.demand.reads < 1 ? ["read", "write"] : [];
 const isPlaced = (i) => data.sites[i].longitude !== null;
 // Sites without coordinates are drawn in rows below the map.
@@ -214,11 +207,10 @@ function show() {
   const now = evaluate(state.down);
   const up = state.replicas.filter((r) => !state.down.includes(r));
   const [votersUp, voters] = [up, state.replicas].map((sites) => withRole(sites, VOTING).length);
-  const [worst, longest] = now.worst, missing = missingPair(state);
+  const [worst, longest] = now.worst;
   document.querySelector("#summary").textContent = Number.isFinite(now.mean)
     ? `Mean latency: ${ms(now.mean)} ms. Slowest site: ${name(worst)}, ${ms(longest)} ms. ${state.replicas.length} replicas, ` +
       (now.leader === null ? "no leader." : `leader in ${name(now.leader)}.`)
-    : missing ? `The table has no round trip between ${missing.map(name).join(" and ")}.`
     : votersUp >= majority(voters) ? "No replica that is up can lead: the cluster is unavailable."
       : `${votersUp} of ${voters} voters are up: the cluster has no majority and is unavailable.`;
   drawMap(now.leader, withRole(up, SERVING));

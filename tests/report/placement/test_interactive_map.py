@@ -236,3 +236,12 @@ def test_a_phone_zooms_to_the_replicas_and_wraps_code_between_words(tmp_path: Pa
     counts = re.search(r"counts=([\d,]+);", browse(frame.as_uri(), "--allow-file-access-from-files"))[1]
     spread, words, broken, clipped = map(int, counts.split(","))
     assert spread > 150 and words > 40 and (broken, clipped) == (0, 0)
+
+
+@pytest.mark.slow
+def test_a_click_cannot_add_a_replica_that_lacks_a_round_trip(tmp_path: Path) -> None:
+    (table := tmp_path / "offices.csv").write_text(",north,south,west,east\nnorth,,8,7,9\nsouth,,,10,6\n")
+    placement = Placement(load_topology(str(table)), Demand(users={"north": 1.0}))
+    best = placement.evaluate(["raft"], ["north", "south", "west"], 0)
+    write_planner(placement.topology, placement.demand, [best], page := tmp_path / "p.html")
+    assert shown(page, CLICK.format("east")) == {"north": "7.0"}, "a fourth replica would make it 8 ms"
