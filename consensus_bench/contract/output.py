@@ -58,8 +58,9 @@ def check_output(folder: Path, *patterns: str, kind: str = "") -> None:
             _check_folder(subfolder)
         existing = {path.relative_to(folder).as_posix() for pattern in patterns for path in folder.glob(pattern)}
         _check_overwrite(folder, existing)
-        for name in existing if kind else ():
-            _check_kind(folder / name, kind)
+        if kind:
+            for name in existing:
+                _check_kind(folder / name, kind)
 
 
 def check_not_input(output: Path, source: Path) -> None:

@@ -40,8 +40,8 @@ def _registered() -> dict[str, EntryPoint]:
 
 @cache
 def _adapter(name: str) -> Callable[[Any], type[Replica]]:
-    for point in entry_points(group=_ADAPTERS, name=name):
-        adapter: Callable[[Any], type[Replica]] = point.load()
+    if points := entry_points(group=_ADAPTERS, name=name):
+        adapter: Callable[[Any], type[Replica]] = points[name].load()
         return adapter
     raise ConfigError(f"the installation has no entry point '{name}', so it is outdated; reinstall consensus-bench")
 

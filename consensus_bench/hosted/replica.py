@@ -229,8 +229,9 @@ class Hosted(Replica):
         for effect in effects:
             _HANDLERS[type(effect)](self, ctx, effect)
         if leader != self._leader is not None:
-            for command in list(self._waiting) if self.options.resubmit_requests else ():
-                self._step(ctx, {"op": "propose", "payload": payload_of(command)})
+            if self.options.resubmit_requests:
+                for command in list(self._waiting):
+                    self._step(ctx, {"op": "propose", "payload": payload_of(command)})
             self._ask_again(ctx)
         if self._readable or self._unasked:
             self._serve_reads(ctx)

@@ -264,8 +264,9 @@ class Population:
         client = Client(number, site, iter(writes))
         client.enabled = False
         self.clients.append(client)
-        for _ in writes if site.alive else []:
-            self._issue(client, self.world.env.now)
+        if site.alive:
+            for _ in writes:
+                self._issue(client, self.world.env.now)
 
     def _issue(self, client: Client, due_ns: int) -> None:
         kind, key, value, size = next(client.stream)

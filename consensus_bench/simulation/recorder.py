@@ -32,7 +32,9 @@ class Recorder:
             for to, link in enumerate(machine.links):
                 if source != to:
                     link.callback = self._listener(world, source, to, link.callback, has_faults=bool(world.injector))
-        for faulty_link in world.injector.faulty_links if world.injector is not None else ():
+        if world.injector is None:
+            return
+        for faulty_link in world.injector.faulty_links:
             origin, target = faulty_link.origin.replica, faulty_link.target.replica
             if origin is not None and target is not None and origin != target:
                 faulty_link.listen(self._arrival(world, origin, target))

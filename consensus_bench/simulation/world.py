@@ -62,8 +62,9 @@ class World(FaultFreeWorld):
 
     def close(self) -> None:
         super().close()
-        for link in [] if self.injector is None else self.injector.faulty_links:
-            link.close()
+        if self.injector is not None:
+            for link in self.injector.faulty_links:
+                link.close()
 
     @property
     def fault_log(self) -> list[Injected]:

@@ -239,6 +239,8 @@ class Transfer(HealthRule):
     def respond_for_previous_leader(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Send the client responses that the previous leader reported as outstanding in Resigned."""
         first, self.respond_from = max(self.respond_from, paxos.log.first), NEVER
-        for command in paxos.log.values(first, paxos.slot_out) if first < paxos.slot_out else ():
+        if first >= paxos.slot_out:
+            return
+        for command in paxos.log.values(first, paxos.slot_out):
             if command.kind != "noop":
                 ctx.answer(command)

@@ -190,6 +190,8 @@ class Transfer(HealthRule):
         """Send the client responses that the previous leader reported as outstanding in Resigned."""
         first = max(self.respond_from, raft.log.base_index + 1)
         self.respond_from = NEVER
-        for entry in raft.log.slice(first, raft.commit_index + 1 - first) if first <= raft.commit_index else ():
+        if first > raft.commit_index:
+            return
+        for entry in raft.log.slice(first, raft.commit_index + 1 - first):
             if entry.command.kind != "noop":
                 ctx.answer(entry.command)

@@ -289,8 +289,9 @@ class InvariantChecker:
         promised_by = {me for me in range(len(self.world.servers)) if self._promised(me, position) >= ballot}
         if not is_quorum(self.world, promised_by, (), "phase1_quorum"):
             return proposed(f"of which only replicas {sorted(promised_by)} would know after a crash")
-        for _, other in self._possibly_chosen(position, ballot, entry.command, entry.extra):
-            return proposed("but " + other)
+        if rival := next(self._possibly_chosen(position, ballot, entry.command, entry.extra), None):
+            _, explanation = rival
+            return proposed("but " + explanation)
         return ""
 
     def _possibly_chosen(

@@ -66,7 +66,9 @@ class MessageArchive:
         found = dict[tuple[ReplicaId, type], list[Packet]]()
         for to, view in views.items():
             deposed = {me for me, ballot in ballots.items() if ballot < view.ballot}
-            for kind, episodes in self.sent[to].items() if deposed else ():
+            if not deposed:
+                continue
+            for kind, episodes in self.sent[to].items():
                 if old := [packet for packets in episodes.values() for packet in packets if packet[0] in deposed]:
                     found[to, kind] = old
         return found

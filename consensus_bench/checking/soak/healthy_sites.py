@@ -118,7 +118,9 @@ def _slow_site(scenario: Scenario, required: _Requirement, world: SoakWorld, tab
             in_order = np.argsort(answered, kind="stable")
             due, answered = due[in_order], answered[in_order]
             due = np.maximum(np.maximum(due, world.heal_ns()), np.concatenate(([0], answered[:-1])))
-        for since, limit in () if site in faulty else limits:
+        if site in faulty:
+            continue
+        for since, limit in limits:
             longest = int((answered - due)[due >= since].max(initial=0))
             if longest > limit:
                 waited = f"clients at the healthy site {site} wait {rounded(longest / 1e6)} ms for a response"

@@ -27,9 +27,10 @@ def resolve_site_names(faults: Sequence[Fault], topology: Topology) -> tuple[Any
                 matches = (split_zone(matches[0])[0],)
             return separators[0].join(site if expand_zones else site.replace(",", "") for site in matches) or match[0]
 
-        for site in () if expand_zones else topology.sites:  # in a target, commas separate sites
-            region = split_zone(site)[0]
-            text = text.replace(region, region.replace(",", ""))
+        if not expand_zones:  # in a target, commas separate sites
+            for site in topology.sites:
+                region = split_zone(site)[0]
+                text = text.replace(region, region.replace(",", ""))
         return re.sub(f"[^{separators}]+", resolve_one, text)
 
     def renamed(fault: Fault) -> Fault:
