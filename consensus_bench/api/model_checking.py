@@ -128,9 +128,10 @@ def explore(protocol: str | type[Replica], **settings: Unpack[ExploreSettings]) 
     """
     given = configured(Exploration, settings)
     bounds, after, trace, draw = given.bounds, given.after, given.trace, given.draw
-    for name in SET_BY_TRACE if after is not None else ():
-        if getattr(bounds, name) != getattr(Bounds(), name):
-            raise ConfigError(f"{name}=... and after=... cannot be combined: the trace determines this setting")
+    if after is not None:
+        for name in SET_BY_TRACE:
+            if getattr(bounds, name) != getattr(Bounds(), name):
+                raise ConfigError(f"{name}=... and after=... cannot be combined: the trace determines this setting")
     refuse_hosted(spec := spec_of(protocol), "explore")
     after_file = None if after is None else split_prefix(after)[0]
     if trace is not None:

@@ -223,6 +223,7 @@ def voter_counts(
                 f"the candidates cannot hold {size - witnesses} full voters with at most "
                 f"{roles.per_region(size, per_region)} per region; see --candidates and --per-region"
             )
-    for size in problems if given or len(problems) == len(sizes) else ():
+    if problems and (given or len(problems) == len(sizes)):
+        size = next(iter(problems))
         raise ConfigError(f"--replicas {size}: {problems[size]}")
     return [size for size in sizes if size not in problems]

@@ -261,8 +261,8 @@ class StudyResult(BenchmarkResult, frozen=True):
 
     def figure(self) -> Figure:
         """Draw the first figure of the report."""
-        for figure, _ in self.run.charts():
-            return figure
+        if chart := next(self.run.charts(), None):
+            return chart[0]
         raise ConfigError(f"{self.folder}: the report of this study has no figure")
 
     def write_report(self) -> Path:

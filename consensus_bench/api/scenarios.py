@@ -54,8 +54,8 @@ class Source(NamedTuple):
         if isinstance(settings, Flags):
             if not kind.setting("slo") and "limits" not in settings:  # only `throughput` tells the two apart
                 settings = {"limits" if name == "slo" else name: value for name, value in settings.items()}
-            for name in (name for name in settings if name != "reads" and not kind.setting(name)):
-                raise ConfigError(f"{StudyOptions.flag_of(name)}: does not apply to `{kind.command}` scenarios")
+            if foreign := [name for name in settings if name != "reads" and not kind.setting(name)]:
+                raise ConfigError(f"{StudyOptions.flag_of(foreign[0])}: does not apply to `{kind.command}` scenarios")
             return with_grouped_default(merged(self.data, kind.stored(settings, kind.flag_of)))
         given = plain(settings)
         if given.get("options") is not None:

@@ -47,8 +47,9 @@ def _medians(folder: Path) -> dict[_Key, float | None]:
 def _intervals(folder: Path) -> dict[_Key, tuple[float, float]]:
     """Return the finite confidence intervals of the medians over failover trials."""
     path, times = folder / "failover.csv", defaultdict(list)
-    for row in read_csv(path) if path.exists() else ():
-        for metric in _FAILOVER_METRICS:
-            times[row["protocol"], row["fault"], row["site"], metric].append(float(row[f"{metric}_ms"] or "inf"))
+    if path.exists():
+        for row in read_csv(path):
+            for metric in _FAILOVER_METRICS:
+                times[row["protocol"], row["fault"], row["site"], metric].append(float(row[f"{metric}_ms"] or "inf"))
     intervals = {key: median_interval(values) for key, values in times.items()}
     return {key: (low, high) for key, (_, low, high) in intervals.items() if math.isfinite(high)}

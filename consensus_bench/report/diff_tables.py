@@ -95,7 +95,9 @@ def _weighted(rows: Frame, by: list[str], shares: dict[str, float], *, has_perce
     for kind in ("", *OPERATION_KINDS):
         if prefixed(kind, "mean_ms") in rows and len(pooled) < len(rows):
             yield mean_by_share(rows, prefixed(kind, "mean_ms"), share, by).rename(prefixed(kind, "execute_mean_ms"))
-        for name in ("p50_ms", "p99_ms") if has_percentiles else ():
+        if not has_percentiles:
+            continue
+        for name in ("p50_ms", "p99_ms"):
             if prefixed(kind, f"sites_{name}") in rows:
                 yield pooled[prefixed(kind, f"sites_{name}")].rename(prefixed(kind, f"execute_{name}"))
 

@@ -165,9 +165,10 @@ def read_experiment(path: Path) -> Experiment:
 def convert(table: Any, kind: type[S]) -> S:
     """Convert a TOML table to ``kind``, rejecting unknown keys."""
     known = [field.encode_name for field in msgspec.structs.fields(kind)]
-    for key in table if isinstance(table, dict) else ():
-        if key not in known:
-            raise ConfigError(f"key {key!r} is unknown{did_you_mean(key, known)}")
+    if isinstance(table, dict):
+        for key in table:
+            if key not in known:
+                raise ConfigError(f"key {key!r} is unknown{did_you_mean(key, known)}")
     return msgspec.convert(table, kind)
 
 
@@ -177,9 +178,10 @@ def _validate(case: Case, experiment: Experiment) -> None:
         raise ConfigError("published: give at least one value")
     for quantity, value in case.published.items():
         _validate_value(kind, quantity, value)
-    for quantity in () if isinstance(case.fitted, bool) else case.fitted:
-        if quantity not in case.published:
-            raise ConfigError(f"fitted: {quantity!r} has no published value")
+    if not isinstance(case.fitted, bool):
+        for quantity in case.fitted:
+            if quantity not in case.published:
+                raise ConfigError(f"fitted: {quantity!r} has no published value")
     if case.cause and case.cause not in experiment.causes:
         raise ConfigError(f"cause {case.cause!r} is not a key of [causes]")
     if case.operations_per_client and kind != "compare":

@@ -145,4 +145,5 @@ def _related(command: Command, handlers: list[Call], path: Path) -> Iterator[Sen
         for sent in call.sent:
             if sent.to != CLIENT and (sent.kind in kinds or carries(sent.message, command)):
                 yield sent
-                yield from (reply for reply in (sent.handled.sent if sent.handled else ()) if reply.to == sent.source)
+                if sent.handled:
+                    yield from (reply for reply in sent.handled.sent if reply.to == sent.source)

@@ -54,11 +54,12 @@ class Split(NamedTuple):
 def splits_of(world: RecordedWorld) -> list[Split]:
     """Return the periods in order. Links to and from clients are ignored."""
     switched: dict[int, set[tuple[int, int]]] = defaultdict(set)
-    for link in world.injector.faulty_links if world.injector else ():
-        source, to = link.origin.replica, link.target.replica
-        if source is not None and to is not None:
-            for at_ns in link.cut_times_ns:
-                switched[at_ns] ^= {(source, to)}
+    if world.injector:
+        for link in world.injector.faulty_links:
+            source, to = link.origin.replica, link.target.replica
+            if source is not None and to is not None:
+                for at_ns in link.cut_times_ns:
+                    switched[at_ns] ^= {(source, to)}
     splits = []
     cut: frozenset[tuple[int, int]] = frozenset()
     times = sorted(at_ns for at_ns, links in switched.items() if links)

@@ -188,7 +188,8 @@ def perfetto_trace(folder: Path, selection: Selection) -> dict[str, Any]:
 
 
 def _trace(selected: _Selected) -> dict[str, Any]:
-    for _, _, chosen in selected.operations():
+    if scene := next(selected.operations(), None):
+        _, _, chosen = scene
         return chrome_trace(selected.window(o.protocol, o.seed, o.due_ns, o.answered_ns) for o in chosen)
     return chrome_trace(selected.windows())
 

@@ -127,8 +127,9 @@ def _sheets(
     tables = shapes(members or data)
     for key, rows in tables.items():
         yield Sheet(_numbered(rows, file, lines), ".".join(filter(None, (*path, key))), notes=notes)
-    for key, value in () if tables else members.items():
-        yield from _sheets(value, file, shapes, (*path, key), notes)
+    if not tables:
+        for key, value in members.items():
+            yield from _sheets(value, file, shapes, (*path, key), notes)
 
 
 def _numbered(table: Iterable[Iterable[Any]], file: str, lines: Sequence[int]) -> Iterator[Row]:

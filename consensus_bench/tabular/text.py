@@ -103,9 +103,13 @@ def _aligned(lines: Sequence[str]) -> list[str] | None:
     """Convert aligned columns to tab-separated lines, preserving blank cells. Return None if they are not aligned."""
     data = [number for number, line in enumerate(lines) if line and not _COMMENT.match(line)]
     with_numbers = [number for number in data if any(map(is_number, lines[number].split()))]
-    for start in data[:MAX_TITLE_ROWS] if with_numbers else ():
+    if not with_numbers:
+        return None
+    for start in data[:MAX_TITLE_ROWS]:
         block = [number for number in data if start <= number <= with_numbers[-1]]
-        for pattern in _ALIGNED_CELLS if len(block) > 1 else ():
+        if len(block) <= 1:
+            continue
+        for pattern in _ALIGNED_CELLS:
             titles = pattern.findall(lines[start])
             if any(map(is_number, titles)) and not (start == data[0] and lines[start].startswith(" ")):
                 continue

@@ -260,8 +260,9 @@ def command_of(task: Task, record: Record) -> str:
     for name, value in (record.bounds or {}).items():
         for one in value if isinstance(value, list | tuple) else (value,):
             arguments += [f"--{flags.get(name, name).replace('_', '-')}", str(one)]
-    for name, value in {} if record.after else task.settings.items():
-        arguments += ["--set", f"{name}={as_text(value)}"]
+    if not record.after:
+        for name, value in task.settings.items():
+            arguments += ["--set", f"{name}={as_text(value)}"]
     return shlex.join(arguments)
 
 

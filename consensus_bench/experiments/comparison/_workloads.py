@@ -130,7 +130,9 @@ def _placed(setup: Setup) -> Iterator[_Alternative]:
     if any(setup.roles) or is_grouped or setup.profile.sites or setup.scenario.has_local_reads:
         return
     search = SiteSearch(setup, topology_of(setup.scenario))
-    for entry in setup.entries if search.has_choice else ():
+    if not search.has_choice:
+        return
+    for entry in setup.entries:
         for sites, leader in search.best(entry):
             moved = _changed(setup, sites=sites, leader=leader)
             has_same_leader = moved.leader_site == setup.leader_site or not entry.protocol.has_leader

@@ -289,9 +289,10 @@ class _Comparison:
             "seeds": list(dict.fromkeys(run.seed for run in runs if run.purpose == "main")),
         }
         manifest |= for_manifest([*manifest.get("ignored_settings", ()), *_early_faults(runs)])
-        for run in runs if setup.scenario.faults else ():
-            if run.purpose == "main" and run.key in results and (numbers := results[run.key].numbers):
-                manifest.setdefault("not_injected", {})[run.protocol] = numbers.diagnosis.not_injected
+        if setup.scenario.faults:
+            for run in runs:
+                if run.purpose == "main" and run.key in results and (numbers := results[run.key].numbers):
+                    manifest.setdefault("not_injected", {})[run.protocol] = numbers.diagnosis.not_injected
         others = [(with_published_order(setup), self._published), *((e.setup, e.runs) for e in self._alternatives)]
         for other_setup, other_runs in others:  # their replay commands need their own settings
             more = manifest_of(other_setup, other_runs, results, command_line)

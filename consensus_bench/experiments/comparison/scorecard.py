@@ -215,10 +215,11 @@ def write_samples(setup: Setup, runs: Sequence[Run], results: Mapping[str, Resul
     """
     rows = list(_weighted_latencies(parts.folder))
     workload = setup.workload
-    for entry in setup.entries if workload.keys == "conflict" and 0 < workload.conflict < 100 else ():
-        main = [run for run in _finished_main_runs(runs, results) if run.protocol == entry.label]
-        tables = [(parts.table(run.key), window_of(run.settings)) for run in main]
-        rows += [(entry.label, ALL, *row) for row in _populations(tables, setup.shares)]
+    if workload.keys == "conflict" and 0 < workload.conflict < 100:
+        for entry in setup.entries:
+            main = [run for run in _finished_main_runs(runs, results) if run.protocol == entry.label]
+            tables = [(parts.table(run.key), window_of(run.settings)) for run in main]
+            rows += [(entry.label, ALL, *row) for row in _populations(tables, setup.shares)]
     rows += recoveries(setup, [run for run in runs if run.purpose == "crash"], results, parts)
     write_csv(parts.folder / SAMPLES_FILE, SAMPLES, rows)
 
@@ -232,7 +233,9 @@ def _weighted_latencies(folder: Path) -> Iterator[Row]:
 
 def _populations(runs: Sequence[tuple[Table, Window]], shares: Sequence[float]) -> Iterator[tuple[str, float]]:
     """Yield the count and the weighted execution latencies of the operations on private keys and on the hot key."""
-    for keys in _POPULATIONS if runs else ():
+    if not runs:
+        return
+    for keys in _POPULATIONS:
         by_site: list[list[LatencySamples]] = [[] for _ in shares]
         for table, given in runs:
             window = with_stalls(given, table)

@@ -31,8 +31,9 @@ def warn_of_contradictions(topology: Topology, replicas: Sequence[str], client_s
         found[_MAX_WARNINGS:] = ["further round trips in use contradict each other"]
     command = shlex.join(["consensus-bench", "topology", topology.path or topology.name, *topology.table.flags()])
     warnings = [f"topology {topology.name}: {finding}; see `{command}`" for finding in found]
-    for warning in warnings if parent_process() is None else ():  # a worker's parent has already logged them
-        warn_once(warning)
+    if parent_process() is None:  # a worker's parent has already logged them
+        for warning in warnings:
+            warn_once(warning)
     return warnings
 
 
@@ -60,7 +61,9 @@ def _is_gross(high_ms: Any, low_ms: Any) -> Any:
 def _asymmetries(topology: Topology, used: Collection[tuple[int, int]]) -> Iterator[str]:
     """Both directions of a round trip measure the same loop, unlike those of a one-way latency."""
     rtt, sites = topology.rtt_ms, topology.sites
-    for a, b in () if topology.is_one_way else sorted(used):
+    if topology.is_one_way:
+        return
+    for a, b in sorted(used):
         if _is_gross(rtt[a][b], rtt[b][a]) or _is_gross(rtt[b][a], rtt[a][b]):
             yield f"the round trip from {sites[a]} to {sites[b]} is {rtt[a][b]:g} ms, but {rtt[b][a]:g} ms in reverse"
 

@@ -149,7 +149,8 @@ def settings_of(protocol: str, options: Mapping[str, Any] | Iterable[str] | None
 
     tables = options_by_protocol(options or ())
     found = tables.pop("*", {}) | tables.pop(display_name(protocol), {})
-    for name, table in tables.items():
+    if tables:
+        name, table = next(iter(tables.items()))
         raise ConfigError(f"--set {name}.{next(iter(table), '')}: this command runs only {display_name(protocol)}")
     return found
 

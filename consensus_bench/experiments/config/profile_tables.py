@@ -136,8 +136,8 @@ def at_replicas(profile: Profile, topology: Topology, replicas: Sequence[str]) -
         matches |= {MEMBER + member: (replica,) for member, replica in replica_of.items()}
         places = ", ".join(f"{member} at {replica}" for member, replica in replica_of.items())
         note_reading(profile.name, f"disks: {places}; choose a site's disk with --set 'profile.sites.SITE=FILE#MEMBER'")
-    for name in (name for name, found in matches.items() if not found):
-        raise ConfigError(f"profile.sites.{name}: no replica is there; the replicas are at {', '.join(replicas)}")
+    if empty := [name for name, found in matches.items() if not found]:
+        raise ConfigError(f"profile.sites.{empty[0]}: no replica is there; the replicas are at {', '.join(replicas)}")
     _check_given_once(profile, matches)
     rows = sorted(profile.sites, key=lambda row: (not row[0].startswith(MEMBER), -len(matches[row[0]])))
     sites = tuple((site, key, value) for name, key, value in rows for site in matches[name])
@@ -330,8 +330,8 @@ def _costs(table: Mapping[str, Any], where: str) -> dict[str, Any]:
     costs = {key: _cost(f"{where}.{key}", table[key], _MAXIMA.get(key, 1e6)) for key in NUMBER_KEYS if key in table}
     if not (percentiles := parse_percentiles(table.get(PERCENTILES_KEY, ""))):
         return costs
-    for key in costs.keys() & _LOGNORMAL_KEYS:
-        raise ConfigError(f"{where}: give either {key} or {PERCENTILES_KEY}")
+    if clashes := costs.keys() & _LOGNORMAL_KEYS:
+        raise ConfigError(f"{where}: give either {min(clashes)} or {PERCENTILES_KEY}")
     return {**costs, PERCENTILES_KEY: percentiles, "fsync_ms": round(mean_ms(percentiles), 3), "fsync_cv": 0.0}
 
 

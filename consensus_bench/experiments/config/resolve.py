@@ -337,7 +337,8 @@ def _entries(scenario: Scenario, topology: Topology, sites: Sequence[str], named
         if options.get("reads") == BEST_READS:
             _check_read_batches(label, protocol, options, size)
             options |= _fastest_reads(protocol, options | implied, size)
-        for name in (name for name in implied if name in options):
+        if clashes := [name for name in implied if name in options]:
+            name = clashes[0]
             raise ConfigError(f"option '{label}.{name}' cannot be combined with the setting {name}; use only one")
         for name in sorted((options.keys() & common.keys()) - scenario.options.get(label, {}).keys()):
             _check_shared_choice(scenario, label, protocol, name)
@@ -513,8 +514,8 @@ def _first_leader(
     if requested != "best":
         number = replicas_named("leader", requested, topology, sites, roles, also=", or 'best' or 'none'")[0]
         return number, f"{sites[number]} is set by the scenario."
-    for number in roles.full_voters(roles.preferred_leaders):
-        return number, f"{sites[number]} is the first preferred leader."
+    if preferred := roles.full_voters(roles.preferred_leaders):
+        return preferred[0], f"{sites[preferred[0]]} is the first preferred leader."
     number, mean_ms = best_replica(geography, shares, scenario.route, roles, lease_reads)
     among = "" if len(candidates) == len(sites) else " of the replicas that can lead"
     return number, (

@@ -44,9 +44,9 @@ def resolve_roles(named: _RoleNames, topology: Topology, sites: Sequence[str]) -
         return tuple(found)
 
     roles = Roles(tuple(sorted(numbers("witnesses"))), tuple(sorted(numbers("learners"))))
-    for replica in (replica for replica in roles.witnesses if replica in roles.learners):
+    if both := [replica for replica in roles.witnesses if replica in roles.learners]:
         raise ConfigError(
-            f"{sites[replica]} cannot be both a witness and a learner: a witness votes, a learner does not"
+            f"{sites[both[0]]} cannot be both a witness and a learner: a witness votes, a learner does not"
         )
     voters, full = roles.voters(range(len(sites))), roles.full_voters(range(len(sites)))
     if roles.learners and len(voters) < MIN_REPLICAS:

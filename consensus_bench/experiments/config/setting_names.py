@@ -17,8 +17,9 @@ def expand_shorthands(data: dict[str, Any], format_key: Callable[[str], str]) ->
         data["nemesis"] = {"kinds": list(data["nemesis"])}
     if (no_sweeps := data.pop("no_sweeps", False)) not in (True, False):
         raise ConfigError(f"{format_key('no_sweeps')} = {no_sweeps!r}: expected true or false")
-    for key in ("load_rates", "conflict_levels") if no_sweeps else ():
-        data.setdefault(key, [])
+    if no_sweeps:
+        for key in ("load_rates", "conflict_levels"):
+            data.setdefault(key, [])
     _nest_workload(data, format_key)
     for name, values in option_tables(data.pop("set", ())).items():
         is_table = name in ("workload", "nemesis", "profile")

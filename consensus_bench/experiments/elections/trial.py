@@ -83,9 +83,10 @@ def initial_disks(
     disks: list[dict[Hashable, Any]] = [{} for _ in range(size)]
     for r in range(size):
         _run_until_quiescent(replicas, disks, r, Start(), range(size))
-    for number in range(1, survivors) if staggered else ():
-        reachable = [leader, *range(number, survivors)]
-        _run_until_quiescent(replicas, disks, leader, Request(Command(0, number, "put", 0, number)), reachable)
+    if staggered:
+        for number in range(1, survivors):
+            reachable = [leader, *range(number, survivors)]
+            _run_until_quiescent(replicas, disks, leader, Request(Command(0, number, "put", 0, number)), reachable)
     return list(disks)
 
 

@@ -133,7 +133,9 @@ def _write(setup: Setup, scenario: Failover, planned: list[Trial], parts: Checkp
 def _violations(scenario: Failover, planned: list[Trial], results: dict[str, TrialResult]) -> list[Violation]:
     found = []
     for trial in planned:
-        for check in results[trial.key].verdict.checks if trial.key in results else ():
+        if trial.key not in results:
+            continue
+        for check in results[trial.key].verdict.checks:
             if check.verdict == "violated":
                 replay = trial_command(scenario, trial)
                 found.append(Violation(trial.protocol, trial.seed, trial.fault, check.property, check.detail, replay))

@@ -89,9 +89,10 @@ def tune_timeouts(topology: Topology, demand: Demand, deployment: Deployment) ->
     timeouts = timeouts_for(topology, deployment.voters)
     for _ in range(MAX_DOUBLINGS):
         found = measure_elections(topology, demand, deployment, timeouts)
-        for seed in _MORE_SEEDS if 0 < _bad_rate(found) < 4 * TOLERATED_RATE else ():
-            more = measure_elections(topology, demand, deployment, timeouts, seed)
-            found = Elections(timeouts, found.needless + more.needless, found.leaderless_ms + more.leaderless_ms)
+        if 0 < _bad_rate(found) < 4 * TOLERATED_RATE:
+            for seed in _MORE_SEEDS:
+                more = measure_elections(topology, demand, deployment, timeouts, seed)
+                found = Elections(timeouts, found.needless + more.needless, found.leaderless_ms + more.leaderless_ms)
         if _bad_rate(found) <= TOLERATED_RATE:
             break
         timeouts = timeouts.doubled()

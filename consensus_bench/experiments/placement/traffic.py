@@ -75,7 +75,9 @@ def traffic_per_operation(
     first = msgspec.structs.replace(deployment, protocols=deployment.protocols[:1], preferred_leaders=())
     writes = msgspec.structs.replace(demand, reads=0.0, read_by="log")
     for kind, of_kind in ((writes, 1 - demand.reads), (msgspec.structs.replace(demand, reads=1.0), demand.reads)):
-        for place, share in demand.users.items() if of_kind else ():
+        if not of_kind:
+            continue
+        for place, share in demand.users.items():
             one_site = msgspec.structs.replace(kind, users={place: 1.0})
             own_rate = rate * of_kind * share / total_share
             for regions, count in _bytes_per_operation(topology, one_site, first, size, ignored, own_rate).items():

@@ -72,8 +72,9 @@ def manifest_of(
     """Return the settings, violations and undecided checks. ``command`` formats a scenario as a command line."""
     violations, undecided = [], []
     for run in runs:
-        result = results.get(run.key)
-        for check in result.checks if result else ():
+        if run.key not in results:
+            continue
+        for check in results[run.key].checks:
             purpose = run.purpose if run.level is None else f"{run.purpose} {run.level:g}"
             if check.verdict == "violated":
                 replay = _replay(setup, run, command)

@@ -135,7 +135,9 @@ def parse_points(given: Any) -> list[Point]:
     for number, point in enumerate(flat, 1):
         if point.keys() != flat[0].keys():
             raise ConfigError(f"points: point {number} has {', '.join(point)}, but the first has {', '.join(flat[0])}")
-    columns = {key: _same_type([point[key] for point in flat]) for key in (flat[0] if flat else ())}
+    if not flat:
+        return []
+    columns = {key: _same_type([point[key] for point in flat]) for key in flat[0]}
     return [dict(zip(columns, values, strict=True)) for values in zip(*columns.values(), strict=True)]
 
 

@@ -82,10 +82,12 @@ def plan_study(settings: StudyOptions, where: str, notify: Notify) -> Job:
 
     def check_limits(limits: list[Limit]) -> None:
         measured = [name for name in MEASUREMENTS.metrics if name in study.columns]
-        for name in (limit.measure for limit in limits if limit.measure not in measured):
-            raise ConfigError(f"--limit {name}: this study measures only {', '.join(measured)}")
+        if unknown := [limit.measure for limit in limits if limit.measure not in measured]:
+            raise ConfigError(f"--limit {unknown[0]}: this study measures only {', '.join(measured)}")
         runs = [each.work.run.settings for each in study.runs.values() if isinstance(each.work, Simulation)]
-        for limit in limits if runs else ():
+        if not runs:
+            return
+        for limit in limits:
             check_kind("--limit", limit.measure, (settings.workload for settings in runs))
             check_staleness(limit.measure, runs)
 

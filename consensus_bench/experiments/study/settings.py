@@ -125,8 +125,8 @@ class StudyOptions(Config, frozen=True, kw_only=True):
         if "replicas" in values and kind != "elections":
             raise ConfigError("replicas: use --vary replicas=COUNT,... or --sites")
         for other, settings in _OWN_SETTINGS.items():
-            for name in (name for name in settings if name in values and other != kind):
-                raise ConfigError(f'{name}: a study with {other} settings requires kind = "{other}"')
+            if other != kind and (foreign := [name for name in settings if name in values]):
+                raise ConfigError(f'{foreign[0]}: a study with {other} settings requires kind = "{other}"')
         if kind == "elections" and "election_timeout_ms" in values:
             values["election_timeout"] = values.pop("election_timeout_ms")
         study = super()._of({**own, "data": values})

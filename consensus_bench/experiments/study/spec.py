@@ -230,8 +230,10 @@ def more_for_precision(study: Study, result: Callable[[StudyRun], RunResult]) ->
     Returns None if no more runs are needed.
     """
     precision = float(study.data.get("precision", 0))
+    if not precision:
+        return None
     runs, points = dict(study.runs), []
-    for point, keys in study.points if precision else ():
+    for point, keys in study.points:
         point_runs = [study.runs[key] for key in keys]
         samples: dict[str, list[float]] = {}
         for run in point_runs:

@@ -327,7 +327,9 @@ class Findings:
         Slowed machines can hide a limit that does not depend on machine speed, such as a rate limiter in the protocol.
         """
         found = self._estimate()
-        for probe in [] if self.search.before_sweep else self._sweep(found):
+        if self.search.before_sweep:
+            return found
+        for probe in self._sweep(found):
             hidden_limit = probe.saturated and bottleneck(probe)[0] == WINDOW != found.resource
             if hidden_limit or probe.saturated != (probe.offered_ops > found.ops):
                 return self._at_full_scale(predicted(probe) or PILOT_RATE, RESOLUTION)

@@ -85,8 +85,8 @@ def parse_workload(given: Any) -> Workload:
         base = Workload(name=name)
     else:
         base = _from_file(name, layout, "size" in changes, records)
-    for key in () if base.from_trace else layout:
-        raise ConfigError(f"workload.{key}: applies only to a trace; pass one with --workload FILE")
+    if layout and not base.from_trace:
+        raise ConfigError(f"workload.{next(iter(layout))}: applies only to a trace; pass one with --workload FILE")
     try:
         workload = msgspec.convert({**msgspec.to_builtins(base), **changes}, Workload, strict=False)
     except msgspec.ValidationError as error:

@@ -127,16 +127,17 @@ class LocalTimes:
         falls = np.flatnonzero(steps < -_DISORDER) + 1
         is_ordered = 10 * len(falls) <= max(10, len(steps))
         separated = set()
-        for at in falls[hours[falls] == hours[falls - 1]].tolist() if is_ordered else ():
-            if (hour := int(hours[at])) in separated:
-                continue
-            if self._changes(hour, 1):
-                separated.add(hour)
-                self._shifts[hours > hour] += _HOUR
-                self._shifts[list(self._second_pass(hour))] += _HOUR
-                self.notes.append(f"daylight saving repeats the hour from {self._name(hour)}, so both are replayed")
-            elif steps[at - 1] <= -45 * _MINUTE:
-                self._unconfirmed(hour, at, "repeat")
+        if is_ordered:
+            for at in falls[hours[falls] == hours[falls - 1]].tolist():
+                if (hour := int(hours[at])) in separated:
+                    continue
+                if self._changes(hour, 1):
+                    separated.add(hour)
+                    self._shifts[hours > hour] += _HOUR
+                    self._shifts[list(self._second_pass(hour))] += _HOUR
+                    self.notes.append(f"daylight saving repeats the hour from {self._name(hour)}, so both are replayed")
+                elif steps[at - 1] <= -45 * _MINUTE:
+                    self._unconfirmed(hour, at, "repeat")
         counts = dict(zip(*(each.tolist() for each in np.unique(hours, return_counts=True)), strict=True))
         for hour in counts.keys() - separated:
             is_doubled = counts[hour] >= 1.5 * max(counts.get(hour - 1, 0), counts.get(hour + 1, 0), 4)

@@ -35,7 +35,8 @@ def _sites(manifest: Manifest) -> Iterator[str]:
     city, leaders = Places(manifest).city, dict.fromkeys(filter(None, manifest.leaders.values()))
     if len(manifest.sites) > _MAX_LISTED:
         yield f"Replicas in {plural(len(manifest.sites), 'site')}"
-        yield from [f"leader in {joined(map(city, leaders))}"] if leaders else []
+        if leaders:
+            yield f"leader in {joined(map(city, leaders))}"
     else:
         named = (f"{city(site)} (leader)" if site in leaders else city(site) for site in manifest.sites)
         yield f"Replicas in {joined(named)}"

@@ -92,11 +92,12 @@ def _downtime_rows(trials: Frame, sites: Sequence[str]) -> Iterator[_Row]:
 
 def _other_rows(trials: Frame, shares: Mapping[str, float]) -> Iterator[_Row]:
     by_protocol = split_by(trials, "protocol")
-    for kind in (mixed_kinds(trials) or ("",)) if shares else ():
-        name = f"Mean {kind} latency" if kind else "Mean latency"
-        for label, when in ((f"{name} before", "before_ms"), ("  after recovery", "after_ms")):
-            means = {p: mean_over_sites(rows, prefixed(kind, when), shares) for p, rows in by_protocol.items()}
-            yield prefixed(kind, f"mean_{when}"), label, means, latency_cell
+    if shares:
+        for kind in mixed_kinds(trials) or ("",):
+            name = f"Mean {kind} latency" if kind else "Mean latency"
+            for label, when in ((f"{name} before", "before_ms"), ("  after recovery", "after_ms")):
+                means = {p: mean_over_sites(rows, prefixed(kind, when), shares) for p, rows in by_protocol.items()}
+                yield prefixed(kind, f"mean_{when}"), label, means, latency_cell
     whole = trials[trials["site"] == "ALL"]
     if "leader_changes" in whole and whole["leader_changes"].notna().any():
         changes = whole.groupby("protocol")["leader_changes"].mean().dropna().to_dict()

@@ -130,9 +130,11 @@ class Plotted:
 
     def _intervals(self, errors: Any, count: int) -> dict[tuple[int, int], str]:
         """Format the error bars of ``count`` points, by the index of the point and of the axis."""
+        if not errors:
+            return {}
         return {
             (index, axis): f" ({self._scales[axis].between(*segment[:, axis])})"
-            for collection in (errors.lines[2] if errors else ())
+            for collection in errors.lines[2]
             if len(segments := collection.get_segments()) == count
             for index, segment in enumerate(segments)
             for axis in (0, 1)

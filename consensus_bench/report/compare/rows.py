@@ -204,7 +204,8 @@ def _latency(run: ComparisonFolder) -> Iterator[ScoreRow]:
     for part in kinds_of(run) or [run]:
         kind = part.operation_kind or {0.0: "commit", 1.0: "read"}.get(reads, "execution")
         yield from _percentiles(part, "execute" if reads else "commit", f"{kind.capitalize()} latency")
-        yield from _staleness(run) if reads and kind != "write" else ()
+        if reads and kind != "write":
+            yield from _staleness(run)
     for index, means in enumerate(means_by_workload(run)):
         row = _with_latencies(run, means.key, f"  {means.label}", means.ms, means.leaders)
         yield row if index else row._replace(heading="Mean latency at the client")

@@ -98,7 +98,8 @@ def _elections(run: ComparisonFolder) -> str:
 def _failover(run: ComparisonFolder) -> Section:
     section = Section("failover", "Failover")
     has_groups = has_several_groups(run.recorded)
-    for slow, quick in longer_tails(run)[:1] if has_recoveries(run) and len(run.scorecard_samples) else ():
+    if has_recoveries(run) and len(run.scorecard_samples) and (tails := longer_tails(run)):
+        slow, quick = tails[0]
         section.result = f"{display_name(slow)} has more long outages than {display_name(quick)}."
     section.figures = [("downtime_contended", "Writes to the hot key, at the worst of the other sites.")]
     cities = {site: Places(run.recorded).city(site) for site in run.client_sites}

@@ -135,9 +135,10 @@ def print_settings(system: SystemSettings, console: Console, details: bool, rema
     print_lines([downtime, *system.warnings, *remarks, *(system.notes if details else ())], console, width)
     if not details and any(feature.supported and feature.lines for feature in system.features):
         print_lines(["The plan also needs the statements that --details prints."], console, width)
-    for feature in system.features if details else ():
-        print_lines([f"{feature.topic.capitalize()}: {feature.text}"], console, width)
-        _print_code(feature.lines, console)
+    if details:
+        for feature in system.features:
+            print_lines([f"{feature.topic.capitalize()}: {feature.text}"], console, width)
+            _print_code(feature.lines, console)
     console.print()
 
 

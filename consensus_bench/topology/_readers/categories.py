@@ -28,7 +28,9 @@ _NANOSECOND_MS: Final = 1e-6
 
 def selected_rows(layout: Layout, where: str) -> Layout:
     """Keep the rows that meet each COLUMN=VALUE in ``where``."""
-    for condition in re.split(r",(?=[^,]*=)", where) if where and layout.entries else ():
+    if not (where and layout.entries):
+        return layout
+    for condition in re.split(r",(?=[^,]*=)", where):
         name, equals, value = map(str.strip, condition.partition("="))
         if not equals:
             raise ConfigError(f"--table-where {where}: expected COLUMN=VALUE, as in tier=premium")

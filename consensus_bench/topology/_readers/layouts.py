@@ -240,7 +240,9 @@ def unit_column(header: Row) -> int | None:
 
 def column_named(header: Row, name: str) -> int | None:
     """Return the index of the column that ``name`` selects, by title or by 1-based position."""
-    for titles in (header.cells, range(1, len(header.cells) + 1)) if name else ():
+    if not name:
+        return None
+    for titles in (header.cells, range(1, len(header.cells) + 1)):
         for number, title in enumerate(titles):
             if site_key(str(title)) == site_key(name) and not (isinstance(title, str) and is_number(title)):
                 return number

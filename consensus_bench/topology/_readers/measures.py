@@ -166,11 +166,12 @@ def _reject_mixture(layout: Layout, column: Column, where: str) -> None:
     if len(column.values) == 1:
         return
     first: dict[tuple[str, str], str] = {}
-    for entry in layout.entries if column.names_measures else ():
-        value = entry.row.cell(column.number)
-        if first.setdefault((site_key(entry.source), site_key(entry.destination)), value) != value:
-            rows = f"the rows of {entry.source},{entry.destination}"
-            raise ConfigError(f"{entry.row.where}: {rows} differ in {column.advice(where)}")
+    if column.names_measures:
+        for entry in layout.entries:
+            value = entry.row.cell(column.number)
+            if first.setdefault((site_key(entry.source), site_key(entry.destination)), value) != value:
+                rows = f"the rows of {entry.source},{entry.destination}"
+                raise ConfigError(f"{entry.row.where}: {rows} differ in {column.advice(where)}")
     place = layout.header.where
     scales = {(title_unit(value, place) or "ms", ONE_WAY.isdisjoint(words(value))) for value in column.values}
     if len(scales) > 1 or len({_NOT_ROUND_TRIPS.isdisjoint(words(value)) for value in column.values}) > 1:

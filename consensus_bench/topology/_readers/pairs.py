@@ -143,7 +143,9 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
 def _without_lost_probes(layout: Layout) -> list[Entry]:
     """Return the entries, excluding lost probes."""
     entries = layout.entries
-    for number, title in enumerate(() if layout.is_matrix else layout.header.cells):
+    if layout.is_matrix:
+        return entries
+    for number, title in enumerate(layout.header.cells):
         for column, cell in _NO_REPLY.items():
             if re.fullmatch(column, " ".join(words(title))):
                 is_lost = re.compile(cell, re.I).fullmatch

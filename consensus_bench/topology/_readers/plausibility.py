@@ -31,10 +31,11 @@ def implausible_zeros(rtt_ms: RoundTrips, places: Places) -> dict[tuple[str, str
     """Find the pairs whose RTT is 0 although their sites cannot be colocated. Map each pair to an explanation."""
     zeros = [(a, b) for (a, b), value in rtt_ms.items() if value == 0 and a != b]
     rtts_from: dict[str, dict[str, float]] = defaultdict(dict)
-    for (a, b), value in rtt_ms.items() if zeros else ():
-        if value and a != b:
-            rtts_from[a][b] = value
-            rtts_from[b].setdefault(a, value)
+    if zeros:
+        for (a, b), value in rtt_ms.items():
+            if value and a != b:
+                rtts_from[a][b] = value
+                rtts_from[b].setdefault(a, value)
 
     def evidence(a: str, b: str) -> str:
         for third in min(rtts_from[a], rtts_from[b], key=len):

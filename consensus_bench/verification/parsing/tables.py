@@ -41,9 +41,10 @@ def csv_records(source: Source) -> list[Record]:
             source.refuse(at, f"expected {len(columns)} columns ({', '.join(columns)}), not {len(cells)}")
         if list(map(field_name, cells[: len(columns)])) != columns:  # not the header
             rows.append((at, dict(zip(columns, cells, strict=False))))
-    for at, row in rows if "E+" in source.text else ():
-        for error in filter(None, (rounding_error(row.get(name, "")) for name in _EXACT_COLUMNS)):
-            source.refuse(at, error)
+    if "E+" in source.text:
+        for at, row in rows:
+            for error in filter(None, (rounding_error(row.get(name, "")) for name in _EXACT_COLUMNS)):
+                source.refuse(at, error)
     if len(set(columns)) < len(columns):
         source.refuse(start, f"a column is given twice: {', '.join(columns)}")
     appends = any(word(row.get("op")) in ("append", "2") for _, row in rows)
@@ -66,13 +67,14 @@ def _layout(text: str) -> tuple[int, str, list[str]] | None:
     # a malformed first row is reported instead of being skipped as a title.
     first: dict[tuple[str, int], int] = {}
     for line in text[:100_000].split("\n")[:_PREAMBLE]:
-        for delimiter in ",;\t" if "{" not in line else "":
-            cells = [cell.strip(' "') for cell in line.rstrip(delimiter).split(delimiter)]
-            start = first.setdefault((delimiter, line.count(delimiter)), at)
-            if ":" not in line and is_record(cells) and "end" in map(field_name, cells):
-                return at, delimiter, [field_name(cell) for cell in cells]
-            if len(cells) in (4, 5) and None not in map(timestamp, cells[-2:]) and set(cells[-4:-2]) & set(_NIL):
-                return start, delimiter, _PAXI_COLUMNS[-len(cells) :]
+        if "{" not in line:
+            for delimiter in ",;\t":
+                cells = [cell.strip(' "') for cell in line.rstrip(delimiter).split(delimiter)]
+                start = first.setdefault((delimiter, line.count(delimiter)), at)
+                if ":" not in line and is_record(cells) and "end" in map(field_name, cells):
+                    return at, delimiter, [field_name(cell) for cell in cells]
+                if len(cells) in (4, 5) and None not in map(timestamp, cells[-2:]) and set(cells[-4:-2]) & set(_NIL):
+                    return start, delimiter, _PAXI_COLUMNS[-len(cells) :]
         at += len(line) + 1
     return None
 
