@@ -25,7 +25,7 @@ def flattened(label: str, options: Mapping[str, Any]) -> dict[str, Any]:
     sites = options.get("sites")
     if not isinstance(sites, Mapping):
         return dict(options)
-    found = {}
+    found: dict[str, Any] = {}
     for site, table in sites.items():
         if not isinstance(table, Mapping):
             raise ConfigError(f"option '{label}.sites.{site}' = {table}: expected a table with {_TIMEOUT}")

@@ -22,7 +22,7 @@ from consensus_bench.inputs.disks._stalls import Stalls
 DAY: Final = 86_400
 MONTH: Final = 30 * DAY
 ASSUMED_FSYNCS_PER_S: Final = 10
-TIED: Final = 2
+_TIED: Final = 2
 """Estimates within this factor are tied, because the bounds of etcd's buckets double."""
 _CRASHES_PER_S: Final = 1 / MONTH
 _MULTIPLES: Final = (0.5, 1, 2, 3, 5)
@@ -93,7 +93,7 @@ def choose(network_ms: float, rtt_ms: float, voters: int, disks: Sequence[Stalls
     estimates = [estimate(disks, ms, rtt_ms, voters) for ms in sorted(tried) if least_ms <= ms <= ETCD_MAX_ELECTION_MS]
     eligible = [each for each in estimates if shortest_ms <= each.election_timeout_ms <= longest_ms]
     best_s = min(each.failing_s_per_month for each in eligible)
-    chosen = next(each for each in eligible if each.failing_s_per_month <= TIED * best_s)
+    chosen = next(each for each in eligible if each.failing_s_per_month <= _TIED * best_s)
     return Choice(chosen.election_timeout_ms, shortest_ms, longest_ms, estimates)
 
 

@@ -1,7 +1,7 @@
 """A script that executes a command whose fsync and fdatasync calls wait for permission (seccomp_unotify(2)).
 
 The arguments are the descriptor of a Unix socket, and the command. The script sends the filter's listening descriptor
-to that socket. Installing the filter in a script is safe even if the caller has threads, unlike ``preexec_fn``.
+to that socket. Installing the filter in a script is safe even if the caller has threads, unlike preexec_fn.
 """
 
 import ctypes
