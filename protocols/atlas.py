@@ -354,7 +354,8 @@ class Atlas(Replica):
 
     def _meets_threshold(self, reports: list[Dependencies]) -> bool:
         """Whether the union survives the loss of any f - 1 reports: each row's highest number is in f (line 15)."""
-        return all(row.count(max(row)) >= self.options.f for row in zip(*reports, strict=True))
+        f: int = self.options.f
+        return f == 1 or all(row.count(max(row)) >= f for row in zip(*reports, strict=True))
 
     def _pruned(self, reports: Iterable[Dependencies]) -> Dependencies:
         """Return the union without the instances that a majority did not report (section 4). They depend on this one.
@@ -418,10 +419,12 @@ class Atlas(Replica):
         if instance in self.log:
             ctx.send(source, self.log[instance])
             return False
-        if request.ballot < self._votes_in(instance).ballot:
-            ctx.send(source, Refused(instance, self._votes_in(instance).ballot))
+        promised = self._votes_in(instance).ballot
+        if request.ballot < promised:
+            ctx.send(source, Refused(instance, promised))
             return False
-        self._promise(ctx, instance, request.ballot)
+        if request.ballot != promised:
+            self._promise(ctx, instance, request.ballot)
         return True
 
     def on_refused(self, ctx: Context, source: int, message: Refused) -> None:
@@ -544,12 +547,17 @@ class Atlas(Replica):
         ctx.commit(instance, commit.command, commit)
         while (row, self.decided[row] + 1) in self.log:
             self.decided[row] += 1
-        for undecided in (self.votes, self.rounds, self.stalled):
-            undecided.pop(instance, None)
+        if instance in self.votes:  # compiled, ``pop`` would look up a method
+            del self.votes[instance]
+        if instance in self.rounds:
+            del self.rounds[instance]
+        if instance in self.stalled:
+            del self.stalled[instance]
         proposal = self.proposals.pop(instance, None)
         if commit.command.kind != "noop":
             self.index.add(instance, commit.command, 0)
-            self._execute(ctx, self.graph.add_command(instance, commit.command))
+            if proposal is None:
+                self._execute(ctx, self.graph.add_command(instance, commit.command))
             self._execute(ctx, self.graph.commit(commit))
             return
         if proposal is not None and row == self.me:

@@ -105,10 +105,11 @@ def compiled(name: str, text: str) -> str:
 
 def make_plain(lines: list[str], node: ast.ClassDef, kind: Any) -> None:
     """Turn a struct into a native class. To preserve line numbers, the generated methods replace the struct's docstring
-    and the blank line below it."""
+    and the blank line below it, and the header moves up into the two blank lines above."""
     base = kind.__base__.__name__ if is_plain(kind.__base__) else "Plain"
-    lines[node.lineno - 2 : node.lineno] = ["@mypyc_attr(acyclic=True)", f"class {node.name}({base}):"]
     fields = kind.__struct_fields__
+    assert not lines[node.lineno - 3].strip(), f"no room for a decorator above {node.name}"
+    lines[node.lineno - 3 : node.lineno] = ["@mypyc_attr(acyclic=True)", f"class {node.name}({base}):", ""]
     types = {name: hint for part in reversed(kind.__mro__) for name, hint in get_annotations(part).items()}
     defaults = dict(zip(reversed(fields), map(repr, reversed(kind.__struct_defaults__)), strict=False))
     for part in node.body[1:]:
@@ -120,10 +121,13 @@ def make_plain(lines: list[str], node: ast.ClassDef, kind: Any) -> None:
         line_index = node.body[0].lineno - 1
         parameters, body = ", ".join(arguments), "; ".join(f"self.{name} = {name}" for name in fields)
         lines[line_index] = f"    def __init__(self, {parameters}) -> None: {body}"
+        # Comparing and hashing need the values, and ``Plain`` would look each of them up by name.
+        attributes = "".join(f"self.{name}, " for name in fields)
+        lines[node.lineno - 1] = f"    def _values(self) -> tuple[object, ...]: return ({attributes})"
         if former := getattr(import_module(type(kind).__module__), "FORMER_FIELDS", None):
             # The original struct also accepts the former names of renamed fields as keywords. To keep that, wrap
             # __init__. With serializable=True, mypyc calls the wrapper from interpreted code only.
-            lines[node.lineno - 2] = "@mypyc_attr(acyclic=True, serializable=True)"
+            lines[node.lineno - 3] = "@mypyc_attr(acyclic=True, serializable=True)"
             lines += [
                 "from consensus_bench.compat import _with_keywords",
                 f"def _init_{node.name}(self: {node.name}, {parameters}) -> None: {body}",
