@@ -221,17 +221,8 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
 
     def search(within: Placement, names: Sequence[str], farthest_ms: float, task: str) -> Search:
         with phase(task) as advance:
-            return within.search(
-                candidates,
-                sizes,
-                names,
-                leader,
-                per_region,
-                farthest_ms,
-                roles=roles,
-                threads=given.jobs or cores(),
-                advance=advance,
-            )
+            options: dict[str, Any] = {"roles": roles, "threads": given.jobs or cores(), "advance": advance}
+            return within.search(candidates, sizes, names, leader, per_region, farthest_ms, **options)
 
     everything = search(placement, searched, max_rtt_ms, "ranking the deployments")
     found, requested = everything._of(own), everything._of(protocols)
@@ -287,12 +278,7 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
         effects = list(role_effects(placement, best, None if given.no_proof else given.size))
         ranked = msgspec.structs.replace(ranked, role_effects=effects)
     if not given.no_proof:
-        with reusing_workers(), progress_or_default(progress) as on_progress:
-            ranked = _with_steady_state(_simulated(ranked, demand, tuned, on_progress, given.jobs), placement, limits)
-            ranked = _with_systems(ranked, placement, on_progress, given.jobs)
-        if given.rate and given.system != "cockroachdb":
-            month = _monthly_traffic(matrix, demand, ranked.deployable_first[0], given.size, given.rate)
-            ranked = msgspec.structs.replace(ranked, monthly_traffic=month)
+        ranked = _proven(ranked, placement, tuned, limits, given, progress)
     scenarios = {
         "plan.toml": _scenario(ranked, demand, requested.best[0]),
         RAFT_PLAN: _scenario(ranked, raft_demand, raft),
@@ -301,6 +287,24 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
         scenarios[_SYSTEM_PLANS[given.system]] = _scenario(ranked, demand, best, rate=ranked.rate)
     _write(ranked, demand, scenarios, folder)
     return PlanResult(folder, ranked, demand, unmeasured)
+
+
+def _proven(
+    plan: Plan,
+    placement: Placement,
+    tuned: Deployment | None,
+    limits: Sequence[Limit],
+    given: Planning,
+    progress: Progress | None,
+) -> Plan:
+    """Add the results of all simulations. The timeouts are tested on ``tuned``, which is the same for any system."""
+    with reusing_workers(), progress_or_default(progress) as on_progress:
+        plan = _with_steady_state(_simulated(plan, placement.demand, tuned, on_progress, given.jobs), placement, limits)
+        plan = _with_systems(plan, placement, on_progress, given.jobs)
+    if not given.rate or given.system == "cockroachdb":
+        return plan
+    month = _monthly_traffic(plan.topology, placement.demand, plan.deployable_first[0], given.size, given.rate)
+    return msgspec.structs.replace(plan, monthly_traffic=month)
 
 
 def _simulated(plan: Plan, demand: Demand, tuned: Deployment | None, progress: Progress, jobs: int) -> Plan:

@@ -242,6 +242,7 @@ MODES = {
             "--prices": [None, "{prices}"],
         },
         conflicts=(
+            *(f"--system={name} --read-by=quorum" for name in ("etcd", "consul", "cockroachdb")),
             "--protocols=raft --read-by=quorum",
             "--topology --learners",
             *(f"--follower-reads --read-by={mode}" for mode in ("None", "quorum", "local")),

@@ -27,6 +27,7 @@ FILES = {
     "chaos.py": ("workloads", "python"),
 }
 """The page and the language of each file that the guides show."""
+BUCKETS = {0.002: 0, 0.004: 9990, 0.512: 9999, "+Inf": 10_000}
 SHORT = ("--runs", "1", "--duration", "3", "--no-sweeps", "--quiet")
 
 
@@ -117,6 +118,8 @@ def test_a_long_example_starts(command, monkeypatch):
 @pytest.mark.slow
 @examples("plan")
 def test_a_plan_finds_a_deployment(command):
+    buckets = (f'etcd_disk_wal_fsync_duration_seconds_bucket{{le="{le}"}} {n}\n' for le, n in BUCKETS.items())
+    Path("metrics.txt").write_text("".join(buckets))
     few = [] if "--replicas" in command else ["--replicas", "3"]
     assert status(*command, *few, "--no-proof", "--prices", "prices.csv") == 0
 

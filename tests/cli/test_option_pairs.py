@@ -32,6 +32,8 @@ CHEAP = {
     "experiments.placement.simulate.CLIENTS": 1,
     "experiments.placement.simulate.CRASHES": 2,
     "experiments.placement.system_downtime._TRIALS": 1,
+    "experiments.placement.steady_state._TAIL_SAMPLES": 10,
+    "experiments.placement.traffic._OPERATIONS": 10,
     "report.placement.text.SHOWN": 1,
     "checking.soak.scenarios.MAX_OPERATIONS": 50,
     "checking.soak.schedules.SCHEDULES": 1,

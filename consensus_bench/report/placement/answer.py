@@ -52,7 +52,7 @@ def _print_advice(plan: Plan, warnings: Sequence[str], console: Console) -> None
     conclusions = [_advice(plan, first)]
     if leaderless is not None and leaderless.mean_ms < first.mean_ms:
         conclusions.append(f"{family(leaderless)} is faster, but etcd, Consul and CockroachDB run Raft.")
-    if plan.leaderless is not None and plan.leaderless.mean_ms < first.mean_ms:
+    if plan.leaderless and not plan.leaderless.over_limit_ms and plan.leaderless.mean_ms < first.mean_ms:
         faster = f"{family(plan.leaderless)} would take {_ms(plan.leaderless.mean_ms)}"
         conclusions.append(f"{faster}, but {_system_name(plan)} runs Raft.")
     if missing := [str(size) for size in plan.sizes if size not in _by_size(plan)]:
