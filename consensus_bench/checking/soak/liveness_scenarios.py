@@ -505,6 +505,8 @@ def _with_roles(scenario: Scenario, builder: _ScenarioBuilder) -> Scenario:
     drawn = {"witnesses": witnesses, "learners": [len(sites)] if builder.spare else [], "preferred_leaders": preferred}
     roles = {role: tuple(drawn[role]) for role in drawn if has_role(builder.protocol, role) and random.random() < 0.3}
     added = (random.choice(builder.spare),) if roles.get("learners") else ()
+    if added and (timeouts_ms := options.get("replica_timeouts_ms")):
+        options = options | {"replica_timeouts_ms": (*timeouts_ms, *options["election_timeout_ms"])}
     return msgspec.structs.replace(
         scenario,
         sites=sites + added,

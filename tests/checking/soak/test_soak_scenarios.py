@@ -11,7 +11,7 @@ import pytest
 from checking_helpers import slow_except
 
 from consensus_bench.checking.random_runs.faults import survivable
-from consensus_bench.checking.soak import scenarios
+from consensus_bench.checking.soak import liveness_scenarios, scenarios
 from consensus_bench.checking.soak.faults import changes_members, kinds_for, turbulent
 from consensus_bench.checking.soak.scenarios import AT_DEFAULT, Fixed, within_fault_model
 from consensus_bench.contract import ConfigError, HandOver
@@ -181,3 +181,9 @@ def test_fixed_options_that_conflict_are_not_overridden():
 def test_fixed_options_may_be_text(protocol: str, text: dict[str, Any], value: dict[str, Any]) -> None:
     for seed in range(1, 4):
         assert scenarios.draw(protocol, seed, Fixed(3, text)) == scenarios.draw(protocol, seed, Fixed(3, value))
+
+
+def test_a_learner_that_a_scenario_adds_gets_a_timeout_too():
+    scenario = liveness_scenarios.draw_liveness("raft", 174)
+    options = scenario.options["raft"]
+    assert options["learners"] and len(options["replica_timeouts_ms"]) == 2 * len(scenario.sites)
