@@ -19,8 +19,8 @@ from consensus_bench.experiments.config.resolve import split_entry, topology_of
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.study.spec import Study, prepare_study
 from consensus_bench.experiments.study.tasks import FaultTrial, Simulation, Work
-from consensus_bench.experiments.upgrades._durations import with_former_duration
 from consensus_bench.experiments.upgrades.manifests import upgrade_manifest
+from consensus_bench.experiments.upgrades.scenarios import _with_former_duration
 from consensus_bench.simulation.network import Geography
 from consensus_bench.topology import Topology, load_topology
 
@@ -71,7 +71,7 @@ def replanned(manifest: Mapping[str, Any]) -> Study | None:
     if release is None or "processes" in str(scenario) or any(":" in spec or spec.startswith("lib-") for spec in specs):
         return None
     try:
-        study = prepare_study(with_former_duration(scenario))
+        study = prepare_study(_with_former_duration(scenario))
     except ConfigError:  # an input file is gone
         return None
     load = cache(load_topology)

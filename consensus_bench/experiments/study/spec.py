@@ -30,8 +30,7 @@ from consensus_bench.experiments.study.grid import (
 from consensus_bench.experiments.study.ignored import ignored_in_study
 from consensus_bench.experiments.study.tasks import ELECTIONS, Simulation, Work, columns, shares_of, work_at
 from consensus_bench.experiments.throughput import settings as throughput
-from consensus_bench.experiments.upgrades._durations import with_former_duration
-from consensus_bench.experiments.upgrades.scenarios import VERSION, without_version
+from consensus_bench.experiments.upgrades.scenarios import without_version
 from consensus_bench.inputs.workloads.reading import collected_readings
 from consensus_bench.inputs.workloads.sources import with_defaults
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
@@ -144,8 +143,6 @@ def _parse(given: Mapping[str, Any], where: str) -> tuple[dict[str, Any], dict[s
     if type(sample) is not int or sample < 0:
         raise ConfigError(f"{prefix}sample = {sample!r}: expected a number of combinations")
     design = {"vary": {key: list(values) for key, values in vary.items()}, "points": listed, "sample": sample}
-    if "defaults" in given and given.get("version", VERSION) <= 5:  # a handwritten file records no defaults
-        data = {key: value for key, value in with_former_duration(data | design).items() if key not in design}
     if "kind" not in data and has_local_reads(data | design):  # all combinations must have the same clients
         data["workload"] = with_defaults(data.get("workload", {}), think_ms=LOCAL_THINK_MS)
     return data, {key: what for key, what in design.items() if what}

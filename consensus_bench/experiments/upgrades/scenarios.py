@@ -76,6 +76,8 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
     check_version(version := found.pop("version", None))
     if version is None:
         return found
+    if version <= 5 and "defaults" in found:  # a saved file
+        found = _with_former_duration(found)
     if version <= 5 and "defaults" not in found and "raft-etcd" in str(found):  # a handwritten file
         found["defaults"] = BEFORE_ADDED_OPTIONS if version <= 3 else _IN_VERSIONS_4_AND_5
     if version <= 2:
@@ -85,10 +87,26 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
     return found
 
 
+def _setting_tables(data: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return ``data`` and, in a study, the tables of its varied settings."""
+    tables = [data, data.get("vary"), *(points if isinstance(points := data.get("points"), list) else ())]
+    return [table for table in tables if isinstance(table, Mapping)]
+
+
+def _with_former_duration(data: Mapping[str, Any]) -> dict[str, Any]:
+    """Add the duration of a study's runs with faults. Up to version 5 it ignored the timeouts, and was not saved."""
+    kind, tables = data.get("kind", "study"), _setting_tables(data)
+    if len(tables) == 1 or any(_names_file(table.get("workload")) for table in tables):  # a trace sets its own
+        return dict(data)
+    if kind == "failover":
+        return {"duration": 20.0, **data}
+    has_faults = kind == "study" and any("faults" in table for table in tables)
+    return {"duration": 16.0, **data} if has_faults else dict(data)
+
+
 def _from_version_2(data: Mapping[str, Any]) -> dict[str, Any]:
     """Add how versions 1 and 2 read a trace, if ``data`` may name one."""
-    tables = [data, data.get("vary"), *(points if isinstance(points := data.get("points"), list) else ())]
-    if not any(_names_file(table.get("workload")) for table in tables if isinstance(table, Mapping)):
+    if not any(_names_file(table.get("workload")) for table in _setting_tables(data)):
         return dict(data)
     given = data.get("workload", {})
     table = {"preset": given} if isinstance(given, str) else given

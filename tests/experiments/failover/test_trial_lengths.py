@@ -14,11 +14,14 @@ from consensus_bench.api.scenarios import Source
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import Scenario, make_scenario
+from consensus_bench.experiments.config.scenario import Scenario, make_scenario, read_toml
+from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.failover.scenario import Failover, resolve_failover
+from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 
 SITES = ["Virginia", "Ohio", "Oregon"]
+RECORDED = {"raft": {"heartbeat_ms": 100.0}}
 CONSUL = {"election_timeout": (5000, 10000), "heartbeat": 500}
 
 
@@ -51,12 +54,18 @@ def test_the_default_duration_follows_the_timeouts(kind: type[Scenario], given: 
 
 @pytest.mark.parametrize(
     ("header", "seconds"),
-    [({}, [20, 84]), ({"version": 5}, [20, 84]), ({"version": 5, "defaults": {}}, [20, 20])],
-    ids=["flags", "handwritten", "saved"],
+    [
+        ({"version": 6, "defaults": RECORDED}, [20, 84]),
+        ({"version": 5}, [20, 84]),
+        ({"version": 5, "defaults": RECORDED}, [20, 20]),
+    ],
+    ids=["current", "handwritten", "saved"],
 )
-def test_a_study_lengthens_its_trials_unless_an_earlier_release_saved_it(header, seconds: list[int]) -> None:
+def test_a_study_lengthens_its_trials_unless_an_earlier_release_saved_it(tmp_path: Path, header, seconds) -> None:
     vary = {"election_timeout_ms": [[1000, 2000], [5000, 10000]]}
-    study = prepare_study({**header, "kind": "failover", "protocols": ["raft"], "seeds": 1, "vary": vary})
+    data = {**header, "kind": "failover", "protocols": ["raft"], "seeds": 1, "vary": vary}
+    (file := tmp_path / "study.toml").write_text(to_toml(data))
+    study = prepare_study(read_toml(file, kind_of=lambda _: StudyOptions))
     assert [run.work.trial.settings.duration_s for run in study.runs.values()] == seconds
 
 
