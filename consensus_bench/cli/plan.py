@@ -33,8 +33,7 @@ def command(as_json: bool, details: bool = False, **flags: Any) -> None:
     Deployments are ranked by their latency, calculated in closed form from measured round-trip times, and the best are
     then simulated. Without --system, the ranking compares protocols.
 
-    The command writes plan.html (an interactive map), map.png, and scenarios for `compare` and `failover`: plan.toml
-    (the best deployment), plan-raft.toml (the best with Raft) and, with --system, one such as plan-etcd.toml.
+    The command writes an interactive map, and scenarios for `compare` and `failover`.
 
     \b
     consensus-bench plan --system etcd --users Virginia=5,Oregon=3 --profile metrics.txt

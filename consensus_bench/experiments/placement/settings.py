@@ -33,8 +33,8 @@ class Planning(Config, frozen=True, kw_only=True):
         "Plan for this system, with its preset, read mode and settings.", common=True,
         parse=lambda _flag, name: name.lower(), default_text="etcd if --profile is a scrape of etcd")] = ""
     profile: Annotated[Any, Setting(
-        "Use this hardware profile or measured disk. With a scrape of etcd's /metrics, choose the election timeout "
-        "that suits the disk.", "NAME|FILE", common=True, accepts="str | Path | Profile | Mapping[str, Any]",
+        "Use this hardware profile or measured disk, such as a scrape of etcd's /metrics, which also chooses the "
+        "election timeout.", "NAME|FILE", common=True, accepts="str | Path | Profile | Mapping[str, Any]",
     )] = DEFAULT_PROFILE
     rate: Annotated[float | None, Setting(
         "Give the monthly cost of traffic at this total load. With --system, also simulate the p99 at it.", "OPS/S",

@@ -17,7 +17,7 @@ from consensus_bench.report.common.formatting import seconds
 from consensus_bench.report.common.page import Section, Table, print_table
 from consensus_bench.report.placement.answer import print_settings
 from consensus_bench.report.placement.names import city
-from consensus_bench.simulation.profiles import find_profile
+from consensus_bench.simulation.profiles import Profile, find_profile
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -60,14 +60,11 @@ def _simulated_section(plan: Plan) -> Section:
     """The tail latency, downtime and monthly traffic of the recommended deployment, as far as they were simulated."""
     system, section = plan.own_settings, Section("system", "Simulated results")
     if system is not None and not system.protocol:
-        section.text.append(
-            f"{system.system} has no preset: p99, downtime and traffic are unknown for it. "
-            "The simulations of --details and of the scenario are those of plain Raft."
-        )
+        section.text.append(f"{system.system} has no preset, so simulated p99, downtime and traffic do not apply.")
         return section
     if system is not None and system.downtime is not None and plan.region_loss is not None:
         region, loss = plan.region_loss
-        cells = {f"{kind} p99": _latency(ms) for kind, ms in plan.p99_ms.items()}
+        cells = {f"{kind} p99": _latency(ms, find_profile(plan.profile)) for kind, ms in plan.p99_ms.items()}
         cells["leader crash"] = _downtime(system.downtime)
         cells["worst region loss"] = f"{_downtime(loss) if loss else 'no majority'} ({city(plan.topology, region)})"
         caption = (
@@ -83,8 +80,12 @@ def _simulated_section(plan: Plan) -> Section:
     return section
 
 
-def _latency(ms: float | None) -> str:
-    return "too few samples" if ms is None else f"{rounded(ms)} ms" if math.isfinite(ms) else "overloaded"
+def _latency(ms: float | None, profile: Profile) -> str:
+    if ms is None:
+        return "too few samples"
+    if math.isinf(ms):
+        return "overloaded"
+    return f"about {_two_digits(ms)} ms" if profile.fsync_percentiles_ms else f"{rounded(ms)} ms"  # stalls are rare
 
 
 def _downtime(found: SystemDowntime) -> str:
@@ -118,7 +119,12 @@ def _timeout_section(plan: Plan, choice: Choice) -> Section:
         ]
         for each in choice.estimates
     ]
-    columns = ["timeout", "needless elections\nper day (range)", "downtime after\na crash", "writes fail\nper month"]
+    columns = [
+        "timeout",
+        "needless elections\nper day (range)",
+        "mean downtime\nafter a crash",
+        "writes fail\nper month",
+    ]
     text = [*_advice(choice), *_evidence(plan)]
     return Section("disk", "Election timeout for etcd on this disk", text, [Table(_stalls(plan), columns, rows, 0)])
 
