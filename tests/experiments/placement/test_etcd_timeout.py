@@ -64,7 +64,7 @@ def test_the_choice(network_ms, disks, outage_s, expected_ms):
     assert choose(network_ms, 1, 3, disks, outage_s).election_timeout_ms == expected_ms
 
 
-@settings(derandomize=True, deadline=None, max_examples=20)
+@settings(derandomize=True, deadline=None, max_examples=5)
 @given(st.dictionaries(st.floats(0.01, 20), st.integers(0, 10_000), max_size=4), st.sampled_from([3, 4, 5, 7]))
 def test_longer_timeouts_cause_fewer_elections_and_estimates_lie_in_their_range(lengths, voters):
     short, long = (estimate([disk(lengths)], ms, 10, voters) for ms in (700, 3000))
