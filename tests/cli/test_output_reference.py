@@ -70,7 +70,7 @@ SCHEMAS = {
     ("compare", "metrics.csv"): compare.RECORDED,
     ("compare", "scorecard.csv"): scorecard.SCORECARD,
     ("compare", "scorecard_samples.csv"): scorecard.SAMPLES,
-    ("compare", "workloads.csv"): (*_workloads.WORKLOADS, "site_1", "site_2", "site_3"),
+    ("compare", "workloads.csv"): (*_workloads.WORKLOADS, "site_1", "site_2", "site_3", *_workloads.TAILS),
     ("compare", "crash.csv"): leader_crash.CRASH,
     ("compare", "crash_timeline.csv"): leader_crash.CRASH_TIMELINE,
     ("throughput", "capacity.csv"): (*throughput.CAPACITY, *SEARCH_COLUMNS),

@@ -1,4 +1,4 @@
-"""``workloads.csv``: the mean latency under workloads that each differ from the scenario's in one way."""
+"""``workloads.csv``: the latency under workloads that each differ from the scenario's in one way."""
 
 from __future__ import annotations
 
@@ -24,7 +24,9 @@ from consensus_bench.experiments.config.resolve import (
 )
 from consensus_bench.experiments.config.roles import combined
 from consensus_bench.experiments.config.run_list import IGNORE_KEYS, Run, plan_run
-from consensus_bench.experiments.runs.measure import Result
+from consensus_bench.experiments.metrics.weighted import _weighted_over_runs
+from consensus_bench.experiments.runs.checkpoints import Checkpoints
+from consensus_bench.experiments.runs.measure import Result, window_of
 from consensus_bench.experiments.runs.tables import ALL, read_csv, write_csv
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.simulation.workload import Workload
@@ -40,7 +42,8 @@ WORKLOADS: Final = (
     "reads",
     "leader",
 )
-"""The columns site_1, site_2 and so on follow, one per replica."""
+"""The columns site_1, site_2 and so on follow, one per replica, and then ``TAILS``."""
+TAILS: Final = ("count", "sites_p90_ms", "sites_p99_ms")
 _HOT_PERCENT: Final = 25.0
 _READS: Final = 0.9
 _MEASURED_SHARE: Final = 1 / 4
@@ -155,25 +158,41 @@ def _runs(setup: Setup, entry: ProtocolEntry) -> list[Run]:
     return [replace(plan_run(setup, "main", entry, seed, None), purpose="workload") for seed in scenario.seeds]
 
 
-def write_workloads(folder: Path, setup: Setup, planned: Sequence[_Alternative], results: Mapping[str, Result]) -> None:
+def write_workloads(
+    setup: Setup,
+    main: list[Run],
+    planned: Sequence[_Alternative],
+    results: Mapping[str, Result],
+    parts: Checkpoints[Result],
+) -> None:
     """Write a row per protocol, workload and seed, and one for all seeds. ``summary.csv`` must be in the folder."""
-    given, rows = _given_means(folder, setup), []
-    tried: dict[tuple[str, str], list[tuple[Setup, dict[str, float]]]] = {}
+    given, rows = _given_means(parts.folder, setup), []
+    tried: dict[tuple[str, str], list[tuple[Setup, dict[str, float], list[Run]]]] = {}
     for each in planned:
         means = _means(each.runs, results) if each.runs else given.get(each.label, {})
-        tried.setdefault((each.name, each.label), []).append((each.setup, means))
+        tried.setdefault((each.name, each.label), []).append((each.setup, means, each.runs))
     for (name, label), found in tried.items():
-        if name == "best_sites" and any(means for _, means in found):
-            found.append((setup, given.get(label, {})))  # the closed form can mislead the search
-        used, means = min(found, key=lambda each: each[1].get(ALL, math.inf))
+        if name == "best_sites" and any(means for _, means, _ in found):
+            found.append((setup, given.get(label, {}), []))  # the closed form can mislead the search
+        used, means, runs = min(found, key=lambda each: each[1].get(ALL, math.inf))
         entry, workload = next(entry for entry in used.entries if entry.label == label), used.workload
         conflict = workload.conflict if workload.keys == "conflict" else None
         reads = getattr(entry.all_options(len(used.sites)), "reads", "log") if workload.reads else None
         leader = used.leader_site if entry.protocol.has_leader else None
         conditions = (conflict, 100 * workload.reads, reads, leader, *used.sites)
-        rows += [(label, name, seed, ms, *conditions) for seed, ms in means.items()]
+        tails = _tails(runs or [run for run in main if run.protocol == label], results, parts)
+        rows += [(label, name, seed, ms, *conditions, *map(tails[seed].get, TAILS)) for seed, ms in means.items()]
     sites = [f"site_{number}" for number in range(1, len(setup.sites) + 1)]
-    write_csv(folder / WORKLOADS_FILE, [*WORKLOADS, *sites], rows)
+    write_csv(parts.folder / WORKLOADS_FILE, [*WORKLOADS, *sites, *TAILS], rows)
+
+
+def _tails(runs: list[Run], results: Mapping[str, Result], parts: Checkpoints[Result]) -> dict[str, dict[str, float]]:
+    """Return the statistics of each seed, and of the pooled operations of all seeds."""
+    passed = [run for run in runs if run.key in results and results[run.key].numbers]
+    by_seed = {str(run.seed): [(parts.table(run.key), window_of(run.settings))] for run in passed}
+    if passed:
+        by_seed[ALL] = [table for [table] in by_seed.values()]
+    return {seed: _weighted_over_runs(tables, passed[0].shares) for seed, tables in by_seed.items()}
 
 
 def _means(runs: Sequence[Run], results: Mapping[str, Result]) -> dict[str, float]:

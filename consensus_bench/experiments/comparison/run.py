@@ -275,7 +275,7 @@ class _Comparison:
             write_main_tables(setup, runs, results, parts)
             write_leaders(parts.folder, setup, runs, results)
         if stage == "workload" and self._alternatives:
-            write_workloads(parts.folder, setup, self._alternatives, results)
+            write_workloads(setup, [run for run in runs if run.purpose == "main"], self._alternatives, results, parts)
         if stage == "crash" and self._crashes:
             write_crashes(setup, self._crashes, results, parts)
         if stage == "crash" and setup.scenario.method > 1:

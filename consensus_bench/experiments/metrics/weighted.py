@@ -16,6 +16,8 @@ from consensus_bench.experiments.metrics.latency import (
     Metric,
     Window,
     column,
+    latency_samples,
+    pooled,
     summarise,
     weighted_percentile_ms,
     with_stalls,
@@ -69,6 +71,19 @@ def weighted_in_run(table: Table, window: Window, metric: Metric, shares: Sequen
     if not together[""].stuck_share:
         sites = [{kind: _uncensored(sample) for kind, sample in site.items()} for site in sites]
     return weighted_by_kind(sites, shares, together)
+
+
+def _weighted_over_runs(runs: Sequence[tuple[Table, Window]], shares: Sequence[float]) -> dict[str, float]:
+    """Like ``weighted_in_run``, for the pooled execution latencies of ``runs``, and with their count."""
+    runs = [(table, with_stalls(window, table)) for table, window in runs]
+    together = summarise(pooled([latency_samples(table, window, "execute") for table, window in runs]))
+    sites = [
+        pooled([latency_samples(table[column(table, "site") == n], window, "execute") for table, window in runs])
+        for n in range(len(shares))
+    ]
+    if not together.stuck_share:
+        sites = [_uncensored(site) for site in sites]
+    return {"count": together.count, **weighted(sites, shares, together)}
 
 
 def _uncensored(sample: LatencySamples) -> LatencySamples:

@@ -80,6 +80,33 @@ def leading(values: Series, by_seed: Frame) -> list[str] | None:
     return []
 
 
+class Outcome(NamedTuple):
+    """Who wins under one workload. ``by_mean`` and ``by_tail`` have a confirmed lead in that statistic."""
+
+    verdict: Literal["win", "tie", "trade-off"]
+    winners: list[str]
+    by_mean: list[str]
+    by_tail: list[str]
+
+
+def outcome(means: Series, by_mean: list[str], tails: Series, by_tail: list[str]) -> Outcome:
+    """Decide between a win, a tie and a trade-off, from the values over all seeds and their ``leading`` protocols.
+
+    A protocol wins if it leads in one statistic, and is less than ``TIE`` behind the best in the other. That deficit
+    needs no confirmation, so noise can withhold a win but not award one. Without ``tails``, the mean decides.
+    """
+
+    def keeps_up(name: str, values: Series) -> bool:
+        return bool(values.isna().all() or values[name] < (1 + TIE) * values.min() or values[name] == values.min())
+
+    winners = [
+        name
+        for name in means.index
+        if (name in by_mean and keeps_up(name, tails)) or (name in by_tail and keeps_up(name, means))
+    ]
+    return Outcome("win" if winners else "trade-off" if by_mean or by_tail else "tie", winners, by_mean, by_tail)
+
+
 def _is_faster(by_seed: Frame, protocol: str, other: str) -> bool:
     """Whether the difference exceeds ``SIMILAR`` with every seed, or is significant."""
     pairs = by_seed.reindex(columns=[protocol, other]).replace(math.inf, math.nan).dropna()

@@ -157,5 +157,6 @@ def test_each_row_equals_a_comparison_with_its_settings(tmp_path: Path, monkeypa
         ("best_sites", ["raft"], sites | {"client_sites": SITES}),
     ):
         direct = load(comparison.compare(small(**common | changes), out=tmp_path / workload).folder)
-        expected = overall(direct)["mean_ms"][protocols]
-        assert [*rows.loc[workload, "sites_mean_ms"][protocols]] == pytest.approx([*expected])
+        for name in ("mean_ms", "p90_ms", "p99_ms", "count"):
+            found = rows.loc[workload, name if name == "count" else f"sites_{name}"]
+            assert [*found[protocols]] == pytest.approx([*overall(direct)[name][protocols]])

@@ -1,0 +1,35 @@
+"""A workload is a win, a tie or a trade-off, by its mean and its tail."""
+
+import math
+
+import pandas as pd
+import pytest
+
+from consensus_bench.report.compare.best import leading, outcome
+
+
+def statistic(by_protocol):
+    """Return the values over all seeds and their leaders. A protocol has one value, or one for each of three seeds."""
+    by_seed = pd.DataFrame(dict(zip("abc", by_protocol, strict=False)), index=range(3))
+    return by_seed.mean(), leading(by_seed.mean().dropna(), by_seed) or []
+
+
+@pytest.mark.parametrize(
+    ("means", "tails", "verdict", "winners"),
+    [
+        ((100, 94), (200, 209), "win", ["b"]),
+        ((100, 94), (200, 210), "trade-off", []),
+        ((100, 104), (300, 200), "win", ["b"]),
+        ((100, 112), (300, 200), "trade-off", []),
+        ((100, 97), (200, 195), "tie", []),
+        ((100, 100), (295, [169, 204, 326]), "tie", []),
+        ((100, 70), (295, [250, 300, 420]), "trade-off", []),
+        ((100, 70), (math.nan, math.nan), "win", ["b"]),
+        ((100, 70), (math.inf, math.inf), "win", ["b"]),
+        ((100, 70), (200, math.inf), "trade-off", []),
+        ((100, 101, 102), (295, 296, 430), "win", ["a", "b"]),
+        ((100, 101, 150), (200, 300, 300), "win", ["a"]),
+    ],
+)
+def test_a_winner_leads_in_one_statistic_and_keeps_up_in_the_other(means, tails, verdict, winners) -> None:
+    assert outcome(*statistic(means), *statistic(tails))[:2] == (verdict, winners)
