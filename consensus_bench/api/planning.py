@@ -50,6 +50,7 @@ from consensus_bench.report.placement.answer import _advice
 from consensus_bench.report.placement.interactive_map import _draw_map, draw_plan, plan_figure, write_planner
 from consensus_bench.report.placement.names import deployment_name
 from consensus_bench.topology import load_topology
+from consensus_bench.topology.geography import _too_close
 from consensus_bench.topology.matrix import ZONE_RTT_MS
 from consensus_bench.topology.placement import LEADER_BASED, LEADERLESS, Demand, Deployment, Placement, Search
 from consensus_bench.topology.prices import load_prices
@@ -216,12 +217,15 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
     check_output(folder, "plan.toml", RAFT_PLAN, *_SYSTEM_PLANS.values(), "plan.json", "plan.html", *images("map"))
 
     matrix = matrix.narrowed([*demand.users, *candidates, *roles.named, *roles.choices, *(today or ())])
+    if close := _too_close(matrix, list(dict.fromkeys(today or ())), given.min_distance_km):
+        warn_of([f"--today does not meet --min-distance: {close}"])
     loss = None if given.survive == "none" else given.survive
     placement = Placement(matrix, demand, objective, loss, [latency_limit(each) for each in limits])
 
     def search(within: Placement, names: Sequence[str], farthest_ms: float, task: str) -> Search:
         with phase(task) as advance:
             options: dict[str, Any] = {"roles": roles, "threads": given.jobs or cores(), "advance": advance}
+            options["min_distance_km"] = given.min_distance_km
             return within.search(candidates, sizes, names, leader, per_region, farthest_ms, **options)
 
     everything = search(placement, searched, max_rtt_ms, "ranking the deployments")

@@ -95,6 +95,8 @@ class CompareSettings(CommonSettings, total=False):
     sweep_warmup: float
     sweep_runs: int
     sweep_seeds: int
+    min_distance: float
+    min_distance_km: float
     nemesis: str | Sequence[str] | Nemesis | Mapping[str, Any] | None
     processes: Sequence[str | Process]
     clients: int
@@ -174,6 +176,7 @@ class PlanSettings(TypedDict, total=False):
     candidates: Sequence[str] | None
     avoid: Sequence[str] | None
     per_region: int
+    min_distance: float
     zone_rtt: float | None
     leader: str | None
     witnesses: Sequence[str]

@@ -25,7 +25,8 @@ from consensus_bench.experiments.config.flag_values import settings_of as settin
 F = TypeVar("F", bound=Callable[..., Any])
 
 _LEVELS = ("load_rates", "conflict_levels")
-SWEEPS: Final = (*_LEVELS, "load_duration", "conflict_duration", "sweep_warmup", "sweep_seeds", "no_sweeps")
+_DURATIONS = ("load_duration", "conflict_duration", "sweep_warmup")
+SWEEPS: Final = (*_LEVELS, *_DURATIONS, "sweep_seeds", "min_distance_km", "no_sweeps")
 """The parameters that configure the sweeps of ``compare``."""
 
 _GROUPS = ("Options", "Cluster", "Protocols", "Load", "Runs", "Faults", "Sweeps", shared.TABLE_KEYS[0].group, "Output")

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
+from itertools import combinations
 from typing import Final
 
 import msgspec
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.topology.matrix import Location, Topology
 
 EARTH_RADIUS_KM: Final = 6371.0
@@ -22,6 +25,29 @@ def distance_km(a: Location, b: Location) -> float:
     along = math.sin((latitude_b - latitude_a) / 2) ** 2
     chord = along + math.cos(latitude_a) * math.cos(latitude_b) * across
     return 2 * EARTH_RADIUS_KM * math.asin(min(1.0, math.sqrt(chord)))
+
+
+def _far_enough(topology: Topology, a: int, b: int, min_km: float) -> bool:
+    """Whether the sites with these indices are known to be at least ``min_km`` apart. Any are if that is 0."""
+    here, there = topology.locations[a], topology.locations[b]
+    return not min_km or (here is not None and there is not None and distance_km(here, there) >= min_km)
+
+
+def _too_close(topology: Topology, sites: Sequence[str], min_km: float) -> str:
+    """Describe two of ``sites`` that are known to be less than ``min_km`` apart, or return ""."""
+    located = {site: place for site in sites if (place := topology.place(site))}
+    for a, b in combinations(located, 2):
+        if (km := distance_km(located[a], located[b])) < min_km:
+            return f"{a} and {b} are {math.floor(km):,} km apart"
+    return ""
+
+
+def _check_locations(topology: Topology, sites: Sequence[str], min_km: float) -> None:
+    """Raise ``ConfigError`` if ``min_km`` applies, and the location of one of ``sites`` is unknown."""
+    unknown = [site for site in sites if topology.place(site) is None]
+    if min_km and unknown:
+        named = unknown[0] + (f" and {len(unknown) - 1} more" if unknown[1:] else "")
+        raise ConfigError(f"--min-distance {min_km:g}: the table has no location for {named} (docs/input-formats.md)")
 
 
 def fibre_floor_ms(a: Location, b: Location) -> float:

@@ -26,6 +26,7 @@ from numpy.typing import NDArray
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.replica import NS_PER_MS
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route, epaxos_fast_quorum, majority
+from consensus_bench.topology.geography import _check_locations, _far_enough
 from consensus_bench.topology.matrix import Topology, split_zone, zone_name
 from consensus_bench.topology.placement_roles import NO_ROLES, RoleSites
 
@@ -334,13 +335,15 @@ class Placement:
         roles: RoleSites = NO_ROLES,
         threads: int = 1,
         advance: Callable[[float], None] = lambda _share: None,
+        min_distance_km: float = 0.0,
     ) -> Search:
         """Return the best deployments of each protocol family, up to ``most`` per family.
 
         The search covers all clusters of the given ``sizes`` in ``candidates``, with at most ``per_region`` replicas
         per region. ``leader`` fixes the leader's region. It excludes leaderless protocols, and so do ``roles``.
         ``farthest_ms`` limits the RTT between voters, for leader-based protocols only. ``advance`` receives the share
-        that is done. Raises ``ConfigError`` if there are no deployments or too many.
+        that is done. ``min_distance_km`` separates the regions of the voters, and none of them then holds a majority.
+        Raises ``ConfigError`` if there are no deployments or too many.
         """
         best: list[list[Deployment]] = []
         front: list[list[Deployment]] = []
@@ -352,6 +355,8 @@ class Placement:
             self._refuse_gaps([*candidates, *roles.named])
             if any(counts):
                 raise ConfigError("no region is left for a witness or learner: it cannot share one with another role")
+        if min_distance_km:
+            all_sets = self._separated(all_sets, sizes, leader, min_distance_km)
         families = [LEADER_BASED] if leader is not None or any(counts) else [LEADER_BASED, LEADERLESS]
         searched = [members for family in families if (members := [name for name in protocols if name in family])]
         chunks = [chunk for sets in all_sets for chunk in _chunks(sets)]
@@ -370,7 +375,8 @@ class Placement:
                     self._refuse_gaps(candidates)
                 including = "" if leader is None else f", including the leader {leader},"
                 near = f"no {min(sizes)} of the candidates{including} are within {farthest_ms:.0f} ms of each other"
-                raise ConfigError(f"{near}: increase --outage or add candidates")
+                remedy = "lower --min-distance" if min_distance_km else "add candidates"
+                raise ConfigError(f"{near}: increase --outage or {remedy}")
             found.sort(key=lambda each: each[0])
             undominated = _undominated(np.array([key[:-1] for key, _, _ in found]).T)
             evaluate = partial(self.evaluate, members, witnesses=counts[0], learners=counts[1])
@@ -406,6 +412,24 @@ class Placement:
         if 1 < per_region < size:
             sets = sets[(sets[:, per_region:] != sets[:, :-per_region]).all(axis=1)]
         return np.ascontiguousarray(self._measured(roles.added_to(sets.T, self.topology, tried)))
+
+    def _separated(self, all_sets: list[Places], sizes: Sequence[int], leader: str | None, km: float) -> list[Places]:
+        """Keep the sets whose voters' regions are ``km`` apart, if no region holds a majority."""
+        topology, kept = self.topology, []
+        places = range(len(topology.sites))
+        is_apart = np.array([[a == b or _far_enough(topology, a, b, km) for b in places] for a in places])
+        for sets, size in zip(all_sets, sizes, strict=True):
+            voters = sets[:size]
+            _check_locations(topology, [topology.sites[place] for place in np.unique(voters)], km)
+            is_kept = (voters[:, None] == voters).sum(axis=0).max(axis=0) <= size - majority(size)
+            for one, other in combinations(voters, 2):
+                is_kept &= is_apart[one, other]
+            if leader is not None:
+                is_kept &= (voters == topology.index(leader)).any(axis=0)
+            kept.append(sets[:, is_kept])
+        if not any(sets.size for sets in kept) and any(sets.size for sets in all_sets):
+            raise ConfigError(f"--min-distance {km:g}: no allowed placement of {min(sizes)} voters is that far apart")
+        return kept
 
     def _measured(self, sets: Places) -> Places:
         """Keep the sets in which each replica has an RTT to every other and to every client site."""

@@ -117,6 +117,7 @@ SHARED: dict[str, list[Sample]] = {
     "--conflict-duration": ["0.8"],
     "--sweep-warmup": ["0", "0.2"],
     "--sweep-runs": [None, "1"],
+    "--min-distance": [None, "100"],
     "--set": [None, "snapshot_every=5"],
     "--fault": [None, "crash:us-east-1@0.4+0.2"],
     "--nemesis": [None, "safe"],
@@ -161,7 +162,7 @@ OF_OTHER_KINDS: dict[str, list[Sample]] = {
     )
 }
 """Flags of `run` and `study` that need a kind of experiment. tests/api/test_setting_names.py tries each."""
-SWEEPS = "--load-rates --load-duration --conflict-levels --conflict-duration --sweep-warmup --sweep-runs"
+SWEEPS = "--load-rates --load-duration --conflict-levels --conflict-duration --sweep-warmup --sweep-runs --min-distance"
 STUDY: dict[str, list[Sample]] = {
     **OF_OTHER_KINDS,
     "--sample": [None, "1"],
@@ -230,6 +231,7 @@ MODES = {
             "--candidates": [f"{THREE},Frankfurt"],
             "--avoid": [None, "Oregon"],
             "--per-region": [None, "2"],
+            "--min-distance": [None, "500"],
             "--route": [None, "leader"],
             "--leader": [None, "Dublin"],
             "--protocols": ["raft", "multi-paxos,epaxos"],

@@ -1,23 +1,26 @@
 """Finds the sites at which a protocol's replicas give a scenario's clients the lowest closed-form mean latency.
 
 ``plan`` tries every placement, which takes seconds for five replicas and minutes for seven. This is a local search.
-It visits only placements in which each replica has an RTT to every other and to every client site.
+It visits only placements in which each replica has an RTT to every other and to every client site, and which
+obey ``--min-distance``.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache
-from itertools import zip_longest
+from itertools import combinations, zip_longest
 from typing import Final, TypeAlias
 
-from consensus_bench.contract import Cluster
+from consensus_bench.contract import Cluster, ConfigError
 from consensus_bench.contract.replica import NS_PER_MS
-from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
+from consensus_bench.experiments.config.conditions import _may_move_replicas
+from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup, topology_of
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import Delays, best_leader, entry_replica
 from consensus_bench.topology.deployment import _distinct_sites
+from consensus_bench.topology.geography import _check_locations, _far_enough
 from consensus_bench.topology.matrix import split_zone
 
 _Places: TypeAlias = tuple[int, ...]
@@ -28,6 +31,20 @@ _SLOW_SHARES: Final = (0.0, 0.25, 1.0)
 _WORK: Final = 36_000
 """Limits the sites to which a replica moves from each start: 288 for five replicas, and 49 for nine. A move costs about
 the cube of their number. The best result may then move to any site."""
+_BACKTRACKS: Final = 200
+"""Limits the dead ends in the search for sites that are far enough apart, for each site at which it starts."""
+
+
+def check_distance(setup: Setup) -> None:
+    """Raise ``ConfigError`` if the best sites cannot obey the scenario's minimum distance."""
+    if setup.scenario.min_distance_km and _may_move_replicas(setup):
+        SiteSearch(setup, topology_of(setup.scenario))
+
+
+def keeps_distance(setup: Setup) -> bool:
+    """Whether the scenario's own sites obey its minimum distance."""
+    pairs = combinations(range(len(setup.sites)), 2)
+    return all(_far_enough(setup.topology, a, b, setup.scenario.min_distance_km) for a, b in pairs)
 
 
 class SiteSearch:
@@ -38,10 +55,20 @@ class SiteSearch:
         self._given, self._clients = (_places(topology, sites) for sites in (setup.sites, setup.client_sites))
         given_regions = {split_zone(site)[0] for site in setup.sites}
         others = [site for site in _distinct_sites(topology) if split_zone(site)[0] not in given_regions]
-        usable = [place for place in _places(topology, others) if self._reaches(place, self._clients)]
+        usable = [place for place in _places(topology, others) if set(self._clients) <= self._delays[place].keys()]
         self._candidates = {place: rank for rank, place in enumerate((*self._given, *usable))}
         self.has_choice = bool(usable) and len(given_regions) == len(setup.sites)
         self._with_leader = cache(self._best_leader)  # protocols with a leader share this closed form
+        km = setup.scenario.min_distance_km
+        _check_locations(topology, self._sites(tuple(self._candidates)), km)
+        self._partners = {
+            place: {other for other in self._delays[place] if _far_enough(topology, place, other, km)}
+            for place in self._candidates
+        }
+        self._own = [tuple(sorted(self._given))] if keeps_distance(setup) else []
+        self._clusters = sorted({self._cluster(place) for place in self._candidates} - {()})
+        if not self._own and not self._clusters:
+            raise ConfigError(f"--min-distance {km:g}: found no {len(self._given)} sites that are that far apart")
 
     def best(self, entry: ProtocolEntry) -> list[tuple[tuple[str, ...], str]]:
         """Return the placements to simulate: the sites, and the leader's or "best". Each needs a closed form."""
@@ -66,28 +93,29 @@ class SiteSearch:
         return best_leader(self._delays, places, self._clients, shares, route, quorum=quorum, lease_reads=lease_reads)
 
     def _minimum(self, mean_ms: Callable[[_Places], float]) -> _Places:
-        clusters = sorted({self._cluster(place) for place in self._candidates})
-        best = sorted((each for each in clusters if len(each) == len(self._given)), key=mean_ms)[:_STARTS]
+        best = sorted(self._clusters, key=mean_ms)[:_STARTS]
         targets = self._around([*self._clients, *(best[0] if best else ())])
-        starts = [tuple(sorted(self._given)), *best]
-        found = min((self._descend(start, targets, mean_ms) for start in starts), key=mean_ms)
+        found = min((self._descend(start, targets, mean_ms) for start in (*self._own, *best)), key=mean_ms)
         return self._descend(found, list(self._candidates), mean_ms)
-
-    def _reaches(self, place: int, others: Iterable[int]) -> bool:
-        """Whether the table has an RTT from ``place`` to each of ``others``."""
-        return all(other in self._delays[place] for other in others)
 
     def _by_distance(self, centre: int) -> list[int]:
         delays, ranks = self._delays[centre], self._candidates
         return sorted((place for place in delays if place in ranks), key=lambda place: (delays[place], ranks[place]))
 
     def _cluster(self, centre: int) -> _Places:
-        """Return the nearest sites that have RTTs to each other. They may be too few."""
-        chosen: list[int] = []
-        for place in self._by_distance(centre):
-            if len(chosen) < len(self._given) and self._reaches(place, chosen):
-                chosen.append(place)
-        return tuple(sorted(chosen))
+        """Return the nearest sites that may hold the replicas together, or none."""
+        stack: list[tuple[_Places, list[int]]] = [((), self._by_distance(centre))]
+        for _ in range(_BACKTRACKS):
+            if not stack:
+                break
+            chosen, free = stack.pop()
+            while free and len(chosen) < len(self._given) <= len(chosen) + len(free):
+                place, *rest = free
+                stack.append((chosen, rest))
+                chosen, free = (*chosen, place), [other for other in rest if other in self._partners[place]]
+            if len(chosen) == len(self._given):
+                return tuple(sorted(chosen))
+        return ()
 
     def _around(self, centres: Sequence[int]) -> list[int]:
         """Take each centre's nearest candidate, then each one's second nearest, and so on, as ``_WORK`` allows."""
@@ -99,7 +127,7 @@ class SiteSearch:
         for old in places:
             kept = [place for place in places if place != old]
             for new in targets:
-                if new not in places and self._reaches(new, kept):
+                if new not in places and self._partners[new].issuperset(kept):
                     yield tuple(sorted([*kept, new]))
 
     def _descend(self, places: _Places, targets: Sequence[int], mean_ms: Callable[[_Places], float]) -> _Places:

@@ -12,8 +12,9 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError, Options
 from consensus_bench.contract.phases import phase
-from consensus_bench.experiments.comparison._best_sites import SiteSearch
+from consensus_bench.experiments.comparison._best_sites import SiteSearch, keeps_distance
 from consensus_bench.experiments.comparison.leader_crash import largest_rtt_ms
+from consensus_bench.experiments.config.conditions import _has_other_workloads, _may_move_replicas
 from consensus_bench.experiments.config.resolve import (
     BEST_READS,
     ProtocolEntry,
@@ -62,10 +63,8 @@ class _Alternative(NamedTuple):
 
 
 def alternatives(setup: Setup) -> list[_Alternative]:
-    """Plan the runs. They have no faults, so there are none if the scenario has: they would differ in two ways."""
-    scenario = setup.scenario
-    is_disturbed = scenario.faults or scenario.nemesis or scenario.processes
-    if scenario.load_rates != "auto" or scenario.method == 1 or is_disturbed:
+    """Plan the runs."""
+    if not _has_other_workloads(setup):
         return []
     planned = _optional("a hot key", _hot_key(setup)) + _optional("reads", _reads(setup))
     with phase("searching for the best sites"):
@@ -128,9 +127,7 @@ def _with_own_leader(setup: Setup, entry: ProtocolEntry) -> Setup:
 
 
 def _placed(setup: Setup) -> Iterator[_Alternative]:
-    """Move the replicas, unless they have roles, groups or hardware of their own, or serve local reads."""
-    is_grouped = any(map(setup.layout, setup.entries))
-    if any(setup.roles) or is_grouped or setup.profile.sites or setup.scenario.has_local_reads:
+    if not _may_move_replicas(setup):
         return
     search = SiteSearch(setup, topology_of(setup.scenario))
     if not search.has_choice:
@@ -172,7 +169,7 @@ def write_workloads(
         means = _means(each.runs, results) if each.runs else given.get(each.label, {})
         tried.setdefault((each.name, each.label), []).append((each.setup, means, each.runs))
     for (name, label), found in tried.items():
-        if name == "best_sites" and any(means for _, means, _ in found):
+        if name == "best_sites" and any(means for _, means, _ in found) and keeps_distance(setup):
             found.append((setup, given.get(label, {}), []))  # the closed form can mislead the search
         used, means, runs = min(found, key=lambda each: each[1].get(ALL, math.inf))
         entry, workload = next(entry for entry in used.entries if entry.label == label), used.workload

@@ -13,6 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.experiments.comparison._best_sites import check_distance
 from consensus_bench.experiments.comparison._workloads import WORKLOADS_FILE, alternatives, write_workloads
 from consensus_bench.experiments.comparison.leader_crash import (
     CRASH_FILES,
@@ -146,6 +147,7 @@ def plan_comparison(scenario: Scenario, where: str, notify: Notify) -> Job:
 def run_prepared(setup: Setup, progress: Progress = silent) -> RunOutcome:
     """Run a scenario and write its folder; finished runs are reused. On Ctrl-C, write the tables of the finished runs
     and raise ``Interrupted``."""
+    check_distance(setup)
     runs = plan(setup)
     warn_of(_early_faults(runs))
     return run_scenario(setup, Result, partial(_run_and_write, setup, runs, progress), FILES)

@@ -20,6 +20,9 @@ TOPOLOGY: Final = Setting(
 ZONE_RTT: Final = Setting(
     "Set the round-trip time between two zones of a region.", "MS", "Cluster", name="zone_rtt", default_text="1",
     key="zone_rtt_ms", type=float)
+_MIN_DISTANCE: Final = Setting(
+    "Choose only regions that are at least this far apart, so that one disaster does not hit two.", "KM", "Cluster",
+    name="min_distance", least=0, most=20_000)
 ROUTE: Final = Setting(
     "Choose the path of requests. With nearest, the nearest replica forwards the request and sends the response, as in "
     "etcd. With leader, clients send to the leader. With direct, the nearest replica forwards and the leader responds.",

@@ -78,6 +78,7 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "conflict_duration",
         "sweep_warmup",
         "sweep_seeds",
+        "min_distance_km",
         "no_sweeps",
     )
 

@@ -58,7 +58,7 @@ COMMON = {
 }
 VALUES = {
     Scenario: COMMON | {
-        "precision": [5], "load_rates": [[], [10]], "conflict_levels": [[]],
+        "precision": [5], "min_distance_km": [500], "load_rates": [[], [10]], "conflict_levels": [[]],
         "nemesis": [{}, {"swarm": False}, {"stopped_at_most": 0}, {"kinds": ["crash"]}],
         "processes": [[f"{__name__}:idle"]],
     },

@@ -51,6 +51,7 @@ CHANGES = {
     "workload": "ycsb-b", "profile": "zero", "jitter": "none", "seeds": 2, "seed": 5, "duration": 0.2, "warmup": 0.1,
     "client_timeout_ms": 20, "local_rtt_ms": 3, "zone_rtt_ms": 3, "load_rates": "50", "load_duration": 3,
     "conflict_levels": "50", "conflict_duration": 3, "sweep_warmup": 0.2, "sweep_seeds": 2,
+    "min_distance_km": 500,
     "set": "batch_size=5,batch_ms=9",
     "faults": "pause:leader@0.15+0.1", "clients": 4, "rate": 120, "conflict": 70, "zipf_constant": 1.4,
     "read_percent": 30, "read_by": "index", "size": 90_000, "election_timeout_ms": "21,22", "heartbeat_ms": 10,
