@@ -21,6 +21,7 @@ from tools.results import (
     explored,
     failover,
     live,
+    live_stalls,
     liveness,
     protection,
     reads,
@@ -120,6 +121,16 @@ def test_a_mutants_command_gives_its_options_as_they_are_typed():
 @pytest.mark.parametrize("name", live.RUNS)
 def test_the_live_page_matches_its_csv_files(name: str) -> None:
     assert live.table_of(RESULTS / f"live/{name}.csv") in live.PAGE.read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize("timeout_ms", live_stalls.TIMEOUTS_MS)
+def test_the_live_page_matches_the_trials_with_stalls(timeout_ms: int) -> None:
+    assert live_stalls.table_of(RESULTS / "live", timeout_ms) in live.PAGE.read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize(("count", "interval"), [(0, (0, 0.168)), (9, (0.231, 0.684)), (20, (0.832, 1))])
+def test_the_interval_of_a_share_is_exact(count: int, interval: tuple[float, float]) -> None:
+    assert live_stalls.share_interval(count, 20) == interval
 
 
 def test_the_validation_page_matches_the_results(tmp_path: Path) -> None:

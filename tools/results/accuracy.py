@@ -10,7 +10,7 @@ import pandas as pd
 
 from consensus_bench.reproduce.experiment import MEASURED
 from consensus_bench.reproduce.report import Reproduction
-from tools.results import hashicorp
+from tools.results import hashicorp, live_stalls
 from tools.results.pages import RESULTS, table
 
 _PUBLISHED: Final = {
@@ -67,6 +67,12 @@ def _etcd() -> list[str]:
     return ["[etcd](docs/validation.md#etcd)", "Live, emulated WAN", "Half of the failovers", latency, downtime, ""]
 
 
+def _etcd_stalls() -> list[str]:
+    points = live_stalls.points(RESULTS / "live")
+    shares = f"share of elections within its interval for {points['share_agrees'].sum()} of {len(points)} stalls"
+    return ["etcd", "Live, stalled disk", "New timeout only", "", error_cell(points["deviation"], shares), ""]
+
+
 def _published() -> Iterator[Sequence[str]]:
     compared = Reproduction(RESULTS / "reproduce").compared
     for system, experiments in _PUBLISHED.items():
@@ -80,4 +86,5 @@ def _published() -> Iterator[Sequence[str]]:
 def accuracy_table() -> str:
     """Return the table as Markdown."""
     columns = ("System", "Measured", "Blind", "Latency", "Failover", "Throughput")
-    return table(columns, [_hashicorp(blind=True), _hashicorp(blind=False), _etcd(), *_published()], texts=3)
+    rows = [_hashicorp(blind=True), _hashicorp(blind=False), _etcd(), _etcd_stalls(), *_published()]
+    return table(columns, rows, texts=3)

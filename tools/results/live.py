@@ -10,6 +10,7 @@ import shlex
 import shutil
 import subprocess
 import sys
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -18,6 +19,7 @@ from typing import Final
 from consensus_bench.experiments.runs.tables import ALL, read_csv
 from consensus_bench.report.common.page import MISSING
 from consensus_bench.report.live import DEVIATION_FILE, median_text
+from tools.results import live_stalls
 from tools.results.pages import RESULTS, ROOT, replace_block, run_parts, table
 
 PAGE: Final = RESULTS / "live/live.md"
@@ -72,11 +74,29 @@ def measure(name: str, folder: Path) -> None:
 def publish(name: str, run: Path, folder: Path) -> None:
     """Copy a run's deviations to NAME.csv, and write its command, table and host load, and the manual's summary."""
     path = shutil.copyfile(run / DEVIATION_FILE, folder / f"{name}.csv")
+    _write_pages(name, RUNS[name], table_of(path), run, folder)
+
+
+def measure_stalls(timeout_ms: int, folder: Path) -> None:
+    """Stall the leader's disk at one election timeout, and publish the trials."""
+    with TemporaryDirectory() as scratch:
+        _live(" ".join(live_stalls.flags(timeout_ms)), folder, "--profile", PROFILE, "--out", scratch)
+        publish_stalls(timeout_ms, Path(scratch), folder)
+
+
+def publish_stalls(timeout_ms: int, run: Path, folder: Path) -> None:
+    """Like ``publish``, with a row for each trial."""
+    name = f"stalls-{timeout_ms}"
+    live_stalls.trials_of(run, timeout_ms).to_csv(folder / f"{name}.csv", index=False)
+    _write_pages(name, live_stalls.flags(timeout_ms), live_stalls.table_of(folder, timeout_ms), run, folder)
+
+
+def _write_pages(name: str, lines: Sequence[str], results: str, run: Path, folder: Path) -> None:
     loads = json.loads((run / "manifest.json").read_text(encoding="utf-8"))["live"]["load"].values()
     lag, cpu = (max(load[key] for load in loads) for key in ("timer_lag_ms", "cpu_share"))
-    flags = " \\\n        ".join(RUNS[name])
+    flags = " \\\n        ".join(lines)
     text = (
-        f"    consensus-bench live {flags} --profile {PROFILE}\n\n{table_of(path)}\n\n"
+        f"    consensus-bench live {flags} --profile {PROFILE}\n\n{results}\n\n"
         f"Host load: CPU up to {100 * cpu:.0f} %, p90 timer lag up to {lag:.1f} ms; "
         f"{sum(load['busy'] for load in loads)} of {len(loads)} runs flagged as busy. "
         f"[Data]({name}.csv)."
@@ -96,7 +116,7 @@ def summary_of(folder: Path) -> str:
         shares = [100 * float(row["deviation"]) for row in rows if row["deviation"]]
         errors = f"{min(shares):+.1f} to {max(shares):+.1f} %" if shares else MISSING
         cells.append([_TITLES[name], errors, f"{sum(map(_is_tolerated, rows))} of {len(rows)}"])
-    return table(["Measurement", "Errors", "Within tolerance"], cells)
+    return table(["Measurement", "Errors", "Within tolerance"], [*cells, *live_stalls.summary_rows(folder)])
 
 
 def table_of(path: Path) -> str:
@@ -133,4 +153,6 @@ def _deviation(row: dict[str, str]) -> str:
 
 
 if __name__ == "__main__":
-    run_parts(__doc__, {"calibrate": calibrate, **{name: partial(measure, name) for name in RUNS}}, RESULTS / "live")
+    runs = {name: partial(measure, name) for name in RUNS}
+    stalls = {f"stalls-{timeout_ms}": partial(measure_stalls, timeout_ms) for timeout_ms in live_stalls.TIMEOUTS_MS}
+    run_parts(__doc__, {"calibrate": calibrate, **runs, **stalls}, RESULTS / "live")

@@ -12,7 +12,7 @@ from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.simulation.faults.parsing import parse_fault
 from tools.results.pages import table
 
-TIMEOUTS_MS: Final = (500, 1000)
+TIMEOUTS_MS: Final = (1000,)
 _STALLS: Final = (0.7, 1.0, 1.3, 1.6, 2.2)
 """In election timeouts."""
 _AT_S: Final = 0.5
@@ -25,11 +25,11 @@ def flags(timeout_ms: int) -> tuple[str, ...]:
     """Return the lines of flags for one election timeout."""
     faults = [f"--fault stalling-disk:leader@{_AT_S}+{stall * timeout_ms / 1000:g}" for stall in _STALLS]
     return (
-        "--protocols etcd --sites us-east-1:3 --rate 40 --client-timeout 1000 --runs 20 --jobs 3",
+        "--protocols etcd --sites us-east-1:3 --rate 7 --client-timeout 1000 --runs 20 --jobs 3",
         f"--election-timeout {timeout_ms},{2 * timeout_ms} --heartbeat {timeout_ms // 10} --warmup 0.25 --at {_AT_S} "
         f"--duration {_AT_S + 4 * timeout_ms / 1000 + 0.5:g}",
-        " ".join(faults[:2]),
-        " ".join(faults[2:]),
+        " ".join(faults[:3]),
+        " ".join(faults[3:]),
     )
 
 

@@ -46,7 +46,7 @@ INPUTS: Final = {
     "notebook": Inputs(_ATTACKS, ("results/*.py", "results/reference/*.csv")),
     "plan": Inputs(("api.planning", "api.plan_inputs", "report.placement")),
     "reproduce": Inputs(REPRODUCE, ("consensus_bench/reproduce/published/*.toml",)),
-    "live": Inputs(LIVE, _generators("live")),
+    "live": Inputs(LIVE, _generators("live", "live_stalls")),
     "failover": Inputs(files=(*_generators("failover", "runs"), "docs/examples/tie_break.py")),
     "reads": Inputs(files=_generators("reads", "runs")),
     "groups": Inputs(files=_generators("groups", "runs")),
