@@ -38,7 +38,7 @@ from consensus_bench.experiments.placement.system_downtime import _worst_region_
 from consensus_bench.experiments.placement.system_settings import _SYSTEMS
 from consensus_bench.experiments.placement.timeouts import max_rtt_for, timeouts_for
 from consensus_bench.experiments.placement.traffic import _monthly_traffic, traffic_of
-from consensus_bench.experiments.runs.limits import Limit, LimitVerdict
+from consensus_bench.experiments.runs.limits import Limit, LimitVerdict, _warn_of_short_tails
 from consensus_bench.experiments.runs.pool import reusing_workers
 from consensus_bench.experiments.runs.runner import Progress, cores
 from consensus_bench.report.common.folder import Analysis, Charts
@@ -241,6 +241,7 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
         limit_ms = math.inf if leader_based is None else max_rtt_ms
         raft = search(for_raft, ["raft"], limit_ms, "ranking the deployments of Raft").best[0]
     best, kinds = found.best[0], ["read", "write"] if demand.reads < 1 else ["read"]
+    _warn_of_short_tails(limits, best.worst_ms)
     rows = found.choices(text.SHOWN)
     rows += [each for each in found.by_size if each.protocols == (leader_based or best).protocols and each not in rows]
     ranked = Plan(

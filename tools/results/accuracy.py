@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from statistics import median
 from typing import Final
@@ -10,6 +11,7 @@ import pandas as pd
 
 from consensus_bench.reproduce.experiment import MEASURED
 from consensus_bench.reproduce.report import Reproduction
+from consensus_bench.reproduce.values import Value
 from tools.results import hashicorp, live_stalls
 from tools.results.pages import RESULTS, table
 
@@ -50,8 +52,8 @@ def _hashicorp(blind: bool) -> list[str]:
         "[hashicorp/raft](docs/validation.md#hashicorpraft)" if blind else "hashicorp/raft",
         "In virtual time",
         "New matrices and timeouts only" if blind else "No",
-        error_cell(hashicorp.errors(case for case in cases if not (case.fault or case.clients))),
-        error_cell(hashicorp.errors(case for case in cases if case.fault)),
+        "p50: " + error_cell(hashicorp.errors(case for case in cases if not (case.fault or case.clients))),
+        "p50, p90: " + error_cell(hashicorp.errors(case for case in cases if case.fault)),
         error_cell(hashicorp.errors(case for case in cases if case.clients), "limited by its window"),
     ]
 
@@ -62,15 +64,22 @@ def _live(kind: str, rows: str) -> pd.Series[float]:
 
 
 def _etcd() -> list[str]:
-    latency = error_cell(_live("latency", "protocol == 'etcd'"))
-    downtime = error_cell(_live("downtime", "site == 'ALL' and metric == 'unavailable'"))
+    latency = "p50: " + error_cell(_live("latency", "protocol == 'etcd'"))
+    downtime = "p50: " + error_cell(_live("downtime", "site == 'ALL' and metric == 'unavailable'"))
     return ["[etcd](docs/validation.md#etcd)", "Live, emulated WAN", "Half of the failovers", latency, downtime, ""]
 
 
 def _etcd_stalls() -> list[str]:
     points = live_stalls.points(RESULTS / "live")
     shares = f"share of elections within its interval for {points['share_agrees'].sum()} of {len(points)} stalls"
-    return ["etcd", "Live, stalled disk", "New timeout only", "", error_cell(points["deviation"], shares), ""]
+    downtime = "mean: " + error_cell(points["deviation"], shares)
+    return ["etcd", "Live, stalled disk", "New timeout only", "", downtime, ""]
+
+
+def _published_cell(values: Sequence[Value]) -> str:
+    """Start with the statistics in the measures' names, such as the p50 of ``commit_p50_ms``."""
+    statistics = sorted({name for value in values for name in re.findall(r"_(mean|p\d+)_ms", value.measure)})
+    return ": ".join(filter(None, (", ".join(statistics), error_cell(value.deviation for value in values))))
 
 
 def _published() -> Iterator[Sequence[str]]:
@@ -79,7 +88,7 @@ def _published() -> Iterator[Sequence[str]]:
         values = [value for value in compared if value.experiment in experiments]
         predicted = [value for value in values if not value.fitted]
         groups = ([MEASURED[key] for key in keys] for keys in _CATEGORIES)
-        cells = [error_cell(value.deviation for value in predicted if value.category in group) for group in groups]
+        cells = [_published_cell([value for value in predicted if value.category in group]) for group in groups]
         yield [system, "Published", "No; fitted to its other values" if len(predicted) < len(values) else "No", *cells]
 
 

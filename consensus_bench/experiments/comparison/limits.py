@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.replica import NS_PER_MS
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import plan
@@ -17,11 +18,12 @@ from consensus_bench.experiments.metrics.by_kind import check_kind, latency_metr
 from consensus_bench.experiments.metrics.definition import RATE, TIME, Metric
 from consensus_bench.experiments.metrics.latency import Latencies
 from consensus_bench.experiments.metrics.staleness import STALENESS_METRICS, check_staleness
-from consensus_bench.experiments.runs.limits import Limit, Measurements
+from consensus_bench.experiments.runs.limits import Limit, Measurements, _warn_of_short_tails
 from consensus_bench.experiments.runs.limits import parse_limits as parse_limits
 from consensus_bench.experiments.runs.tables import ALL, read_csv
 from consensus_bench.experiments.throughput import tables as throughput
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.simulation.network import Geography
 
 SCORECARD_LATENCIES: Final = ("commit_p50_ms", "commit_p99_ms", "execute_p50_ms", "execute_p99_ms")
 MAXIMA: Final = ("max_throughput_ops", "max_throughput_batched_ops")
@@ -63,6 +65,14 @@ OF_FAILOVER: Final = tuple(failover.MEASUREMENTS.metrics)
 OF_THROUGHPUT: Final = tuple(throughput.MEASUREMENTS.metrics)
 
 
+def _majority_rtt_ms(geography: Geography) -> float:
+    """Return the longest RTT from a client site to the nearest majority of the voters."""
+    delays = geography.one_way_ns
+    voters = [place for number, place in enumerate(geography.replicas) if number not in geography.learners]
+    by_client = (sorted(delays[client][each] + delays[each][client] for each in voters) for client in geography.clients)
+    return max(rtts_ns[len(voters) // 2] for rtts_ns in by_client) / NS_PER_MS
+
+
 def check_measured(limits: Iterable[Limit], setup: Setup) -> None:
     """Raise ``ConfigError`` if a limit refers to a metric that this comparison will not measure."""
     searches = [each for each in scorecard_searches(setup) if each.variant in ("unbatched", "batched")]
@@ -71,6 +81,7 @@ def check_measured(limits: Iterable[Limit], setup: Setup) -> None:
         protocol, measure, _ = limit
         if measure in DOWNTIMES and measure not in WAITS:
             refuse_gap_limit(setup, limit, WAITS[0])
+        _warn_of_short_tails([limit], _majority_rtt_ms(setup.geography))
         check_kind("--limit", measure, [setup.workload])
         check_staleness(measure, (run.settings for run in plan(setup) if protocol in ("", run.protocol)))
         if measure in (*MAXIMA, *_BY_OPTIONS, *DOWNTIMES) and setup.scenario.load_rates != "auto":

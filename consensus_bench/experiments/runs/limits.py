@@ -11,7 +11,9 @@ import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.experiments.metrics.definition import Metric, samples_needed
+from consensus_bench.inputs.notices import warn_once
 
+_ONE_REGION_MS: Final = 5.0
 _SEVERITY: Final = ("not measured", "passed", "inconclusive", "exceeded")
 
 
@@ -76,6 +78,14 @@ def parse_limits(lines: Iterable[str], measures: Collection[str], protocols: Col
             raise ConfigError(f"--limit {line}: '{protocol}' is not in this run{did_you_mean(protocol, protocols)}")
         limits.append(Limit(protocol, measure, value))
     return limits
+
+
+def _warn_of_short_tails(limits: Iterable[Limit], majority_rtt_ms: float) -> None:
+    """Warn of limits on a p99 or beyond, if even the slowest client site's RTT to a majority is that of one region."""
+    for limit in limits:
+        if majority_rtt_ms < _ONE_REGION_MS and samples_needed(limit.measure) >= samples_needed("p99_ms"):
+            cause = "the model has no scheduling pauses"
+            warn_once(f"--limit {limit.measure}: within one region, the simulated value is too low: {cause}")
 
 
 def metrics_of(tables: Iterable[Measurements]) -> dict[str, Metric]:

@@ -15,6 +15,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import check_output, writing
 from consensus_bench.contract.phases import phase
 from consensus_bench.contract.user_code import pinned
+from consensus_bench.experiments.comparison.limits import _majority_rtt_ms
 from consensus_bench.experiments.config.ignored import for_manifest
 from consensus_bench.experiments.config.profile_tables import resolved
 from consensus_bench.experiments.config.scenario import read_toml, scenario_toml
@@ -32,7 +33,7 @@ from consensus_bench.experiments.runs.checkpoints import (
     write_manifest,
 )
 from consensus_bench.experiments.runs.job import Job, Notify
-from consensus_bench.experiments.runs.limits import Limit
+from consensus_bench.experiments.runs.limits import Limit, _warn_of_short_tails
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, RunOutcome, Violation
 from consensus_bench.experiments.runs.measure import NO_ERROR
 from consensus_bench.experiments.runs.provenance import versions
@@ -90,6 +91,7 @@ def plan_study(settings: StudyOptions, where: str, notify: Notify) -> Job:
         for limit in limits:
             check_kind("--limit", limit.measure, (settings.workload for settings in runs))
             check_staleness(limit.measure, runs)
+        _warn_of_short_tails(limits, min(_majority_rtt_ms(settings.geography) for settings in runs))
 
     labels = list(dict.fromkeys(each.work.protocol for each in study.runs.values()))
     return Job(labels, run, check_limits, is_shard=settings.shard[1] > 1)
