@@ -63,20 +63,18 @@ def mixed_categories(
 
     Raises ``ConfigError`` instead unless the rows may be samples of one quantity.
     """
-    warnings = []
-    for column in (Column.of(layout, number) for number in _category_columns(layout, has_samples)):
-        ratios = _ratios(layout, rtt_ms, column.number)
+    warning = ""
+    for number in _category_columns(layout, has_samples):
+        column, ratios = Column.of(layout, number), _ratios(layout, rtt_ms, number)
         entry = next((entry for entry, ratio in ratios if ratio > (_ALIKE if has_samples else 1)), None)
         if entry is None:
             continue
-        is_one_quantity = not column.may_name_measures and median(ratio for _, ratio in ratios) <= _ONE_QUANTITY
-        advice = column.advice(where, column.values[0] if is_one_quantity else "")
-        warnings.append(f"{entry.row.where}: the rows of {entry.source},{entry.destination} differ in {advice}")
-        if strict and not is_one_quantity:
-            raise ConfigError(warnings[-1])
-    if warnings and not has_samples:
-        raise ConfigError(warnings[0])
-    return warnings[0] if warnings else ""
+        problem = f"{entry.row.where}: the rows of {entry.source},{entry.destination} differ in {column.advice(where)}"
+        are_unlike = column.may_name_measures or column.others or median(ratio for _, ratio in ratios) > _ONE_QUANTITY
+        if not has_samples or (strict and are_unlike):
+            raise ConfigError(problem)
+        warning = warning or problem
+    return warning
 
 
 def _ratios(layout: Layout, rtt_ms: Sequence[float], column: int) -> list[tuple[Entry, float]]:

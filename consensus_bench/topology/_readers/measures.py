@@ -33,8 +33,9 @@ _UNRELATED_TITLES: Final = {"job", "instance", "region", "country", "cluster", *
 """A value of such a column, as in job=ping-us or resolution=microseconds, says nothing about the latencies."""
 _NOT_ROUND_TRIPS: Final = {
     "resolve", "dns", "lookup", "setup", "processing", "transfer", "jitter", "loss", "count", "sum", "packets", "ttl",
-    "bandwidth", "throughput", "std", "stddev", "stdev", "mdev", "deviation",
+    "bandwidth", "throughput", "std", "stddev", "stdev", "mdev", "deviation", "ttfb",
 }  # fmt: skip
+_ONE_ROUND_TRIP: Final = ({"connect"}, {"tcp", "rtt"}, {"icmp"})
 _MAX_VALUES: Final = 1000
 _MAX_LABEL_WORDS: Final = 3
 
@@ -65,19 +66,24 @@ class Column(NamedTuple):
     def may_name_measures(self) -> bool:
         return self.names_measures or not _MEASURE_TITLES.isdisjoint(words(self.title))
 
+    @property
+    def others(self) -> list[str]:
+        """The values that name something other than a round trip, such as "jitter"."""
+        return [value for value in self.values if _NOT_ROUND_TRIPS.intersection(words(value))]
+
     def round_trip(self) -> str:
         """The value that best names a typical round trip, or "" if none does."""
         if self.is_quantile:
             return next((v for v in self.values if v.replace(",", ".").rstrip("0") == "0.5" or v in _MEDIANS), "")
         typical = [v for v in self.values if is_plain_latency(v) and statistic(v) in BASE_STATISTICS]
-        handshakes = [v for v in self.values if {*words(v)} - UNITS.keys() in ({"connect"}, {"tcp", "rtt"})]
-        return min(typical or handshakes, key=_distance_from_round_trip, default="")
+        probes = [v for v in self.values if set(words(v)).difference(UNITS, ["time"]) in _ONE_ROUND_TRIP]
+        return min(typical or probes, key=_distance_from_round_trip, default="")
 
-    def advice(self, where: str, example: str = "") -> str:
-        """Say how to select one value. ``example`` is any value that is known to hold round trips."""
-        value = self.round_trip() or example
+    def advice(self, where: str) -> str:
+        """Say how to select one value. It is named only if its name shows that it holds round trips."""
+        value = self.round_trip()
         choice = shlex.quote(",".join(filter(None, (where, f"{self.title}={value or 'VALUE'}"))))
-        keep = "keep one value, as" if value else "keep the value that is a round trip, if there is one,"
+        keep = "keep one value, as" if value else "keep the value that holds your round trips, if one does,"
         return f"the column '{self.title}' ({format_sites(self.values, 10)}): {keep} with --table-where {choice}"
 
 
@@ -115,7 +121,7 @@ def describe(whole: Layout, selected: Layout, where: str) -> Description:
                 found.labels.append(text)
             if words(text) != ["ping"]:  # the name of a tool, whose results may have been halved
                 found.notes.append(text)
-        if is_measure and all(_NOT_ROUND_TRIPS.intersection(words(value)) for value in column.values):
+        if is_measure and column.others == column.values:
             found.warnings.append(f"the rows with {column.title}={column.values[0]} do not seem to be round trips")
     return found
 
@@ -129,7 +135,8 @@ def describe_as_formerly(layout: Layout) -> Description:
 
 def round_trip_rows(layout: Layout, where: str) -> str:
     """Extend ``where`` to select the round trips among other measures, or return "" if no value names them."""
-    for column in (Column.of(layout, number) for number in range(len(layout.header.cells))):
+    for number in range(len(layout.header.cells)):
+        column = Column.of(layout, number)
         if 1 < len(column.values) <= _MAX_VALUES and column.may_name_measures and (value := column.round_trip()):
             return ",".join(filter(None, (where, f"{column.title}={value}")))
     return ""
@@ -174,7 +181,7 @@ def _reject_mixture(layout: Layout, column: Column, where: str) -> None:
                 raise ConfigError(f"{entry.row.where}: {rows} differ in {column.advice(where)}")
     place = layout.header.where
     scales = {(title_unit(value, place) or "ms", ONE_WAY.isdisjoint(words(value))) for value in column.values}
-    if len(scales) > 1 or len({_NOT_ROUND_TRIPS.isdisjoint(words(value)) for value in column.values}) > 1:
+    if len(scales) > 1 or 0 < len(column.others) < len(column.values):
         raise ConfigError(f"{place}: the rows measure different things, according to {column.advice(where)}")
 
 
