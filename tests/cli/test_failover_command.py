@@ -123,7 +123,7 @@ def test_a_scenario_file_matches_the_flags(tmp_path: Path) -> None:
         (("--fault", "crash:mars"), "mars"),
         (("--background", "lossy-link:mars|us-east-1"), "mars"),
         (("--fault", "crash-leader@0.5"), "fault 'crash:leader@500ms'"),
-        (("--fault", "crash-leader@19.5"), "(20 s)"),
+        (("--fault", "crash-leader@19.5", "--duration", "20"), "(20 s)"),
         (("--fault", "hand-over:leader", "--protocols", "epaxos"), "epaxos"),
         (
             ("--background", "hand-over:leader", "--protocols", "epaxos"),

@@ -38,6 +38,8 @@ _FIRST_SEEDS: Final = tuple(range(1, MIN_RUNS + 1))
 _EARLY_AT_S: Final = 2.0
 _USUAL_END_S: Final = 10.0
 """The default duration suits faults that begin, and if they heal also end, by this time."""
+_LATEST_S: Final = 600.0
+"""A fault that ends later is meant never to end."""
 CLIENTS: Final = 4
 """The default number of clients per site. The load is low so that queueing does not mask the fault."""
 
@@ -172,14 +174,14 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return 0.0
 
     def _lengthened(self, default_s: float) -> float:
-        """Also leave time to recover after a fault that begins or ends late in the trial."""
+        """Also leave time to recover after a fault that begins or ends late."""
         duration = super()._lengthened(default_s)
-        if not all(0 <= seconds < duration for seconds in (self.at, self.restart_after or 0)):
+        if not all(0 <= seconds <= _LATEST_S for seconds in (self.at, self.restart_after or 0)):
             return duration  # ``validate`` rejects them
         faults = [_with_default_timing(self, fault) for fault in self.faults]
         starts_s = [fault.time_ns("at") / NS_PER_S for fault in faults]
         ends_s = [(fault.time_ns("at") + fault.time_ns("duration")) / NS_PER_S for fault in faults]
-        last_s = max([_USUAL_END_S, *(at for at in (*starts_s, *ends_s) if at < duration)])
+        last_s = max([_USUAL_END_S, *(at for at in (*starts_s, *ends_s) if at <= _LATEST_S)])
         return duration + math.ceil(last_s - _USUAL_END_S)
 
     def trace_duration(self) -> float:
