@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import click
 
+from consensus_bench.cli.notices import table_notices
 from consensus_bench.cli.options import number
 
 VIEWS: Final = Path("results/runs/views")
@@ -56,7 +57,8 @@ def command(source: str, out: Path | None, **flags: Any) -> None:
         path = Path(source).resolve()
         name = re.sub(r"[^\w.-]+", "-", path.stem if path.is_file() else path.name)
         out = VIEWS / f"{name}.{'html' if flags['format'] == 'html' else 'perfetto.json'}"
-    result = view(source, out=out, **flags)
+    with table_notices(as_json=False, quiet=True):
+        result = view(source, out=out, **flags)
     for notice in dict.fromkeys(scene.notice for scene in result.scenes if scene.notice):
         click.echo(f"note: {notice}", err=True)
     click.echo(result.file)

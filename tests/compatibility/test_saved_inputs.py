@@ -94,6 +94,16 @@ def test_a_run_and_its_recorded_command_keep_the_former_readings(line, monkeypat
     assert differences(first.folder, Path("b")).keys() <= {"workload.zipf_constant"}
 
 
+@pytest.mark.slow
+def test_view_warns_once_of_a_corrected_table(monkeypatch):
+    skip_reports(monkeypatch)
+    Path("t.csv").write_text(rows("phase", resolve=0.01, rtt=1))
+    path = save(topology="t.csv", seeds=1, clients=1, duration=1.2, no_sweeps=True)
+    consensus_bench.compare(path, out="run", jobs=1)
+    result = invoke("view", "run", "--out=view.html")
+    assert (result.exit_code, result.stderr.count("warning: t.csv: corrected")) == (0, 1)
+
+
 @pytest.mark.parametrize(
     ("release", "version", "skew", "rate", "warned"),
     [("0.4.0", 5, 0.99, 0, 1), ("", 4, 0.99, 0, 1), ("0.5.0", 5, 1.5, 70, 0), ("", 5, 1.5, 70, 1), ("", 6, 1.5, 70, 0)],
