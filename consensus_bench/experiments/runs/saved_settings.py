@@ -25,8 +25,8 @@ _NOT_COMPARED: Final = ("name", "release", "table.rules", f"workload.{YCSB_VERSI
 def differences(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:
     """Map each setting that differs, such as ``options.raft.pre_vote``, to its values in ``before`` and ``after``."""
     a, b = _settings(before), _settings(after)
-    # Compare a protocol option only if both runs have it.
-    names = [name for name in a | b if (name in a and name in b) or not name.startswith("options.")]
+    # Compare a protocol option, or a setting of the crash trials, only if both runs have it.
+    names = [name for name in a | b if (name in a and name in b) or not name.startswith(("options.", "crash."))]
     if FIRST in (a["release"], b["release"]):  # the first release had no availability zones
         names = [name for name in names if name != "zone_rtt_ms"]
     if any(map(_is_before_trace_settings, (before, after))):  # the rerun names the columns that were chosen then
@@ -49,6 +49,8 @@ def _settings(folder: Path) -> dict[str, Any]:
         profile = resolved(scenario.get("profile", Scenario().profile))
         profile |= {} if release else manifest.get("profile", {})
         scenario["profile"] = {key: value for key, value in profile.items() if key != "source"}
+    if crash := manifest.get("crash"):  # its timeout follows from the round trips, by a rule that has changed
+        scenario["crash.client_timeout_ms"] = crash["client_timeout_ms"]
     return _flat({**scenario, "options": _options(folder, manifest, release), "release": release})
 
 

@@ -171,6 +171,17 @@ def test_a_nemesis_that_a_release_did_not_save_is_restored(command, scenario, tm
         check_folder_matches(faulty, Scenario().identity())
 
 
+def test_the_derived_timeout_of_the_crash_trials_is_compared_if_both_runs_have_them(tmp_path):
+    crashes = {"earlier": {"client_timeout_ms": 700.0}, "later": {"client_timeout_ms": 500.0}, "without": None}
+    for name, crash in crashes.items():
+        (tmp_path / name).mkdir()
+        write_manifest(
+            tmp_path / name, {"code": {"version": "0.5.0"}, "scenario": Scenario().identity(), "crash": crash}
+        )
+    assert differences(tmp_path / "earlier", tmp_path / "later") == {"crash.client_timeout_ms": (700, 500)}
+    assert differences(tmp_path / "earlier", tmp_path / "without") == {}
+
+
 def test_an_option_that_a_release_did_not_record_was_off(tmp_path):
     scenario = Scenario(protocols=("raft-etcd",)).identity()
     for name, recorded in {"earlier": {}, "off": {"follower_reads": False}, "on": {"follower_reads": True}}.items():
