@@ -14,7 +14,8 @@ from typing import Any, Final
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.fields import table_at
 from consensus_bench.experiments.config.profile_tables import UNCHECKED, measurement_in
-from consensus_bench.experiments.upgrades.folders import saving_release
+from consensus_bench.experiments.upgrades.folders import _manifest_beside
+from consensus_bench.experiments.upgrades.scenarios import _setting_tables
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.inputs.workloads.sources import (
     YCSB_VERSION_KEY,
@@ -34,7 +35,8 @@ _LAST_FORMER_VERSION: Final = 5
 
 def with_former_inputs(data: dict[str, Any], version: int | None, path: Path) -> dict[str, Any]:
     """Upgrade ``data``, read from the file ``path`` of this ``version``. Errors are left for its parser to report."""
-    release = saving_release(path)
+    code = _manifest_beside(path).get("code")
+    release = code.get("version") if isinstance(code, Mapping) else None
     if (version is None and not release) or (version or 0) > _LAST_FORMER_VERSION:
         return data
     found = dict(data)
@@ -57,9 +59,8 @@ def with_former_inputs(data: dict[str, Any], version: int | None, path: Path) ->
 
 def _values(data: Mapping[str, Any], key: str) -> Iterator[str]:
     """Yield each text that ``key`` has in the scenario, or in any combination of a study."""
-    points = data.get("points")
-    for table in (data, data.get("vary"), *(points if isinstance(points, list) else ())):
-        given = table.get(key) if isinstance(table, Mapping) else None
+    for table in _setting_tables(data):
+        given = table.get(key)
         yield from (value for value in (given if isinstance(given, list) else [given]) if isinstance(value, str))
 
 
@@ -113,10 +114,8 @@ def _with_former_reports(table: Any) -> Any:
 def _former_report(given: Any) -> Any:
     if isinstance(given, list):
         return [*map(_former_report, given)]
-    if not isinstance(given, str):
-        return given
     try:
-        if not measurement_in(given + UNCHECKED):
+        if not (isinstance(given, str) and measurement_in(given + UNCHECKED)):
             return given
     except ConfigError:
         return given

@@ -26,13 +26,13 @@ def other_release(manifest: Mapping[str, Any]) -> str:
     return "" if code["version"] == this_release() else f"release {code['version']}"
 
 
-def saving_release(path: Path) -> str:
-    """The version of the release that saved the scenario ``path``, according to the manifest beside it, or ""."""
+def _manifest_beside(path: Path) -> Mapping[str, Any]:
+    """The manifest of the run that saved the scenario ``path``. It is empty if there is none, or it is damaged."""
     try:
         manifest = json.loads(path.with_name("manifest.json").read_bytes())
-        return str(manifest["code"]["version"]) if path.name == "scenario.toml" else ""
-    except (OSError, ValueError, RecursionError, LookupError, TypeError):
-        return ""
+    except (OSError, ValueError, RecursionError):
+        return {}
+    return manifest if isinstance(manifest, dict) and path.name == "scenario.toml" else {}
 
 
 def how_to_continue(folder: Path, manifest: Mapping[str, Any]) -> str:

@@ -8,7 +8,6 @@ Files without a version are handwritten, or were saved by one of two early relea
 
 from __future__ import annotations
 
-import json
 import shlex
 import sys
 from collections.abc import Iterable, Iterator, Mapping
@@ -17,6 +16,7 @@ from typing import Any, Final
 
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.registry import _with_labels, display_name, find_protocol, split_entry
+from consensus_bench.experiments.upgrades.folders import _manifest_beside
 from consensus_bench.experiments.upgrades.machines import recorded_profile, with_former_machines
 from consensus_bench.experiments.upgrades.releases import (
     _IN_VERSIONS_4_AND_5,
@@ -169,11 +169,10 @@ def upgrade_scenario(
     data: Mapping[str, Any], path: Path, default_protocols: Iterable[str]
 ) -> tuple[dict[str, Any], list[str]]:
     """Convert the ``data`` of the scenario file ``path`` to the current format. Also return the notes for the user."""
-    manifest_file = path.with_name("manifest.json")
-    in_run_folder = path.name == "scenario.toml" and manifest_file.exists()
+    in_run_folder = path.name == "scenario.toml" and path.with_name("manifest.json").exists()
     found, assumption = upgraded(data, default_protocols, in_run_folder)
     notes = [f"{path} {assumption}"] if assumption else []
-    if in_run_folder and _lost_nemesis(data, manifest_file):
+    if "nemesis" not in data and data.get("version") in (None, 1, 2) and _omits_nemesis(_manifest_beside(path)):
         found = with_nemesis_kinds({**found, "nemesis": {}})
         notes.append(
             f"{path} omits the `--nemesis safe` that its run had according to manifest.json, so it is added. "
@@ -197,17 +196,6 @@ def recorded_scenario(manifest: Mapping[str, Any]) -> dict[str, Any]:
             scenario = {**scenario, "workload": FORMER_TIMELINE | dict(workload)}
         scenario = _from_version_3(scenario) | recorded_profile(scenario)
     return with_nemesis_kinds({**scenario, "nemesis": {}} if _omits_nemesis(manifest) else scenario)
-
-
-def _lost_nemesis(data: Mapping[str, Any], manifest_file: Path) -> bool:
-    """Whether the saved scenario ``data`` lacks the default nemesis with which its folder was written."""
-    if "nemesis" in data or data.get("version") not in (None, 1, 2):
-        return False
-    try:
-        manifest = json.loads(manifest_file.read_bytes())
-    except (OSError, ValueError, RecursionError):
-        return False
-    return isinstance(manifest, dict) and _omits_nemesis(manifest)
 
 
 def _omits_nemesis(manifest: Mapping[str, Any]) -> bool:

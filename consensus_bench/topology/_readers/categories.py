@@ -47,13 +47,13 @@ def _matching(values: Sequence[str], wanted: str) -> set[str]:
     """The values that are spelled like ``wanted`` or, failing that, are the same number."""
     if spelled := {value for value in values if value.casefold() == wanted.casefold()}:
         return spelled
-    return {value for value in values if _number(value) is not None and _number(value) == _number(wanted)}
+    return {value for value in values if _number(value) == _number(wanted)}
 
 
-def _number(text: str) -> Decimal | None:
-    """The number in ``text``, unless a comma may separate thousands."""
+def _number(text: str) -> Decimal:
+    """The number in ``text``, or NaN if there is none or a comma may separate thousands."""
     is_plain = re.fullmatch(r"[-+]?\d+(\.\d*|,(?!\d{3}$)\d+)?(e[-+]?\d{1,3})?", text, re.I)
-    return Decimal(text.replace(",", ".")) if is_plain else None
+    return Decimal(text.replace(",", ".") if is_plain else "NaN")
 
 
 def mixed_categories(

@@ -329,9 +329,8 @@ def _matrix_without_names(sheet: Sheet, rows: Sequence[Row], given: TableFormat)
     if len(body) < 2 or max(len(row.cells) for row in body) < len(body) or not _is_square(body):
         return None
     header = body[0].with_cells(f"site{number}" for number in range(1, len(body) + 1))
-    notes = _notes(sheet, surrounding)
-    found = _square(header, body, sheet.delimiter, notes, given, f"no names, so site1 to {header.cells[-1]}")
-    return found and found._replace(notes=notes)
+    remark = f"no names, so site1 to {header.cells[-1]}"
+    return _square(header, body, sheet.delimiter, _notes(sheet, surrounding), given, remark)
 
 
 def _is_caption(row: Row) -> bool:
@@ -347,7 +346,7 @@ def _square(
     """Read a matrix whose rows have no names and are in the order of ``header``."""
     named = [row.with_cells([site, *row.cells]) for site, row in zip(header.cells, body, strict=False)]
     found = _matrix(header.with_cells(["", *header.cells]), named, delimiter, notes, given)
-    return found and found._replace(description=f"{found.description}; {remark}")
+    return found and found._replace(description=f"{found.description}; {remark}", notes=tuple(notes))
 
 
 def _magnitude(cell: str) -> float:

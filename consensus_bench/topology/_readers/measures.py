@@ -172,8 +172,8 @@ def _reject_mixture(layout: Layout, column: Column, where: str) -> None:
     """Reject a pair that has several measures, and pairs whose measures differ in their unit or direction."""
     if len(column.values) == 1:
         return
-    first: dict[tuple[str, str], str] = {}
     if column.names_measures:
+        first: dict[tuple[str, str], str] = {}
         for entry in layout.entries:
             value = entry.row.cell(column.number)
             if first.setdefault((site_key(entry.source), site_key(entry.destination)), value) != value:
