@@ -307,6 +307,7 @@ class Atlas(Replica):
             ctx.answer(command)
             return
         if command.kind == "get" and self.options.reads == "quorum" and self.deputy is None:
+            self.waiting.pop(command, None)  # it may have been forwarded, and no execution will end that wait
             self._start_read(ctx, command)
             return
         self.waiting[command] = None

@@ -354,6 +354,34 @@ def test_a_read_does_not_wait_for_a_write_that_a_majority_has_missed() -> None:
     assert not net[2].reads
 
 
+def test_a_read_whose_forward_is_lost_is_served_once() -> None:
+    net = Network(3, 1)
+    net[2].deputy = 0
+    net.submit(2, READ)
+    net.drop(2, 0, "Forward")
+    net[2].deputy = None
+    for _ in range(3):
+        net.fire(2, "sweep")
+        net.exchange(range(3))
+    assert [e.to for e in net.execution.envelopes if e.kind == "ReadQuery"] == [0, 1]
+    assert not net[2].waiting and not net[2].reads
+
+
+@pytest.mark.parametrize(("size", "f"), SIZES)
+def test_a_read_waits_for_a_write_until_it_is_recovered_as_a_noop(size: int, f: int) -> None:
+    """Only the coordinator knows the write, and the reader needs its reply for a majority."""
+    net = Network(size, f)
+    reader, among = size - 1, {0, *range(size - size // 2, size)}
+    net.propose(0, A)
+    net.lose()
+    net.propose(0, OTHER_KEY, among=range(size), keep={"Collected"})
+    net.read(reader, among)
+    net.recover(reader, among=range(1, size))
+    assert net[reader].log[FIRST].command == NOOP and net[reader].reads
+    net.fire(reader, "tick")
+    assert not net[reader].reads
+
+
 def test_a_read_outlives_a_reported_write_that_a_restart_erases() -> None:
     net = Network(3, 1)
     net._take(Event("request", 0, A, durable=False))
