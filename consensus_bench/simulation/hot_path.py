@@ -829,7 +829,7 @@ class SimulatorContext(Context):
     def read(self, command: Command) -> None:
         self._applied = command
         self._applied_result = self._store.get(command.key)
-        waits = self._may_lose_value(command.key)
+        waits = self._may_lose_value(command.key) or self.blocked_ns > self._now
         self._unsynced_read = None if waits else command
         self._applied_commit_ns = self._applied_ns = self._visible_ns() if waits else self._cpu_free
         self._results.add(command.client, command.sequence, self._applied_result)

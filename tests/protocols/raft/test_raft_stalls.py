@@ -1,9 +1,11 @@
 """The options that make Raft react to a stalled disk as etcd does."""
 
 import pytest
+from health_runs import A, Run
 
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import run_trial, trials
+from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.simulation.world import World
 
 MS = 1_000_000
@@ -47,6 +49,15 @@ def test_only_the_clients_of_a_stalled_follower_wait(blocks, waiting):
     found = impact(trial)
     assert {site for site in trial.sites if found.outages[site].longest_wait_ms > 800} == waiting
     assert found.leader_changes == 0
+
+
+@pytest.mark.parametrize("blocks", [True, False])
+def test_a_stalled_leader_serves_no_reads_under_its_lease(blocks):
+    options = {"reads": "lease", "sync_blocks_leader": blocks}
+    run = Run("raft", f"stalling-disk:{A}@0.5+0.8", options=options, duration=1.5, warmup=0.1, read_percent=60, rate=60)
+    answered_ms = column(run.table, "answered_ns") / MS
+    assert ((answered_ms > 800) & (answered_ms < 1300)).any() != blocks
+    assert run.leaders == [A]
 
 
 def test_short_fsyncs_block_nothing():
