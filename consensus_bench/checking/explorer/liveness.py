@@ -125,8 +125,6 @@ class LivenessSearch:
         )
         self.network = network
         self._tracks_round_trips = timers == "patient" and not self.subject.ballot
-        time_out = getattr(options, self.subject.time_out)
-        self._normal_timeout_ns = ns(time_out[0] if isinstance(time_out, tuple) else time_out)
         self._nodes: list[_Node] = []
         self._numbers: dict[Any, int] = {}
         self._memo: dict[tuple[int, Input], Outcome] = {}
@@ -262,13 +260,20 @@ class LivenessSearch:
                             sent.append((to, b))
                 elif tag in (SET_TIMER, CANCEL_TIMER) and a == self.subject.timer:
                     timers = timers - {a, SHORT}
-                    changed = tag == SET_TIMER and b[0] >= self._normal_timeout_ns
+                    changed = tag == SET_TIMER and b[0] >= self._normal_timeout_ns(replica)
                     if tag == SET_TIMER:
                         timers |= {a} if changed else {a, SHORT}
                 else:
                     reached = reached or tag == COMMIT or (tag == NOTE and a == "elected")
         replica.check()
         return Outcome(self._intern(_Node(replica, timers)), tuple(sent), reached, changed)
+
+    def _normal_timeout_ns(self, replica: Replica) -> int:
+        """Prefer the replica's effective election timeout, which can differ by replica and is shorter in ticks."""
+        if election_ns := getattr(replica, "election_ns", None):
+            return int(election_ns[0])
+        time_out = getattr(replica.options, self.subject.time_out)
+        return ns(time_out[0] if isinstance(time_out, tuple) else time_out)
 
     def _intern(self, node: _Node) -> int:
         key = (node.replica.me, node.replica.key(), node.timers)

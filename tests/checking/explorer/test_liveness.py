@@ -172,6 +172,21 @@ def test_only_raft_can_split_the_vote_forever(
     assert livelocks_under(graph) == expected
 
 
+@pytest.mark.parametrize(
+    ("name", "settings", "states"),
+    [
+        ("raft", {"replica_timeouts_ms": (300, 600, 3000, 6000, 1000, 2000)}, 239),
+        ("raft-etcd", {}, 239),
+        ("multi-paxos", {"tick_timeouts": True}, 195),
+    ],
+)
+def test_a_timer_is_patient_whatever_its_effective_timeout(name: str, settings: dict[str, Any], states: int) -> None:
+    protocol = find_protocol(name)
+    options = make_options(protocol, {**subject_of(name).settings, **settings}, 3)
+    graph = LivenessSearch(protocol, options, proposers=2, states=300, **PATIENT).graph()
+    assert (len(graph.edges), livelocks_under(graph)) == (states, set())
+
+
 @pytest.mark.parametrize("name", ["raft", "multi-paxos"])
 def test_a_candidate_with_arbitrary_timeouts_can_preempt_itself_forever(name: str) -> None:
     search, graph = searched(name, proposers=1, timers="any")
