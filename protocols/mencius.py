@@ -315,7 +315,7 @@ class Mencius(Replica):
         return min(able, key=lambda peer: len(self.heard[peer].suspects), default=None)
 
     def on_forward(self, ctx: Context, source: int, message: Forward) -> None:
-        """Suggest a peer's command. It is never forwarded a second time."""
+        """Suggest a peer's command. It is forwarded again only if its slot is revoked."""
         self._submit(ctx, message.command)
 
     def _submit(self, ctx: Context, command: Command) -> None:
