@@ -76,9 +76,10 @@ def _has_other_workloads(setup: Setup) -> bool:
 
 
 def _may_move_replicas(setup: Setup) -> bool:
-    """Replicas stay if they have zones, roles, groups or hardware of their own, or serve local reads."""
+    """Replicas stay if they have zones, roles, groups, hardware or timeouts of their own, or serve local reads."""
     is_special = has_zones(setup.sites) or any(setup.roles) or any(map(setup.layout, setup.entries))
-    return _has_other_workloads(setup) and not (is_special or setup.profile.sites or setup.scenario.has_local_reads)
+    differ = setup.profile.sites or any(entry.options.get("replica_timeouts_ms") for entry in setup.entries)
+    return _has_other_workloads(setup) and not (is_special or differ or setup.scenario.has_local_reads)
 
 
 def _keys(*distributions: str, presets: str) -> Condition:

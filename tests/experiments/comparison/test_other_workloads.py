@@ -43,6 +43,7 @@ def with_best_reads(protocols, **changes):
         ({"workload": {"reads": 0.5}, "options": {"raft": {"reads": "index"}}}, ALL),
         ({"workload": {"reads": 0.5}, "options": {"raft": {"reads": "local"}}}, ["hot_key"]),
         ({"witnesses": [SITES[2]]}, ["hot_key", "best_reads"]),
+        ({"options": {"raft": {"replica_timeouts_ms": [1000, 2000] * 2 + [3000, 6000]}}}, ["hot_key", "best_reads"]),
         ({"topology": "paxi-wan", "sites": []}, ["hot_key", "best_reads"]),
     ],
 )

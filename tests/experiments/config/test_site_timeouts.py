@@ -5,6 +5,7 @@ import shlex
 import pytest
 
 from consensus_bench.contract import Cluster, ConfigError
+from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.flag_values import option_tables
 from consensus_bench.experiments.config.resolve import prepare
@@ -86,6 +87,17 @@ def test_a_lease_is_limited_by_the_shortest_timeout_in_ticks():
     options = EtcdOptions(reads="lease", clock_drift_bound=0, replica_timeouts_ms=(*LONG, *LONG, 1050, 2100))
     replica = RaftEtcd(0, Cluster(3), options)
     assert (replica.election_ns[0], replica.reads.lease_ns) == (2_400_000_000, 900_000_000)
+
+
+@pytest.mark.parametrize("protocol", ["raft", "raft-etcd", "raft-hashicorp"])
+@pytest.mark.parametrize("role", [{}, {"learners": (4,)}, {"witnesses": (4,)}, {"first_members": 3}])
+@pytest.mark.parametrize("low_ms", [450, 999, 1099])
+def test_no_lease_outlasts_the_promise_of_any_replica(protocol, role, low_ms):
+    timeouts = {"replica_timeouts_ms": (*LONG * 4, low_ms, 2 * low_ms)}
+    found = find_protocol(protocol)
+    options = make_options(found, {"reads": "lease", "clock_drift_bound": 0.0} | timeouts | role, 5)
+    replicas = [found(me, Cluster(5), options) for me in range(5)]
+    assert {replica.reads.lease_ns for replica in replicas} == {replicas[4].election_ns[0]}
 
 
 def test_trials_last_as_long_as_the_longest_timeout_needs():
