@@ -19,6 +19,7 @@ from consensus_bench.experiments.placement.settings import Planning
 from consensus_bench.experiments.placement.steady_state import LIMITED
 from consensus_bench.experiments.placement.system_settings import _SYSTEMS
 from consensus_bench.experiments.runs.limits import Limit, parse_limits
+from consensus_bench.inputs.disks._stalls import Stalls
 from consensus_bench.inputs.disks.measurement import Measurement
 from consensus_bench.inputs.notices import note_reading
 from consensus_bench.simulation.profiles import Profile
@@ -96,6 +97,12 @@ def _with_system(given: Planning, named: Collection[str], measurement: Measureme
     if given.system == "etcd" and given.read_percent and given.read_by == "index":
         given = replace(given, follower_reads=True)
     return given
+
+
+def _scraped_rate(disks: Sequence[Stalls], demand: Demand) -> int:
+    """The load with one write per scraped fsync, or 0 if it is unknown. At a higher load, stalls are more frequent."""
+    per_s = [disk.fsyncs / disk.seconds / (1 - demand.reads) for disk in disks if disk.seconds and demand.reads < 1]
+    return math.ceil(min(max(per_s, default=0), 100_000))
 
 
 def _profile(topology: Topology, profile: Profile) -> Profile:

@@ -28,6 +28,7 @@ from consensus_bench.experiments.placement.role_effects import role_effects
 from consensus_bench.experiments.placement.settings import Planning
 from consensus_bench.experiments.placement.simulate import scenario_of, tune_timeouts, validate
 from consensus_bench.experiments.placement.steady_state import (
+    _TAIL_SECONDS,
     _tail_latency,
     closed_form_verdicts,
     latency_limit,
@@ -202,7 +203,7 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
     limits = inputs.limits(given.limits, searched, demand)
     if given.system:  # its preset replaces the other protocols with a leader
         limits = [each._replace(protocol=own[0]) if each.protocol in LEADER_BASED else each for each in limits]
-    profile = inputs._profile(matrix, profile)
+    profile, stalls = inputs._profile(matrix, profile), measurement.stalls if measurement else ()
     leader = None if given.leader is None else inputs.leader(matrix, given.leader, protocols)
     most = inputs.cluster_sizes(given.replicas, sys.maxsize)[-1]
     clients = list(demand.users)
@@ -264,9 +265,9 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
         led_per_kind_ms={
             kind: placement.by_site_ms(leader_based, kind) for kind in kinds if demand.reads and leader_based
         },
-        rate=given.rate or _DEFAULT_RATE,
+        rate=given.rate or inputs._scraped_rate(stalls, demand) or _DEFAULT_RATE,
         profile=profile,
-        stalls=measurement.stalls if measurement else (),
+        stalls=stalls,
         max_outage_s=given.outage,
         system=given.system,
         leaderless=next((each for each in everything.best if each.leader is None and given.system), None),
@@ -289,7 +290,7 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
         RAFT_PLAN: _scenario(ranked, raft_demand, raft),
     }
     if given.system:
-        scenarios[_SYSTEM_PLANS[given.system]] = _scenario(ranked, demand, best, rate=ranked.rate)
+        scenarios[_SYSTEM_PLANS[given.system]] = _scenario(ranked, demand, best, _load(ranked.rate))
     _write(ranked, demand, scenarios, folder)
     return PlanResult(folder, ranked, demand, unmeasured)
 
@@ -318,16 +319,8 @@ def _simulated(plan: Plan, demand: Demand, tuned: Deployment | None, progress: P
     current = [] if plan.today is None or len(plan.today.replicas) < MIN_REPLICAS else [plan.today]
     elections = None if tuned is None else tune_timeouts(topology, demand, tuned)
     plan = msgspec.structs.replace(plan, elections=elections, timeouts=elections and elections.timeouts)
-    validations = validate(
-        topology,
-        demand,
-        [*rows, *current],
-        progress,
-        plan._timeout_factor,
-        jobs,
-        plan.client_timeout_ms,
-        plan._conditions_of,
-    )
+    factor, conditions = plan._timeout_factor, plan._conditions_of
+    validations = validate(topology, demand, rows + current, progress, factor, jobs, plan.client_timeout_ms, conditions)
     best = [next(row for row in rows if row.protocols == kind) for kind in dict.fromkeys(row.protocols for row in rows)]
     placements = [(set(row.replicas), row.leader) for row in best]
     best += [row for row in current if (set(row.replicas), row.leader) not in placements]
@@ -346,8 +339,7 @@ def _with_steady_state(plan: Plan, placement: Placement, limits: Sequence[Limit]
         if validation is not None
     ]
     verdicts, violated = simulated_verdicts(placement, plan.rows[0], limits, **_changes(plan, plan.rows[0]))
-    validations[0] = msgspec.structs.replace(validations[0], violated=(*validations[0].violated, *violated))
-    return msgspec.structs.replace(plan, validations=validations, simulated_limits=verdicts)
+    return msgspec.structs.replace(plan, validations=_with_violations(validations, violated), simulated_limits=verdicts)
 
 
 def _with_systems(plan: Plan, placement: Placement, progress: Progress, jobs: int) -> Plan:
@@ -361,11 +353,13 @@ def _with_systems(plan: Plan, placement: Placement, progress: Progress, jobs: in
     best = plan.rows[0]
     loss = _worst_region_loss(plan.topology, best, plan._conditions_of(best), own.downtime, progress, jobs)
     p99_ms, violated = _tail_latency(placement, best, plan.rate, plan.value_bytes, **_changes(plan, best))
-    first, *others = plan.validations
-    first = msgspec.structs.replace(
-        first, violated=(*first.violated, *violated, *(loss[1].violated if loss[1] else ()))
-    )
-    return msgspec.structs.replace(plan, region_loss=loss, p99_ms=p99_ms, validations=[first, *others])
+    validations = _with_violations(plan.validations, violated + (loss[1].violated if loss[1] else ()))
+    return msgspec.structs.replace(plan, region_loss=loss, p99_ms=p99_ms, validations=validations)
+
+
+def _with_violations(validations: Sequence[Validation], violated: Sequence[str]) -> list[Validation]:
+    first, *others = validations
+    return [msgspec.structs.replace(first, violated=(*first.violated, *violated)), *others]
 
 
 def _changes(plan: Plan, deployment: Deployment) -> dict[str, Any]:
@@ -381,13 +375,18 @@ def _by_kind(plan: Plan, placement: Placement, deployment: Deployment, validatio
     return msgspec.structs.replace(validation, mean_ms=mean_ms, read_ms=read_ms, write_ms=write_ms, violated=violated)
 
 
-def _scenario(plan: Plan, demand: Demand, deployment: Deployment, **workload: float) -> str:
+def _scenario(plan: Plan, demand: Demand, deployment: Deployment, load: Mapping[str, Any] | None = None) -> str:
     same_replicas = plan.led is not None and plan.led.replicas == deployment.replicas
     scenario = scenario_of(plan.topology, demand, deployment, plan.timeouts if same_replicas else None)
     if plan.client_timeout_ms != Planning().client_timeout_ms:
         scenario["client_timeout_ms"] = plan.client_timeout_ms
-    changes = {"workload": {"size": plan.value_bytes, **workload}, **_changes(plan, deployment)}
-    return scenario_toml({"name": "plan", **merged(scenario, changes)})
+    scenario = merged(scenario, {"workload": {"size": plan.value_bytes}, **_changes(plan, deployment)})
+    return scenario_toml({"name": "plan", **merged(scenario, load or {})})
+
+
+def _load(rate: float) -> dict[str, Any]:
+    """At a low rate, the default duration would give too few samples for a p99."""
+    return {"workload": {"rate": rate}} | ({"duration": min(3000 // rate, _TAIL_SECONDS[1])} if rate < 50 else {})
 
 
 def _sections(plan: Plan) -> list[Section]:
@@ -400,7 +399,8 @@ def _write(plan: Plan, demand: Demand, scenarios: Mapping[str, str], folder: Pat
         for name, scenario in scenarios.items():
             (stage / name).write_text(scenario, encoding="utf-8")
         (stage / "plan.json").write_text(json.dumps(text.plan_as_data(plan), indent=1), encoding="utf-8")
-        choices = plan.deployable_first
         settings = sorted(plan.settings, key=lambda each: each.system.lower() != plan.system)
-        write_planner(topology, demand, choices, stage / "plan.html", plan.today, _sections(plan), settings)
+        write_planner(
+            topology, demand, plan.deployable_first, stage / "plan.html", plan.today, _sections(plan), settings
+        )
         draw_plan(topology, demand, best, stage)

@@ -31,9 +31,8 @@ def command(as_json: bool, details: bool = False, **flags: Any) -> None:
     a table of what each election timeout gains against the disk's stalls and costs after a crash.
 
     Deployments are ranked by their latency, calculated in closed form from measured round-trip times, and the best are
-    then simulated. Without --system, the ranking compares protocols.
-
-    The command writes an interactive map, and scenarios for `compare` and `failover`.
+    then simulated. Without --system, the ranking compares protocols. The command writes an interactive map, and
+    scenarios for `compare` and `failover`.
 
     \b
     consensus-bench plan --system etcd --users Virginia=5,Oregon=3 --profile metrics.txt

@@ -49,7 +49,7 @@ VALUES = {
     "election_timeout": [300, 700], "background": ["lossy-link:all"], "reroute": {"a": "b"}, "slo": {"p99_ms": 300},
     "table_unit": "us", "table_latency": "one-way", "table_column": "3", "table_source": "from", "table_zero": "keep",
     "table_destination": "to", "table_decimal": "comma", "table_delimiter": "tab", "table_sheet": "links",
-    "table_where": "tier=a",
+    "table_where": "tier=a", "table_rules": "0.5.0",
     "zipf_constant": 0.8, "method": 1, "witnesses": ["a"], "learners": ["b"], "preferred_leaders": ["c", "d"],
     "route": "leader", "read_by": "lease", "limit": ["p99_ms=300"], "protocol": "multi-paxos", "replicas": 7, "down": 2,
     "one_way": "constant:5", "logs": "staggered", "vote_write": [1, 2], "candidate_write": [3, 4], "since": "crash",

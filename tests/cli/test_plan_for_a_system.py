@@ -97,6 +97,23 @@ def test_one_command_gives_a_placement_and_a_timeout_for_the_disk(tmp_path, gold
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("uptime", "flags", "rate", "duration"),
+    [(1e5, "", 10, 300), (1e5, "--read-percent 75", 40, 75), (1e4, "", 100, 16), (0, "", 200, 16)],
+)
+def test_the_load_defaults_to_that_of_the_scrape(tmp_path, uptime, flags, rate, duration):
+    _, data = run(tmp_path, *ZONES, *flags.split(), text=scrape(uptime=uptime))
+    scenario = load_scenario(tmp_path / "out/plan-etcd.toml")
+    assert (data["system"]["rate"], scenario.workload.rate, scenario.duration) == (rate, rate, duration)
+
+
+@pytest.mark.slow
+def test_only_a_plan_across_regions_asks_to_move_the_leader(tmp_path):
+    output, _ = run(tmp_path, "--users", "Ohio", "--candidates", "Virginia,Ohio,Oregon", "--system", "etcd")
+    assert "move the leader" in output and "move the leader" not in run(tmp_path, *ZONES, "--system", "etcd")[0]
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(("flags", "timeout_ms"), [("", 1000), ("--protocols raft-etcd", 1000), ("--outage 0.6", 440)])
 def test_etcd_keeps_its_default_timeout_unless_the_outage_demands_less(tmp_path, flags, timeout_ms):
     etcd, consul, cockroach = run(tmp_path, *ZONES, *flags.split())[1]["settings"]

@@ -16,7 +16,7 @@ from typing import Final, Literal, NamedTuple, TypeAlias
 import msgspec
 
 from consensus_bench.experiments.placement.system_settings import _ETCD_DEFAULT_MS, ETCD_MAX_ELECTION_MS
-from consensus_bench.experiments.placement.timeouts import ROUND_TRIPS, _longest_timeout_for
+from consensus_bench.experiments.placement.timeouts import ROUND_TRIPS
 from consensus_bench.inputs.disks._stalls import Stalls
 
 DAY: Final = 86_400
@@ -25,7 +25,9 @@ ASSUMED_FSYNCS_PER_S: Final = 10
 _TIED: Final = 2
 """Estimates within this factor are tied, because the bounds of etcd's buckets double."""
 _CRASHES_PER_S: Final = 1 / MONTH
-_MULTIPLES: Final = (0.5, 1, 2, 3, 5)
+MOST_MULTIPLE: Final = 5
+"""Longer timeouts exceed etcd's last bucket, so they would win by a guess about the longest stalls."""
+_MULTIPLES: Final = (0.5, 1, 2, 3, MOST_MULTIPLE)
 _TICKS: Final = ROUND_TRIPS
 """Heartbeat intervals per election timeout."""
 _PHASES: Final = [(step + 0.5) / 8 for step in range(8)]
@@ -82,7 +84,8 @@ def choose(network_ms: float, rtt_ms: float, voters: int, disks: Sequence[Stalls
 
     It is at least ``network_ms``, which the round trips need, and etcd's default unless ``outage_s`` demands less.
     """
-    allowed_ms = math.inf if outage_s is None else _longest_timeout_for(1000 * outage_s, rtt_ms)
+    # The first of two followers times out after 4/3 of the minimum. The estimates add four round trips to that.
+    allowed_ms = math.inf if outage_s is None else (1000 * outage_s - 4 * rtt_ms) * 3 / 4
     least_ms = min(_TICKS * math.ceil(network_ms / _TICKS), ETCD_MAX_ELECTION_MS)
     longest_ms = max(least_ms, _TICKS * int(min(allowed_ms, ETCD_MAX_ELECTION_MS) / _TICKS))
     usual_ms = max(least_ms, _ETCD_DEFAULT_MS)
@@ -94,6 +97,8 @@ def choose(network_ms: float, rtt_ms: float, voters: int, disks: Sequence[Stalls
     eligible = [each for each in estimates if shortest_ms <= each.election_timeout_ms <= longest_ms]
     best_s = min(each.failing_s_per_month for each in eligible)
     chosen = next(each for each in eligible if each.failing_s_per_month <= _TIED * best_s)
+    if chosen is estimates[-1] and 2 * chosen.election_timeout_ms <= ETCD_MAX_ELECTION_MS:  # show what it forgoes
+        estimates.append(estimate(disks, 2 * chosen.election_timeout_ms, rtt_ms, voters))
     return Choice(chosen.election_timeout_ms, shortest_ms, longest_ms, estimates)
 
 

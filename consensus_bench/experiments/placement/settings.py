@@ -30,15 +30,15 @@ class Planning(Config, frozen=True, kw_only=True):
         "Set the client sites and their relative request rates. This is required.", "SITE=SHARE,...", "Cluster",
         common=True, aliases=("client_sites",), accepts="Mapping[str, float] | Sequence[str]")] = ()
     system: Annotated[Literal["", "etcd", "consul", "cockroachdb"], Setting(
-        "Plan for this system, with its preset, read mode and settings.", common=True,
-        parse=lambda _flag, name: name.lower(), default_text="etcd if --profile is a scrape of etcd")] = ""
+        "Plan for this system, with its preset and read mode.", common=True,
+        parse=lambda _flag, name: name.lower(), default_text="that of a scrape")] = ""
     profile: Annotated[Any, Setting(
         "Use this hardware profile or measured disk, such as a scrape of etcd's /metrics, which also chooses the "
         "election timeout.", "NAME|FILE", common=True, accepts="str | Path | Profile | Mapping[str, Any]",
     )] = DEFAULT_PROFILE
     rate: Annotated[float | None, Setting(
-        "Give the monthly cost of traffic at this total load. With --system, also simulate the p99 at it.", "OPS/S",
-        "Load", common=True, least=1, most=100_000, needs=(_PROOF,))] = None
+        "Give the monthly traffic cost at this load, and with --system the p99.", "OPS/S",
+        "Load", common=True, least=1, most=100_000, needs=(_PROOF,), default_text="as scraped, or 200")] = None
     replicas: Annotated[int | tuple[int, ...] | str | None, Setting(
         "Try these numbers of voters, including witnesses.", "COUNT,...", "Cluster", common=True,
         default_text="3,5")] = None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise
 from pathlib import Path
 from statistics import fmean, median
@@ -70,14 +70,16 @@ def validate(
         _trials(topology, demand, each, f"plan{number}", timeout_factor, client_timeout_ms, conditions(each))
         for number, each in enumerate(deployments)
     ]
-    all_trials = [trial for group in planned for trial in group]
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        Checkpoints(Path(folder) / "validation", {}, "", TrialResult) as parts,
-    ):
-        execute(all_trials, parts, do_trial, jobs, progress)
-        results = load_results(all_trials, parts)
+    results = _results_of(planned, progress, jobs)
     return [_validation(topology, demand, *pair, results) for pair in zip(deployments, planned, strict=True)]
+
+
+def _results_of(groups: Iterable[Sequence[Trial]], progress: Progress, jobs: int) -> dict[str, TrialResult]:
+    """Run all trials, and return their results by key."""
+    all_trials = [trial for group in groups for trial in group]
+    with tempfile.TemporaryDirectory() as folder, Checkpoints(Path(folder) / "plan", {}, "", TrialResult) as parts:
+        execute(all_trials, parts, do_trial, jobs, progress)
+        return load_results(all_trials, parts)
 
 
 @phase("measuring election times")
@@ -202,7 +204,7 @@ def _trials(
     name: str,
     timeout_factor: float,
     client_timeout_ms: float,
-    conditions: Conditions = Conditions(),  # noqa: B008  # it is immutable
+    conditions: Conditions,
 ) -> list[Trial]:
     """Build trials for the loss of each region, unless that loss leaves no majority.
 

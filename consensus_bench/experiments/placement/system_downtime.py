@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import math
-import tempfile
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -14,14 +12,13 @@ from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.config.scenario import merged
 from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.trial import Trial, TrialResult, do_trial, trials
+from consensus_bench.experiments.failover.trial import Trial, TrialResult, trials
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.placement._conditions import Conditions
 from consensus_bench.experiments.placement.results import TRIALS
-from consensus_bench.experiments.placement.simulate import _crashing, scenario_of
+from consensus_bench.experiments.placement.simulate import _crashing, _results_of, scenario_of
 from consensus_bench.experiments.placement.system_settings import SystemDowntime, SystemSettings
-from consensus_bench.experiments.runs.checkpoints import Checkpoints
-from consensus_bench.experiments.runs.runner import Progress, execute, load_results
+from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import majority
@@ -82,13 +79,7 @@ def _worst_region_loss(
 
 
 def _executed(planned: Mapping[str, list[Trial]], progress: Progress, jobs: int) -> dict[str, SystemDowntime]:
-    all_trials = [trial for group in planned.values() for trial in group]
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        Checkpoints(Path(folder) / "systems", {}, "", TrialResult) as parts,
-    ):
-        execute(all_trials, parts, do_trial, jobs, progress)
-        results = load_results(all_trials, parts)
+    results = _results_of(planned.values(), progress, jobs)
     return {name: _downtime([results[trial.key] for trial in group]) for name, group in planned.items()}
 
 
@@ -117,10 +108,8 @@ def _trials(topology: Topology, deployment: Deployment, conditions: Conditions, 
     found = trials(prepare_failover(merged(scenario_of(topology, survivors, voters), changes)))
     if list(lost) == [voters.leader]:
         return found
-    numbers = [voters.replicas.index(site) for site in lost]
-    return [
-        msgspec.structs.replace(_crashing(each, lost[0], numbers), key=f"{numbers[0]}-{each.key}") for each in found
-    ]
+    ids = [voters.replicas.index(site) for site in lost]
+    return [msgspec.structs.replace(_crashing(each, lost[0], ids), key=f"{ids[0]}-{each.key}") for each in found]
 
 
 def _downtime(results: Sequence[TrialResult]) -> SystemDowntime:

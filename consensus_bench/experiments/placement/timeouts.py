@@ -74,11 +74,6 @@ def max_rtt_for(outage_ms: float) -> float:
     return rtt_ms
 
 
-def _longest_timeout_for(outage_ms: float, rtt_ms: float) -> float:
-    """Return the longest minimum election timeout that meets ``outage_ms``, by the rule of ``max_rtt_for``."""
-    return (outage_ms - 2 * rtt_ms) * 3 / 4
-
-
 def _rounded_up(value: float) -> float:
     """Round up to two significant digits: 238.5 becomes 240."""
     unit = 10.0 ** (math.floor(math.log10(value)) - 1)

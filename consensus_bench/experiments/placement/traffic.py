@@ -91,12 +91,10 @@ def _bytes_per_operation(
     (protocol,) = deployment.protocols
     options: dict[str, Any] = dict(NO_HEARTBEATS)
     workload: dict[str, Any] = {"clients": 10, "size": size, "swaps": 0.0}
-    if demand.reads:
-        workload |= {"preloaded": True, "think_ms": _READ_PAUSE_MS}
-    duration_s = 5.0
     if rate:
         workload = {"rate": max(rate, 1), "size": size, "swaps": 0.0, "preloaded": bool(demand.reads)}
-        duration_s = max(_OPERATIONS / workload["rate"], 1.0)
+    elif demand.reads:
+        workload |= {"preloaded": True, "think_ms": _READ_PAUSE_MS}
     if protocol == "multi-paxos" and demand.read_by == "lease":
         options["lease_ms"] = options["election_timeout_ms"][0]  # no heartbeat renews the lease
     changes = {
@@ -105,7 +103,7 @@ def _bytes_per_operation(
         "jitter": "none",
         "seeds": 1,
         "warmup": 0.0,
-        "duration": duration_s,
+        "duration": max(_OPERATIONS / workload["rate"], 1.0) if rate else 5.0,
     }
     world = World(plan(prepare(make_scenario(merged(scenario_of(topology, demand, deployment), changes))))[0].settings)
     counted = _count(world, topology, ignored)

@@ -9,14 +9,15 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.placement._etcd_timeout import ASSUMED_FSYNCS_PER_S, DAY, Choice, Estimate, covered_s
+from consensus_bench.experiments.placement import _etcd_timeout as etcd
+from consensus_bench.experiments.placement._etcd_timeout import DAY, Choice, covered_s
 from consensus_bench.experiments.placement.results import Plan
-from consensus_bench.experiments.placement.system_settings import _ETCD_DEFAULT_MS, SystemDowntime, SystemSettings
+from consensus_bench.experiments.placement.system_settings import _ETCD_DEFAULT_MS, SystemSettings
 from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.formatting import seconds
 from consensus_bench.report.common.page import Section, Table, print_table
 from consensus_bench.report.placement.answer import print_settings
-from consensus_bench.report.placement.names import city
+from consensus_bench.report.placement.names import cities, city, outage
 from consensus_bench.simulation.profiles import Profile, find_profile
 
 if TYPE_CHECKING:
@@ -31,9 +32,8 @@ def print_system(plan: Plan, console: Console, details: bool) -> None:
     system = _shown_system(plan)
     if system is not None:
         remarks = _disk_notes(plan, system)
-        if plan.system and not details:  # the plan asks for something that the system lacks
-            lacking = (each for each in system.features if not each.supported and each.topic in ("reads", "witnesses"))
-            remarks += [f"{each.topic.capitalize()}: {each.text}" for each in lacking]
+        if plan.system and not details:
+            remarks += _lacking(plan, system)
         print_settings(replace(system, downtime=None) if plan.region_loss else system, console, details, remarks)
     for section in system_sections(plan):
         if section.key == "disk":
@@ -41,6 +41,15 @@ def print_system(plan: Plan, console: Console, details: bool) -> None:
         for table in section.tables:
             print_table(table, console)
         print_paragraphs(section.text, console)
+
+
+def _lacking(plan: Plan, system: SystemSettings) -> Iterator[str]:
+    """Name what the plan asks for and the system lacks. Within one region, any leader will do."""
+    for each in system.features:
+        if not each.supported and each.topic in ("reads", "witnesses"):
+            yield f"{each.topic.capitalize()}: {each.text}"
+    if system.protocol and len(cities(plan.topology, plan.rows[0].voters)) > 1:
+        yield "After each election, move the leader back; --details has the command."
 
 
 def _shown_system(plan: Plan) -> SystemSettings | None:
@@ -63,13 +72,12 @@ def _simulated_section(plan: Plan) -> Section:
         section.text.append(f"{system.system} has no preset, so simulated p99, downtime and traffic do not apply.")
         return section
     if system is not None and system.downtime is not None and plan.region_loss is not None:
-        region, loss = plan.region_loss
-        cells = {f"{kind} p99": _latency(ms, find_profile(plan.profile)) for kind, ms in plan.p99_ms.items()}
-        cells["leader crash"] = _downtime(system.downtime)
-        cells["worst region loss"] = f"{_downtime(loss) if loss else 'no majority'} ({city(plan.topology, region)})"
-        caption = (
-            f"Simulated as {system.protocol} on {find_profile(plan.profile).name} at {plan.rate:,g} ops/s (--rate)"
-        )
+        (region, loss), profile = plan.region_loss, find_profile(plan.profile)
+        cells = {f"{kind} p99": _latency(ms, profile) for kind, ms in plan.p99_ms.items()}
+        cells["median crash downtime"] = outage(system.downtime.median_ms)
+        downtime = outage(loss.median_ms) if loss else "no majority"
+        cells["worst region loss"] = f"{downtime} ({city(plan.topology, region)})"
+        caption = f"Simulated as {system.protocol} on {profile.name} at {plan.rate:,g} ops/s (--rate)"
         section.tables.append(Table(caption, [*cells], [[*cells.values()]], texts=0))
     if traffic := plan.monthly_traffic:
         usd, gigabytes = traffic.known_cost_usd(plan.prices), rounded(traffic.total_gb + traffic.cross_zone_gb)
@@ -86,10 +94,6 @@ def _latency(ms: float | None, profile: Profile) -> str:
     if math.isinf(ms):
         return "overloaded"
     return f"about {_two_digits(ms)} ms" if profile.fsync_percentiles_ms else f"{rounded(ms)} ms"  # stalls are rare
-
-
-def _downtime(found: SystemDowntime) -> str:
-    return f"{seconds(found.median_ms)} downtime" if math.isfinite(found.median_ms) else "no recovery"
 
 
 def _disk_notes(plan: Plan, system: SystemSettings) -> list[str]:
@@ -113,20 +117,15 @@ def _timeout_section(plan: Plan, choice: Choice) -> Section:
     rows = [
         [
             f"{'> ' if each.election_timeout_ms == choice.election_timeout_ms else ''}{each.election_timeout_ms:,} ms",
-            _elections(each),
+            "{} ({}-{})".format(*map(_two_digits, (each.elections_per_day, *each.elections_per_day_range))),
             f"{each.crash_downtime_s:.1f} s",
             _duration(each.failing_s_per_month),
         ]
         for each in choice.estimates
     ]
-    columns = [
-        "timeout",
-        "needless elections\nper day (range)",
-        "mean downtime\nafter a crash",
-        "writes fail\nper month",
-    ]
-    text = [*_advice(choice), *_evidence(plan)]
-    return Section("disk", "Election timeout for etcd on this disk", text, [Table(_stalls(plan), columns, rows, 0)])
+    columns = ["needless elections\nper day (range)", "mean downtime\nafter a crash", "writes fail\nper month"]
+    table = Table(_stalls(plan), ["timeout", *columns], rows, texts=0)
+    return Section("disk", "Election timeout for etcd on this disk", [*_advice(choice), *_evidence(plan)], [table])
 
 
 def _stalls(plan: Plan) -> str:
@@ -145,8 +144,8 @@ def _stalls(plan: Plan) -> str:
 
 def _advice(choice: Choice) -> Iterator[str]:
     chosen, *longer = (each for each in choice.estimates if each.election_timeout_ms >= choice.election_timeout_ms)
-    if not longer:
-        reason = "the longest tried"
+    if not longer or chosen.election_timeout_ms >= etcd.MOST_MULTIPLE * choice.shortest_ms:
+        reason = "the most that plan recommends"
     elif longer[0].election_timeout_ms > choice.longest_ms:
         reason = "as longer ones exceed --outage"
     else:
@@ -169,15 +168,10 @@ def _evidence(plan: Plan) -> Iterator[str]:
     if seen:
         yield f"etcd counted {_two_digits(max(seen))} leader changes a day, from all causes, at its current timeout."
     if not all(disk.seconds for disk in plan.stalls):
-        yield f"The scrape has no uptime, so {ASSUMED_FSYNCS_PER_S} fsyncs/s are assumed. Give all of /metrics."
+        yield f"The scrape has no uptime, so {etcd.ASSUMED_FSYNCS_PER_S} fsyncs/s are assumed. Give all of /metrics."
     elif min(map(covered_s, plan.stalls)) < _TOO_FEW_DAYS * DAY:
         yield f"The scrape covers under {_TOO_FEW_DAYS} days, too little to rule out daily stalls."
-    yield "Writes fail during crashes and elections. One crash a month is assumed."
-
-
-def _elections(each: Estimate) -> str:
-    low, high = map(_two_digits, each.elections_per_day_range)
-    return f"{_two_digits(each.elections_per_day)} ({low}-{high})"
+    yield "Writes fail in crashes and elections. Assumed: a crash a month, the same load."
 
 
 def _two_digits(value: float) -> str:

@@ -52,12 +52,12 @@ def _print_advice(plan: Plan, warnings: Sequence[str], console: Console) -> None
     conclusions = [_advice(plan, first)]
     if leaderless is not None and leaderless.mean_ms < first.mean_ms:
         conclusions.append(f"{family(leaderless)} is faster, but etcd, Consul and CockroachDB run Raft.")
-    if plan.leaderless and not plan.leaderless.over_limit_ms and plan.leaderless.mean_ms < first.mean_ms:
-        faster = f"{family(plan.leaderless)} would take {_ms(plan.leaderless.mean_ms)}"
-        conclusions.append(f"{faster}, but {_system_name(plan)} runs Raft.")
     if missing := [str(size) for size in plan.sizes if size not in _by_size(plan)]:
         conclusions.append(f"No deployment of {joined(missing, 'or')} replicas meets the constraints.")
-    print_paragraphs([*warnings, " ".join(conclusions)], console)
+    paragraphs = [*warnings, " ".join(conclusions)]
+    if (other := plan.leaderless) and not other.over_limit_ms and other.mean_ms < first.mean_ms:
+        paragraphs.append(f"{family(other)} would take {_ms(other.mean_ms)}, but {_system_name(plan)} runs Raft.")
+    print_paragraphs(paragraphs, console)
 
 
 def _by_size(plan: Plan) -> dict[int, Deployment]:

@@ -236,8 +236,7 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
     def plans(each: Deployment) -> list[dict[str, Any]]:
         fields = {name: getattr(each, name) for name in each.__struct_fields__ if name != "protocols"}
         fields["after_ms"] = each.after_ms if math.isfinite(each.after_ms) else None
-        simulated = msgspec.json.decode(msgspec.json.encode(plan.validation_of(each)))  # infinity becomes null
-        return [{"protocol": name, **fields, "simulated": simulated} for name in each.protocols]
+        return [{"protocol": name, **fields, "simulated": _plain(plan.validation_of(each))} for name in each.protocols]
 
     return {
         "plans": [row for each in found.best for row in plans(each)],
@@ -248,7 +247,7 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
         "timeouts": None
         if plan.led is None or plan.timeouts is None
         else _timeouts_as_data(plan, plan.led, plan.timeouts),
-        "settings": msgspec.json.decode(msgspec.json.encode(plan.settings)),
+        "settings": _plain(plan.settings),
         "per_kind_ms": plan.per_kind_ms,
         "limits": msgspec.to_builtins(plan.limits),
         "role_effects": [_effect_as_data(each, plan.prices) for each in plan.role_effects],
@@ -273,11 +272,14 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
     }
 
 
+def _plain(value: object) -> Any:
+    return msgspec.json.decode(msgspec.json.encode(value))  # infinity becomes null
+
+
 def _system_as_data(plan: Plan) -> Any:
     region, downtime = plan.region_loss or (None, None)
     loss = region and {"region": region, "downtime": downtime}
-    data = {"name": plan.system, "rate": plan.rate, "p99_ms": plan.p99_ms, "worst_region_loss": loss}
-    return msgspec.json.decode(msgspec.json.encode(data))
+    return _plain({"name": plan.system, "rate": plan.rate, "p99_ms": plan.p99_ms, "worst_region_loss": loss})
 
 
 def _etcd_timeout_as_data(plan: Plan) -> Any:

@@ -19,7 +19,7 @@ from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.scenario_rows import scenario_rows, setting_text
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.study.query import cluster_of, varied_columns
-from consensus_bench.simulation.profiles import find_profile, profile_names
+from consensus_bench.simulation.profiles import DEFAULT_PROFILE, find_profile, profile_names
 from consensus_bench.topology.deployment import resolve_sites
 
 _MAX_VALUES: Final = 30
@@ -56,9 +56,12 @@ def changed_settings(manifest: Manifest, varied: Sequence[str]) -> list[str]:
     kind = SETTINGS.get(manifest.scenario.kind or "", Scenario)
     defaults = dict(scenario_rows(msgspec.to_builtins(kind())))
     profile = manifest.settings.get("profile")
-    if isinstance(profile, Mapping) and (name := profile.get("name", defaults.get("profile"))) in profile_names():
-        stock = msgspec.to_builtins(find_profile(name)) | {"name": defaults.get("profile")}
-        defaults |= dict(scenario_rows({"profile": stock}))
+    if isinstance(profile, Mapping):
+        name = profile.get("name", DEFAULT_PROFILE)
+        stock = msgspec.to_builtins(find_profile(name if name in profile_names() else DEFAULT_PROFILE))
+        if name not in profile_names():  # the name of a measured disk stands for its percentiles
+            stock |= {key: value for key, value in profile.items() if key in ("fsync_percentiles_ms", "source")}
+        defaults |= dict(scenario_rows({"profile": stock | {"name": DEFAULT_PROFILE}}))
     fixed = {key: value for key, value in manifest.settings.items() if key not in (*_NOT_LISTED, *varied)}
     rows = [(key, value) for key, value in scenario_rows(fixed) if value not in (defaults.get(key), "none")]
     return [f"{key.removeprefix('workload.')}={value}" for key, value in rows]

@@ -64,6 +64,19 @@ def test_the_choice(network_ms, disks, outage_s, expected_ms):
     assert choose(network_ms, 1, 3, disks, outage_s).election_timeout_ms == expected_ms
 
 
+def test_the_table_shows_a_longer_timeout_than_the_longest_that_may_be_chosen():
+    choice = choose(150, 1, 3, [disk({1.5: 5000, 3: 5000, 7: 300})], None)
+    *_, chosen, longer = choice.estimates
+    assert (choice.election_timeout_ms, chosen.election_timeout_ms, longer.election_timeout_ms) == (5000, 5000, 10_000)
+    assert longer.failing_s_per_month < chosen.failing_s_per_month / 2
+
+
+@pytest.mark.parametrize(("rtt_ms", "outage_s"), [(1, 0.3), (25, 0.8), (45, 0.8), (80, 1.5)])
+def test_the_downtime_of_the_chosen_timeout_meets_the_outage(rtt_ms, outage_s):
+    chosen_ms = choose(max(150, 10 * rtt_ms), rtt_ms, 3, [], outage_s).election_timeout_ms
+    assert 0.9 * outage_s < estimate([disk({})], chosen_ms, rtt_ms, 3).crash_downtime_s <= outage_s
+
+
 @settings(derandomize=True, deadline=None, max_examples=5)
 @given(st.dictionaries(st.floats(0.01, 20), st.integers(0, 10_000), max_size=4), st.sampled_from([3, 4, 5, 7]))
 def test_longer_timeouts_cause_fewer_elections_and_estimates_lie_in_their_range(lengths, voters):

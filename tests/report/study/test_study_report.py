@@ -100,6 +100,13 @@ def test_the_setup_names_only_the_settings_that_differ_from_their_defaults(tmp_p
     assert changed_settings(found.recorded, ["x"]) == ["profile.fsync_ms=15", "size=4096", "thrifty=true"]
 
 
+def test_the_setup_gives_only_the_name_of_a_measured_disk(tmp_path: Path) -> None:
+    measured = {"name": "disk.prom", "fsync_percentiles_ms": "min=1 p50=2 max=900"}
+    scenario = {"profile": msgspec.to_builtins(find_profile("m5-large")) | measured}
+    found = study(tmp_path, "study", "x protocol seed site metric mean_ms", [], scenario=scenario)
+    assert changed_settings(found.recorded, ["x"]) == ["profile.name=disk.prom"]
+
+
 @pytest.mark.slow
 def test_the_terminal_output_of_any_grid_fits_one_screen(tmp_path: Path) -> None:
     found = latencies(tmp_path, product(range(5), range(0, 100, 2)), lambda x, y: 60 + x + y)
