@@ -324,11 +324,8 @@ def _simulated(plan: Plan, demand: Demand, tuned: Deployment | None, progress: P
     best = [next(row for row in rows if row.protocols == kind) for kind in dict.fromkeys(row.protocols for row in rows)]
     placements = [(set(row.replicas), row.leader) for row in best]
     best += [row for row in current if (set(row.replicas), row.leader) not in placements]
-    return msgspec.structs.replace(
-        plan,
-        validations=validations,
-        traffic=[each for row in best for each in traffic_of(topology, demand, row, plan.value_bytes)],
-    )
+    traffic = [each for row in best for each in traffic_of(topology, demand, row, plan.value_bytes)]
+    return msgspec.structs.replace(plan, validations=validations, traffic=traffic)
 
 
 def _with_steady_state(plan: Plan, placement: Placement, limits: Sequence[Limit]) -> Plan:

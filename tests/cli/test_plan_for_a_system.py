@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from blank_figures import skip_rendering, skip_reports
 from click.testing import CliRunner
+from msgspec.structs import replace
 
 import consensus_bench
 from consensus_bench.cli.plan import command
@@ -17,7 +18,7 @@ from consensus_bench.experiments.config.measured_disks import read_measurement
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.experiments.placement.results import Validation
-from consensus_bench.report.placement.text import _worst_region
+from consensus_bench.report.placement.text import _worst_region, details
 from consensus_bench.topology import load_topology
 
 ZONES = "--users Ohio --candidates Ohio --per-region 3 --replicas 3".split()
@@ -167,6 +168,14 @@ def test_the_figures_are_those_of_the_suggested_scenario(tmp_path):
 def test_monthly_traffic_is_that_of_the_writes_in_thirty_days(tmp_path):
     plan = consensus_bench.plan(**REGIONS, protocols=["raft"], rate=50, size=4000, jobs=1, out=tmp_path).plan
     assert plan.monthly_traffic.total_gb == pytest.approx(50 * 2.592 * plan.traffic[0].total_gb, rel=0.02)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("system", "has_downtime"), [("etcd", True), ("cockroachdb", False)])
+def test_a_system_without_a_preset_is_not_given_the_downtime_of_raft(tmp_path, system, has_downtime):
+    plan = consensus_bench.plan(**REGIONS, system=system, no_proof=True, out=tmp_path).plan
+    simulated = replace(plan, validations=[Validation(50, 1800, 1800, (), "us-east-1", {"us-east-1": 1800})])
+    assert ("downtime" in [section.key for section in details(simulated)]) == has_downtime
 
 
 def test_each_figure_of_the_worst_region_loss_is_a_maximum():

@@ -26,9 +26,8 @@ class Conditions(NamedTuple):
     def timeouts(self) -> Timeouts | None:
         if self.system is None:
             return None
-        return Timeouts(
-            self.system.heartbeat_ms, (self.system.election_timeout_ms, 2 * self.system.election_timeout_ms)
-        )
+        shortest_ms = self.system.election_timeout_ms
+        return Timeouts(self.system.heartbeat_ms, (shortest_ms, 2 * shortest_ms))
 
     def changes(self, topology: Topology, deployment: Deployment) -> dict[str, Any]:
         """Return the keys to merge into the deployment's scenario."""

@@ -61,12 +61,8 @@ def kinds_section(plan: Plan) -> Section:
         text.append(
             f"--read-by {plan.read_by} is n/a for EPaxos, which has no leader. It replicates reads like writes."
         )
-    table = Table(
-        f"Mean latency of the recommended deployment ({_system_name(plan) or family(best)}), ms",
-        ["clients", *by_kind],
-        rows,
-    )
-    return Section("kinds", "Reads and writes", text, [table])
+    caption = f"Mean latency of the recommended deployment ({_system_name(plan) or family(best)}), ms"
+    return Section("kinds", "Reads and writes", text, [Table(caption, ["clients", *by_kind], rows)])
 
 
 def roles_section(plan: Plan) -> Section:

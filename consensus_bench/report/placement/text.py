@@ -71,7 +71,7 @@ def details(plan: Plan) -> list[Section]:
         (plan.per_kind_ms, kinds_section),
         (plan.role_effects, roles_section),
         (plan.system_downtimes and not plan.system, _downtime_by_system),
-        (plan.validations, _downtime),
+        (plan.validations and plan.system != "cockroachdb", _downtime),  # it has no preset
     )
     found = [section(plan) for content, section in optional if content]
     if plan.led is not None and plan.timeouts is not None and not plan.system:
