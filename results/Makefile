@@ -8,7 +8,7 @@ COMPRESS = $(GENERATE).compress $@
 # With ARGS, only a part of the result was generated.
 RECORD = $(if $(ARGS),,@$(GENERATE).outdated --generated $@)
 RESULTS := reference break-even notebook plan reproduce live failover reads groups protection break liveness speed \
-	soak track-record explored state-counts libraries hashicorp sensitivity baselines
+	soak track-record explored state-counts libraries hashicorp sensitivity baselines capacity
 
 .PHONY: results outdated verify elections quepaxa throughput conflicts $(RESULTS)
 
@@ -128,6 +128,10 @@ hashicorp: $(STAMP) ## raft-hashicorp against hashicorp/raft (needs Go)
 
 sensitivity: $(STAMP) ## The scorecard under other client settings, in docs/measures.md
 	$(GENERATE).sensitivity
+	$(RECORD)
+
+capacity: $(STAMP) ## The accuracy of the throughput search, in docs/throughput.md
+	$(GENERATE).capacity --record $(ARGS)
 	$(RECORD)
 
 # These subclass or inspect the protocols, so they need the uncompiled code even after `make fast`.

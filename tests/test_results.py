@@ -9,15 +9,19 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
+from msgspec.structs import replace
 from PIL import Image
 
 from consensus_bench.contract.output import check_output, writing
 from consensus_bench.experiments.runs import runner
+from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.experiments.throughput.tasks import Findings
 from consensus_bench.report import load
 from consensus_bench.report.common.estimates import ESTIMATE_ERROR
 from consensus_bench.report.common.formatting import display_name
 from tools.results import (
     accuracy,
+    capacity,
     explored,
     failover,
     live,
@@ -259,6 +263,14 @@ def test_speed_page_has_a_row_per_point(tmp_path: Path, monkeypatch: pytest.Monk
     monkeypatch.setattr(speed, "_output", lambda *_, **__: f"raft 10 5 pure {cost}\nraft 10 3 pure 7\n")
     speed.simulator(tmp_path)
     assert rows_of(tmp_path / "speed.md")[2:4] == [["SimPy", "5", "10", f"{cost:,}"], ["SimPy", "3", "10", "7"]]
+
+
+@pytest.mark.slow
+def test_the_documented_maximum_for_large_values_is_that_of_the_model() -> None:
+    [row] = (row for row in rows_of(ROOT / "docs/throughput.md") if row[0] == "multi-paxos-4KB")
+    search = replace(capacity.search_of(row[0], 1), variant="unbatched")
+    found = Findings(search, lambda run: measure(run)[0]).capacity
+    assert int(row[7].replace(",", "")) == pytest.approx(found.ops, rel=0.05)
 
 
 def test_no_served_rate_exceeds_its_estimate_by_more_than_the_stated_error() -> None:

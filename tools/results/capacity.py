@@ -46,6 +46,8 @@ CASES: Final[dict[str, tuple[str, dict[str, Any], dict[str, Any]]]] = {
     "epaxos-batched": ("epaxos", {"batch_size": BATCH_SIZE, "window": BATCHED_WINDOW}, {}),
 }
 """Case name -> (protocol, options, workload)."""
+SLOWDOWNS: Final = {"epaxos-batched": 10.0}
+"""The cases that take too long at full scale."""
 COLUMNS: Final = (
     "Case", "Bottleneck", "Slowdown", "Bisection (ops/s)", "Search", "Error", "Runs", "Estimate",
     "Estimate against search",
@@ -103,11 +105,13 @@ def update_row(page: Path, cells: list[str]) -> None:
 
 @click.command(help=__doc__)
 @click.argument("cases", nargs=-1, type=click.Choice(list(CASES)))
-@click.option("--slowdown", type=click.FloatRange(1), default=1.0, help="Slow all machines by this factor.")
-def main(cases: tuple[str, ...], slowdown: float) -> None:
+@click.option("--slowdown", "factor", type=click.FloatRange(1), help="Slow all machines by this factor.")
+@click.option("--record", is_flag=True, help="Exit with status 0 whatever errors the table shows.")
+def main(cases: tuple[str, ...], factor: float | None, record: bool) -> None:
     click.echo(" | ".join([*COLUMNS, "CPU (s)"]))
     missed = False
     for case in cases or CASES:
+        slowdown = factor or SLOWDOWNS.get(case, 1.0)
         began, search = time.process_time(), search_of(case, slowdown)
         full, rough = (
             Findings(each, lambda run: measure(run)[0]) for each in (search, replace(search, variant="unbatched"))
@@ -123,7 +127,7 @@ def main(cases: tuple[str, ...], slowdown: float) -> None:
         cells += [str(runs), f"{estimate:,.0f}", f"{deviation:+.1%}"]
         click.echo(" | ".join([*cells, f"{time.process_time() - began:.0f}"]))
         update_row(ROOT / "docs" / "throughput.md", cells)
-    sys.exit(int(missed))
+    sys.exit(int(missed and not record))
 
 
 if __name__ == "__main__":

@@ -61,6 +61,7 @@ INPUTS: Final = {
     "state-counts": Inputs(CHECKERS, _generators("state_counts")),
     "libraries": Inputs(CHECKERS, (*_generators("libraries", "runs"), *_HOSTS)),
     "hashicorp": Inputs(files=(*_generators("hashicorp"), "tools/hashicorp/*")),
+    "capacity": Inputs(files=_generators("capacity")),
     "sensitivity": Inputs(("report.compare",), _generators("sensitivity", "runs")),
 }
 

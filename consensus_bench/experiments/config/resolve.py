@@ -69,6 +69,8 @@ FEW_SITES = 7
 BEST_READS = "best"
 """The value of the option ``reads`` that stands for a protocol's first mode in ``_FASTEST_READS``."""
 _FASTEST_READS = ("lease", "quorum", "index", "log")
+_ONLY_READS = {"raft-etcd": "index"}
+"""The presets whose system has a single mode of linearizable reads, although the simulator accepts others."""
 PREREQUISITES: dict[str, tuple[str, object]] = {
     "clock_drift_bound": ("reads", "lease"),
     "lease_ms": ("reads", "lease"),
@@ -334,7 +336,9 @@ def _entries(scenario: Scenario, topology: Topology, sites: Sequence[str], named
         options = _shared_options(protocol, common) | scenario.options.get(label, {})
         options = _site_timeouts.resolved(label, protocol, by_site | options, topology, sites)
         implied = role_options(protocol, named)
-        if options.get("reads") == BEST_READS:
+        if options.get("reads") == BEST_READS and (preset := protocol.name.removesuffix(GROUPED)) in _ONLY_READS:
+            options["reads"] = _ONLY_READS[preset]
+        elif options.get("reads") == BEST_READS:
             _check_read_batches(label, protocol, options, size)
             options |= _fastest_reads(protocol, options | implied, size)
         if clashes := [name for name in implied if name in options]:

@@ -58,6 +58,12 @@ class Probe(msgspec.Struct, frozen=True):
         """The utilization of the busiest resource. It exceeds 1 if work arrives faster than it is served."""
         return self.busiest[0]
 
+    @property
+    def sheds_replicas(self) -> bool:
+        """Whether a NIC is busiest, but a link to a replica that may lag fills before it, and so relieves it."""
+        fullest_link = max(max(usage.link, usage.tcp_window) for usage in self.numbers.usage)
+        return self.utilization == max(usage.network_card for usage in self.numbers.usage) < fullest_link
+
     def speedup_if(self, message_factor: float) -> float:
         """Return by what factor the capacity would change if messages cost ``message_factor`` times as much CPU."""
         usage = [replace(u, cpu=u.cpu + (message_factor - 1) * u.message_cpu) for u in self.numbers.usage]

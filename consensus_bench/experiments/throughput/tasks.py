@@ -339,8 +339,8 @@ class Findings:
         """Estimate the maximum with a search on slowed machines.
 
         With batching, extrapolate from the utilization of one probe with full batches instead, unless that probe
-        does not sustain its load or the limit on commands in flight (``window``) may be the bottleneck. Several
-        groups divide the load too finely to fill their batches in such a probe.
+        does not sustain its load, the limit on commands in flight (``window``) may be the bottleneck, or replicas
+        would lag first. Several groups divide the load too finely to fill their batches in such a probe.
         """
         search = self.search
         rate = search.unbatched_leader_ops / 4
@@ -353,7 +353,7 @@ class Findings:
             guess = full.offered_ops / full.utilization
             latency_s = min((pilot.numbers.commit.mean_ms or math.inf) / 1000, 1.0)
             window_ops = search.option("window", math.inf) / latency_s  # Little's law
-            if guess < window_ops and full.served_ops > MIN_SERVED_SHARE * full.offered_ops:
+            if guess < window_ops and full.served_ops > MIN_SERVED_SHARE * full.offered_ops and not full.sheds_replicas:
                 return self._extrapolated(guess, full)
             guess = min(guess, window_ops)
         return find_capacity(self._slowed_probe, guess, MAX_RATE, ESTIMATE_RESOLUTION)

@@ -15,6 +15,11 @@ COLOURS: Final = (*PALETTE[:6], "#8C510A", "#332288", "#882255", "#999933", "#7B
 _SHIPPED: Final = tuple(
     map(display_name, ("multi-paxos", "raft", "epaxos", "raft-etcd", "lib-etcd-raft", "lib-raft-rs", "lib-omnipaxos"))
 )
+_OWNED: Final = {name: number for number, name in enumerate(_SHIPPED)} | {
+    display_name(name): number for name, number in (("atlas", 8), ("raft-hashicorp", 9), ("mencius", 10))
+}
+"""The colour of each shipped protocol. Other names may take the last three while their owners are absent."""
+_MARKERS: Final = (*MARKERS, "<", "*", ">", "d", "p", "h")
 
 
 class Looks:
@@ -26,7 +31,7 @@ class Looks:
 
     def __init__(self, names: Iterable[str]) -> None:
         self._numbers: dict[str, int] = {}
-        for name in sorted(set(names), key=lambda name: (display_name(name) not in _SHIPPED, display_name(name), name)):
+        for name in sorted(set(names), key=lambda name: (display_name(name) not in _OWNED, display_name(name), name)):
             self._numbers[name] = next(n for n in _preferences(display_name(name)) if n not in self._numbers.values())
         self._layers = sorted(self._numbers, key=self._numbers.__getitem__)
 
@@ -41,7 +46,7 @@ class Looks:
     def marks(self, name: str, size: float = 4.5) -> dict[str, Any]:
         """Return Matplotlib's keywords for markers. Those at the back are larger, so that others do not hide them."""
         is_behind = len(self._layers) > 1 and name == self._layers[0]
-        marker = MARKERS[self._numbers[name] % len(MARKERS)]
+        marker = _MARKERS[sum(divmod(self._numbers[name], len(COLOURS))) % len(_MARKERS)]
         return self._common(name) | {"marker": marker, "ms": size * (1.5 if is_behind else 1)}
 
     def line(self, name: str) -> dict[str, Any]:
@@ -59,7 +64,7 @@ class Looks:
 
 def _preferences(name: str) -> Iterable[int]:
     """List the colours that ``name`` may take, best first. Those of absent shipped protocols are the last resort."""
-    own = [_SHIPPED.index(name)] if name in _SHIPPED else []
+    own = [_OWNED[name]] if name in _OWNED else []
     spare = [*range(len(_SHIPPED), len(COLOURS))]
     first = zlib.crc32(name.encode(errors="replace")) % len(spare)
     return chain(own, spare[first:], spare[:first], reversed(range(len(_SHIPPED))), count(len(COLOURS)))

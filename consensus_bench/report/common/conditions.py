@@ -13,14 +13,32 @@ from consensus_bench.report.common.formatting import Places, joined, plural
 from consensus_bench.simulation.profiles import find_profile, profile_names
 
 _MAX_LISTED: Final = 7
-_OTHER_SETTINGS: Final = ("route", "jitter", "client_timeout_ms", "local_rtt_ms", "zone_rtt_ms")
+_OTHER_SETTINGS: Final = ("route", "jitter", "client_timeout_ms", "local_rtt_ms", "zone_rtt_ms", "min_distance_km")
 
 
-def conditions(manifest: Manifest) -> str:
+def basics(manifest: Manifest) -> str:
+    """Say whether a comparison was simulated, and give the settings that every result depends on."""
+    workload, is_trace = manifest.workload, manifest.workload.keys == "trace"
+    size = f"{workload.size:,}-byte values" if workload.size and not is_trace else ""
+    parts = [size, "a replayed trace" if is_trace else _load(workload), election_timeouts(manifest)]
+    return f"{'Measured' if manifest.live else 'Simulated'}: {', '.join(filter(None, parts))}."
+
+
+def election_timeouts(manifest: Manifest) -> str:
+    """Name the distinct election timeouts, or return "" if the folder records none."""
+    ranges: set[tuple[float, float]] = set()
+    for options in manifest.options.values():
+        limits = options.get("replica_timeouts_ms") or options.get("election_timeout_ms", ())
+        ranges.update(zip(limits[::2], limits[1::2], strict=True))
+    spans = [f"{low / 1000:g} to {high / 1000:g} s" for low, high in sorted(ranges)]
+    return f"election timeout {joined(spans, 'or')}" if spans else ""
+
+
+def conditions(manifest: Manifest, *, after_basics: bool = False) -> str:
     """Return the setup of a comparison, a throughput search or failover trials, as one line."""
     is_failover = manifest.kind == Failover.command  # the results name its own faults
     default = Failover() if is_failover else Scenario()
-    parts = [*_sites(manifest), *_workload(manifest, default)]
+    parts = [*_sites(manifest), *_workload(manifest, default, after_basics)]
     faults = manifest.settings.get("background", ()) if is_failover else manifest.scenario.faults
     if kinds := dict.fromkeys(fault["kind"] for fault in faults):
         parts.append(f"{'background faults' if is_failover else 'faults'}: {', '.join(kinds)}")
@@ -48,10 +66,10 @@ def _sites(manifest: Manifest) -> Iterator[str]:
         yield f"weights {_first_few([f'{name}={weight:.3g}' for name, weight in weights.items()])}"
 
 
-def _workload(manifest: Manifest, default: Scenario) -> Iterator[str]:
+def _workload(manifest: Manifest, default: Scenario, after_basics: bool) -> Iterator[str]:
     workload = manifest.workload
     has_other_load = workload.rate or workload.think_ms or workload.clients != default.workload.clients
-    if manifest.kind != "throughput" and (has_other_load or workload.keys == "trace"):
+    if manifest.kind != "throughput" and not after_basics and (has_other_load or workload.keys == "trace"):
         yield "a replayed trace" if workload.keys == "trace" else _load(workload)
     if workload.keys != "conflict":
         yield f"workload {workload.name}"
@@ -63,7 +81,7 @@ def _workload(manifest: Manifest, default: Scenario) -> Iterator[str]:
         yield f"{workload.locality:g} % locality"
     if workload.reads:
         yield f"{100 * workload.reads:.4g} % reads"
-    if workload.size and workload.size != default.workload.size:
+    if workload.size and workload.size != default.workload.size and (workload.keys == "trace" or not after_basics):
         yield f"values of {workload.size:,} bytes"
 
 
@@ -101,7 +119,7 @@ def _options(manifest: Manifest) -> list[str]:
 
 
 def _other_settings(settings: Mapping[str, Any], default: Scenario) -> list[str]:
-    changed = (key for key in _OTHER_SETTINGS if key in settings and settings[key] != getattr(default, key))
+    changed = (key for key in _OTHER_SETTINGS if key in settings and settings[key] != getattr(default, key, 0))
     return [_assignment(key, settings[key]) for key in changed]
 
 

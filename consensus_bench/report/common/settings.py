@@ -63,6 +63,8 @@ def _rows(manifest: Manifest) -> list[list[str]]:
     rows += [["process", spec] for spec in scenario.processes]
     if not is_search:
         rows.append(["time", _time(scenario)])
+    if manifest.crash:
+        rows.append(["crash trials", f"client timeout {manifest.crash.client_timeout_ms:g} ms"])
     origin = f"{topology.statistic}; {topology.date}; {topology.source}; licence {topology.licence}"
     rows += [
         ["seeds", ", ".join(map(str, manifest.seeds))],

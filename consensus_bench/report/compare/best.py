@@ -92,17 +92,18 @@ class Outcome(NamedTuple):
 def outcome(means: Series, by_mean: list[str], tails: Series, by_tail: list[str]) -> Outcome:
     """Decide between a win, a tie and a trade-off, from the values over all seeds and their ``leading`` protocols.
 
-    A protocol wins if it leads in one statistic, and is less than ``TIE`` behind the best in the other. That deficit
-    needs no confirmation, so noise can withhold a win but not award one. Without ``tails``, the mean decides.
+    A protocol wins if it leads in one statistic, and is less than ``TIE`` behind those that it beats in the other. That
+    deficit needs no confirmation, so noise can withhold a win but not award one. Without ``tails``, the mean decides.
     """
 
-    def keeps_up(name: str, values: Series) -> bool:
-        return bool(values.isna().all() or values[name] < (1 + TIE) * values.min() or values[name] == values.min())
+    def wins(name: str, leaders: list[str], other: Series, other_leaders: list[str]) -> bool:
+        best = other.drop(leaders).min()
+        is_behind = other[name] > best and other[name] >= (1 + TIE) * best
+        loses_to_peer = name not in other_leaders and any(peer in other_leaders for peer in leaders)
+        return name in leaders and not is_behind and not loses_to_peer
 
     winners = [
-        name
-        for name in means.index
-        if (name in by_mean and keeps_up(name, tails)) or (name in by_tail and keeps_up(name, means))
+        name for name in means.index if wins(name, by_mean, tails, by_tail) or wins(name, by_tail, means, by_mean)
     ]
     return Outcome("win" if winners else "trade-off" if by_mean or by_tail else "tie", winners, by_mean, by_tail)
 
@@ -125,10 +126,13 @@ def _by_seed(run: ComparisonFolder, metric: str, name: str) -> Frame:
 
 
 class _ThroughputLeaders(NamedTuple):
-    """The protocols with the highest throughput. There are some only if the ``verdict`` is "lead"."""
+    """The protocols with the highest throughput. There are some only if the ``verdict`` is "lead" or "best".
+
+    The latter holds only with each protocol at its best options.
+    """
 
     protocols: list[str]
-    verdict: Literal["lead", "tie", "options", "uncertain", "unknown"]
+    verdict: Literal["lead", "best", "tie", "options", "uncertain", "unknown"]
 
 
 @remembered
@@ -152,11 +156,16 @@ def throughput_leaders(run: ComparisonFolder) -> _ThroughputLeaders:
     if all(len(group) == len(table) for group, table in zip(groups, tables, strict=True)):
         return _ThroughputLeaders([], "tie")
     leaders = groups[0]
-    if any(group != leaders or len(group) == len(table) for group, table in zip(groups, tables, strict=True)):
-        return _ThroughputLeaders([], "options")
-    if any(table["low"][leaders].min() <= margin * table["high"].drop(leaders).max() for table in tables):
-        return _ThroughputLeaders([], "uncertain")
-    return _ThroughputLeaders(leaders, "lead")
+
+    def is_certain(table: Frame) -> bool:
+        return bool(table["low"][leaders].min() > margin * table["high"].drop(leaders).max())
+
+    is_same = all(group == leaders and len(group) < len(table) for group, table in zip(groups, tables, strict=True))
+    if is_same and all(map(is_certain, tables)):
+        return _ThroughputLeaders(leaders, "lead")
+    if is_certain(tables[0]):
+        return _ThroughputLeaders(leaders, "best")
+    return _ThroughputLeaders([], "uncertain" if is_same else "options")
 
 
 def _best_variants(run: ComparisonFolder, searches: Frame) -> Frame:

@@ -78,7 +78,7 @@ def sensitivity(run: ComparisonFolder) -> list[str]:
 
 def throughput_section(run: ComparisonFolder) -> Section:
     """Build the Throughput section of a comparison."""
-    section = Section("load", "Throughput")
+    section = Section("load", "Throughput", collapsed=True)
     section.figures = [("searches", "Maximum throughput by options."), ("cpu", "CPU time without batching.")]
     if has_estimates(run) and len(run.capacity):
         section.tables.append(collapsed(estimates_table(run), "Options and bottlenecks"))

@@ -18,7 +18,7 @@ from consensus_bench.report.compare.distributions import distribution as distrib
 from consensus_bench.report.compare.distributions import downtime, legend_name, trial_times
 from consensus_bench.report.compare.latency import CAUSES, UNATTRIBUTED, _conflict_levels, breakdown_at
 from consensus_bench.report.compare.rows import score_rows, short_count
-from consensus_bench.report.compare.significance import MIN_SAMPLES
+from consensus_bench.report.compare.significance import MIN_SAMPLES, tail_for
 from consensus_bench.report.compare.stale_reads import labelled
 from consensus_bench.report.compare.summary import (
     availability_label,
@@ -73,14 +73,15 @@ def _throughput_axis(axes: Any) -> None:
 
 
 def latency_by_site(axes: Any, run: ComparisonFolder) -> None:
-    """Draw p50 (marker), p99 (end of the line, given enough samples) and the lower bound by site and protocol."""
+    """Draw p50 (marker), p99 or with fewer samples p90 (end of the line), and the lower bound by site and protocol."""
     sites, labels = sites_of(run), infinite_labels(run)
-    looks = Looks(run.protocols)
+    looks, tails = Looks(run.protocols), sites["count"].map(tail_for)
+    tail = min(filter(None, tails), default="p50")
     for protocol in run.protocols:
         rows = sites[sites["protocol"] == protocol]
         y = [_row_y(run, site, protocol) for site in rows["site"]]
-        ends = rows["p99_ms"].where(rows["count"] >= MIN_SAMPLES["p99_ms"], rows["p50_ms"])
-        axes.hlines(y, rows["p50_ms"], ends, color=looks.colour(protocol), lw=2, label="_: p50 to p99")
+        ends = rows[f"{tail}_ms"].where(tails != "", rows["p50_ms"])
+        axes.hlines(y, rows["p50_ms"], ends, color=looks.colour(protocol), lw=2, label=f"_: p50 to {tail}")
         axes.plot(
             rows["p50_ms"],
             y,
@@ -92,7 +93,9 @@ def latency_by_site(axes: Any, run: ComparisonFolder) -> None:
         for r, end, at in zip(records(rows), ends, y, strict=True):
             notes = [availability_label(r)] if r["in_time_share"] < FULL_AVAILABILITY else []
             if math.isinf(end):
-                notes.append(f"{'p50' if math.isinf(r['p50_ms']) else 'p99'} {labels[protocol]}")
+                notes.append(f"{'p50' if math.isinf(r['p50_ms']) else tail} {labels[protocol]}")
+            elif tail != "p50" and r["count"] and not tail_for(r["count"]):
+                notes.append(f"too few for {tail}")
             if notes:
                 _annotate(axes, ", ".join(notes), max(filter(math.isfinite, (0, r["p50_ms"], end))), at)
                 axes.set_xmargin(0.5)
@@ -101,7 +104,8 @@ def latency_by_site(axes: Any, run: ComparisonFolder) -> None:
         tops, bottoms = ([middle + side for middle in middles] for side in (-0.42, 0.42))
         axes.vlines([*floors.values()], tops, bottoms, color=BOUND, ls=":", label="lower bound")
     _site_axis(axes, run)
-    axes.set_xlabel(f"{_latency(run)}, ms: p50 (marker) to p99")
+    shown = "p50\n(too few operations for a tail)" if tail == "p50" else f"p50 (marker) to {tail}"
+    axes.set_xlabel(f"{_latency(run)}, ms: {shown}")
 
 
 def breakdown(axes: Any, run: ComparisonFolder, name: str) -> None:
@@ -203,6 +207,14 @@ def load_with_tail(axes: Any, run: ComparisonFolder) -> None:
     if tails["ms"].notna().any():
         axes.plot([], [], color=BOUND, label="p99", **_THIN)
         axes.set_ylabel(f"{_latency(run)}, ms: p50 and p99")
+    _note_omitted(axes, run, "p99")
+
+
+def _note_omitted(axes: Any, run: ComparisonFolder, name: str) -> None:
+    """Say in the legend that some levels of the load sweep have too few samples for the percentile ``name``."""
+    levels = _load_latencies(run, name)
+    if (levels["ms"].isna() & (levels["count"] < (least := MIN_SAMPLES.get(f"{name}_ms", 0)))).any():
+        axes.plot([], [], " ", label=f"no {name} under {least:,} operations")
 
 
 def _estimates(axes: Any, run: ComparisonFolder) -> None:
@@ -243,6 +255,7 @@ def load(axes: Any, run: ComparisonFolder, name: str, least_top_ms: float = 0.0)
             axes.text(0.5, 0.5, "too few operations", ha="center", transform=axes.transAxes)
             axes.update_datalim([(levels["throughput_ops"].max() or 1, 0)])
             axes.autoscale(axis="x")
+    _note_omitted(axes, run, name)
     _throughput_axis(axes)
 
 

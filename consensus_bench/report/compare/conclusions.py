@@ -1,23 +1,25 @@
-"""What a comparison shows, in at most three sentences that each make one claim."""
+"""What a comparison shows, in a few sentences that each make one claim."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
+from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
+from consensus_bench.experiments.throughput.search import WINDOW
 from consensus_bench.report._memo import remembered
 from consensus_bench.report.common._verdicts import weaker, with_tolerance
 from consensus_bench.report.common.formatting import display_name, joined, under_each
 from consensus_bench.report.common.groups import has_several_groups
 from consensus_bench.report.common.impact import outage_text
 from consensus_bench.report.compare._verdicts import growing, without_spared
-from consensus_bench.report.compare._workloads import Means, means_by_workload
-from consensus_bench.report.compare.best import latency_leaders, throughput_leaders
+from consensus_bench.report.compare._workloads import Latency, by_workload
+from consensus_bench.report.compare.best import latency_leaders, outcome, throughput_leaders
 from consensus_bench.report.compare.capacity import has_estimates
-from consensus_bench.report.compare.lead_limits import brackets
+from consensus_bench.report.compare.lead_limits import standings
 from consensus_bench.report.compare.recovery import first_to_recover, has_recoveries
 from consensus_bench.report.compare.rows import Topic
 from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP
@@ -26,6 +28,7 @@ from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.load import ComparisonFolder
 
 _MOST: Final = 3
+_LIMITS: Final = (*RESOURCES_THAT_LIMIT.values(), WINDOW)
 
 
 class _Conclusion(NamedTuple):
@@ -40,7 +43,8 @@ class _Conclusion(NamedTuple):
 def conclusions(run: ComparisonFolder) -> list[_Conclusion]:
     """Return the first few of: the leads in latency, the other leads, and the ties. A single protocol has none.
 
-    Where a lead ends is stated only if the user chose the levels of a sweep, which then replaces the other workloads.
+    A lead in throughput is never left out. Where a lead ends is stated only if the user chose the levels of a
+    sweep, which then replaces the other workloads.
     """
     if len(run.protocols) < 2 or not len(run.summary):
         return []
@@ -51,7 +55,8 @@ def conclusions(run: ComparisonFolder) -> list[_Conclusion]:
     less_tolerant = weaker(run.recorded.tolerates)
     return [
         each._replace(text=with_tolerance(each.text, [name for name in each.winners if name in less_tolerant]))
-        for each in [*first, *limits, *others][:_MOST]
+        for index, each in enumerate([*first, *limits, *others])
+        if index < _MOST or (each.topic == "throughput" and each.winners)
     ]
 
 
@@ -77,42 +82,76 @@ def _availability(run: ComparisonFolder) -> list[_Conclusion]:
 
 
 def _latency(run: ComparisonFolder) -> list[_Conclusion]:
-    """Write a sentence for each set of leaders. Reads and writes are named only if they have other leaders."""
-    own, *others = means_by_workload(run)
-    kinds = [f"{kind}_mean_ms" for kind in OPERATION_KINDS]
-    by_leaders: dict[tuple[str, ...], list[Means]] = {}
-    of_one_kind = [each for each in others if each.key in kinds and each.leaders != own.leaders]
-    for means in (own, *(each for each in others if each.key not in kinds), *of_one_kind):
-        if means.leaders is not None:
-            by_leaders.setdefault(tuple(means.leaders), []).append(means)
-    return [_Conclusion("latency", _lead(leaders, rows), leaders) for leaders, rows in by_leaders.items()]
+    """Write a sentence for each outcome, and that on ties last unless it covers the scenario's workload.
+
+    Reads and writes are named only if their outcome differs from that of their mix.
+    """
+    own, *others = by_workload(run)
+    kinds = [each for each in others if each.key in OPERATION_KINDS and _claim(each) != _claim(own)]
+    by_claim: dict[_Claim, list[Latency]] = {}
+    for each in (own, *(each for each in others if each.key not in OPERATION_KINDS), *kinds):
+        if claim := _claim(each):
+            by_claim.setdefault(claim, []).append(each)
+    claims = sorted(by_claim, key=lambda claim: claim == _Claim() and claim != _claim(own))
+    return [_Conclusion("latency", _sentence(claim, by_claim[claim]), claim.winners) for claim in claims]
 
 
-def _lead(leaders: Sequence[str], rows: Sequence[Means]) -> str:
-    if not leaders:
-        return f"No protocol has a clear lead in mean latency {joined((means.phrase for means in rows), 'or')}."
-    phrases = []
-    for means in rows:
-        lead = 1 - means.ms[[*leaders]].max() / means.ms.drop([*leaders]).min()
-        phrases.append(f"{means.phrase} (by {100 * lead:.0f} %)" if lead < 1 else means.phrase)
-    return f"{_with_verb(leaders, 'has', 'have')} the lowest mean latency {joined(phrases)}."
+class _Claim(NamedTuple):
+    """The ``winners`` of a workload, or else the sides of a trade-off and the name of its tail. A tie has none."""
+
+    winners: tuple[str, ...] = ()
+    by_mean: tuple[str, ...] = ()
+    by_tail: tuple[str, ...] = ()
+    tail: str = ""
+
+
+def _claim(row: Latency) -> _Claim | None:
+    if row.mean.leaders is None:
+        return None
+    found = outcome(row.mean.ms, row.mean.leaders, row.tail.ms, row.tail.leaders or [])
+    if found.verdict == "trade-off":
+        return _Claim((), tuple(found.by_mean), tuple(found.by_tail), row.tail.name)
+    return _Claim(tuple(found.winners))
+
+
+def _sentence(claim: _Claim, rows: Sequence[Latency]) -> str:
+    if claim.winners:
+        return f"{_with_verb(claim.winners, 'is', 'are')} faster {joined(_margins(claim.winners, rows))}."
+    if not claim.tail:
+        return f"No protocol has a clear lead in latency {joined((row.phrase for row in rows), 'or')}."
+    where = joined(row.phrase for row in rows)
+    opening = f"{where[0].upper()}{where[1:]}, {_with_verb(claim.by_mean or claim.by_tail, 'has', 'have')} the lower"
+    if claim.by_mean and claim.by_tail:
+        return f"{opening} mean, {_names(claim.by_tail)} the lower {claim.tail}."
+    lower, other = ("mean", claim.tail) if claim.by_mean else (claim.tail, "mean")
+    return f"{opening} {lower}, but may have the higher {other}."
+
+
+def _margins(winners: Sequence[str], rows: Sequence[Latency]) -> Iterator[str]:
+    """Yield each row's phrase with its lead. The statistic is named unless it is that of the previous phrase."""
+    previous = ""
+    for row in rows:
+        led = [each for each in (row.mean, row.tail) if {*winners} & {*(each.leaders or ())}]
+        name, ms, leaders = min(led, key=lambda each: len(each.leaders or ()))
+        lead = 1 - ms[[*winners]].max() / ms.drop(leaders).min()
+        by = "" if name == previous else f"{name} by "
+        yield f"{row.phrase} ({by}{100 * lead:.0f} %)" if lead < 1 else row.phrase
+        previous = name if lead < 1 else ""
+
+
+def sweep_sentences(run: ComparisonFolder, sweep: Literal["conflict", "load"]) -> dict[str, bool]:
+    """Say where the leaders in mean latency are ahead or behind in a sweep, and whether their standing changes."""
+    if not len(getattr(run, sweep)) or not is_comparable(run) or not (leaders := latency_leaders(run)):
+        return {}
+    subject = _with_verb(leaders, "has", "have")
+    return {f"{subject} {text}.": changes for text, changes in standings(run, sweep, leaders)}
 
 
 @remembered
 def limits_of_lead(run: ComparisonFolder) -> list[_Conclusion]:
-    """Say between which levels of the sweeps the leaders in mean latency lose that lead, and get the worst p99."""
-    if not (len(run.conflict) or len(run.load)) or not is_comparable(run) or not (leaders := latency_leaders(run)):
-        return []
-    found, sentences = brackets(run, leaders), []
-    for claim, percent, ops in (
-        (f"{_with_verb(leaders, 'loses', 'lose')} the lead in mean latency", *found[:2]),
-        (f"{_with_verb(leaders, 'gets', 'get')} the worst p99", *found[2:]),
-    ):
-        spans = [f"between {percent[0]:g} and {percent[1]:g} % on the hot key"] if percent else []
-        spans += [f"between {ops[0]:,.9g} and {ops[1]:,.9g} ops/s"] if ops else []
-        if spans:
-            sentences.append(_Conclusion("latency", f"{claim} {joined(spans, 'or')}."))
-    return sentences
+    """Say at which levels of the sweeps the leaders in mean latency lose that lead, or have the highest p99."""
+    sentences = sweep_sentences(run, "conflict") | sweep_sentences(run, "load")
+    return [_Conclusion("latency", text) for text, changes in sentences.items() if changes]
 
 
 def _throughput(run: ComparisonFolder) -> Iterator[_Conclusion]:
@@ -123,8 +162,19 @@ def _throughput(run: ComparisonFolder) -> Iterator[_Conclusion]:
         "tie": "Throughput is a tie.",
         "options": "Throughput has no winner: the order depends on the options.",
         "uncertain": "Throughput has no winner: the lead is within the uncertainty of the estimates.",
-    }.get(verdict) or f"{_with_verb(leaders, 'has', 'have')} the highest throughput, whatever the options."
+    }.get(verdict) or _throughput_lead(
+        run, leaders, "whatever the options" if verdict == "lead" else "with the best options"
+    )
     yield _Conclusion("throughput", text, tuple(leaders))
+
+
+def _throughput_lead(run: ComparisonFolder, leaders: Sequence[str], when: str) -> str:
+    """Name the leaders, and what limits the best search of the other protocols."""
+    rivals = run.capacity[~run.capacity["protocol"].isin(leaders)]
+    best = rivals.sort_values("max_throughput_ops", kind="stable").iloc[-1]
+    resource = best["bottleneck_resource"]
+    limit = f"; the {resource} limits {display_name(best['protocol'])}" if resource in _LIMITS else ""
+    return f"{_with_verb(leaders, 'has', 'have')} the highest throughput {when}{limit}."
 
 
 def _waits(run: ComparisonFolder) -> Iterator[_Conclusion]:

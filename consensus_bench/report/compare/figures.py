@@ -21,7 +21,6 @@ from consensus_bench.report.compare import charts, distributions
 from consensus_bench.report.compare.latency import breakdown_at
 from consensus_bench.report.compare.metrics import metrics_figure
 from consensus_bench.report.compare.over_time import latency_timeline
-from consensus_bench.report.compare.significance import MIN_SAMPLES
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of
 from consensus_bench.report.load import ComparisonFolder
@@ -66,10 +65,6 @@ def _downtime(metric: str) -> Chart:
     )
 
 
-def _has_tail_by_conflict(run: ComparisonFolder) -> bool:
-    return len(run.conflict) > 0 and not (run.conflict["count"] < MIN_SAMPLES["p99_ms"]).all()
-
-
 _PAIRS: Final = ("distribution", "keys")
 """The figures that have the chart beside them in a report too."""
 CHARTS: Final = {
@@ -88,7 +83,7 @@ CHARTS: Final = {
     "downtime": _downtime("failover_other_sites_ms"),
     "downtime_contended": _downtime("failover_contended_ms"),
     "longest_wait": _downtime("failover_longest_wait_ms"),
-    "conflict_p99": Chart(partial(charts.conflict, name="p99"), _has_tail_by_conflict, table="conflict"),
+    "conflict_p99": Chart(partial(charts.conflict, name="p99"), _has("conflict"), table="conflict"),
     "throughput": Chart(charts.maximum, _has("throughput")),
     "load": Chart(partial(charts.load, name="p50"), _has("load"), "load_p99", table="load"),
     "load_p99": Chart(partial(charts.load, name="p99"), _has("load"), table="load"),

@@ -48,7 +48,9 @@ NOTES: Final = (
 def latency_section(run: ComparisonFolder) -> Section:
     """Build the Latency section. The run's summary must not be empty."""
     significance, kinds = differences(run), kinds_of(run)
-    section = Section("sites", "Latency", result=" ".join(filter(None, map(_site_range, kinds or [run]))))
+    section = Section(
+        "sites", "Latency", result=" ".join(filter(None, map(_site_range, kinds or [run]))), collapsed=True
+    )
     section.figures = [
         ("distribution", "CDF and CCDF over all sites."),
         ("breakdown", "Median latency by cause."),
@@ -90,7 +92,7 @@ def _conflict_levels(run: ComparisonFolder) -> Frame:
     """Return ``conflict_sweeps`` with the latencies of the main runs where a level is only a shorter one of those.
 
     That is the scenario's own conflict rate, and every rate for a protocol that ignores keys. The scorecard's other
-    rate gets its mean.
+    rate gets its mean and, from enough operations, its p99.
     """
     sweeps, recorded = conflict_sweeps(run).reset_index(drop=True), run.recorded
     is_disturbed = len(run.faults) or recorded.scenario.processes or recorded.settings.get("leader") == "none"
@@ -105,7 +107,10 @@ def _conflict_levels(run: ComparisonFolder) -> Frame:
     for row in records(run.workloads):
         if (row["workload"], row["seed"]) == ("hot_key", "ALL") and not run.operation_kind:
             is_same = sweeps["protocol"].eq(row["protocol"]) & sweeps["conflict_percent"].eq(row["conflict_percent"])
-            sweeps.loc[is_same & sweeps["metric"].eq("execute"), "mean_ms"] = row["sites_mean_ms"]
+            is_same &= sweeps["metric"].eq("execute")
+            sweeps.loc[is_same, "mean_ms"] = row["sites_mean_ms"]
+            if row.get("count", 0) >= MIN_SAMPLES["p99_ms"]:
+                sweeps.loc[is_same, ["count", "p99_ms"]] = [row["count"], row["sites_p99_ms"]]
     return sweeps
 
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from consensus_bench.experiments.config.run_list import two_digits
 from consensus_bench.report.common.estimates import TIE
+from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.compare.best import SIMILAR
+from consensus_bench.report.compare.latency import _conflict_levels
 from consensus_bench.report.compare.significance import MIN_SAMPLES
 from consensus_bench.report.compare.summary import by_site_weights, overall
 from consensus_bench.report.frames import Frame, Series
@@ -40,6 +42,43 @@ def brackets(run: ComparisonFolder, leaders: Sequence[str]) -> list[_Levels | No
     return found if tails[[*leaders]].min() < tails.drop([*leaders]).max() else [*found[:2], None, None]
 
 
+def standings(run: ComparisonFolder, sweep: str, leaders: Sequence[str]) -> Iterator[tuple[str, bool]]:
+    """For the mean and the p99 of a sweep's charts, describe the levels at which ``leaders`` are lowest and highest.
+
+    Each text comes with whether it limits their lead. Levels that cannot be compared are not mentioned.
+    """
+    if sweep == "load":
+        rows, level, unit = by_site_weights(run.load), "offered_ops", "ops/s"
+    else:
+        rows, level, unit = _conflict_levels(run).query("metric == 'execute'"), "conflict_percent", "%"
+    for name, noise in (("mean", TIE), ("p99", SIMILAR)):
+        known = rows[rows["protocol"].isin(run.protocols) & (rows["count"] >= MIN_SAMPLES.get(f"{name}_ms", 0))]
+        levels = sorted({*known.loc[known["protocol"].isin(run.protocols if sweep == "load" else leaders), level]})
+        ours, theirs = _at_common_levels(known, level, f"{name}_ms", leaders, levels)
+        ahead = ours.max(axis="columns", skipna=False) / theirs.min(axis="columns", skipna=False)
+        behind = ours.min(axis="columns", skipna=False) / theirs.max(axis="columns", skipna=False)
+        lowest, highest, level_with = map(_levels_where, (ahead < 1 - noise, behind > 1 + noise, ahead >= 1 - noise))
+        spans = {"the lowest": lowest, "the highest": highest, "no clear lead in the": [] if highest else level_with}
+        parts = [(rank, _span(found, levels, unit, rank == "the lowest")) for rank, found in spans.items() if found]
+        if parts:
+            (rank, span), *others = parts
+            text = f"{rank} {name} {span}{'' if sweep == 'load' else ' on the hot key'}"
+            text += "".join(f", and {rank.removesuffix(' in the')} {span}" for rank, span in others)
+            yield text, bool(level_with if name == "mean" else highest)
+
+
+def _span(found: list[float], levels: list[float], unit: str, prefers_limit: bool) -> str:
+    """Describe some of a sweep's ``levels``, as in "up to 2 %"."""
+    is_start, is_end = found == levels[: len(found)], found == levels[-len(found) :]
+    if len(found) > 1 and is_start and (prefers_limit or not is_end):
+        return f"up to {found[-1]:,.9g} {unit}"
+    if len(found) > 1 and is_end and not is_start:
+        return f"from {found[0]:,.9g} {unit}"
+    if len(found) > 2 and found == [level for level in levels if found[0] <= level <= found[-1]]:
+        return f"from {found[0]:,.9g} to {found[-1]:,.9g} {unit}"
+    return f"at {joined(f'{level:,.9g}' for level in found)} {unit}"
+
+
 def _crossings(run: ComparisonFolder, leaders: Sequence[str]) -> list[_Levels | None]:
     conflicts = by_site_weights(run.conflict)
     conflicts = conflicts[conflicts["metric"] == "execute"] if len(conflicts) else conflicts
@@ -62,15 +101,17 @@ def _limits(sweep: Frame, level: str, own: float, leaders: Sequence[str]) -> tup
     return lead_ends, _bracket(ratio < 1 + TIE - noise, ratio > 1 + noise, own)
 
 
-def _at_common_levels(sweep: Frame, level: str, name: str, leaders: Sequence[str]) -> tuple[Frame, Frame]:
-    """Return the latency ``name`` of the leaders and of the others, with a row per level that a leader ran.
+def _at_common_levels(
+    sweep: Frame, level: str, name: str, leaders: Sequence[str], at: Sequence[float] = ()
+) -> tuple[Frame, Frame]:
+    """Return the latency ``name`` of the leaders and of the others, at the levels ``at``, or else the leaders'.
 
     Each protocol has its own loads, so latency is interpolated between the levels that it sustained. It is NaN beyond.
     """
     import numpy as np
     import pandas as pd
 
-    levels = np.unique(sweep.loc[sweep["protocol"].isin(leaders), level])
+    levels = np.unique(at or sweep.loc[sweep["protocol"].isin(leaders), level])
     table = pd.DataFrame(index=levels)
     for protocol, rows in sweep.groupby("protocol"):
         measured = rows.groupby(level)[name].mean()

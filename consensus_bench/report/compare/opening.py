@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from consensus_bench.report.common.brief import Brief
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.report.common.checks import tally
 from consensus_bench.report.common.estimates import ESTIMATE_ERROR
-from consensus_bench.report.common.formatting import under_each
+from consensus_bench.report.common.formatting import plural, under_each
 from consensus_bench.report.common.page import Card, Section, Table
 from consensus_bench.report.compare._workloads import choices_tables
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.conclusions import conclusions
+from consensus_bench.report.compare.distributions import trial_times
 from consensus_bench.report.compare.figures import FIGURES
 from consensus_bench.report.compare.rows import ScoreRow, score_rows
 from consensus_bench.report.compare.rows import row_table as row_table
-from consensus_bench.report.compare.scorecard import setup_text, warnings
+from consensus_bench.report.compare.scorecard import setup_lines, warnings
 from consensus_bench.report.load import ComparisonFolder
 
 LOAD_CAPTION: Final = "Latency by load."
@@ -43,11 +44,12 @@ TIMELINES: Final = {
 def _topics(run: ComparisonFolder) -> dict[str, _Topic]:
     """Return the cards by topic. An open loop's timeline shows latency, since its throughput follows the arrivals."""
     timeline = "latency_timeline" if run.recorded.workload.rate or run.replayed else "timeline"
+    keys = ", on private keys" if len(trial_times(run, RECOVERIES[0])) else ""
     return {
         "availability": _Topic("Availability", "faults", timeline, TIMELINES[timeline]),
         "latency": _Topic("Latency", "sites", "latency_by_site", "Latency at each client site."),
         "throughput": _Topic("Throughput", "load", "latency_by_load", LOAD_CAPTION),
-        "failover": _Topic("Failover", "failover", "crash", "Recovery from a crash."),
+        "failover": _Topic("Failover", "failover", "crash", f"Recovery from a crash{keys}."),
     }
 
 
@@ -55,7 +57,12 @@ def opening(run: ComparisonFolder) -> Section:
     """Build the first section. A topic that the run did not measure has no card."""
     rows, topics = score_rows(run), _topics(run)
     table = row_table(run.protocols, rows)
-    section = Brief(setup_text(run), table, [each.text for each in conclusions(run)], warnings(run)).opening()
+    table.columns[0] = "" if run.recorded.live else "Simulated"
+    found = conclusions(run)
+    sides = 2 if [each.topic for each in found[:2]] == ["latency"] * 2 else 1
+    section = Section("answer", "Scorecard", [each.text for each in found[sides:]], warnings=warnings(run))
+    section.result = " ".join(each.text for each in found[:sides])
+    section.text += [*_setup(run), *_terms(run, rows)]
     section.headline = [table] if rows else []
     section.setup.append(f"Safety: {tally(run)}.")
     if has_estimates(run):
@@ -67,6 +74,23 @@ def opening(run: ComparisonFolder) -> Section:
     if not section.result:  # there is no rival
         section.result = " ".join(filter(None, (first_row(run, name) for name in topics)))
     return section
+
+
+def _setup(run: ComparisonFolder) -> list[str]:
+    """Tell a reader who did not run the comparison what it is."""
+    recorded, (basics, sites) = run.recorded, setup_lines(run)
+    if recorded.live:
+        return [f"{basics} {sites}"]
+    model = f"the round trips of {recorded.topology.name} and the hardware profile {recorded.profile.name}"
+    runs = f"{plural(len(recorded.seeds), 'run')} of {recorded.scenario.duration:g} s per protocol"
+    return [f"{basics} {sites}", f"No real system was measured. The simulation uses {model}, in {runs}."]
+
+
+def _terms(run: ComparisonFolder, rows: Sequence[ScoreRow]) -> Iterator[str]:
+    if run.recorded.workload.keys == "conflict":
+        yield "Hot key: one key that all clients share, so writes to it conflict. Other operations use private keys."
+    if any(row.key == "best_sites_mean_ms" for row in rows):
+        yield "Best sites: each protocol gets the replica sites with its lowest mean latency for the same clients."
 
 
 def card_table(protocols: Sequence[str], rows: Sequence[ScoreRow]) -> Table:

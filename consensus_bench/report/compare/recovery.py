@@ -8,8 +8,8 @@ from typing import Final
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.experiments.metrics.intervals import CONFIDENCE, median_interval
+from consensus_bench.report.common.conditions import election_timeouts
 from consensus_bench.report.common.estimates import TIE
-from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.impact import CRASHED_SITE, OTHER_SITES, downtime
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.stale_reads import is_comparable
@@ -58,12 +58,7 @@ def recovery_notes(run: ComparisonFolder) -> list[str]:
     crash = run.recorded.crash
     if crash is None or not has_recoveries(run):
         return []
-    ranges: set[tuple[float, float]] = set()
-    for options in run.recorded.options.values():
-        limits = options.get("replica_timeouts_ms") or options["election_timeout_ms"]
-        ranges.update(zip(limits[::2], limits[1::2], strict=True))
-    timeouts = joined(f"{low / 1000:g} to {high / 1000:g} s" for low, high in sorted(ranges))
-    return [f"election timeout {timeouts}", f"client timeout {crash.client_timeout_ms / 1000:g} s"]
+    return [election_timeouts(run.recorded), f"client timeout {crash.client_timeout_ms / 1000:g} s"]
 
 
 def first_to_recover(run: ComparisonFolder, column: str) -> list[str]:

@@ -17,11 +17,11 @@ from consensus_bench.report.common.groups import has_several_groups, longest_wai
 from consensus_bench.report.common.impact import downtime, outage_text
 from consensus_bench.report.common.page import MISSING, Table, latency_cell, number
 from consensus_bench.report.compare._verdicts import growing, spared
-from consensus_bench.report.compare._workloads import means_by_workload
+from consensus_bench.report.compare._workloads import by_workload
 from consensus_bench.report.compare.best import SIMILAR, highest, leading_in_latency, lowest, throughput_leaders
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.recovery import first_to_recover, has_recoveries
-from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, MIN_SAMPLES
+from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, tail_for
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of, overall, sites_of
 from consensus_bench.report.frames import Series
@@ -32,8 +32,6 @@ _GAP_RESOLUTION_MS: Final = 100
 _DOWNTIME: Final = "Downtime after a crash"
 _MAXIMUM: Final = "Max throughput (estimate)"
 _BATCHED: Final = "  with batching (estimate)"
-_TAILS: Final = {"p99": MIN_SAMPLES["p99_ms"], "p90": 100}
-"""The percentiles that can describe a tail, with the samples that they need."""
 
 
 class ScoreRow(NamedTuple):
@@ -85,7 +83,7 @@ def _paired(label: str, median: ScoreRow, tail: ScoreRow, bare: Callable[[float]
     for name, ms in median.values.items():
         if 0 < ms < math.inf and math.isfinite(tail.values[name]):
             cells[name] = f"{bare(ms)} / {tail.cells[name]}"
-        elif tail.cells[name] in (median.cells[name], MISSING):
+        elif math.isnan(ms) or tail.cells[name] in (median.cells[name], MISSING):
             cells[name] = median.cells[name]
         else:
             cells[name] = f"{median.cells[name]} / {tail.cells[name]}"
@@ -206,17 +204,29 @@ def _latency(run: ComparisonFolder) -> Iterator[ScoreRow]:
         yield from _percentiles(part, "execute" if reads else "commit", f"{kind.capitalize()} latency")
         if reads and kind != "write":
             yield from _staleness(run)
-    for index, means in enumerate(means_by_workload(run)):
-        row = _with_latencies(run, means.key, f"  {means.label}", means.ms, means.leaders)
-        yield row if index else row._replace(heading="Mean latency at the client")
+    yield from _workloads(run)
+
+
+def _workloads(run: ComparisonFolder) -> Iterator[ScoreRow]:
+    """Yield the mean and the tail of each workload. A label names the tail only if the heading names another."""
+    workloads = by_workload(run)
+    usual = workloads[0].tail.name
+    heading = f"Latency at the client, mean / {usual}" if usual else "Mean latency at the client"
+    for key, name, _, mean, tail in workloads:
+        label = f"  {name}" if tail.name == usual else f"  {name}, {tail.name or 'mean'}"
+        row = _with_latencies(run, f"{key}_mean_ms", label, mean.ms, mean.leaders)
+        yield row._replace(heading=heading) if key == workloads[0].key else row
+        if tail.name:
+            yield _paired(
+                label, row, _with_latencies(run, f"{key}_{tail.name}_ms", label, tail.ms, tail.leaders), rounded
+            )
 
 
 def _percentiles(run: ComparisonFolder, metric: str, label: str) -> Iterator[ScoreRow]:
     """Yield the median, and the highest percentile for which there are enough operations."""
     median = _percentile(run, metric, "p50", label)
     yield median
-    count = overall(run)["count"].min()
-    if name := next((name for name, least in _TAILS.items() if count >= least), None):
+    if name := tail_for(overall(run)["count"].min()):
         yield _paired(f"{label}, p50 / {name}", median, _percentile(run, metric, name, label), rounded)
 
 
@@ -253,10 +263,11 @@ def _throughput(run: ComparisonFolder) -> Iterator[ScoreRow]:
         yield _estimate(run, "max_throughput_ops", _MAXIMUM, _unsaturated(run, "bottleneck"))
         yield _estimate(run, "max_throughput_batched_ops", _BATCHED, _unsaturated(run, "bottleneck_batched"))
         return
-    leaders, searches = throughput_leaders(run).protocols if is_comparable(run) else [], run.capacity
+    (leaders, verdict), searches = throughput_leaders(run) if is_comparable(run) else ([], "unknown"), run.capacity
     unsaturated = searches[searches["bottleneck"] == NOT_SATURATED]
     configured = unsaturated[unsaturated["as_configured"] == 1]
-    yield _led_by(_estimate(run, "max_throughput_configured_ops", _MAXIMUM, [*configured["protocol"]]), leaders)
+    row = _estimate(run, "max_throughput_configured_ops", _MAXIMUM, [*configured["protocol"]])
+    yield _led_by(row, leaders if verdict == "lead" else None)
     if len(batched := searches[searches["batch_size"] > 1]):
         label = "  with the best options (estimate)" if batched["as_configured"].any() else _BATCHED
         ops = _scorecard_column(run, "max_throughput_best_ops")
@@ -310,7 +321,7 @@ def _failover(run: ComparisonFolder) -> Iterator[ScoreRow]:
             other_sites: "  other sites, p50",
             FAILOVER_TAIL: "  other sites, p95",
             contended: "  other sites, hot key, p50",
-            crashed_site: "  crashed site, p50",
+            crashed_site: f"  crashed site, interrupted {'op' if run.recorded.workload.reads else 'write'}, p50",
         }
     rows: list[ScoreRow] = []
     for key, label in labels.items():

@@ -12,7 +12,7 @@ from consensus_bench.report.common._verdicts import MISSED, not_ranked, not_reco
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import TOO_SHORT, coordinated_omission, too_short_for
 from consensus_bench.report.common.checks import alerts, safety
-from consensus_bench.report.common.conditions import conditions
+from consensus_bench.report.common.conditions import basics, conditions
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.common.lag import falling_behind
 from consensus_bench.report.common.members import member_lines
@@ -51,7 +51,13 @@ def brief(run: ComparisonFolder) -> Brief:
 
 def setup_text(run: ComparisonFolder) -> str:
     """State the conditions and the roles."""
-    return " ".join([f"{conditions(run.recorded)}.", *member_lines(run), *role_lines(run.recorded)])
+    return " ".join(setup_lines(run))
+
+
+def setup_lines(run: ComparisonFolder) -> list[str]:
+    """Return what was simulated, and then the sites, the other conditions and the roles."""
+    sites = f"{conditions(run.recorded, after_basics=True)}."
+    return [basics(run.recorded), " ".join([sites, *member_lines(run), *role_lines(run.recorded)])]
 
 
 def scorecard(run: ComparisonFolder) -> Table:

@@ -3,24 +3,28 @@
 from __future__ import annotations
 
 import math
-from typing import Any, Final
+from collections.abc import Iterator
+from typing import Any, Final, Literal
 
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.report.common.checks import verification
 from consensus_bench.report.common.faults import effects, kind_descriptions, rows_of, with_cities
-from consensus_bench.report.common.formatting import Places, display_name, under_each
+from consensus_bench.report.common.formatting import Places, display_name, joined, under_each
 from consensus_bench.report.common.groups import LONGEST_WAIT, has_several_groups, machine_tables
 from consensus_bench.report.common.impact import DOWNTIME, crash_table
 from consensus_bench.report.common.members import membership_changes
 from consensus_bench.report.common.page import Section, Table, collapsed, latency_cell, number
 from consensus_bench.report.common.settings import settings
+from consensus_bench.report.compare.best import latency_leaders
 from consensus_bench.report.compare.capacity import RESOURCES, throughput_section
-from consensus_bench.report.compare.conclusions import conclusions, limits_of_lead
-from consensus_bench.report.compare.distributions import contended_median_ms, has_two_kinds_of_key
+from consensus_bench.report.compare.conclusions import sweep_sentences
+from consensus_bench.report.compare.distributions import contended_median_ms, has_two_kinds_of_key, trial_times
 from consensus_bench.report.compare.latency import _conflict_levels, has_commits, latency_section
 from consensus_bench.report.compare.metrics import metrics_section
 from consensus_bench.report.compare.opening import TIMELINES, opening
 from consensus_bench.report.compare.over_time import before_and_after
-from consensus_bench.report.compare.recovery import has_recoveries, longer_tails
+from consensus_bench.report.compare.recovery import has_recoveries, longer_tails, recovery_notes
+from consensus_bench.report.compare.rows import score_rows
 from consensus_bench.report.compare.significance import MIN_SAMPLES, percentile
 from consensus_bench.report.compare.step_by_step import step_by_step
 from consensus_bench.report.compare.summary import kinds_of, with_kind
@@ -51,16 +55,18 @@ def sections(run: ComparisonFolder) -> list[Section]:
         step_by_step: has_results,
         metrics_section: len(run.metrics) > 0,
         _over_time: has_results and bool(len(run.faults) or run.recorded.scenario.faults or len(run.leader_changes)),
+        _conflict: len(run.conflict) > 0,
         latency_section: has_results,
-        throughput_section: len(run.load) > 0 or len(run.capacity) > 0,
+        _keys: has_two_kinds_of_key(run),
+        _throughput: len(run.load) > 0 or len(run.capacity) > 0,
         _failover: len(run.crash) > 0,
-        _conflict: len(run.conflict) > 0 or has_two_kinds_of_key(run),
         _resources: has_results,
         verification: True,
         settings: True,
     }
     first, *others = (build(run) for build in is_shown if is_shown[build])
     for section in others:
+        section.collapsed |= section.key == "settings" or (section.key == "checks" and not run.recorded.violations)
         section.figures = [(name, caption) for name, caption in section.figures if name not in first.figure_names]
     return [*live_sections(run.folder, run.recorded), first, *others]
 
@@ -95,12 +101,43 @@ def _elections(run: ComparisonFolder) -> str:
     return f"Leader changes in all runs together: {under_each(by_protocol)}."
 
 
+def _throughput(run: ComparisonFolder) -> Section:
+    section = throughput_section(run)
+    maxima = [row for row in score_rows(run) if row.topic == "throughput"]
+    sentences = [f"{row.label.strip().capitalize()}: {under_each(row.cells)}." for row in maxima]
+    section.result, section.text = " ".join(sentences), _standing(run, "load")
+    return section
+
+
+def _standing(run: ComparisonFolder, sweep: Literal["conflict", "load"]) -> list[str]:
+    if not (sentences := sweep_sentences(run, sweep)):
+        return []
+    rivals = joined(display_name(name) for name in run.protocols if name not in latency_leaders(run))
+    return [f"Against {rivals}, {' '.join(sentences)}"]
+
+
+def _outages(run: ComparisonFolder) -> Iterator[tuple[str, str, str]]:
+    """Yield the name of each kind of trial, and the protocols' medians and numbers of trials."""
+    names = dict(zip(RECOVERIES, ("on private keys", "at the crashed site", "on the hot key"), strict=True))
+    names |= dict(zip(WAITS, ("on private keys", "on the hot key"), strict=True))
+    for row in score_rows(run):
+        if row.key in names and len(trials := trial_times(run, row.key)):
+            counts = {name: str((trials["protocol"] == name).sum()) for name in run.protocols}
+            yield names[row.key], under_each(row.cells), under_each(counts)
+
+
 def _failover(run: ComparisonFolder) -> Section:
-    section = Section("failover", "Failover")
-    has_groups = has_several_groups(run.recorded)
+    section = Section("failover", "Failover", collapsed=True)
+    has_groups, outages = has_several_groups(run.recorded), [*_outages(run)]
+    measure = "longest wait" if has_groups else "downtime"
+    sentences = [f"Median {measure} {where}: {times}." for where, times, _ in outages]
     if has_recoveries(run) and len(run.scorecard_samples) and (tails := longer_tails(run)):
         slow, quick = tails[0]
-        section.result = f"{display_name(slow)} has more long outages than {display_name(quick)}."
+        sentences.append(f"{display_name(slow)} has more long outages than {display_name(quick)}.")
+    section.result = " ".join(sentences)
+    setup = [f"{', '.join(notes).capitalize()}."] if (notes := recovery_notes(run)) else []
+    setup += [f"Trials {where}: {counts}." for where, _, counts in outages]
+    section.text = [" ".join(setup)] if setup else []
     section.figures = [("downtime_contended", "Writes to the hot key, at the worst of the other sites.")]
     cities = {site: Places(run.recorded).city(site) for site in run.client_sites}
     table = crash_table(run.in_order(run.crash), cities)
@@ -117,23 +154,25 @@ def _failover(run: ComparisonFolder) -> Section:
 
 
 def _conflict(run: ComparisonFolder) -> Section:
-    section = Section("conflict", "Conflicts", notes=[_CONFLICTS])
+    section = Section("conflict", "Conflicts", notes=[_CONFLICTS], result=" ".join(_standing(run, "conflict")))
     section.figures = [
-        ("keys", f"Latency by key, with {run.recorded.workload.conflict:g} % on the hot key."),
         ("conflict", "Mean latency by conflict rate."),
         ("conflict_p99", "Tail latency by conflict rate."),
     ]
     if any(options.get("execution_order") == "pairwise" for options in run.recorded.options.values()):
         section.notes.append(_OWN_ORDER)
+    section.tables += map(_conflict_table, (run, *kinds_of(run, "conflict")))
+    return section
+
+
+def _keys(run: ComparisonFolder) -> Section:
+    section = Section("keys", "Keys", collapsed=True)
+    section.figures = [("keys", f"Latency by key, with {run.recorded.workload.conflict:g} % on the hot key.")]
     if (by_key := _by_key(run)).rows:
         section.tables.append(by_key)
-    elif has_two_kinds_of_key(run):
+    else:
         medians = {protocol: latency_cell(contended_median_ms(run, protocol)) for protocol in run.protocols}
         section.result = f"Median latency on the hot key: {under_each(medians)}."
-    if len(run.conflict):
-        limits = [each.text for each in limits_of_lead(run) if each not in conclusions(run)]
-        section.result = " ".join(limits) or section.result
-        section.tables += map(_conflict_table, (run, *kinds_of(run, "conflict")))
     return section
 
 

@@ -30,6 +30,11 @@ MAX_AVAILABILITY_GAP: Final = 0.01
 """If two protocols' availabilities differ by more than this, neither is reported as faster."""
 
 
+def tail_for(count: float) -> str:
+    """Return the highest of "p99" and "p90" that ``count`` operations support, or ""."""
+    return "p99" if count >= MIN_SAMPLES["p99_ms"] else "p90" if count >= 100 else ""
+
+
 def percentile(row: Row, name: str, infinite: str = "unbounded") -> str:
     """Format the latency column ``name``, or return "" if ``row`` has too few samples for it."""
     return "" if row["count"] < MIN_SAMPLES.get(name, 0) else milliseconds(row[name], infinite)

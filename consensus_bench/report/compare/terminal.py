@@ -32,7 +32,7 @@ from consensus_bench.report.compare.capacity import estimates_table, has_estimat
 from consensus_bench.report.compare.conclusions import conclusions, limits_of_lead
 from consensus_bench.report.compare.recovery import recovery_notes, recovery_rows
 from consensus_bench.report.compare.rows import ScoreRow, row_table, score_rows
-from consensus_bench.report.compare.scorecard import setup_text, warnings
+from consensus_bench.report.compare.scorecard import setup_lines, warnings
 from consensus_bench.report.compare.significance import milliseconds, speedup_summaries
 from consensus_bench.report.compare.stale_reads import labelled, staleness_rows
 from consensus_bench.report.compare.summary import (
@@ -66,7 +66,7 @@ def print_summary(folder: str | Path, console: Console) -> None:
 def print_scores(run: ComparisonFolder, console: Console) -> list[ScoreRow]:
     """Print the setup and the table, which do not need the sweeps. Returns the table's rows."""
     rows = score_rows(run)
-    print_paragraphs([setup_text(run)], console)
+    print_paragraphs(setup_lines(run), console)
     if rows:
         print_table(row_table(run.protocols, rows), console)
     return rows
@@ -78,7 +78,7 @@ def _preview(run: ComparisonFolder) -> RenderableType:
     from rich.text import Text
 
     rows = [row for row in score_rows(run) if not all(map(math.isnan, row.values.values()))]
-    return Group(Text(f"{setup_text(run)}\n"), _grid(row_table(run.protocols, rows)), Text())
+    return Group(*map(Text, setup_lines(run)), Text(), _grid(row_table(run.protocols, rows)), Text())
 
 
 def print_conclusions(run: ComparisonFolder, console: Console, printed: Sequence[ScoreRow]) -> None:

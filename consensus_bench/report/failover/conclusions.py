@@ -277,17 +277,26 @@ def _verdict_notes(run: FailoverResults, concluded: Collection[str] = ()) -> lis
 
 
 def _client_timeout(run: FailoverResults, fault: str) -> str:
-    """Say which downtimes include the client timeout, if the clients of the faulty replica have to wait for it."""
+    """Say whose outage the client timeout ends, if that of the faulty replica's clients is among them."""
     timeout_ms = run.recorded.scenario.client_timeout_ms
-    groups = site_groups(compared_trials(run, fault), run.surviving_sites(fault))
-    own, main = _medians(run, fault, -1), _medians(run, fault)
+    groups = [*site_groups(compared_trials(run, fault), run.surviving_sites(fault)).values()]
     is_silent = run.definition(fault).stops and getattr(run.definition(fault), "connections", "") != "close"
-    if not (is_silent and len(groups) > 1 and all(timeout_ms <= ms < math.inf for ms in own.values())):
+    if not is_silent or len(groups) < 2 or not (own := _ended_by_timeout(groups[-1], timeout_ms)):
         return ""
-    retried = next(iter(groups.values())).groupby("protocol")["retried"].min()
-    everywhere = [display_name(name) for name, ms in main.items() if ms >= timeout_ms and retried[name]]
+    some = "" if len(own) == groups[-1]["protocol"].nunique() else f" under {joined(own)}"
+    everywhere = _ended_by_timeout(groups[0][groups[0]["elect_ms"].notna()], timeout_ms)
     also = f", and under {joined(everywhere)} so do all others" if everywhere else ""
-    return f"Clients of the faulty replica wait for their timeout of {timeout_ms / 1000:g} s{also}."
+    return f"Clients of the faulty replica wait for their timeout of {timeout_ms / 1000:g} s{some}{also}."
+
+
+def _ended_by_timeout(rows: Frame, timeout_ms: float) -> list[str]:
+    """Name the protocols under which most outages end with a first retry after any election, or long after it."""
+    trials = worst_per_trial(rows, "downtime_ms")
+    downtime_ms, elect_ms = trials["downtime_ms"], trials["elect_ms"]
+    by_first_retry = downtime_ms.between(timeout_ms, timeout_ms + _RESUMED_WITHIN_MS) & ~(elect_ms >= timeout_ms)
+    is_late = (downtime_ms - elect_ms).between(_RESUMED_WITHIN_MS, math.inf, inclusive="left")
+    shares = ((trials["retried"] > 0) & (by_first_retry | is_late)).groupby(trials["protocol"], sort=False).mean()
+    return [display_name(name) for name in shares.index[shares > 0.5]]
 
 
 def safety_verdict(run: FailoverResults) -> str:

@@ -140,4 +140,5 @@
   }
   addEventListener("pointerdown", (event) => event.target.closest("svg.chart") || clear());
   addEventListener("keydown", (event) => event.key === "Escape" && clear());
+  addEventListener("hashchange", () => document.querySelector("section:target > details")?.setAttribute("open", ""));
 })();

@@ -72,20 +72,32 @@ def test_the_fastest_reads_replace_a_slower_mode_of_the_user() -> None:
     assert reads.setup.entries[0].options["reads"] == "lease"
 
 
+@pytest.mark.parametrize("preset", ["raft-etcd", "raft-etcd+groups"])
+def test_the_etcd_preset_keeps_the_reads_of_etcd(preset) -> None:
+    [in_row] = _reads(prepare(small(protocols=[preset])))
+    for setup in (with_best_reads([preset]), in_row.setup):
+        options = setup.entries[0].all_options(3)
+        assert (options.reads, options.one_read_batch) == ("index", True)
+
+
+def test_the_etcd_preset_still_takes_a_lease_by_name() -> None:
+    options = {"*": {"reads": "best"}, "raft-etcd": {"reads": "lease"}}
+    assert prepare(small(protocols=["raft-etcd"], options=options)).entries[0].options["reads"] == "lease"
+
+
 def test_the_fastest_reads_do_not_wait_for_the_batch_in_flight() -> None:
-    assert with_best_reads(["raft-etcd"]).entries[0].options == {"one_read_batch": False, "reads": "lease"}
     _, reads, _ = planned(workload={"reads": 0.5}, options={"raft": {"reads": "lease", "one_read_batch": True}})
     assert not reads.setup.entries[0].all_options(3).one_read_batch
 
 
 @pytest.mark.parametrize("given", [{}, {"one_read_batch": "false"}])
 def test_without_a_lease_the_fastest_reads_use_the_read_index(given) -> None:
-    options = {"*": {"reads": "best"}, "raft-etcd": {"check_quorum": False} | given}
-    [entry] = prepare(small(protocols=["raft-etcd"], workload={"reads": 0.9}, options=options)).entries
-    assert (entry.options["reads"], entry.options["one_read_batch"]) == ("index", False)
+    options = {"*": {"reads": "best"}, "raft": {"check_quorum": False} | given}
+    [entry] = prepare(small(protocols=["raft"], workload={"reads": 0.9}, options=options)).entries
+    assert (entry.options["reads"], entry.all_options(3).one_read_batch) == ("index", False)
 
 
-@pytest.mark.parametrize("protocol", ["raft", "raft-etcd", "multi-paxos"])
+@pytest.mark.parametrize("protocol", ["raft", "raft-hashicorp", "multi-paxos"])
 def test_one_read_batch_contradicts_the_fastest_reads(protocol) -> None:
     with pytest.raises(ConfigError, match=f"{protocol}.one_read_batch"):
         prepare(small(protocols=[protocol], options={"*": {"reads": "best", "one_read_batch": True}}))

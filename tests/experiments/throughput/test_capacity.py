@@ -13,6 +13,7 @@ from small import HERE, SITES
 
 from consensus_bench.experiments.comparison.scorecard import flip_factor
 from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.backlog import Backlog, backlog
 from consensus_bench.experiments.metrics.latency import Latencies, Window
 from consensus_bench.experiments.runs.measure import Numbers, measure
@@ -20,7 +21,7 @@ from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput import tasks as searching
 from consensus_bench.experiments.throughput.run import make_throughput, searches
 from consensus_bench.experiments.throughput.search import ProbeAt, find_capacity, within_slo
-from consensus_bench.experiments.throughput.tasks import COMPARE_LOADS, Findings, Search
+from consensus_bench.experiments.throughput.tasks import COMPARE_LOADS, Findings, Search, scorecard_searches
 from consensus_bench.simulation.operations import COLUMNS
 from consensus_bench.simulation.world import Usage
 
@@ -109,3 +110,12 @@ def test_a_limit_that_slowing_hides_is_found_at_full_scale(monkeypatch: pytest.M
     assert findings.capacity is not None
     assert (findings.capacity.resource, findings.capacity.ops) == ("window", pytest.approx(500, rel=0.05))
     assert {run.settings.profile for run in findings.runs if run.purpose == "load"} == {search.setup.profile}
+
+
+@pytest.mark.slow
+def test_batching_does_not_lower_the_maximum_of_the_fastest_quorum() -> None:
+    """With large values, the far followers lag, so the leader's NIC does not carry a copy for each."""
+    setup = prepare(Scenario.of({"protocols": ["raft"], "workload": {"size": 16_384}}, ""))
+    by_variant = {each.variant: replace(each, before_sweep=True) for each in scorecard_searches(setup)}
+    plain, batched = (Findings(by_variant[name], lambda run: measure(run)[0]) for name in ("unbatched", "batched"))
+    assert batched.capacity.ops == pytest.approx(plain.capacity.ops, rel=0.15)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from colorsys import rgb_to_hsv
 from io import StringIO
+from itertools import pairwise
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -30,6 +32,15 @@ def test_a_name_keeps_its_colour_in_any_company():
     assert all(Looks([name]).colour(name) == together.colour(name) for name in [*SHIPPED, "mencius"])
     assert Looks(["EPaxos"]).colour("EPaxos") == together.colour("epaxos") == "#009E73"
     assert together.colour("mencius") not in {together.colour(name) for name in SHIPPED}
+
+
+def test_the_shipped_protocols_have_their_own_hues_and_markers():
+    names = ["multi-paxos", "raft", "epaxos", "mencius", "atlas"]
+    marks = [Looks(names).marks(name) for name in names]
+    hues = sorted(rgb_to_hsv(*bytes.fromhex(each["color"][1:]))[0] for each in marks)
+    assert min(b - a for a, b in pairwise([*hues, hues[0] + 1])) > 0.1
+    everyone = Looks([*names, *SHIPPED, "raft-hashicorp"])
+    assert len({everyone.marks(name)["marker"] for name in (*names, *SHIPPED, "raft-hashicorp")}) == 10
 
 
 def test_markers_tell_names_apart_when_the_colours_run_out():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 import shlex
 
 import msgspec
@@ -18,7 +19,7 @@ from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.conditions import conditions
 from consensus_bench.report.common.page import Section, Table, page_html
 from consensus_bench.report.compare import charts
-from consensus_bench.report.compare.sections import _conflict
+from consensus_bench.report.compare.sections import _conflict, _keys
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.compare.terminal import next_command
 from consensus_bench.report.load import load
@@ -103,12 +104,22 @@ def test_the_scorecards_other_conflict_rate_has_one_mean(tmp_path):
     assert points(drawn(charts.conflict, tmp_path), "EPaxos")[-1] == [50, 137]
 
 
+@pytest.mark.parametrize(("count", "tail"), [(1000, "p99"), (999, "p90"), (99, "p50")])
+def test_every_site_gets_the_tail_that_the_axis_names(tmp_path, count, tail):
+    run = load(run_folder.write(tmp_path))
+    run.summary = run.summary.assign(count=count, p50_ms=50.0, p90_ms=90.0, p99_ms=99.0)
+    run.summary.loc[(run.summary["protocol"] == "raft") & (count > 99), "count"] = 5000
+    charts.latency_by_site(axes := Figure().subplots(), run)
+    ends = {end[0] for lines in axes.collections[:2] for _, end in lines.get_segments()}
+    assert (ends, re.findall(r"p\d+", axes.get_xlabel())[-1]) == ({float(tail[1:])}, tail)
+
+
 def test_latency_by_key_has_the_percentiles_with_enough_samples(tmp_path):
     card = {"protocol": ["raft", "epaxos"], "private_count": 5000, "contended_count": [1000, 99]}
     card["max_throughput_ops"] = None
     card |= {f"{keys}_p{n}_ms": [n, 2 * n] for keys in ("private", "contended") for n in (50, 90, 99)}
     pd.DataFrame(card).to_csv(run_folder.write(tmp_path) / "scorecard.csv", index=False)
-    rows = _conflict(load(tmp_path)).tables[0].rows
+    rows = _keys(load(tmp_path)).tables[0].rows
     assert [row[0] for row in rows] == ["Private keys, p50", "Private keys, p90", "Private keys, p99", "Hot key, p50"]
     assert rows[-1][1:] == ["50 ms", "100 ms"]
 

@@ -21,7 +21,7 @@ from consensus_bench.report import load, print_summary, write_report
 from consensus_bench.report.common.formatting import Places, joined, percent
 from consensus_bench.report.common.variants import variants
 from consensus_bench.report.compare.rows import score_rows
-from consensus_bench.report.compare.scorecard import scorecard, sentences
+from consensus_bench.report.compare.scorecard import scorecard, sentences, setup_text
 from consensus_bench.report.compare.sections import _conflict, sections
 from consensus_bench.report.compare.significance import differences
 from consensus_bench.report.compare.terminal import print_details
@@ -77,7 +77,7 @@ def test_the_scorecard_is_the_same_everywhere(tmp_path: Path, monkeypatch: pytes
     ]  # fmt: skip
     run = consensus_bench.load(folder)
     table = " ".join(["Raft EPaxos", *(cell.strip() for row in scorecard(run).rows[:-1] for cell in row if cell)])
-    assert terminal(folder).startswith(f"{scorecard(run).caption}. {table}")
+    assert terminal(folder).startswith(f"{setup_text(run)} {table}")
     rows = [" ".join(cell.strip() for cell in row if cell) for row in scorecard(run).rows[:-1]]
     for text in (repr(run), write_report(folder).read_text("utf-8"), (folder / "report.md").read_text("utf-8")):
         plain = " ".join(re.sub(r"<[^>]*>|[|\\*]|---:?", " ", text).split())
@@ -90,14 +90,14 @@ def test_the_scorecard_weights_the_sites(tmp_path: Path) -> None:
     edit_summary(write_scorecard_run(tmp_path), "raft", ["ALL"], sites_p50_ms=81, sites_p99_ms=217)
     edit_summary(tmp_path, "raft", ["us-east-1"], mean_ms=100)
     edit_summary(tmp_path, "raft", ["eu-west-1"], mean_ms=200)
-    assert [row[0] for row in cells(tmp_path)[:3]] == ["81 / 217 ms", "", "150 ms"]
+    assert [row[0] for row in cells(tmp_path)[:3]] == ["81 / 217 ms", "", "150 / 217 ms"]
 
 
 @pytest.mark.slow
 def test_commit_latency_has_its_own_row(tmp_path: Path) -> None:
     run = load(write_scorecard_run(tmp_path))
     run.summary.loc[run.summary["metric"] == "commit", ["p50_ms", "p99_ms"]] = 61
-    assert [row[2] for row in scorecard(run).rows[:3:2]] == ["61 / 61 ms", "92 ms"]
+    assert [row[2] for row in scorecard(run).rows[:3:2]] == ["61 / 61 ms", "92 / 120 ms"]
 
 
 def test_variants_follow_the_options_not_the_label() -> None:

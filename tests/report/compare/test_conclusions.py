@@ -57,9 +57,10 @@ def with_searches(
     [
         ({"unbatched": 17, "thrifty": 30, "tuned": 130}, 1.0, (["epaxos"], "lead")),
         ({"unbatched": 17, "thrifty": 30, "tuned": 130}, 1.2, ([], "uncertain")),
-        ({"unbatched": 17, "thrifty": 20, "tuned": 130}, 1.0, ([], "options")),
+        ({"unbatched": 17, "thrifty": 20, "tuned": 130}, 1.0, (["epaxos"], "best")),
+        ({"unbatched": 17, "thrifty": 20, "tuned": 130}, 1.2, ([], "options")),
         slow_if(True, {"unbatched": 17, "thrifty": 30, "tuned": 85}, 1.0, ([], "options")),
-        slow_if(True, {"unbatched": 37}, 1.0, ([], "options")),  # a library that batches by itself
+        slow_if(True, {"unbatched": 37}, 1.0, (["raft"], "best")),  # a library that batches by itself
         slow_if(True, {"unbatched": 15, "thrifty": 20, "tuned": 90}, 1.0, ([], "tie")),
         slow_if(True, {"unbatched": 7}, 1.0, (["raft"], "lead")),
         slow_if(True, {}, 1.0, ([], "unknown")),
@@ -74,7 +75,10 @@ def test_a_lead_in_throughput_must_survive(
 
 def test_a_lead_in_latency_must_survive_the_seeds(run: ComparisonFolder) -> None:
     assert latency_leaders(run) == ["raft"]
-    run.summary.loc[(run.summary["protocol"] == "raft") & (run.summary["seed"] == "1"), "mean_ms"] = 90
+    run.summary.loc[(run.summary["protocol"] == "raft") & (run.summary["seed"] == "1"), ["mean_ms", "p99_ms"]] = [
+        90,
+        130,
+    ]
     assert latency_leaders(run) == [] and [each.winners for each in conclusions(run)] == [()]
 
 
@@ -132,18 +136,19 @@ def test_the_tail_is_the_highest_percentile_with_enough_samples(
         "commit_p50_ms",
         *tails,
         "execute_mean_ms",
+        *(key.replace("commit", "execute") for key in tails),
     ]
 
 
 def with_workloads(run: ComparisonFolder, **means: tuple[float, float]) -> ComparisonFolder:
     """Give Raft and EPaxos the same ``means`` with every seed."""
     rows = [
-        (protocol, workload, seed, ms, 25.0, 90.0)
+        (protocol, workload, seed, ms, 25.0, 90.0, "lease")
         for workload, pair in means.items()
         for protocol, ms in zip(run.protocols, pair, strict=True)
         for seed in ("1", "2", "ALL")
     ]
-    columns = ["protocol", "workload", "seed", "sites_mean_ms", "conflict_percent", "read_percent"]
+    columns = ["protocol", "workload", "seed", "sites_mean_ms", "conflict_percent", "read_percent", "reads"]
     run.workloads = pd.DataFrame(rows, columns=columns)
     return run
 
@@ -159,8 +164,70 @@ def test_a_lead_in_another_workload_must_exceed_a_tie(
 def test_workloads_with_the_same_leaders_share_a_sentence(run: ComparisonFolder) -> None:
     with_workloads(run, hot_key=(70, 71), best_reads=(70, 35), best_sites=(50, 100))
     found = conclusions(run)
-    assert [each.winners for each in found] == [("raft",), (), ("epaxos",)]
-    assert [re.findall(r"by (\d+)", each.text) for each in found] == [["22", "50"], [], ["50"]]
+    assert [each.winners for each in found] == [("raft",), ("epaxos",), ()]
+    assert [re.findall(r"(\d+) %\)", each.text) for each in found] == [["22", "50"], ["50"], []]
+
+
+def with_tails(run: ComparisonFolder, count: int, **tails: tuple[float, list[float]]) -> ComparisonFolder:
+    """Give Raft one tail, and EPaxos one for each of the seeds 1, 2 and ALL."""
+    values = [ms for raft, epaxos in tails.values() for ms in (raft, raft, raft, *epaxos)]
+    run.workloads = run.workloads.assign(count=count, sites_p99_ms=values, sites_p90_ms=[ms / 2 for ms in values])
+    return run
+
+
+@pytest.mark.parametrize(
+    ("means", "epaxos_ms", "winners", "named"),
+    [
+        ((172, 173), [420, 450, 440], ("raft",), ["Raft", "32 %"]),
+        ((172, 173), [250, 450, 440], (), []),
+        ((98, 109), [160, 170, 165], (), ["Raft", "EPaxos"]),
+        ((112, 104), [290, 320, 305], ("epaxos",), ["EPaxos", "7 %"]),
+        ((112, 104), [290, 420, 350], (), ["EPaxos"]),
+    ],
+)
+def test_a_workload_is_decided_by_its_mean_and_its_tail(
+    run: ComparisonFolder, means: tuple[float, float], epaxos_ms: list[float], winners: Any, named: list[str]
+) -> None:
+    run.summary["mean_ms"] = math.nan
+    [found] = conclusions(with_tails(with_workloads(run, best_sites=means), 1000, best_sites=(300, epaxos_ms)))
+    assert (found.winners, re.findall(r"Raft|EPaxos|\d+ %", found.text)) == (winners, named)
+
+
+@pytest.mark.parametrize(("count", "key", "cell"), [(1000, "p99", "172 / 300 ms"), (999, "p90", "172 / 150 ms")])
+def test_another_workload_has_the_tail_that_its_operations_support(
+    run: ComparisonFolder, count: int, key: str, cell: str
+) -> None:
+    with_tails(with_workloads(run, hot_key=(172, 173)), count, hot_key=(300, [400] * 3))
+    label, cells = {row.key: row for row in score_rows(run)}[f"hot_key_{key}_ms"].pair
+    assert (cells["raft"], "p90" in label) == (cell, key == "p90")
+
+
+def test_one_seed_confirms_no_lead_in_the_tail(tmp_path: Path) -> None:
+    run = load(run_folder.write(tmp_path, seeds=1))
+    run.summary["mean_ms"] = 100.0
+    assert [each.winners for each in conclusions(run) if each.topic == "latency"] == [()]
+
+
+def test_a_lead_at_the_best_options_is_stated_after_three_other_sentences(run: ComparisonFolder) -> None:
+    with_workloads(run, hot_key=(70, 71), best_reads=(70, 35))
+    with_searches(run, {"unbatched": 12, "tuned": 12.5}, {"unbatched": 13, "tuned": 25})
+    run.capacity["bottleneck_resource"] = ["CPU", "TCP window", "CPU", "disk"]
+    *latency, last = conclusions(run)
+    assert (len(latency), last.topic, last.winners) == (3, "throughput", ("epaxos",)) and "TCP window" in last.text
+
+
+def test_each_sweep_is_described_in_its_own_section() -> None:
+    results = {part.key: " ".join([part.result, *part.text]) for part in sections(load(REFERENCE))}
+    assert re.findall(r"(lowest|highest)\D*(?:p99)? (up to|from) (\d+) %", results["conflict"]) == [
+        ("lowest", "up to", "10"), ("highest", "from", "50"), ("lowest", "up to", "2"), ("highest", "from", "10"),
+    ]  # fmt: skip
+    assert "ops/s" in results["load"] and "ops/s" not in results["conflict"]
+    assert all(name in results[key] for key in ("conflict", "load", "failover") for name in ("Raft", "EPaxos"))
+
+
+def test_the_report_gives_the_settings_of_the_crash_trials() -> None:
+    [failover] = (part for part in sections(load(REFERENCE)) if part.key == "failover")
+    assert re.findall(r"\d+(?:\.\d+)?", failover.text[0]) == ["1", "2", "0.5", "75", "9", "75", "9", "9"]
 
 
 @pytest.mark.parametrize(

@@ -38,7 +38,7 @@ def test_the_scorecard_has_a_row_for_each_kind(folder: Path) -> None:
     rows = {row.key: row for row in score_rows(run)}
     for kind in ("read", "write"):
         assert [*rows[f"{kind}_p50_ms"].values.values()] == pytest.approx([*run.scorecard[f"{kind}_execute_p50_ms"]])
-    assert not [key for key in rows if key.startswith(("commit", "execute_p"))], "reads are not commits"
+    assert not [key for key in rows if key.startswith(("commit", "execute_p50"))], "reads are not commits"
     assert [key for key in rows if key.endswith("mean_ms")] == ["execute_mean_ms", "read_mean_ms", "write_mean_ms"]
     assert [cell.endswith(" ms") for cell in rows["staleness_p99_ms"].cells.values()] == [True, False]
 

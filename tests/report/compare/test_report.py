@@ -54,9 +54,9 @@ def test_section_order(written: Path) -> None:
     titles = re.findall("<h2>([^<]*)</h2>", (written / "report.html").read_text())
     assert titles == [
         "Step by step",
+        "Conflicts",
         "Latency",
         "Throughput",
-        "Conflicts",
         "Resource use",
         "Verification",
         "Configuration",

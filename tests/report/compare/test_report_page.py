@@ -50,8 +50,7 @@ def test_a_card_of_many_protocols_has_a_row_for_each(tmp_path):
 @pytest.mark.slow
 def test_sections_hide_their_tables_and_do_not_repeat_the_scorecard(tmp_path):
     parts = sections(load(run_folder.write(tmp_path)))
-    assert [part.key for part in parts if part.collapsed] == ["resources"]
-    assert not any(part.result for part in parts if part.key == "load")
+    assert [part.key for part in parts if not part.collapsed] == ["answer", "why", "conflict"]
     assert not any(part.result and part.result in parts[0].result for part in parts[1:])
     assert all(table.collapsed and not table.footnote for part in parts for table in part.tables)
 
@@ -112,7 +111,7 @@ def test_the_page_follows_a_membership_change(tmp_path):
     run = load(tmp_path)
     [members] = member_lines(run)
     assert members.endswith("Ohio, Northern Virginia and Montreal, then Frankfurt, Paris and London.")
-    assert members in " ".join(opening(run).setup)
+    assert members in " ".join(opening(run).text)
     assert (role_lines(run.recorded), lower_bounds(run), FIGURES["breakdown"][1](run)) == ([], {}, False)
     [faults] = (part for part in sections(run) if part.key == "faults")
     ms = {site: [float(cell.split()[0]) for cell in cells] for _, site, *cells in faults.tables[0].rows}

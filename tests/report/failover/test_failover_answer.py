@@ -11,7 +11,7 @@ from blank_figures import skip_rendering
 from rich.console import Console
 
 import consensus_bench
-from consensus_bench.report.failover.conclusions import _elections_before_timeouts, _ties, brief_of
+from consensus_bench.report.failover.conclusions import _elections_before_timeouts, _ended_by_timeout, _ties, brief_of
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.sections import print_failover
 from consensus_bench.report.player.stored import read_scenes
@@ -29,6 +29,25 @@ def crashed(tmp_path_factory) -> Path:
 
 def cells(folder: Path) -> dict[str, str]:
     return {label.strip(): cell for label, cell in brief_of(FailoverResults(folder)).table.rows}
+
+
+@pytest.mark.parametrize(
+    ("timeout_ms", "elect_ms", "downtime_ms", "is_blamed"),
+    [
+        (500, 1763, 1942, False),
+        (500, None, 690, True),
+        (500, None, 1900, False),  # a leaderless protocol recovers the interrupted write
+        (3000, 1700, 3150, True),
+        (3000, 3100, 3300, False),
+        (3000, 3100, 6150, True),
+        (3000, 1700, 1800, False),
+    ],
+)
+def test_the_client_timeout_is_blamed_only_if_it_ends_the_outage(timeout_ms, elect_ms, downtime_ms, is_blamed) -> None:
+    times = {"elect_ms": elect_ms, "downtime_ms": downtime_ms, "unavailable_ms": downtime_ms, "usual_ms": 100}
+    times |= {"after_ms": 100, "after_ops": 10, "ongoing": 0}
+    trials = pd.DataFrame(times, index=range(3), dtype=float).assign(protocol="raft", seed=range(3), retried=4)
+    assert _ended_by_timeout(trials, timeout_ms) == ["Raft"] * is_blamed
 
 
 def test_the_downtime_is_the_median_of_the_worst_other_site(crashed: Path) -> None:
