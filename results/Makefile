@@ -8,7 +8,7 @@ COMPRESS = $(GENERATE).compress $@
 # With ARGS, only a part of the result was generated.
 RECORD = $(if $(ARGS),,@$(GENERATE).outdated --generated $@)
 RESULTS := reference break-even notebook plan reproduce live failover reads groups protection break liveness speed \
-	soak track-record explored state-counts libraries hashicorp sensitivity baselines capacity
+	soak track-record explored state-counts libraries hashicorp sensitivity baselines capacity winners
 
 .PHONY: results outdated verify elections quepaxa throughput conflicts $(RESULTS)
 
@@ -76,6 +76,11 @@ groups: $(STAMP) ## EPaxos or sharded Raft, and its tables in docs/groups.md
 
 baselines: $(STAMP) ## Five protocols by conflict rate, and their table in docs/atlas.md
 	$(GENERATE).baselines $(ARGS)
+	$(RECORD)
+
+winners: $(STAMP) ## Raft or EPaxos, by the distance between replicas and the conflict rate
+	$(GENERATE).winners $(ARGS)
+	$(COMPRESS)
 	$(RECORD)
 
 protection: $(STAMP) ## The cost of each safety rule

@@ -284,11 +284,11 @@ def test_no_served_rate_exceeds_its_estimate_by_more_than_the_stated_error() -> 
 
 
 @pytest.mark.slow
-def test_the_sensitivity_table_marks_a_winner_that_changed() -> None:
+def test_the_sensitivity_table_marks_a_verdict_that_changed() -> None:
     usual, changed = load(RESULTS / "reference"), load(RESULTS / "reference")
     changed.summary.loc[changed.summary["protocol"] == "raft", "mean_ms"] /= 10
     tables = sensitivity.sensitivity_tables({"default": usual, "other": changed})
-    assert re.findall(r"\*\*(.*?)\*\*", tables) == ["Raft"]
+    assert re.findall(r"\*\*(.*?)\*\*", tables) == ["trade-off"], "EPaxos keeps the lower p99"
 
 
 @pytest.mark.slow

@@ -8,11 +8,14 @@ from typing import Final
 import pandas as pd
 
 from consensus_bench.report.common.estimates import ESTIMATE_ERROR, TIE
+from consensus_bench.report.compare._workloads import Latency, by_workload
 from consensus_bench.report.compare.best import throughput_leaders
 from consensus_bench.report.compare.rows import ScoreRow, score_rows
 from consensus_bench.report.load import ComparisonFolder, load
-from tools.results import groups
+from tools.results import groups, winners
 from tools.results.pages import RESULTS
+from tools.results.sensitivity import outcome_of
+from tools.results.winner_runs import CONFLICTS, DISTANCES_KM
 
 _COMPARE: Final = "consensus-bench compare"
 
@@ -23,37 +26,41 @@ def _require(claim: str, holds: bool) -> str:
     return f"**{claim}.**"
 
 
-def _lead(row: ScoreRow, leader: str, other: str) -> str:
-    return f"{100 * (1 - row.values[leader] / row.values[other]):.0f} %"
+def _span(shares: pd.Series[float]) -> str:
+    return f"{100 * shares.min():.0f} to {100 * shares.max():.0f} %"
 
 
-def _placement(rows: Mapping[str, ScoreRow]) -> str:
-    given, placed = rows["execute_mean_ms"], rows["best_sites_mean_ms"]
-    gain_ms, lead_ms = (given.values["raft"] - placed.values["raft"], placed.values["raft"] - placed.values["epaxos"])
-    claim = _require("Most of EPaxos' latency lead comes from placement", placed.best == "epaxos" and gain_ms > lead_ms)
+def _distance(cells: pd.DataFrame) -> str:
+    rare = cells.xs(min(CONFLICTS), level="conflict_percent")
+    near, far = (rare.xs(pick(DISTANCES_KM), level="min_distance_km")["margin"] for pick in (min, max))
+    claim = _require("EPaxos gains where replicas must be far apart", (far > near).all() and far.min() > TIE)
     return (
-        f"{claim} With a replica at each client site, it leads Raft by {_lead(given, 'epaxos', 'raft')} for writes "
-        f"with rare conflicts. With each at its best sites, the lead is {_lead(placed, 'epaxos', 'raft')}, because "
-        "Raft's leader then has a quorum nearby."
+        f"{claim} With {min(CONFLICTS)} % of the writes on a hot key and each protocol at its best sites, "
+        f"[its mean is lower](results/winners/winners.md) by {_span(near)}, and by {_span(far)} if those must be "
+        f"{max(DISTANCES_KM):,} km apart."
     )
 
 
-def _hot_key(run: ComparisonFolder, rows: Mapping[str, ScoreRow]) -> str:
-    claim = _require("A busy hot key removes that lead", not rows["hot_key_mean_ms"].leaders)
-    return (
-        f"{claim} Concurrent writes to it need a second round trip and wait for each other. With "
-        f"{run.recorded.workload.clients} clients per site and 25 % of their writes on one key, the protocols tie. "
-        "A [lighter load](results/baselines/baselines.md) favours EPaxos, and a "
-        "[heavier one](docs/measures.md#sensitivity) the others."
-    )
+def _pair(row: Latency, protocol: str) -> str:
+    return f"{row.mean.ms[protocol]:.0f} / {row.tail.ms[protocol]:.0f} ms"
 
 
-def _reads(rows: Mapping[str, ScoreRow]) -> str:
-    row = rows["best_reads_mean_ms"]
-    claim = _require("Reads reverse it", row.leaders == ("multi-paxos", "raft"))
+def _both(row: Latency) -> str:
+    return f"the mean / {row.tail.name} is {_pair(row, 'raft')} for Raft and {_pair(row, 'epaxos')} for EPaxos"
+
+
+def _hot_key(run: ComparisonFolder, row: Latency) -> str:
+    claim = _require("A busy hot key ends that lead and lengthens EPaxos' tail", "raft" in outcome_of(row).winners)
+    clients = run.recorded.workload.clients
+    return f"{claim} With a replica and {clients} clients per site, and 25 % of the writes on that key, {_both(row)}."
+
+
+def _reads(row: Latency) -> str:
+    found = outcome_of(row)
+    holds = "raft" in found.by_mean and found.by_tail == ["epaxos"]
+    claim = _require("Leases give Raft the lower mean, but not the lower tail", holds)
     return (
-        f"{claim} A leader with a lease reads alone, while EPaxos asks a quorum. With 90 % reads, and its leader "
-        f"placed for them, Raft leads by {_lead(row, 'raft', 'epaxos')}."
+        f"{claim} With 90 % reads and a replica per site, {_both(row)}, which asks a quorum. etcd has no lease reads."
     )
 
 
@@ -61,10 +68,12 @@ def _throughput(run: ComparisonFolder, rows: Mapping[str, ScoreRow]) -> str:
     row = rows["max_throughput_best_ops"]
     low, high = (row.cells[pick(row.values, key=row.values.__getitem__)] for pick in (min, max))
     is_tie = max(row.values.values()) <= (1 + ESTIMATE_ERROR) * min(row.values.values())
-    claim = _require("No protocol leads in write throughput", is_tie and not throughput_leaders(run).protocols)
+    claim = _require(
+        "No protocol leads in the throughput of small writes", is_tie and not throughput_leaders(run).protocols
+    )
     return (
-        f"{claim} Batching spreads the cost of the leader's messages over many writes. With it and thrifty quorums, "
-        f"the estimates are {low} to {high}, with an error of {100 * ESTIMATE_ERROR:g} %."
+        f"{claim} With {run.recorded.workload.size}-byte values and batching, the estimates are {low} to {high}, "
+        f"within their error of {100 * ESTIMATE_ERROR:g} %. [Large values](docs/throughput.md) favour EPaxos."
     )
 
 
@@ -103,10 +112,11 @@ def findings() -> str:
     """Return a Markdown list with each finding and the command that measures it."""
     run = load(RESULTS / "reference")
     rows = {row.key: row for row in score_rows(run)}
+    workloads = {each.key: each for each in by_workload(run)}
     measured = {
-        _placement(rows): _COMPARE,
-        _hot_key(run, rows): _COMPARE,
-        _reads(rows): _COMPARE,
+        _distance(winners.cells(winners.read())): "make winners",
+        _hot_key(run, workloads["hot_key"]): _COMPARE,
+        _reads(workloads["best_reads"]): _COMPARE,
         _throughput(run, rows): _COMPARE,
         _failover(): "make failover ARGS=tie-break",
         _groups(): "make groups",

@@ -51,6 +51,7 @@ INPUTS: Final = {
     "reads": Inputs(files=_generators("reads", "runs")),
     "groups": Inputs(files=_generators("groups", "runs")),
     "baselines": Inputs(files=_generators("baselines", "runs")),
+    "winners": Inputs(("report.compare.best",), _generators("winners", "winner_runs")),
     "protection": Inputs(files=_generators("protection", "runs")),
     "break": Inputs(_ATTACKS),
     "liveness": Inputs(_ATTACKS, _generators("liveness", "runs")),

@@ -1,7 +1,7 @@
 """Update the sensitivity table in docs/measures.md: the default comparison's conclusions under other settings.
 
 Finished comparisons are kept in results/runs/sensitivity, so an interrupted command resumes. The exit status is 1 if a
-setting changes a conclusion: a winner, or whether its lead ends in a sweep.
+setting changes a conclusion: a verdict, or whether a lead ends in a sweep. The ``_CONDITIONS`` may change one.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from typing import Any, Final
 
 from consensus_bench.experiments.comparison.run import compare
 from consensus_bench.report.common.formatting import display_name, joined
-from consensus_bench.report.compare.best import latency_leaders
+from consensus_bench.report.compare._workloads import Latency, by_workload
+from consensus_bench.report.compare.best import Outcome, latency_leaders, outcome, throughput_leaders
 from consensus_bench.report.compare.lead_limits import LeadLimits, lead_limits
 from consensus_bench.report.compare.recovery import longer_tails
 from consensus_bench.report.compare.rows import score_rows
@@ -35,9 +36,15 @@ _CHANGES: Final[Mapping[str, Mapping[str, Any]]] = {
     "`--duration 8`": {"duration": 8},
     "`--rate 500`": {"rate": 500},
 }
+_CONDITIONS: Final[Mapping[str, Mapping[str, Any]]] = {
+    "`--size 4096`": {"size": 4096},
+    "`--set profile.fsync_ms=3`": {"profile": {"fsync_ms": 3.0}},
+}
+"""The value size and the disk are conditions of the findings."""
 _VALUES: Final = {
     "execute_mean_ms": ("Mean latency (ms)", 1, 0),
     "hot_key_mean_ms": ("25 % on the hot key", 1, 0),
+    "hot_key_p99_ms": ("Its p99", 1, 0),
     "best_reads_mean_ms": ("90 % reads", 1, 0),
     "best_sites_mean_ms": ("Best sites", 1, 0),
     "max_throughput_configured_ops": ("Estimated throughput (1,000 ops/s)", 1000, 0),
@@ -45,29 +52,39 @@ _VALUES: Final = {
     "failover_other_sites_p95_ms": ("Downtime, p95 (s)", 1000, 1),
 }
 """Rows of the scorecard, each with its heading, divisor and decimals."""
-_HOT_KEY: Final = "hot_key_mean_ms"
+_HOT_KEY: Final = "hot_key"
+_THROUGHPUT: Final = "throughput"
 _RANKED: Final = {
-    "execute_mean_ms": "Mean latency",
+    "execute": "Few conflicts",
     _HOT_KEY: "25 % on the hot key",
-    "best_reads_mean_ms": "90 % reads",
-    "best_sites_mean_ms": "Best sites",
-    "max_throughput_configured_ops": "Throughput",
+    "best_reads": "90 % reads",
+    "best_sites": "Best sites",
+    _THROUGHPUT: "Throughput",
     "failover_other_sites_ms": "Downtime",
 }
-"""The rows whose leaders are compared, with their headings."""
+"""The rows whose verdicts are compared, with their headings."""
+
+
+def outcome_of(row: Latency) -> Outcome:
+    """Apply the scorecard's rule to one of its rows of latency."""
+    return outcome(row.mean.ms, row.mean.leaders or [], row.tail.ms, row.tail.leaders or [])
 
 
 def winners(run: ComparisonFolder) -> dict[str, tuple[str, ...]]:
-    """Return the leaders of each ranked row."""
-    return dict.fromkeys(_RANKED, ()) | {row.key: row.leaders for row in score_rows(run) if row.key in _RANKED}
+    """Return the winners of each ranked row. A tie has none, and a trade-off has that word instead."""
+    found = {row.key: row.leaders for row in score_rows(run)} | {_THROUGHPUT: tuple(throughput_leaders(run).protocols)}
+    for row in by_workload(run):
+        decided = outcome_of(row)
+        found[row.key] = (decided.verdict,) if decided.verdict == "trade-off" else tuple(decided.winners)
+    return {key: found.get(key, ()) for key in _RANKED}
 
 
 def sensitivity_tables(runs: Mapping[str, ComparisonFolder]) -> str:
-    """Tabulate the values and the leaders of ``runs``. A leader that differs from the first run's is bold."""
+    """Tabulate the values and the verdicts of ``runs``. A verdict that differs from the first run's is bold."""
     default = next(iter(runs.values()))
     headings = [" / ".join(map(display_name, default.protocols)), *(heading for heading, _, _ in _VALUES.values())]
     values = table(headings, ([name, *_values(run)] for name, run in runs.items()))
-    headings, usual = ["Leader in", *_RANKED.values(), "More long outages"], winners(default)
+    headings, usual = ["Winner", *_RANKED.values(), "More long outages"], winners(default)
     first = _stated(default, usual)
     changed = {name: run for name, run in runs.items() if run is default or _stated(run, usual) != first}
     stated = table(headings, ([name, *_stated(run, usual)] for name, run in changed.items()), len(headings))
@@ -106,22 +123,22 @@ def claims(run: ComparisonFolder, most_ops: float = math.inf, *, has_same_load: 
 def _stated(run: ComparisonFolder, usual: Mapping[str, tuple[str, ...]]) -> list[str]:
     cells = []
     for key, names in winners(run).items():
-        text = joined(map(display_name, names)) if names else "none"
+        text = joined(map(display_name, names)) if names else "tie"
         cells.append(text if names == usual[key] else f"**{text}**")
     return [*cells, ", ".join(display_name(slow) for slow, _ in longer_tails(run))]
 
 
 def render(page: Path, folder: Path) -> bool:
     """Run the comparisons in ``folder`` and replace the tables in ``page``. Returns whether no claim changes."""
-    runs = {}
-    for number, (name, changes) in enumerate(_CHANGES.items()):
+    runs, settings = {}, {**_CHANGES, **_CONDITIONS}
+    for number, (name, changes) in enumerate(settings.items()):
         runs[name] = load(checked(compare(None, **changes, out=folder / str(number))))
-        print(f"{number + 1} of {len(_CHANGES)}: {name}", flush=True)
+        print(f"{number + 1} of {len(settings)}: {name}", flush=True)
     replace_block(page, "sensitivity", sensitivity_tables(runs))
     most_ops = runs["Default"].load["offered_ops"].max()  # the default run says nothing about higher loads
-    for name, run in runs.items():
-        same = "rate" not in _CHANGES[name]
-        if claims(run, most_ops, has_same_load=same) != claims(runs["Default"], has_same_load=same):
+    for name, changes in _CHANGES.items():
+        same = "rate" not in changes
+        if claims(runs[name], most_ops, has_same_load=same) != claims(runs["Default"], has_same_load=same):
             return False
     return True
 
