@@ -8,6 +8,9 @@ ESLINT_PACKAGES := eslint@10.16.0 @eslint/js@10.0.1 globals@17.14.0
 UV = $$(command -v uv || echo $(BIN)/uv)
 COMPILE = $(UV) pip install --quiet --python $(BIN)/python setuptools==84.2.1 && \
 	CONSENSUS_BENCH_PURE=1 $(BIN)/consensus-bench compile --optimize $(or $(OPTIMIZE),2)
+SLOW = $(BIN)/python -m pytest -rfEs --shard $(or $(SHARD),1/1)
+# The slow tests of these folders use the compiled engine if it is built. The fast tier always uses SimPy.
+SIMULATED := tests/experiments tests/reproduce tests/simulation
 
 # Container images often set this. Without cached bytecode, every worker process compiles pandas and matplotlib again.
 unexport PYTHONDONTWRITEBYTECODE
@@ -32,8 +35,10 @@ help: ## List the targets
 test: $(STAMP) ## Run the fast tests
 	$(BIN)/python -m pytest -rfEs -m "not slow"
 
-test-slow: $(STAMP) ## Run the long searches and end-to-end tests
-	$(BIN)/python -m pytest -rfEs -m slow
+test-slow: $(STAMP) ## Run the long searches and end-to-end tests, or one SHARD=I/N of them
+	CONSENSUS_BENCH_PURE= $(SLOW) -m "slow and not interpreted" $(SIMULATED)
+	$(SLOW) -m "slow and interpreted" $(SIMULATED)
+	$(SLOW) -m slow $(addprefix --ignore=,$(SIMULATED))
 
 test-hosts: $(STAMP) ## Build the libraries' hosts, check their conformance and run their own tests (needs Go and Rust)
 	$(BIN)/python -m pytest -rfEs -n0 tests/hosted/test_shipped_hosts.py -k builds_and_conforms

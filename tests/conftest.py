@@ -26,6 +26,15 @@ for folder in sorted(Path(__file__).parent.iterdir()):
 
 def pytest_addoption(parser):
     parser.addoption("--update-golden", action="store_true", help="Rewrite the expected outputs in tests/golden/.")
+    parser.addoption("--shard", default="1/1", metavar="I/N", help="Run every Nth selected test, from the Ith on.")
+
+
+@pytest.hookimpl(trylast=True)  # after -m and -k
+def pytest_collection_modifyitems(config, items):
+    shard, shards = map(int, config.getoption("--shard").split("/"))
+    if not 1 <= shard <= shards:
+        raise pytest.UsageError("--shard I/N: I must be between 1 and N")
+    items[:] = items[shard - 1 :: shards]
 
 
 def pytest_collection_finish():

@@ -13,7 +13,11 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [lint, hosts, compiled, fast, slow]
+        part: [lint, hosts, compiled, fast]
+        include:
+          - { part: slow, shard: 1/3 }
+          - { part: slow, shard: 2/3 }
+          - { part: slow, shard: 3/3 }
     runs-on: ubuntu-24.04
     timeout-minutes: 40
     steps:
@@ -21,6 +25,8 @@ jobs:
       # The script installs Debian packages only when it runs as root.
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-server python3-dev python3-venv
       - run: .ci/run ${{ matrix.part }}
+        env:
+          SHARD: ${{ matrix.shard }}
 
   wheel:
     runs-on: ubuntu-24.04

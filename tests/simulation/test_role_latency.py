@@ -137,6 +137,7 @@ def contacted(monkeypatch):
 
 @pytest.mark.parametrize("route", slow_except(ROUTES, "nearest"))
 @pytest.mark.parametrize("protocol", [*LEADER_BASED, "epaxos"])
+@pytest.mark.interpreted
 def test_clients_that_try_every_replica_skip_the_witness(protocol, route, setup_of, contacted):
     run(setup_of(protocol, route=route, faults=["pause:all@1+0.5"], client_timeout=90, duration=1.2))
     assert contacted == {0, 1, 2, 4}

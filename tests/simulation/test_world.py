@@ -18,6 +18,7 @@ PROTOCOLS = ("multi-paxos", "raft", "epaxos")
 
 
 @pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))
+@pytest.mark.interpreted
 def test_every_message_is_one_event_in_simpys_step(protocol: str, monkeypatch: pytest.MonkeyPatch) -> None:
     stepped: list[Any] = []
     step = simpy.Environment.step

@@ -16,6 +16,8 @@ from consensus_bench.simulation.disk import Disk
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import SECOND_NS
 
+pytestmark = pytest.mark.interpreted
+
 DURATION_S = 1.2
 PARTS = 4
 """The crash points are split over this many tests."""
