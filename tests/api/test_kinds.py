@@ -137,7 +137,7 @@ def test_the_declared_tables_are_those_of_the_reader(kind, declared, finished):
     result = finished(kind)
     members = inspect.getmembers(declared, lambda member: isinstance(member, cached_property))
     hints = {name: member.func.__annotations__["return"] for name, member in members}
-    types = {"DataFrame": pd.DataFrame, "dict[str, Run]": dict}
+    types = {"DataFrame": pd.DataFrame, "dict[str, ComparisonFolder]": dict}
     for name, hint in hints.items():
         assert isinstance(getattr(result, name), types.get(hint, list)), name
     frames = {name for name in object.__dir__(result.run) if isinstance(getattr(result.run, name), pd.DataFrame)}

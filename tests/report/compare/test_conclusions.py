@@ -24,6 +24,7 @@ from consensus_bench.report.compare.lead_limits import LeadLimits, brackets, lea
 from consensus_bench.report.compare.opening import TIMELINES
 from consensus_bench.report.compare.recovery import first_to_recover, longer_tails
 from consensus_bench.report.compare.rows import score_rows, throughput_cell
+from consensus_bench.report.compare.scorecard import setup_lines
 from consensus_bench.report.compare.sections import sections
 from consensus_bench.report.compare.terminal import print_conclusions, print_scores
 from consensus_bench.report.load import ComparisonFolder
@@ -280,3 +281,12 @@ def test_the_default_output_fits_a_terminal() -> None:
 def test_every_figure_of_the_report_is_protected_from_overwriting() -> None:
     names = {name for part in sections(load(REFERENCE)) for name in part.figure_names}
     assert {f"figures/{name}.png" for name in (*names, *TIMELINES, "longest_wait")} <= set(FILES)
+
+
+def test_the_first_line_gives_the_value_size_the_load_and_the_election_timeout() -> None:
+    first, second = setup_lines(load(REFERENCE))
+    assert (first.split(":")[0], re.findall(r"\d+", first + second)) == ("Simulated", ["16", "10", "1", "2"])
+
+
+def test_the_crashed_site_is_labelled_by_what_its_trials_time() -> None:
+    assert "interrupted" in {row.key: row.label for row in score_rows(load(REFERENCE))}["failover_crashed_site_ms"]

@@ -110,3 +110,14 @@ def test_a_downtime_that_measures_the_client_timeout_is_not_ranked(tmp_path: Pat
     for name, elect_ms in elections.items():
         assert elect_ms == rows.query(f"protocol == '{name}' and site == 'ALL'")["elect_ms"].median()
         assert f"{elect_ms / 1000:.1f} s" in brief_of(run).conclusions[0]
+
+
+@pytest.mark.slow
+def test_epaxos_serves_new_writes_at_the_crashed_site_before_an_interrupted_one(tmp_path: Path) -> None:
+    given = {"protocols": ["epaxos"], "client_timeout": 500, "runs": 3, "jobs": 1}
+    folders = [
+        consensus_bench.failover(**given, **load, out=tmp_path / name).folder
+        for name, load in (("interrupted", {"clients": 2}), ("new", {"rate": 50}))
+    ]
+    interrupted, new = (float(cells(each)["at the fault's site, median"].removesuffix(" s")) for each in folders)
+    assert 0.5 < new < 1 < interrupted
