@@ -58,6 +58,7 @@ class RecordedScenario(msgspec.Struct, frozen=True):
     conflict_duration: float = 0.0
     sweep_warmup: float = 0.0
     sweep_seeds: int = 1
+    min_distance_km: float = 0.0
     slo: dict[str, float] = {}
     # The settings of ``elections``. A soak also has a ``protocol``.
     protocol: str = ""

@@ -103,7 +103,9 @@ def _wording(run: ComparisonFolder, rows: Frame) -> tuple[str, str]:
     if row["workload"] == "hot_key":
         return _with_hot_key(run, row["conflict_percent"]), _conflicts(row["conflict_percent"])
     if row["workload"] == "best_sites":
-        return f"{_mix(run)}, replicas at best sites", "at the best sites"
+        km = run.recorded.scenario.min_distance_km
+        sites = f"best sites {km:,g} km apart" if km else "replicas at best sites"
+        return f"{_mix(run)}, {sites}", "at the best sites"
     modes = joined(("ReadIndex" if mode == "index" else mode for mode in rows["reads"].fillna("log").unique()), "or")
     if run.recorded.workload.reads:
         return f"{_mix(run)}, by {modes}", "with the fastest read mode"
