@@ -131,7 +131,7 @@ hashicorp: $(STAMP) ## raft-hashicorp against hashicorp/raft (needs Go)
 	$(GENERATE).hashicorp $(ARGS)
 	$(RECORD)
 
-sensitivity: $(STAMP) ## The scorecard under other client settings, in docs/measures.md
+sensitivity: $(STAMP) ## The scorecard under other settings, in docs/measures.md
 	$(GENERATE).sensitivity
 	$(RECORD)
 

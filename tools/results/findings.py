@@ -73,7 +73,7 @@ def _throughput(run: ComparisonFolder, rows: Mapping[str, ScoreRow]) -> str:
     )
     return (
         f"{claim} With {run.recorded.workload.size}-byte values and batching, the estimates are {low} to {high}, "
-        f"within their error of {100 * ESTIMATE_ERROR:g} %. [Large values](docs/throughput.md) favour EPaxos."
+        f"within their error of {100 * ESTIMATE_ERROR:g} %. [4 KB values](docs/measures.md#sensitivity) favour EPaxos."
     )
 
 

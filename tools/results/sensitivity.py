@@ -52,11 +52,10 @@ _VALUES: Final = {
     "failover_other_sites_p95_ms": ("Downtime, p95 (s)", 1000, 1),
 }
 """Rows of the scorecard, each with its heading, divisor and decimals."""
-_HOT_KEY: Final = "hot_key"
 _THROUGHPUT: Final = "throughput"
 _RANKED: Final = {
     "execute": "Few conflicts",
-    _HOT_KEY: "25 % on the hot key",
+    "hot_key": "25 % on the hot key",
     "best_reads": "90 % reads",
     "best_sites": "Best sites",
     _THROUGHPUT: "Throughput",
@@ -108,16 +107,12 @@ def _limits(run: ComparisonFolder) -> LeadLimits:
     return lead_limits(run, leaders) if leaders else LeadLimits(None, None, None, None)
 
 
-def claims(run: ComparisonFolder, most_ops: float = math.inf, *, has_same_load: bool = True) -> tuple[object, ...]:
-    """Return what the conclusions state up to the load ``most_ops``, without the levels, which follow the capacity.
-
-    The row of the hot key is a claim about one load, which determines how many writes to that key overlap.
-    """
-    leaders = {key: names for key, names in winners(run).items() if has_same_load or key != _HOT_KEY}
+def claims(run: ComparisonFolder, most_ops: float = math.inf) -> tuple[object, ...]:
+    """Return the conclusions up to the load ``most_ops``, without the levels, which follow the capacity."""
     limits = _limits(run)
     if limits.mean_ops is not None and limits.mean_ops > most_ops:
         limits = limits._replace(mean_ops=None)
-    return leaders, [level is not None for level in limits], longer_tails(run)
+    return winners(run), [level is not None for level in limits], longer_tails(run)
 
 
 def _stated(run: ComparisonFolder, usual: Mapping[str, tuple[str, ...]]) -> list[str]:
@@ -136,11 +131,7 @@ def render(page: Path, folder: Path) -> bool:
         print(f"{number + 1} of {len(settings)}: {name}", flush=True)
     replace_block(page, "sensitivity", sensitivity_tables(runs))
     most_ops = runs["Default"].load["offered_ops"].max()  # the default run says nothing about higher loads
-    for name, changes in _CHANGES.items():
-        same = "rate" not in changes
-        if claims(runs[name], most_ops, has_same_load=same) != claims(runs["Default"], has_same_load=same):
-            return False
-    return True
+    return all(claims(runs[name], most_ops) == claims(runs["Default"]) for name in _CHANGES)
 
 
 if __name__ == "__main__":
