@@ -209,7 +209,7 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
     clients = list(demand.users)
     candidates, unmeasured = inputs.candidates(matrix, given.candidates, given.avoid, leader, clients, roles, most)
     roles = inputs.with_measured_choices(matrix, roles, clients)
-    objective, per_region = given.objective, given.per_region
+    objective, per_region, min_km = given.objective, given.per_region, given.min_distance_km
     sizes = inputs.voter_counts(given.replicas, len(candidates), per_region, roles)
     today = None if given.today is None else inputs.regions(matrix, "--today", given.today)
     price_list = load_prices(matrix, None if given.prices is None else Path(given.prices))
@@ -218,16 +218,15 @@ def _plan(keywords: Mapping[str, Any], progress: Progress | None, on_ranked: Cal
     check_output(folder, "plan.toml", RAFT_PLAN, *_SYSTEM_PLANS.values(), "plan.json", "plan.html", *images("map"))
 
     matrix = matrix.narrowed([*demand.users, *candidates, *roles.named, *roles.choices, *(today or ())])
-    if close := _too_close(matrix, list(dict.fromkeys(today or ())), given.min_distance_km):
+    if close := _too_close(matrix, list(dict.fromkeys(today or ())), min_km):
         warn_of([f"--today does not meet --min-distance: {close}"])
     loss = None if given.survive == "none" else given.survive
     placement = Placement(matrix, demand, objective, loss, [latency_limit(each) for each in limits])
 
     def search(within: Placement, names: Sequence[str], farthest_ms: float, task: str) -> Search:
         with phase(task) as advance:
-            options: dict[str, Any] = {"roles": roles, "threads": given.jobs or cores(), "advance": advance}
-            options["min_distance_km"] = given.min_distance_km
-            return within.search(candidates, sizes, names, leader, per_region, farthest_ms, **options)
+            options: dict[str, Any] = {"roles": roles, "threads": given.jobs or cores(), "min_distance_km": min_km}
+            return within.search(candidates, sizes, names, leader, per_region, farthest_ms, advance=advance, **options)
 
     everything = search(placement, searched, max_rtt_ms, "ranking the deployments")
     found, requested = everything._of(own), everything._of(protocols)

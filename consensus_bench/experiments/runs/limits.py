@@ -84,8 +84,7 @@ def _warn_of_short_tails(limits: Iterable[Limit], majority_rtt_ms: float) -> Non
     """Warn of limits on a p99 or beyond, if even the slowest client site's RTT to a majority is that of one region."""
     for limit in limits:
         if majority_rtt_ms < _ONE_REGION_MS and samples_needed(limit.measure) >= samples_needed("p99_ms"):
-            cause = "the model has no scheduling pauses"
-            warn_once(f"--limit {limit.measure}: within one region, the simulated value is too low: {cause}")
+            warn_once(f"--limit {limit.measure}: the model has no pauses, so within one region its value is too low")
 
 
 def metrics_of(tables: Iterable[Measurements]) -> dict[str, Metric]:
