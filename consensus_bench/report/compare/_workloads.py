@@ -20,7 +20,7 @@ from consensus_bench.report.load import ComparisonFolder
 _FEW_CONFLICTS_PERCENT: Final = 5
 
 
-class Statistic(NamedTuple):
+class _Statistic(NamedTuple):
     """The "mean" or a percentile by protocol. ``leaders`` is empty in a tie, and None if they cannot be ranked."""
 
     name: str
@@ -37,8 +37,8 @@ class Latency(NamedTuple):
     key: str
     label: str
     phrase: str
-    mean: Statistic
-    tail: Statistic
+    mean: _Statistic
+    tail: _Statistic
 
 
 @remembered
@@ -68,10 +68,10 @@ def _with_hot_key(run: ComparisonFolder, percent: float) -> str:
 
 
 def _own(run: ComparisonFolder, label: str, phrase: str) -> Latency:
-    def statistic(name: str) -> Statistic:
+    def statistic(name: str) -> _Statistic:
         ms = overall(run)[f"{name}_ms"]
         leaders = leading_in_latency(run, ms[overall(run)["mean_ms"].notna()], "execute", f"{name}_ms")
-        return Statistic(name, ms, leaders if is_comparable(run) else None)
+        return _Statistic(name, ms, leaders if is_comparable(run) else None)
 
     return Latency(run.operation_kind or "execute", label, phrase, *_mean_and_tail(run, overall(run), statistic))
 
@@ -82,18 +82,18 @@ def _others(run: ComparisonFolder) -> Iterator[Latency]:
         yield Latency(key, *_wording(run, pooled), *_mean_and_tail(run, pooled, partial(_statistic, run, rows)))
 
 
-def _statistic(run: ComparisonFolder, rows: Frame, name: str) -> Statistic:
+def _statistic(run: ComparisonFolder, rows: Frame, name: str) -> _Statistic:
     by_seed: Frame = rows.pivot(index="seed", columns="protocol", values=f"sites_{name}_ms")
     ms = by_seed.T["ALL"].reindex(run.protocols)
-    return Statistic(name, ms, leading(ms, by_seed.drop("ALL")) if is_comparable(run) and ms.notna().all() else None)
+    return _Statistic(name, ms, leading(ms, by_seed.drop("ALL")) if is_comparable(run) and ms.notna().all() else None)
 
 
 def _mean_and_tail(
-    run: ComparisonFolder, pooled: Frame, statistic: Callable[[str], Statistic]
-) -> tuple[Statistic, Statistic]:
+    run: ComparisonFolder, pooled: Frame, statistic: Callable[[str], _Statistic]
+) -> tuple[_Statistic, _Statistic]:
     """A tail varies too much for a single seed to confirm a lead in it."""
     mean, name = statistic("mean"), tail_for(pooled["count"].min()) if "count" in pooled else ""
-    tail = statistic(name) if name else Statistic("", mean.ms * math.nan, None)
+    tail = statistic(name) if name else _Statistic("", mean.ms * math.nan, None)
     return mean, tail if len(run.recorded.seeds) > 1 else tail._replace(leaders=None)
 
 
