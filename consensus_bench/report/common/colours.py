@@ -46,7 +46,8 @@ class Looks:
     def marks(self, name: str, size: float = 4.5) -> dict[str, Any]:
         """Return Matplotlib's keywords for markers. Those at the back are larger, so that others do not hide them."""
         is_behind = len(self._layers) > 1 and name == self._layers[0]
-        marker = _MARKERS[sum(divmod(self._numbers[name], len(COLOURS))) % len(_MARKERS)]
+        reuses, colour = divmod(self._numbers[name], len(COLOURS))
+        marker = _MARKERS[(colour + reuses) % len(_MARKERS)]  # a colour that is used again gets another marker
         return self._common(name) | {"marker": marker, "ms": size * (1.5 if is_behind else 1)}
 
     def line(self, name: str) -> dict[str, Any]:

@@ -51,7 +51,7 @@ def conclusions(run: ComparisonFolder) -> list[_Conclusion]:
     ranked = without_spared(run)
     first = _availability(ranked) or _latency(ranked) if len(ranked.summary) else []
     limits = [] if has_estimates(run) else limits_of_lead(run)
-    others = sorted([*_throughput(run), *_failover(run)], key=lambda each: not each.winners)
+    others = sorted([*_throughput_verdict(run), *_failover(run)], key=lambda each: not each.winners)
     less_tolerant = weaker(run.recorded.tolerates)
     return [
         each._replace(text=with_tolerance(each.text, [name for name in each.winners if name in less_tolerant]))
@@ -128,15 +128,19 @@ def _sentence(claim: _Claim, rows: Sequence[Latency]) -> str:
 
 
 def _margins(winners: Sequence[str], rows: Sequence[Latency]) -> Iterator[str]:
-    """Yield each row's phrase with its lead. The statistic is named unless it is that of the previous phrase."""
+    """Yield each row's phrase with its lead. The statistic is named unless it is that of the previous phrase.
+
+    The lead is over all other protocols, so there is none if one that does not win keeps up.
+    """
     previous = ""
     for row in rows:
         led = [each for each in (row.mean, row.tail) if {*winners} & {*(each.leaders or ())}]
         name, ms, leaders = min(led, key=lambda each: len(each.leaders or ()))
         lead = 1 - ms[[*winners]].max() / ms.drop(leaders).min()
+        has_margin = lead < 1 and len(leaders or ()) == len(winners)
         by = "" if name == previous else f"{name} by "
-        yield f"{row.phrase} ({by}{100 * lead:.0f} %)" if lead < 1 else row.phrase
-        previous = name if lead < 1 else ""
+        yield f"{row.phrase} ({by}{100 * lead:.0f} %)" if has_margin else row.phrase
+        previous = name if has_margin else ""
 
 
 def sweep_sentences(run: ComparisonFolder, sweep: Literal["conflict", "load"]) -> dict[str, bool]:
@@ -154,7 +158,7 @@ def limits_of_lead(run: ComparisonFolder) -> list[_Conclusion]:
     return [_Conclusion("latency", text) for text, changes in sentences.items() if changes]
 
 
-def _throughput(run: ComparisonFolder) -> Iterator[_Conclusion]:
+def _throughput_verdict(run: ComparisonFolder) -> Iterator[_Conclusion]:
     leaders, verdict = throughput_leaders(run)
     if verdict == "unknown" or not is_comparable(run):
         return

@@ -263,7 +263,8 @@ def _throughput(run: ComparisonFolder) -> Iterator[ScoreRow]:
         yield _estimate(run, "max_throughput_ops", _MAXIMUM, _unsaturated(run, "bottleneck"))
         yield _estimate(run, "max_throughput_batched_ops", _BATCHED, _unsaturated(run, "bottleneck_batched"))
         return
-    (leaders, verdict), searches = throughput_leaders(run) if is_comparable(run) else ([], "unknown"), run.capacity
+    leaders, verdict = throughput_leaders(run) if is_comparable(run) else ([], "unknown")
+    searches = run.capacity
     unsaturated = searches[searches["bottleneck"] == NOT_SATURATED]
     configured = unsaturated[unsaturated["as_configured"] == 1]
     row = _estimate(run, "max_throughput_configured_ops", _MAXIMUM, [*configured["protocol"]])

@@ -17,7 +17,7 @@ from consensus_bench.report.common.page import Section, Table, collapsed, latenc
 from consensus_bench.report.common.settings import settings
 from consensus_bench.report.compare.best import latency_leaders
 from consensus_bench.report.compare.capacity import RESOURCES, throughput_section
-from consensus_bench.report.compare.conclusions import sweep_sentences
+from consensus_bench.report.compare.conclusions import _throughput_verdict, sweep_sentences
 from consensus_bench.report.compare.distributions import contended_median_ms, has_two_kinds_of_key, trial_times
 from consensus_bench.report.compare.latency import _conflict_levels, has_commits, latency_section
 from consensus_bench.report.compare.metrics import metrics_section
@@ -104,7 +104,8 @@ def _elections(run: ComparisonFolder) -> str:
 def _throughput(run: ComparisonFolder) -> Section:
     section = throughput_section(run)
     maxima = [row for row in score_rows(run) if row.topic == "throughput"]
-    sentences = [f"{row.label.strip().capitalize()}: {under_each(row.cells)}." for row in maxima]
+    sentences = [each.text for each in _throughput_verdict(run)]
+    sentences += [f"{row.label.strip().capitalize()}: {under_each(row.cells)}." for row in maxima]
     section.result, section.text = " ".join(sentences), _standing(run, "load")
     return section
 
@@ -118,7 +119,13 @@ def _standing(run: ComparisonFolder, sweep: Literal["conflict", "load"]) -> list
 
 def _outages(run: ComparisonFolder) -> Iterator[tuple[str, str, str]]:
     """Yield the name of each kind of trial, and the protocols' medians and numbers of trials."""
-    names = dict(zip(RECOVERIES, ("on private keys", "at the crashed site", "on the hot key"), strict=True))
+    names = dict(
+        zip(
+            RECOVERIES,
+            ("on private keys", "for an operation that the crash interrupted", "on the hot key"),
+            strict=True,
+        )
+    )
     names |= dict(zip(WAITS, ("on private keys", "on the hot key"), strict=True))
     for row in score_rows(run):
         if row.key in names and len(trials := trial_times(run, row.key)):

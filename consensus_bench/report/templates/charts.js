@@ -140,5 +140,7 @@
   }
   addEventListener("pointerdown", (event) => event.target.closest("svg.chart") || clear());
   addEventListener("keydown", (event) => event.key === "Escape" && clear());
-  addEventListener("hashchange", () => document.querySelector("section:target > details")?.setAttribute("open", ""));
+  const openTarget = () => document.querySelector("section:target > details")?.setAttribute("open", "");
+  addEventListener("hashchange", openTarget);
+  addEventListener("load", openTarget);
 })();
