@@ -271,6 +271,7 @@ def test_the_documented_maximum_for_large_values_is_that_of_the_model() -> None:
     search = replace(capacity.search_of(row[0], 1), variant="unbatched")
     found = Findings(search, lambda run: measure(run)[0]).capacity
     assert int(row[7].replace(",", "")) == pytest.approx(found.ops, rel=0.05)
+    assert int(row[3].replace(",", "")) == pytest.approx(found.ops, rel=ESTIMATE_ERROR), "the bisection"
 
 
 def test_no_served_rate_exceeds_its_estimate_by_more_than_the_stated_error() -> None:

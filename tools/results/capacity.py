@@ -70,6 +70,8 @@ def search_of(case: str, slowdown: float) -> Search:
 def is_sustained(search: Search, rate: float) -> bool:
     """Check independently of the search that mean latency does not grow, in a longer run with another seed."""
     start_s = 1.5 if search.batch_size > 1 else 0.9  # batches take a while to grow
+    if search.setup.workload.size > 1000:  # so does the catch-up traffic of replicas that lag
+        start_s = 3.0
     world = World(
         replace(search.settings(rate), seed=search.seed + 1, warmup_s=0.6, duration_s=start_s + 2.1, drain_s=5.0)
     )

@@ -26,6 +26,8 @@ FULL: Final = 0.98
 """A resource counts as fully used at this utilization."""
 OVERLOADED: Final = 1.03
 """Above this utilization a resource's queue grows, even if client latency does not show it."""
+_CROWDED: Final = 0.9
+"""Above this utilization of a NIC, catch-up traffic competes with new commands."""
 
 
 class Probe(msgspec.Struct, frozen=True):
@@ -64,6 +66,13 @@ class Probe(msgspec.Struct, frozen=True):
         fullest_link = max(max(usage.link, usage.tcp_window) for usage in self.numbers.usage)
         return self.utilization == max(usage.network_card for usage in self.numbers.usage) < fullest_link
 
+    @property
+    def competes_with_catch_up(self) -> bool:
+        """Whether a nearly full NIC also serves replicas that fall behind. Their share takes seconds to settle, and
+        is not proportional to the load."""
+        is_crowded = max(usage.network_card for usage in self.numbers.usage) > _CROWDED
+        return is_crowded and any(lag.grows for lag in self.numbers.lags)
+
     def speedup_if(self, message_factor: float) -> float:
         """Return by what factor the capacity would change if messages cost ``message_factor`` times as much CPU."""
         usage = [replace(u, cpu=u.cpu + (message_factor - 1) * u.message_cpu) for u in self.numbers.usage]
@@ -76,9 +85,10 @@ class Probe(msgspec.Struct, frozen=True):
 
     @property
     def inconclusive(self) -> bool:
-        """Whether ``saturated`` may be due to noise: the backlog grows only slightly, and no resource is full."""
+        """Whether a longer run may change ``saturated``: the backlog grows slightly although no resource is full, or
+        catch-up traffic has not settled."""
         slightly = self.served_ops > (1 - TRANSIENT) * self.offered_ops
-        return self.saturated and slightly and self.utilization < FULL
+        return slightly and (self.competes_with_catch_up or (self.saturated and self.utilization < FULL))
 
     @property
     def cpu_us_per_op(self) -> list[float]:

@@ -46,8 +46,8 @@ class Capacity(msgspec.Struct, frozen=True):
 
 
 def predicted(probe: Probe) -> float:
-    """Predict the maximum by the utilization law. If the probe's backlog grows, return its achieved throughput."""
-    if probe.numbers.backlog.grows or not probe.served_ops:
+    """Predict the maximum by the utilization law. Where that does not apply, return the achieved throughput."""
+    if probe.numbers.backlog.grows or probe.competes_with_catch_up or not probe.served_ops:
         return probe.served_ops
     return probe.served_ops / (probe.utilization or 0.25)
 

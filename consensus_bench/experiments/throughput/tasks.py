@@ -356,7 +356,14 @@ class Findings:
             if guess < window_ops and full.served_ops > MIN_SERVED_SHARE * full.offered_ops and not full.sheds_replicas:
                 return self._extrapolated(guess, full)
             guess = min(guess, window_ops)
-        return find_capacity(self._slowed_probe, guess, MAX_RATE, ESTIMATE_RESOLUTION)
+        return self._after_catch_up(find_capacity(self._slowed_probe, guess, MAX_RATE, ESTIMATE_RESOLUTION))
+
+    def _after_catch_up(self, found: Capacity) -> Capacity:
+        """Lower ``found`` to what is served at full scale, where catch-up traffic takes more of a full NIC."""
+        if not found.ops or not any(probe.competes_with_catch_up and probe.slowdown > 1 for probe in self.probes):
+            return found
+        probe = self._probe(found.ops)
+        return replace(found, ops=min(found.ops, probe.served_ops)) if probe.saturated else found
 
     def _extrapolated(self, ops: float, full: Probe) -> Capacity:
         """Return the capacity ``ops`` with full batches, and raise ``batch_ms`` if only that fills them.
@@ -423,8 +430,7 @@ class Findings:
         return replace(settings, warmup_s=warmup_s, duration_s=round(warmup_s + measured_s, 6))
 
     def _confirmed(self, run: Run, slowdown: float = 1.0) -> Probe:
-        """Execute ``run``. If it has no faults and its backlog grows only slightly, repeat it for longer to tell
-        saturation from noise."""
+        """Execute ``run``. If it has no faults and is inconclusive, repeat it for longer."""
         probe, settings = self._execute(run, slowdown), run.settings
         if not probe.inconclusive or settings.faults:
             return probe

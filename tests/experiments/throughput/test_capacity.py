@@ -15,12 +15,13 @@ from consensus_bench.experiments.comparison.scorecard import flip_factor
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.backlog import Backlog, backlog
+from consensus_bench.experiments.metrics.lag import Lag
 from consensus_bench.experiments.metrics.latency import Latencies, Window
 from consensus_bench.experiments.runs.measure import Numbers, measure
 from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput import tasks as searching
 from consensus_bench.experiments.throughput.run import make_throughput, searches
-from consensus_bench.experiments.throughput.search import ProbeAt, find_capacity, within_slo
+from consensus_bench.experiments.throughput.search import ProbeAt, find_capacity, predicted, within_slo
 from consensus_bench.experiments.throughput.tasks import COMPARE_LOADS, Findings, Search, scorecard_searches
 from consensus_bench.simulation.operations import COLUMNS
 from consensus_bench.simulation.world import Usage
@@ -48,6 +49,13 @@ def test_the_search_converges_from_a_bad_guess(capacity: float, error: float, ki
     found = find_capacity(model(capacity, kind), capacity * np.exp(error), 1e7)
     assert found.ops == pytest.approx(capacity, rel=0.01)
     assert found.resource == ("window" if kind == "window" else "CPU")
+
+
+@pytest.mark.parametrize(("lags", "expected"), [(False, 1000 / 0.95), (True, 1000)])
+def test_a_full_nic_is_not_extrapolated_while_replicas_catch_up(lags: bool, expected: float) -> None:
+    usage = [Usage(0.1, 0.95, 0, 1, 1, 1, 1)]
+    probe = Probe(1, replace(model(2000)(1000).numbers, usage=usage, lags=[Lag(100, lags)]))
+    assert (predicted(probe), probe.inconclusive) == (pytest.approx(expected), lags)
 
 
 def test_a_system_that_never_saturates_gets_a_lower_bound() -> None:
