@@ -25,7 +25,8 @@ from consensus_bench.experiments.config.run_list import two_digits
 from consensus_bench.experiments.metrics.latency import NS_PER_S, Metric, column, latencies_ns
 from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.runs.probes import slowed
-from consensus_bench.experiments.throughput.run import make_throughput, searches
+from consensus_bench.experiments.throughput.run import searches
+from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.experiments.throughput.tasks import BATCH_SIZE, BATCHED_WINDOW, Findings, Search
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.world import World
