@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
+from importlib import import_module
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeAlias, get_args
 
@@ -220,14 +221,17 @@ class _Comparison:
     def _tasks_of(self, stage: Purpose) -> list[Run | Search]:
         """Return the tasks of a stage, longest first, so that its last one does not keep the rows waiting."""
         runs = [run for run in self._all_runs() if run.purpose == stage]
-        found = tasks(runs, self._estimates() if stage == "load" else [])
-        return sorted(found, key=lambda task: -task.weight)
+        searches = self._estimates() if stage == "load" else []
+        searches.sort(key=lambda search: search.variant)  # two variants may share probes, so they must not run at once
+        return sorted(tasks(runs, searches), key=lambda task: -task.weight)
 
     def _estimates(self) -> list[Search]:
         return [replace(each, before_sweep=bool(each.loads), urgent=True) for each in self._searches]
 
     def _on_progress(self, finished: int, planned: int, share: float) -> None:
         self._progress(finished, max(planned, len(self._all_tasks())), share * self._batch_share)
+        if finished and "main" in self._awaited and self._listeners:
+            _import_for_rows()
         awaited_before = len(self._awaited)
         while self._awaited and all(map(self._parts.holds, self._tasks_of(self._awaited[0]))):
             del self._awaited[0]
@@ -300,6 +304,12 @@ class _Comparison:
             more = manifest_of(other_setup, other_runs, results, command_line)
             manifest |= {name: manifest[name] + more[name] for name in ("violations", "undecided")}
         return manifest
+
+
+def _import_for_rows() -> None:
+    """Import while the workers simulate, so that the first rows do not wait for it."""
+    for name in ("pandas", "pyarrow.parquet", "scipy.special"):
+        import_module(name)
 
 
 def _seeds_needed(scenario: Scenario, runs: list[Run], parts: Checkpoints[Result]) -> int:
