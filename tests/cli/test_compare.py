@@ -74,7 +74,8 @@ def test_every_flag_reaches_the_scenario() -> None:
         "--load-rates 1,2.5 --load-duration 6 --conflict-levels off --conflict-duration 8 --sweep-warmup 0.25 "
         "--sweep-runs 2 --set raft.pre_vote=true --set x.rules=sosp13 --set workload.think_ms=3 --jobs 4 "
         "--out somewhere --fault crash:leader@3+1 --nemesis safe --table-unit us --process mine.py:probe "
-        "--limit p99_ms=9 --route leader --method 1 --witnesses a --learners c --preferred-leaders b"
+        "--limit p99_ms=9 --route leader --method 1 --witnesses a --learners c --preferred-leaders b "
+        "--min-distance 500"
     )
     found = scenario_of(*args.split())
     workload = {
@@ -96,7 +97,7 @@ def test_every_flag_reaches_the_scenario() -> None:
             "sweep_warmup": 0.25, "sweep_seeds": 2, "route": "leader", "method": 1, "jobs": 4, "out": "somewhere",
             "faults": ["crash:leader@3+1"], "nemesis": {"kinds": []}, "table": {"unit": "us"},
             "processes": ["mine.py:probe"], "limits": ["p99_ms=9"],
-            "witnesses": ["a"], "learners": ["c"], "preferred_leaders": ["b"],
+            "witnesses": ["a"], "learners": ["c"], "preferred_leaders": ["b"], "min_distance_km": 500,
             "options": {"raft": {"pre_vote": "true"}, "x": {"rules": "sosp13"}},
         }
     )  # fmt: skip
