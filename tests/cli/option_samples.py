@@ -67,6 +67,7 @@ TABLE: dict[str, list[Sample]] = {
     "--table-zero": [None, "missing"],
     "--table-decimal": [None, "point"],
     "--table-delimiter": [None, "comma"],
+    "--table-rules": [None, "0.5.0"],
     "--table-sheet": [None],  # CSV has no sheets; the "topology" mode tests this flag with JSON
     "--table-where": [None],  # the sample table has each pair once
 }
