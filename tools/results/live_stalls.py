@@ -12,7 +12,7 @@ from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.simulation.faults.parsing import parse_fault
 from tools.results.pages import table
 
-TIMEOUTS_MS: Final = (1000,)
+TIMEOUTS_MS: Final = (500, 1000)
 _STALLS: Final = (0.7, 1.0, 1.3, 1.6, 2.2)
 """In election timeouts."""
 _AT_S: Final = 0.5
