@@ -71,8 +71,9 @@ class Health(State):
     """A replica's part in health checks, and the verdicts of its own."""
 
     __slots__ = (
-        "_slow_disk_rounds", "beats", "better", "cluster", "comparable", "fruitless", "ignored", "judged", "last_late",
-        "late", "me", "message_gap_ns", "peer_receive_ns", "received", "round_beats", "round_ns", "round_trips",
+        "_slow_disk_rounds", "_weight", "beats", "better", "cluster", "comparable", "fruitless", "ignored", "judged",
+        "last_late", "late", "me", "message_gap_ns", "peer_receive_ns", "received", "round_beats", "round_ns",
+        "round_trips",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("cluster", "me", "round_beats")
 
@@ -101,6 +102,8 @@ class Health(State):
         while this shows that no peer is clearly faster."""
         self._slow_disk_rounds = 0
         """The consecutive rounds at whose end this replica's own disk was slow."""
+        self._weight = 1
+        """The rounds for which this one counts against this replica. It exceeds 1 only after missed heartbeats."""
         self.judged = 0
         """Bit mask of the peers whose report has been judged in this round. Delayed reports can arrive together."""
         self.better: dict[int, int] = {}
@@ -151,7 +154,7 @@ class Health(State):
 
     def _end_round(self, ctx: Context) -> None:
         """Count the last round's probe of this replica's own disk."""
-        self._slow_disk_rounds = self._slow_disk_rounds + 1 if self._is_disk_slow(ctx) else 0
+        self._slow_disk_rounds = self._slow_disk_rounds + self._weight if self._is_disk_slow(ctx) else 0
 
     def begin_round(self, ctx: Context, load: Load) -> None:
         """Measure the round trips again."""
@@ -217,8 +220,8 @@ class Health(State):
             self.peer_receive_ns = report.receive_ns
         self.judged |= 1 << peer
         is_comparable = self._is_comparable(self.slower_for(peer, report, self.report(ctx, load)))
-        _count(self.comparable, peer, is_comparable)
-        _count(self.better, peer, is_comparable and is_gain)
+        _count(self.comparable, peer, is_comparable, 1)
+        _count(self.better, peer, is_comparable and is_gain, self._weight)
 
     def rounds_to_give_way(self, ctx: Context, load: Load) -> int:
         """Return the consecutive rounds in which a peer must be better. Unless this replica's CPU is slow, or its disk
@@ -241,12 +244,13 @@ class Health(State):
 class LeaderHealth(Health):
     """The health rule of Raft and Multi-Paxos."""
 
-    __slots__ = ("checked", "end", "faster_cpus", "idle_beats", "is_measured", "rounds", "samples")
+    __slots__ = ("_beat_ns", "checked", "end", "faster_cpus", "idle_beats", "is_measured", "rounds", "samples")
 
     def __init__(self, me: int, cluster: Cluster, timeout_beats: int, heartbeat_ns: int) -> None:
         super().__init__(me, cluster, timeout_beats, heartbeat_ns)
         self.is_measured = False
         """Whether this replica leads, and its driver measures the load."""
+        self._beat_ns = 0
         self.checked: list[int] = []
         """The peers in this round, the most desirable leader first."""
         self.end = self.idle_beats = 0
@@ -262,9 +266,21 @@ class LeaderHealth(Health):
     def begin(self, ctx: Context) -> None:
         """Start afresh after an election."""
         self.is_measured = ctx.load() is not None
+        self._beat_ns = ctx.clock_ns if self.is_measured else 0
         self.checked, self.samples, self.faster_cpus = [], {}, 0
         self.late = self.last_late = self._slow_disk_rounds = 0
         self.forget_except(())
+
+    def _time_heartbeat(self, ctx: Context, heartbeat_ns: int) -> None:
+        """Count the time for which a sync has blocked this leader, whose commands look punctual when it resumes.
+
+        One delay counts for at most an election timeout, so that a single stall or clock step deposes no leader.
+        """
+        delay_ns = max(0, ctx.clock_ns - self._beat_ns - heartbeat_ns)
+        self._beat_ns = ctx.clock_ns
+        self.record(ctx, self.me, delay_ns)
+        self.beats += delay_ns // heartbeat_ns
+        self._weight = min(1 + delay_ns // self.round_trips.patience_ns, _ROUNDS_PER_TIMEOUT)
 
     def time_commands(self, ctx: Context, end: int, acknowledged: Sequence[int]) -> None:
         """Note the replicas that are late, given the log position that each has acknowledged and the last one sent."""
@@ -382,9 +398,9 @@ def _is_slower_cpu(receive_ns: int, other_ns: int) -> bool:
     return receive_ns > _SLOWER_CPU * other_ns
 
 
-def _count(rounds: dict[int, int], peer: int, holds: bool) -> None:
+def _count(rounds: dict[int, int], peer: int, holds: bool, weight: int) -> None:
     """Extend or end the run of ``peer`` in ``rounds``."""
     if holds:
-        rounds[peer] = rounds.get(peer, 0) + 1
+        rounds[peer] = rounds.get(peer, 0) + weight
     else:
         rounds.pop(peer, None)

@@ -1,7 +1,7 @@
 """The options that make Raft react to a stalled disk as etcd does."""
 
 import pytest
-from health_runs import A, Run
+from health_runs import A, B, C, Run
 
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import run_trial, trials
@@ -110,3 +110,25 @@ def test_the_share_of_stalls_that_depose_the_leader(stall_s, low, high):
     """The earlier of two timeouts, each from 450 to 950 ms, must expire during the stall."""
     changed = [impact(trial).leader_changes > 0 for trial in planned([f"stalling-disk:leader@0.3+{stall_s}"], 30, 2.5)]
     assert low <= sum(changed) / 30 <= high
+
+
+BLOCKED = {"sync_blocks_leader": True, "election_timeout_ms": [1000, 2000]}
+
+
+@pytest.mark.parametrize("fsync_ms", [105, 125, 250, 450, 658, 900])
+def test_a_leader_that_every_fsync_blocks_gives_way(fsync_ms):
+    run = Run("raft", f"slow-fsync:{A}@0.5,factor=1,delay={fsync_ms}ms", options=BLOCKED, duration=6.5, rate=5)
+    assert run.leaders == [A, B] and run.worst_ms(B, C, since=5.6) < 200
+
+
+def test_fsyncs_that_outlast_the_leaders_own_timeout_depose_it_within_six_of_them():
+    patient = {"replica_timeouts_ms": [1000, 2000, 3000, 4000, 3000, 4000]}
+    run = Run("raft", f"slow-fsync:{A}@0.5,factor=1,delay=1500ms", options=BLOCKED | patient, duration=10.5, rate=3)
+    assert run.leaders == [A, B] and run.worst_ms(B, C, since=9.5) < 200
+
+
+@pytest.mark.parametrize(
+    "fault", [f"stalling-disk:{A}@0.5+0.9", f"clock-skew:{A}@1,offset=30s", "slow-fsync:all@0.5,factor=1,delay=450ms"]
+)
+def test_one_stall_a_clock_step_and_equally_slow_disks_depose_no_blocked_leader(fault):
+    assert Run("raft", fault, options=BLOCKED, duration=6.5, rate=5).leaders == [A]
