@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
 import msgspec
@@ -48,6 +48,16 @@ class _Impairments(Protocol):
     def extra_delay_ns(self) -> int: ...
 
 
+def _client_delays(
+    delays: Sequence[Sequence[int]], replicas: Sequence[int], clients: Sequence[int]
+) -> tuple[ClientDelays, ...]:
+    """Return the one-way delays between each client site and the replicas. Both are indices into ``delays``."""
+    return tuple(
+        ClientDelays(tuple(delays[site][r] for r in replicas), tuple(delays[r][site] for r in replicas))
+        for site in clients
+    )
+
+
 Spread: TypeAlias = tuple[float, float, float, float]
 """The measured RTT distribution of an ordered pair in ms: (floor, mean above the floor, standard deviation, cap)."""
 
@@ -75,14 +85,6 @@ class Geography(msgspec.Struct, frozen=True):
     def replica_delays(self) -> tuple[tuple[int, ...], ...]:
         """Return the one-way delays between replicas, by replica number."""
         return tuple(tuple(self.one_way_ns[a][b] for b in self.replicas) for a in self.replicas)
-
-    def _client_delays(self) -> tuple[ClientDelays, ...]:
-        """Return the one-way delays between each client site and the replicas."""
-        delays = self.one_way_ns
-        return tuple(
-            ClientDelays(tuple(delays[site][r] for r in self.replicas), tuple(delays[r][site] for r in self.replicas))
-            for site in self.clients
-        )
 
     def tolerated(self) -> int:
         """Return how many replicas may stop, whichever they are, and still leave a majority that can serve clients."""

@@ -16,7 +16,7 @@ from consensus_bench.simulation.durable_verifier import DurableVerifier
 from consensus_bench.simulation.faults import Fault, Nemesis
 from consensus_bench.simulation.groups.layout import Layout
 from consensus_bench.simulation.groups.state import Groups
-from consensus_bench.simulation.network import NO_JITTER, Geography, Jitter
+from consensus_bench.simulation.network import NO_JITTER, Geography, Jitter, _client_delays
 from consensus_bench.simulation.operations import Operations
 from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.transfers import Transfers
@@ -122,7 +122,8 @@ class WorldState(ABC):
         self.follows_leader = settings.route == "leader" and self.protocol.has_leader and not counts_replies
         """Whether clients send their requests to the leader."""
         self.options = make_options(self.protocol, settings.options, size)
-        write_ns, clients = ns(settings.profile.fsync_ms), geography._client_delays() if counts_replies else ()
+        write_ns, sites = ns(settings.profile.fsync_ms), geography.clients if counts_replies else ()
+        clients = _client_delays(geography.one_way_ns, geography.replicas, sites)
         self.cluster = Cluster(size, geography.replica_delays(), settings.first_leader, write_ns, clients)
         self.transfers = Transfers(self.env, ns(self.options.retry_ms), settings.workload.size)
         self.keeps_disks = settings.crashable or settings.has_faults

@@ -16,6 +16,7 @@ from worlds import MS
 
 from consensus_bench.contract import Cluster
 from consensus_bench.contract.registry import make_options
+from consensus_bench.experiments.config._client_forms import cluster_at
 from consensus_bench.simulation.network import NO_JITTER, Geography
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
@@ -57,7 +58,7 @@ def test_every_latency_equals_the_closed_form(size: int, options: dict[str, Any]
 def test_no_fast_quorum_has_a_lower_mean_than_the_chosen_one(size: int) -> None:
     for seed in range(size):
         where = asymmetric(size, seed)
-        cluster = Cluster(size, where.replica_delays(), seed, clients=where._client_delays())
+        cluster = cluster_at(where.one_way_ns, where.replicas, where.clients, seed)
         quorums = [quorum for quorum in combinations(range(size), size // 2 + 1) if seed in quorum]
         totals = [sum(closed_forms_ms(cluster, fast_quorum=quorum)) for quorum in quorums]
         assert sum(closed_forms_ms(cluster)) == min(totals)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from consensus_bench.contract import ClientDelays, Cluster, Options, Replica
+from consensus_bench.contract import Cluster, Options, Replica
 from consensus_bench.contract.replica import NS_PER_MS
-from consensus_bench.simulation.network import Geography
+from consensus_bench.simulation.network import Geography, _client_delays
 from consensus_bench.topology.closed_forms import Delays
 
 
@@ -19,11 +19,7 @@ def owns_formula(protocol: type[Replica], name: str) -> bool:
 def cluster_at(delays: Delays, replicas: Sequence[int], clients: Sequence[int], leader: int | None) -> Cluster:
     """Describe a placement. ``leader`` is a replica number, and the other sites are indices into ``delays``."""
     between = tuple(tuple(0 if a == b else delays[a][b] for b in replicas) for a in replicas)
-    sites = tuple(
-        ClientDelays(tuple(delays[site][r] for r in replicas), tuple(delays[r][site] for r in replicas))
-        for site in clients
-    )
-    return Cluster(len(replicas), between, leader, clients=sites)
+    return Cluster(len(replicas), between, leader, clients=_client_delays(delays, replicas, clients))
 
 
 def latencies_ms(protocol: type[Replica], options: Options, cluster: Cluster) -> Iterator[float | None]:
