@@ -128,6 +128,7 @@ class SimulatorContext(Context):
         "_reserved",
         "_response_links",
         "_results",
+        "_resumed_ns",
         "_send_ns",
         "_sent",
         "_sent_bytes",
@@ -223,6 +224,7 @@ class SimulatorContext(Context):
         """Reset the volatile state for a start or restart."""
         self._now = self._cpu_free = self._nic_free = self._durable = at_ns
         self.blocked_ns = 0  # until when block_on_sync holds back messages and timers
+        self._resumed_ns = 0  # when the previous block ended; the timers that are due then run even if another begins
         self._frozen_ns = 0  # from when the timers stand still
         self._drained = at_ns  # the later of _disk_free and _reserved
         self._disk_free = at_ns  # when all disk transfers are done
@@ -478,7 +480,7 @@ class SimulatorContext(Context):
 
     def block_on_sync(self, least_ns: int) -> None:
         if self._durable - self._cpu_free > least_ns and self.blocked_ns <= self._now:
-            self._frozen_ns = self._cpu_free + least_ns
+            self._resumed_ns, self._frozen_ns = self.blocked_ns, self._cpu_free + least_ns
             self.blocked_ns = self._disk.long_sync_end(self._cpu_free, least_ns)
 
     def postpone(self, name: Any) -> None:

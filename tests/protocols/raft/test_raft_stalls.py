@@ -121,6 +121,13 @@ def test_a_leader_that_every_fsync_blocks_gives_way(fsync_ms):
     assert run.leaders == [A, B] and run.worst_ms(B, C, since=5.6) < 200
 
 
+@pytest.mark.parametrize("fsync_ms", [150, 333, 610])
+def test_timers_run_although_a_message_blocks_the_leader_again_as_each_fsync_ends(fsync_ms):
+    options = BLOCKED | {"thrifty": True, "broadcast_commit": True}  # its own acknowledgement completes the quorum
+    run = Run("raft", f"slow-fsync:{A}@0.5,factor=1,delay={fsync_ms}ms", options=options, duration=5.5, rate=15)
+    assert run.leaders == [A, B]
+
+
 def test_fsyncs_that_outlast_the_leaders_own_timeout_depose_it_within_six_of_them():
     patient = {"replica_timeouts_ms": [1000, 2000, 3000, 4000, 3000, 4000]}
     run = Run("raft", f"slow-fsync:{A}@0.5,factor=1,delay=1500ms", options=BLOCKED | patient, duration=10.5, rate=3)
