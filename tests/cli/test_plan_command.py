@@ -395,6 +395,13 @@ def test_a_size_that_cannot_meet_a_limit_is_named(tmp_path):
     assert "No deployment of 5 replicas" in " ".join(plan(tmp_path, *args).split())
 
 
+@pytest.mark.parametrize(("limit_ms", "verdict"), [(50, "misses a limit by 10 ms"), (60, "meets the limits")])
+def test_the_advice_judges_raft_by_the_limits_although_epaxos_is_faster(tmp_path, limit_ms, verdict):
+    table = write_table(tmp_path, dict.fromkeys(combinations("abc", 2), 30))
+    text = plan(tmp_path, "--topology", table, "--users", "a,b", "--limit", f"p50_ms={limit_ms}")
+    assert verdict in " ".join(text.split())
+
+
 def test_the_ranking_is_printed_before_any_simulation(tmp_path, monkeypatch):
     def interrupt(*_):
         raise KeyboardInterrupt

@@ -106,6 +106,8 @@ def _advice(plan: Plan, best: Deployment) -> str:
         advice += f"; this misses a limit by {_ms(best.over_limit_ms)}"
     elif best == plan.rows[0] and {each.verdict for each in plan.limits} == {"passed"}:
         advice += "; this meets the limits"
+    elif best != plan.rows[0] and plan.limits:  # only the first row is simulated against them
+        advice += "; its network latency meets the limits"
     return advice + "."
 
 
