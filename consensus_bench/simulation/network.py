@@ -48,14 +48,9 @@ class _Impairments(Protocol):
     def extra_delay_ns(self) -> int: ...
 
 
-def _client_delays(
-    delays: Sequence[Sequence[int]], replicas: Sequence[int], clients: Sequence[int]
-) -> tuple[ClientDelays, ...]:
-    """Return the one-way delays between each client site and the replicas. Both are indices into ``delays``."""
-    return tuple(
-        ClientDelays(tuple(delays[site][r] for r in replicas), tuple(delays[r][site] for r in replicas))
-        for site in clients
-    )
+def _client_delays(delays: Sequence[Sequence[int]], replicas: Sequence[int], site: int) -> ClientDelays:
+    """Return the one-way delays between a client site and the replicas. Both are indices into ``delays``."""
+    return ClientDelays(tuple(delays[site][r] for r in replicas), tuple(delays[r][site] for r in replicas))
 
 
 Spread: TypeAlias = tuple[float, float, float, float]

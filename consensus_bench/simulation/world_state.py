@@ -123,7 +123,7 @@ class WorldState(ABC):
         """Whether clients send their requests to the leader."""
         self.options = make_options(self.protocol, settings.options, size)
         write_ns, sites = ns(settings.profile.fsync_ms), geography.clients if counts_replies else ()
-        clients = _client_delays(geography.one_way_ns, geography.replicas, sites)
+        clients = tuple(_client_delays(geography.one_way_ns, geography.replicas, site) for site in sites)
         self.cluster = Cluster(size, geography.replica_delays(), settings.first_leader, write_ns, clients)
         self.transfers = Transfers(self.env, ns(self.options.retry_ms), settings.workload.size)
         self.keeps_disks = settings.crashable or settings.has_faults
