@@ -272,10 +272,8 @@ class LeaderHealth(Health):
         self.forget_except(())
 
     def _time_heartbeat(self, ctx: Context, heartbeat_ns: int) -> None:
-        """Count the time for which a sync has blocked this leader, whose commands look punctual when it resumes.
-
-        One delay counts for at most an election timeout, so that a single stall or clock step deposes no leader.
-        """
+        """Count the time for which a sync has blocked this leader, whose commands look punctual when it resumes. One
+        delay counts for at most an election timeout, so that a single stall or clock step deposes no leader."""
         delay_ns = max(0, ctx.clock_ns - self._beat_ns - heartbeat_ns)
         self._beat_ns = ctx.clock_ns
         self.record(ctx, self.me, delay_ns)

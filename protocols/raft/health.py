@@ -33,8 +33,6 @@ class HealthRule(Leadership):
         successors: list[int] = []
         if raft._gives_way():
             successors = [server for server in raft.roles.successors if raft.membership.will_be_member(server)]
-            if raft.options.sync_blocks_leader:
-                raft.health._time_heartbeat(ctx, raft.heartbeat_ns)
             raft.health.time_commands(ctx, raft.log.last_index, raft.match_index)
             raft.health.late |= self.silent()
         raft.health.check_peers(ctx, successors, list(raft.succession.healthy))

@@ -205,6 +205,8 @@ class Raft(ExtendedRaft):
         super()._send_heartbeats(ctx)
         if self.blocks_leader:
             ctx.block_on_sync(self.heartbeat_ns)
+            if self.health.is_measured and self._gives_way():
+                self.health._time_heartbeat(ctx, self.heartbeat_ns)
 
     def _send_append(self, ctx: Context, to: int, message: AppendEntries) -> None:
         """With ``write_before_send``, only heartbeats bypass the disk. They refer to an acknowledged entry, so they may
