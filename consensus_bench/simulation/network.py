@@ -13,6 +13,7 @@ from consensus_bench.contract import ClientDelays, ConfigError
 from consensus_bench.simulation.clock import Clock
 from consensus_bench.simulation.events import Delivery, Incarnation
 from consensus_bench.simulation.randomness import stream
+from consensus_bench.topology import closed_forms
 
 if TYPE_CHECKING:
     import numpy as np
@@ -48,7 +49,7 @@ class _Impairments(Protocol):
     def extra_delay_ns(self) -> int: ...
 
 
-def _client_delays(delays: Sequence[Sequence[int]], replicas: Sequence[int], site: int) -> ClientDelays:
+def _client_delays(delays: closed_forms.Delays, replicas: Sequence[int], site: int) -> ClientDelays:
     """Return the one-way delays between a client site and the replicas. Both are indices into ``delays``."""
     return ClientDelays(tuple(delays[site][r] for r in replicas), tuple(delays[r][site] for r in replicas))
 
