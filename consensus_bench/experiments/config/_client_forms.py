@@ -19,8 +19,7 @@ def owns_formula(protocol: type[Replica], name: str) -> bool:
 def cluster_at(delays: Delays, replicas: Sequence[int], clients: Sequence[int], leader: int | None) -> Cluster:
     """Describe a placement. ``leader`` is a replica number, and the other sites are indices into ``delays``."""
     between = tuple(tuple(0 if a == b else delays[a][b] for b in replicas) for a in replicas)
-    sites = tuple(_client_delays(delays, replicas, site) for site in clients)
-    return Cluster(len(replicas), between, leader, clients=sites)
+    return Cluster(len(replicas), between, leader, clients=tuple(_client_delays(delays, replicas, c) for c in clients))
 
 
 def latencies_ms(protocol: type[Replica], options: Options, cluster: Cluster) -> Iterator[float | None]:
