@@ -12,7 +12,7 @@ from typing import Any, ClassVar
 from consensus_bench.contract import Ballot, Cluster, Command, Context, Message, QuorumSizes, Snapshot, TimerName
 from consensus_bench.contract.state import slots
 from consensus_bench.protocols.common.health import Measure, Report
-from consensus_bench.protocols.common.peers import PeerRanking, Probe, ProbeReply
+from consensus_bench.protocols.common.peers import MAX_PENALTY_NS, PeerRanking, Probe, ProbeReply
 from consensus_bench.protocols.common.quorums import fast_quorum, majority
 from consensus_bench.protocols.common.round_trips import Ping, Pong
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, union
@@ -121,7 +121,9 @@ class EPaxos(EPaxosCore):
     def _nearest(self) -> Sequence[int]:
         if not self.options.thrifty:
             return sorted(super()._nearest(), key=lambda r: (self.suspected | self.delegation.laggards) >> r & 1)
-        return [self.me, *sorted(self.peers.ranked(), key=lambda r: self.suspected >> r & 1)]
+        # A suspected peer that only stands aside still votes, so it must not rank below one that does not reply.
+        is_avoided = {r: self.suspected >> r & 1 or self.peers.penalty_ns[r] == MAX_PENALTY_NS for r in self.others}
+        return [self.me, *sorted(self.peers.ranked(), key=lambda r: is_avoided[r])]
 
     def _update_timing(self) -> None:
         """Recompute the timing of the extensions after the set of nearest live replicas has changed."""

@@ -193,3 +193,11 @@ def test_one_way_cuts_catch_a_replica_that_delegates_over_a_broken_link(monkeypa
     monkeypatch.setattr(Delegation, "_candidates", lambda _self, epaxos, _ctx: list(epaxos.others))
     monkeypatch.setattr(Delegation, "_take_back", lambda *_: None)
     assert run_scenario(scenario).property == "liveness"
+
+
+@pytest.mark.slow
+def test_a_thrifty_replica_whose_reachable_peers_all_stand_aside_still_asks_them_first(monkeypatch) -> None:
+    scenario = draw_liveness("epaxos", 1607)
+    assert scenario.options["epaxos"]["thrifty"] and run_scenario(scenario).property == ""
+    monkeypatch.setattr("consensus_bench.protocols.epaxos.epaxos.MAX_PENALTY_NS", -1)  # no peer counts as silent
+    assert run_scenario(scenario).property == "healthy sites"
