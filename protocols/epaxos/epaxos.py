@@ -122,8 +122,8 @@ class EPaxos(EPaxosCore):
         if not self.options.thrifty:
             return sorted(super()._nearest(), key=lambda r: (self.suspected | self.delegation.laggards) >> r & 1)
         # A suspected peer that only stands aside still votes, so it must not rank below one that does not reply.
-        is_avoided = {r: self.suspected >> r & 1 or self.peers.penalty_ns[r] == MAX_PENALTY_NS for r in self.others}
-        return [self.me, *sorted(self.peers.ranked(), key=lambda r: is_avoided[r])]
+        doubts = {r: (self.suspected >> r & 1) + (self.peers.penalty_ns[r] == MAX_PENALTY_NS) for r in self.others}
+        return [self.me, *sorted(self.peers.ranked(), key=lambda r: doubts[r])]
 
     def _update_timing(self) -> None:
         """Recompute the timing of the extensions after the set of nearest live replicas has changed."""

@@ -1,9 +1,10 @@
-"""A thrifty EPaxos leader changes its quorum while instances are in flight."""
+"""A thrifty EPaxos leader chooses its quorum, and changes it while instances are in flight."""
 
 from collections import Counter
 
 import pytest
 from epaxos_cluster import MS, EPaxosCluster, complete, put, run_until, submit
+from health_runs import FIVE, A, B, D, E, Run
 from loaded_runs import large
 from msgspec.structs import replace
 
@@ -276,3 +277,9 @@ def test_a_fault_during_the_accept_phase_after_a_quorum_change(shape, fault):
 def test_a_fault_at_any_step_after_a_quorum_change(shape, path, fault):
     for step in range(len(traffic(in_flight(shape, path)[0])) + 1):
         cross(shape, path, fault, step)
+
+
+def test_a_very_slow_peer_is_asked_before_a_nearer_one_that_has_crashed():
+    faults = [f"crash:{B},{D}@0.5,clients=true", f"slow-link:{A}|{E}@0.5,delay=1100ms"]
+    run = Run("epaxos", *faults, sites=FIVE, options={"thrifty": True}, duration=7, rate=5, conflict=0)
+    assert run.worst_ms(A, since=4) < 2400  # one round trip over the slow link, and no retransmission
