@@ -11,11 +11,13 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from consensus_bench.checking.soak.campaign import Soak, run_soak
+from consensus_bench.checking.soak.campaign import DEFAULT_RUNS, Soak, run_soak
 from consensus_bench.experiments.runs.tables import read_csv
 from tools.results.pages import RESULTS, table
 
-PROTOCOLS: Final = ("multi-paxos", "raft", "epaxos")
+RUNS: Final = {"multi-paxos": 2000, "raft": 2000, "epaxos": 1000}
+"""A run of EPaxos takes about five times as long as the others'."""
+PROTOCOLS: Final = tuple(RUNS)
 LABELS: Final = {
     "not_decided": "Inconclusive runs",
     "unanswered": "Operations without a response",
@@ -30,7 +32,7 @@ PAGE: Final = """# Soak of {protocol}
 Downtime during the faults is not measured.
 
 Each run simulates a random scenario and then ten *schedules*, which order messages, timeouts and crashes arbitrarily.
-Every third run adds a *liveness scenario*, such as a permanent partial partition, if one applies to the protocol.
+It adds a *liveness scenario*, such as a permanent partial partition, if the seed's kind applies to the protocol.
 
 {totals}
 
@@ -58,15 +60,16 @@ def render(folder: Path) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("protocols", nargs="*", default=PROTOCOLS)
-    parser.add_argument("--runs", type=int, default=2000)
+    parser.add_argument("--runs", type=int, help="by default, as many as the committed summary has")
     parser.add_argument("--render", action="store_true", help="only rewrite the pages from the CSV files")
     arguments = parser.parse_args()
     status = 0
     for protocol in arguments.protocols:
         folder = RESULTS / "soak" / protocol
         if not arguments.render:
-            out = RESULTS / "runs" / "soak" / f"{protocol}-{arguments.runs}"
-            for failure in run_soak(Soak(protocol=protocol, runs=arguments.runs), out).failures:
+            runs = arguments.runs or RUNS.get(protocol, DEFAULT_RUNS)
+            out = RESULTS / "runs" / "soak" / f"{protocol}-{runs}"
+            for failure in run_soak(Soak(protocol=protocol, runs=runs), out).failures:
                 print(f"{protocol}: {failure.property}: {failure.detail}; reproduce with: {failure.replay}")
                 status = 1
             folder.mkdir(exist_ok=True)
