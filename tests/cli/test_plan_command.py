@@ -402,13 +402,30 @@ def test_the_advice_judges_raft_by_the_limits_although_epaxos_is_faster(tmp_path
     assert verdict in " ".join(text.split())
 
 
-def test_the_ranking_is_printed_before_any_simulation(tmp_path, monkeypatch):
+@pytest.fixture
+def ranking(tmp_path, monkeypatch):
+    """Return what `plan` has printed when its first simulation starts."""
+
     def interrupt(*_):
         raise KeyboardInterrupt
 
     monkeypatch.setattr("consensus_bench.api.planning._simulated", interrupt)
     args = ["--topology", write_table(tmp_path, NEAR), "--users", "a", "--out", str(tmp_path)]
-    assert re.search(r"1\. Raft +3 +1 failure +16 ms", CliRunner().invoke(command, args).stdout)
+    return lambda *flags: CliRunner().invoke(command, [*args, *flags]).stdout
+
+
+def test_the_ranking_is_printed_before_any_simulation(ranking):
+    assert re.search(r"1\. Raft +3 +1 failure +16 ms", ranking())
+
+
+@pytest.mark.parametrize(
+    ("flags", "is_explained"),
+    [("--replicas 3 --candidates a --per-region 3", True), ("--replicas 3", False)],
+)
+def test_the_ranking_says_which_failure_costs_the_majority(ranking, flags, is_explained):
+    text = ranking(*flags.split())
+    assert "1. Raft" in text
+    assert ("a whole region" in text) == is_explained
 
 
 @pytest.mark.slow

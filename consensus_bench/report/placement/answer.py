@@ -47,7 +47,9 @@ def print_ranking(plan: Plan, console: Console) -> None:
     setup = f"Network latency of the best of {plan.found.considered:,} deployments on {plan.topology.name}"
     columns = ["", "replicas", "tolerates", "mean", "slowest site", "after failure"]
     table = Table("", columns, [_row(plan, number, each) for number, each in shown.items()])
-    print_brief(Brief(setup, table, []), console)
+    loses_majority = any(math.isinf(each.after_ms) for each in shown.values())
+    notes = ['"No majority" is after the failure of a whole region.'] if loses_majority else []
+    print_brief(Brief(setup, table, notes), console)
     places = [f"{number}. {_cities(plan, each)}" for number, each in shown.items() if each is not plan.today]
     print_lines(places, console, text_width(console))
 
