@@ -21,6 +21,10 @@ results: ## Regenerate by name: make results NAME="reads plan" [ARGS=...]
 outdated: $(STAMP) ## List the results whose inputs have changed
 	@$(GENERATE).outdated
 
+# The sample is a shell command, so make must not expand its variables.
+override SAMPLE := $(value SAMPLE)
+export SAMPLE
+
 verify: $(STAMP) ## Keep results if a sample of their runs is unchanged: make verify NAME="reads" SAMPLE="COMMAND"
 	@$(GENERATE).outdated --verify $(NAME) --sample "$$SAMPLE"
 
@@ -118,7 +122,7 @@ speed: $(STAMP) ## CPU time of the simulator and the checkers
 	$(COMPRESS)
 	$(RECORD)
 
-soak: $(STAMP) ## Randomized fault injection, 2,000 runs per protocol
+soak: $(STAMP) ## Randomized fault injection of Multi-Paxos, Raft and EPaxos
 	$(GENERATE).soak $(ARGS)
 	$(RECORD)
 

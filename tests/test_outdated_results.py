@@ -61,6 +61,14 @@ def test_a_different_empty_or_failing_sample_verifies_nothing(repository, sample
     assert list(outdated.outdated()) == ["mine"]
 
 
+def test_make_passes_a_sample_on_as_it_was_typed(tmp_path):
+    sample = 'cat "$PYTHONPATH/table.csv" $(ls)'
+    no_install = [f"VENV={tmp_path}", f"--old-file={tmp_path}/.installed"]
+    echo = "GENERATE=printenv SAMPLE; true "
+    command = ["make", "--silent", "--no-print-directory", *no_install, "verify", f"SAMPLE={sample}", echo]
+    assert subprocess.check_output(command, cwd=ROOT, text=True) == f"{sample}\n"
+
+
 def test_a_result_of_uncommitted_code_cannot_be_verified(repository):
     (repository / "protocols").write_text("edited")
     outdated.record_generated("mine")
