@@ -91,6 +91,25 @@ def test_a_decision_that_the_results_do_not_support_is_refused(tmp_path, monkeyp
         worked.blocks()
 
 
+@pytest.mark.parametrize(
+    ("row", "changes"),
+    [
+        (0, {"elections_per_day": 0.4}),
+        (1, {"elections_per_day": 0}),
+        (1, {"elections_per_day": 3}),
+        (2, {"failing_s_per_month": 100}),
+    ],
+)
+def test_a_timeout_is_not_advised_in_words_that_its_figures_contradict(row, changes, tmp_path, monkeypatch):
+    folder = shutil.copytree(worked_runs.FOLDER, tmp_path / "worked")
+    monkeypatch.setattr(worked, "FOLDER", folder)
+    values = json.loads((folder / "kubernetes-etcd.json").read_bytes())
+    values["timeouts"][row] |= changes
+    (folder / "kubernetes-etcd.json").write_text(json.dumps(values))
+    with pytest.raises(ValueError, match="do not support"):
+        worked.blocks()
+
+
 def test_the_committed_curve_has_every_rate_of_its_example():
     example = tomllib.loads((worked_runs.EXAMPLES / "hot-key.toml").read_text(encoding="utf-8"))
     rates = pd.read_csv(worked_runs.FOLDER / "hot_key.csv")["rate"]

@@ -15,7 +15,7 @@ from tools.results.pages import ROOT, replace_block
 from tools.results.worked_runs import COMMANDS, EXAMPLES, FOLDER
 
 _SHOWN: Final = {
-    "kubernetes-etcd": ("in the flags", "Election timeout for", "fsyncs took over", "Writes stop"),
+    "kubernetes-etcd": ("in the flags", "Election timeout for", "fsyncs took over", "Writes stop", "silent server"),
     "two-data-centres": ("Place the replicas", "in the configuration", "Writes stop", "silent server", "no witnesses"),
     "leaderless": ("Latency at the client", "is faster overall"),
 }
@@ -61,11 +61,17 @@ def _etcd() -> dict[str, str]:
     default, chosen, longer = values["timeouts"]
     _require(chosen["chosen"], "the middle timeout is best")
     timeout_ms = chosen["election_timeout_ms"]
+    is_daily = default["elections_per_day"] >= 1
+    _require(is_daily and 0 < chosen["elections_per_day"] <= 0.5, "daily elections become days apart")
     saved_s = chosen["failing_s_per_month"] - longer["failing_s_per_month"]
+    _require(saved_s >= 1, "the longest timeout saves some time")
+
     decision = (
         f"**Raise the election timeout to {timeout_ms:,} ms.** The estimate of needless elections falls from "
         f"{default['elections_per_day']:.0f} a day to one in {1 / chosen['elections_per_day']:.0f} days. "
-        f"{longer['election_timeout_ms']:,} ms would save only another {saved_s:.0f} s of failed writes a month."
+        f"The cost is that an election after a crash takes {chosen['crash_downtime_s']:.1f} s instead of "
+        f"{default['crash_downtime_s']:.1f} s. "
+        f"A timeout of {longer['election_timeout_ms']:,} ms would save only another {saved_s:.0f} s of failed writes a month."
     )
     arguments = (
         "```yaml\n"
@@ -133,7 +139,7 @@ def _leaderless() -> dict[str, str]:
     changes = [
         _item(f"**Free placement.** At the best sites, they tie ({_means(rows['best_sites'])}), so Raft is enough."),
         _item("**A busy key.** Raft wins with 25 % on the hot key."),
-        _item("**Mostly reads.** They erase EPaxos' lead in the mean, but not in the p99."),
+        _item("**90 % reads.** Raft [then](findings.md) has the lower mean, and EPaxos still the lower p99."),
         _item("**No leases.** Raft's fast reads need bounded clock drift; otherwise add `--set raft.reads=index`."),
         _item("**Users near one site.** A leader there spares them the detour."),
     ]
