@@ -30,10 +30,19 @@ def _span(shares: pd.Series[float]) -> str:
     return f"{100 * shares.min():.0f} to {100 * shares.max():.0f} %"
 
 
+def _load_favours_raft() -> bool:
+    """Whether the map's highest load raises EPaxos' mean more than Raft's, at every share of conflicts."""
+    cells = pd.read_csv(RESULTS / "map/map.csv", index_col=["rate", "conflict"])
+    ratios = cells["epaxos_mean_ms"] / cells["raft_mean_ms"]
+    rates = cells.index.get_level_values("rate")
+    return bool((ratios.xs(rates.max()) > ratios.xs(rates.min())).all())
+
+
 def _distance(cells: pd.DataFrame) -> str:
     rare = cells.xs(min(CONFLICTS), level="conflict_percent")
     near, far = (rare.xs(pick(DISTANCES_KM), level="min_distance_km")["margin"] for pick in (min, max))
     claim = _require("EPaxos gains where replicas must be far apart", (far > near).all() and far.min() > TIE)
+    _require("More load favours Raft", _load_favours_raft())
     return (
         f"{claim} With {Trial().clients} clients per site, {min(CONFLICTS)} % of the writes on a hot key and each "
         "protocol at its best sites, "
@@ -95,6 +104,8 @@ def _throughput(run: ComparisonFolder, rows: Mapping[str, ScoreRow]) -> str:
     claim = _require(
         "No protocol leads in the throughput of small writes", is_tie and not throughput_leaders(run).protocols
     )
+    varied = pd.read_csv(RESULTS / "sensitivity/sensitivity.csv", index_col=["setting", "protocol"])
+    _require("4 KB values favour EPaxos", varied["throughput_verdict"]["--size 4096", "epaxos"] == "wins")
     return (
         f"{claim} With {run.recorded.workload.size}-byte values and batching, the estimates are {low} to {high}, "
         f"within their error of {100 * ESTIMATE_ERROR:g} %. [4 KB values](measures.md#sensitivity) favour EPaxos."
@@ -117,8 +128,9 @@ def _failover(rows: Mapping[str, ScoreRow]) -> str:
 def _groups() -> str:
     means = groups.best_means(RESULTS / "groups")
     writes = [groups.tie_locality(means, each, "groups") for each in groups.WORKLOADS if each != groups.READS]
+    claim = _require("Sharded Raft needs local keys to tie with EPaxos", all(0 < each <= 100 for each in writes))
     return (
-        "**Sharded Raft needs local keys to tie with EPaxos.** A write to a remote key travels to that group's leader. "
+        f"{claim} A write to a remote key travels to that group's leader. "
         f"With five replicas per group, {min(writes):.0f} to {max(writes):.0f} % of the writes must be local, "
         "depending on the conflicts."
     )
