@@ -12,19 +12,13 @@ from pathlib import Path
 from typing import Final
 
 from consensus_bench.checking.soak.campaign import DEFAULT_RUNS, Soak, run_soak
+from consensus_bench.checking.soak.tables import statistic_label
 from consensus_bench.experiments.runs.tables import read_csv
 from tools.results.pages import RESULTS, table
 
 RUNS: Final = {"multi-paxos": 2000, "raft": 2000, "epaxos": 1000}
 """A run of EPaxos takes about five times as long as the others'."""
 PROTOCOLS: Final = tuple(RUNS)
-LABELS: Final = {
-    "not_decided": "Inconclusive runs",
-    "unanswered": "Operations without a response",
-    "runs_with_replicas_down_for_good": "Runs with permanently failed replicas",
-    "longest_wait_ms": "Longest time to a response after the faults ended (ms)",
-    "simulated_s": "Simulated time (s)",
-}
 PAGE: Final = """# Soak of {protocol}
 
 [Randomized fault injection](../../../docs/soak.md) with `consensus-bench soak {protocol} --runs {runs} --seed 1`
@@ -52,7 +46,7 @@ def render(folder: Path) -> None:
         if name.startswith("faults_"):
             faults.append((f"`{name.removeprefix('faults_')}`", f"{int(value):,}"))
         else:
-            totals.append((LABELS.get(name, name.replace("_", " ").capitalize()), f"{float(value):,.0f}"))
+            totals.append((statistic_label(name).capitalize(), f"{float(value):,.0f}"))
     tables = {"totals": table(["Statistic", "Value"], totals), "faults": table(["Fault", "Injections"], faults)}
     (folder / "summary.md").write_text(PAGE.format(protocol=protocol, runs=summary["runs"], **tables), encoding="utf-8")
 
