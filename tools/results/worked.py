@@ -71,7 +71,8 @@ def _etcd() -> dict[str, str]:
         f"{default['elections_per_day']:.0f} a day to one in {1 / chosen['elections_per_day']:.0f} days. "
         f"The cost is that an election after a crash takes {chosen['crash_downtime_s']:.1f} s instead of "
         f"{default['crash_downtime_s']:.1f} s. "
-        f"A timeout of {longer['election_timeout_ms']:,} ms would save only another {saved_s:.0f} s of failed writes a month."
+        f"A timeout of {longer['election_timeout_ms']:,} ms would save only another {saved_s:.0f} s of failed "
+        "writes a month."
     )
     arguments = (
         "```yaml\n"
