@@ -70,6 +70,12 @@ def test_every_make_target_has_help_and_every_generator_exists() -> None:
     assert {"reads"} < set(re.findall(r"\$\(GENERATE\)\.(\w+)", makefile)) <= modules
 
 
+@pytest.mark.parametrize(("protocol", "runs"), soak.RUNS.items())
+def test_make_soak_repeats_the_committed_runs(protocol, runs):
+    summary = pd.read_csv(RESULTS / "soak" / protocol / "summary.csv", index_col="statistic")["value"]
+    assert (int(summary["runs"]), int(summary["violations"])) == (runs, 0)
+
+
 def test_replace_block_keeps_the_surrounding_text(tmp_path: Path) -> None:
     page = tmp_path / "page.md"
     page.write_text("a<!-- begin x -->old<!-- end x -->b")

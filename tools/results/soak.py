@@ -17,7 +17,7 @@ from consensus_bench.experiments.runs.tables import read_csv
 from tools.results.pages import RESULTS, table
 
 RUNS: Final = {"multi-paxos": 2000, "raft": 2000, "epaxos": 1000}
-"""A run of EPaxos takes about five times as long as the others'."""
+"""A run of EPaxos takes about three times as long as the others'."""
 PROTOCOLS: Final = tuple(RUNS)
 PAGE: Final = """# Soak of {protocol}
 
