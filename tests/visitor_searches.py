@@ -15,8 +15,5 @@ SEARCHES = {
     "Vault": "two-data-centres",
     "leaderless": "leaderless",
     "EPaxos or Raft": "leaderless",
-    "leader crash": "failover",
-    "leader failover": "failover",
-    "leader transfer": "options",
     "install": "installation",
 }

@@ -17,9 +17,7 @@ KEYWORDS: Final = {
         "Consul",
         "Vault",
     ),
-    "docs/leaderless.md": ("EPaxos or Raft",),  # not "leaderless", which every search for "leader" would match
-    "docs/failover.md": ("leader crash", "failover"),
-    "docs/options.md": ("leader transfer",),
+    "docs/leaderless.md": ("leaderless", "EPaxos or Raft"),
     "docs/installation.md": ("install", "setup"),
 }
 """By the page's path. Each word counts alone, and a query also matches the words that it begins."""
