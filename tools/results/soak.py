@@ -18,7 +18,6 @@ from tools.results.pages import RESULTS, table
 
 RUNS: Final = {"multi-paxos": 2000, "raft": 2000, "epaxos": 1000}
 """A run of EPaxos takes about three times as long as the others'."""
-PROTOCOLS: Final = tuple(RUNS)
 PAGE: Final = """# Soak of {protocol}
 
 [Randomized fault injection](../../../docs/soak.md) with `consensus-bench soak {protocol} --runs {runs} --seed 1`
@@ -53,7 +52,7 @@ def render(folder: Path) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("protocols", nargs="*", default=PROTOCOLS)
+    parser.add_argument("protocols", nargs="*", default=tuple(RUNS))
     parser.add_argument("--runs", type=int, help="by default, as many as the committed summary has")
     parser.add_argument("--render", action="store_true", help="only rewrite the pages from the CSV files")
     arguments = parser.parse_args()
@@ -61,7 +60,7 @@ def main() -> int:
     for protocol in arguments.protocols:
         folder = RESULTS / "soak" / protocol
         if not arguments.render:
-            runs = arguments.runs or RUNS.get(protocol, DEFAULT_RUNS)
+            runs = RUNS.get(protocol, DEFAULT_RUNS) if arguments.runs is None else arguments.runs
             out = RESULTS / "runs" / "soak" / f"{protocol}-{runs}"
             for failure in run_soak(Soak(protocol=protocol, runs=runs), out).failures:
                 print(f"{protocol}: {failure.property}: {failure.detail}; reproduce with: {failure.replay}")
