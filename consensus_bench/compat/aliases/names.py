@@ -214,6 +214,7 @@ NAMES: Final = {
     },
     "experiments.config.command_line": _split_off("api.former", "defaults"),
     "experiments.config.resolve": {
+        **_split_off("experiments.config.entries", "BEST_READS PREREQUISITES"),
         "Contestant": "ProtocolEntry",
         "check_orders": "check_admin_commands",
         "name_targets": "resolve_site_names",

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from consensus_bench.experiments.comparison.network_minimum import network_minima, read_mode
 from consensus_bench.experiments.comparison.scorecard import has_unanswered, leader_changes
-from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
+from consensus_bench.experiments.config.entries import ProtocolEntry
+from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run
 from consensus_bench.experiments.metrics.causes import (
     STATISTICS,

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
+from consensus_bench.experiments.config.entries import ProtocolEntry
+from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import TYPICAL_LATENCY_S, Run, run_settings
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.trial_length import DISABLED_MS, USUAL_ELECTION_MS

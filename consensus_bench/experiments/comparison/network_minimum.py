@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
+from consensus_bench.experiments.config.entries import ProtocolEntry
+from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.metrics.causes import Minimum, Samples, SiteMinima
 from consensus_bench.experiments.runs.bounds import Bound, roles_of
 from consensus_bench.topology.closed_forms import entry_replica, leader_based_ms, read_ms

@@ -6,7 +6,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
+from consensus_bench.experiments.config.entries import ProtocolEntry
+from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run, plan
 
 PUBLISHED_FILE: Final = "conflict_published.csv"

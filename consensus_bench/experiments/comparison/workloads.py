@@ -17,14 +17,8 @@ from consensus_bench.experiments.comparison.causes import Measured
 from consensus_bench.experiments.comparison.leader_crash import largest_rtt_ms
 from consensus_bench.experiments.comparison.network_minimum import read_mode
 from consensus_bench.experiments.config.conditions import has_other_workloads, may_move_replicas
-from consensus_bench.experiments.config.resolve import (
-    BEST_READS,
-    ProtocolEntry,
-    Setup,
-    best_replica,
-    prepare,
-    topology_of,
-)
+from consensus_bench.experiments.config.entries import BEST_READS, ProtocolEntry
+from consensus_bench.experiments.config.resolve import Setup, best_replica, prepare, topology_of
 from consensus_bench.experiments.config.roles import combined
 from consensus_bench.experiments.config.run_list import IGNORE_KEYS, Run, plan_run
 from consensus_bench.experiments.metrics.weighted import weighted_over_runs

@@ -12,7 +12,7 @@ from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.faults.replicas import ADMIN_MESSAGES
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.config.resolve import ProtocolEntry
+    from consensus_bench.experiments.config.entries import ProtocolEntry
 
 
 def check_host_faults(scenario: Scenario, label: str, protocol: type[Replica]) -> None:

@@ -10,7 +10,8 @@ import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.values import FRAME_BYTES
-from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
+from consensus_bench.experiments.config.entries import ProtocolEntry
+from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import AUTO_CONFLICTS, Scenario
 from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.workload import Workload

@@ -11,7 +11,8 @@ import msgspec
 from consensus_bench.contract import Cluster, ns
 from consensus_bench.contract.replica import NS_PER_MS
 from consensus_bench.experiments.config.client_forms import cluster_at, latencies_ms, owns_formula
-from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup
+from consensus_bench.experiments.config.entries import ProtocolEntry
+from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.simulation.groups.layout import Layout
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.workload import HOT_KEY

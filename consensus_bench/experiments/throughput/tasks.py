@@ -19,7 +19,8 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.client_forms import own_leader
-from consensus_bench.experiments.config.resolve import ProtocolEntry, Setup, best_replica
+from consensus_bench.experiments.config.entries import ProtocolEntry
+from consensus_bench.experiments.config.resolve import Setup, best_replica
 from consensus_bench.experiments.config.roles import combined
 from consensus_bench.experiments.config.run_list import Run, leader_capacity, plan_run, run_settings, two_digits
 from consensus_bench.experiments.metrics.by_kind import operations_needed

@@ -10,8 +10,9 @@ import pytest
 
 from consensus_bench.cli.options import changes_from_flags
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.entries import ineffective_options
 from consensus_bench.experiments.config.profile_tables import COST_KEYS, profile_flags
-from consensus_bench.experiments.config.resolve import Setup, ineffective_options, prepare
+from consensus_bench.experiments.config.resolve import Setup, prepare
 from consensus_bench.experiments.config.scenario import Scenario, load_scenario, make_scenario, merged, scenario_toml
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.study.grid import combinations, parse_vary, setups
