@@ -34,11 +34,11 @@ from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, in_version_1
 from consensus_bench.simulation.workload import PRESETS
 
-VERSION: Final = 7
+VERSION: Final = 8
 """Version 1 is the format without the key ``version``. Version 2 records the defaults. Version 3 lists the kinds of a
 nemesis, and has the ``workload`` keys that say how to read a trace. Version 4 has ``route``, ``method``, version 2
 of the shipped profiles, and preloaded YCSB records. Version 5 only adds keys, such as those of groups. Version 6 reads
-input files more strictly, and version 7 finds more in a latency table; see config/saved_inputs.py."""
+input files more strictly, and versions 7 and 8 read latency tables differently; see config/saved_inputs.py."""
 
 _ALWAYS_SAVED: Final = {
     "client_sites",
