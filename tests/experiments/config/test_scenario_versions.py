@@ -26,7 +26,7 @@ def test_a_saved_scenario_has_every_option_and_reads_back_equal(file, capsys):
     data = tomllib.loads(file.read_text())
     saved = [*data["options"]["Raft (a.b)"], *data["defaults"]["Raft (a.b)"]]
     assert sorted(saved) == sorted(find_protocol("raft").options_type.__struct_fields__)
-    assert (data["version"], load_scenario(file), capsys.readouterr().err) == (7, scenario, "")
+    assert (data["version"], load_scenario(file), capsys.readouterr().err) == (8, scenario, "")
 
 
 @pytest.mark.parametrize(
