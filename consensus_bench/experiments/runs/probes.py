@@ -105,6 +105,8 @@ def longer_timers(options: Options, factor: float) -> dict[str, Any]:
     }
     if limits := getattr(options, "replica_timeouts_ms", ()):
         timers["replica_timeouts_ms"] = [limit * factor for limit in limits]
+    if lease_ms := getattr(options, "lease_ms", 0):
+        timers["lease_ms"] = lease_ms * factor
     return timers
 
 
