@@ -94,7 +94,7 @@ def plot(
     folder: str | os.PathLike[str],
     x: str,
     *,
-    y: str = "mean_ms",
+    y: str = "",
     by: str = "",
     where: Mapping[str, Any] | None = None,
     site: str = "",
@@ -107,6 +107,7 @@ def plot(
 ) -> Plot:
     """Plot the measure ``y`` of a study against ``x``, a varied setting or another measure.
 
+    ``y`` defaults to the mean latency, the max throughput or the downtime, by the kind of study.
     ``by`` names a second varied setting; each of its values gets a line. ``where`` selects one value for each of the
     other varied settings. If ``x`` is a measure, such as "throughput_ops", one setting remains to vary along a line.
     If ``out`` is given, the figure is written there as PDF, SVG and PNG, with a LaTeX table and a CSV file. The
@@ -123,6 +124,7 @@ def plot(
     check_choice("--metric", metric, ("execute", "commit"))
     path = Path(folder)
     result = Plot(*curves(path, PlotSpec(x, y, by, where or {}, site, metric, ratio_to)))
+    y = result.spec.y
     result.labels = labels
     result.width = width
     result.font_size = font_size

@@ -14,7 +14,13 @@ from consensus_bench.experiments.config.flag_values import pairs
 @click.command("plot")
 @click.argument("folder", metavar="DIR")
 @click.option("--x", metavar="KEY", required=True, help="Put this varied setting or metric on the x axis.")
-@click.option("--y", metavar="MEASURE", default="mean_ms", help="Plot this column, such as sites_p99_ms.")
+@click.option(
+    "--y",
+    metavar="MEASURE",
+    default="",
+    show_default=False,
+    help="Plot this column, such as sites_p99_ms.  [default: mean_ms, max_throughput_ops or downtime_ms]",
+)
 @click.option("--by", metavar="KEY", default="", show_default=False, help="Draw a line for each value of this setting.")
 @click.option("--where", metavar="KEY=VALUE", multiple=True, help="Use only runs with this setting (repeatable).")
 @click.option("--site", metavar="SITE", default="", show_default=False, help="Use only the clients at this site.")

@@ -43,6 +43,8 @@ TOO_FAST_SHARE: Final = 0.5
 _MAX_CHOICES: Final = 12
 _PERCENTILES: Final = ("p50_ms", "p90_ms", "p95_ms", "p99_ms", "p999_ms")
 _GAPS: Final = ("downtime_ms", "unavailable_ms")
+_MAIN_METRICS: Final = ("mean_ms", "max_throughput_ops", "downtime_ms", "unavailable_ms")
+"""A plot without a metric shows the first of these that the study has."""
 
 
 class _Departure(NamedTuple):
@@ -62,6 +64,8 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
     keys = varied_columns(frame)
     if "fault" in frame and "fault" not in keys:
         keys.append("fault")
+    if not spec.y:
+        spec = replace(spec, y=next((name for name in _MAIN_METRICS if name in frame), AVERAGED))
     _validate(frame, keys, spec)
     if spec.site:
         spec = replace(spec, site=_site(spec.site, frame, manifest))
@@ -230,7 +234,9 @@ def _lines(frame: Frame, share: Series | float, spec: PlotSpec) -> dict[Line, Po
     """Collect the values of each line, in the order of the protocols. ``share`` is the weight of each row."""
     by = [spec.by] if spec.by else []
     means = mean_by_share(frame, spec.y, share, ["protocol", *by, spec.x, "seed"])
-    means = means.sort_index(level=spec.x, sort_remaining=False).dropna()
+    xs = sorted(frame[spec.x].unique()) if _is_number(frame[spec.x]) else frame[spec.x].unique()
+    positions = means.index.get_level_values(spec.x).map({x: position for position, x in enumerate(xs)})
+    means = means.iloc[positions.argsort(kind="stable")].dropna()
     lines: dict[Line, Points] = {}
     for (protocol, *value, x, seed), measured in zip(means.index, means, strict=True):
         line = Line(protocol, f"{spec.by} {value_text(value[0])}" if value else "")

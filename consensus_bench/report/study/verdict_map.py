@@ -150,16 +150,16 @@ def _pale(colours: Sequence[str], strength: float) -> str:
 
 def _wording(claim: Claim, evidence: Sequence[Verdict]) -> tuple[str, str]:
     """Return the title and the detail of a region whose cells have the verdicts ``evidence``."""
+    if not claim.first:
+        return claim.kind.capitalize(), ""
     first = joined(map(display_name, claim.first))
     is_plural = len(claim.first) > 1
     if claim.kind == "win":
         return f"{first} {'are' if is_plural else 'is'} faster", _largest_leads(evidence)
     if claim.kind == "availability":
         return f"{first} {'are' if is_plural else 'is'} more available", "more responses within 1 s"
-    if claim.kind == "trade-off":
-        second = joined(map(display_name, claim.second))
-        return "Trade-off", f"{first} {'have' if is_plural else 'has'} the lower mean, {second} the lower p99"
-    return claim.kind.capitalize(), ""
+    second = joined(map(display_name, claim.second))
+    return "Trade-off", f"{first} {'have' if is_plural else 'has'} the lower mean, {second} the lower p99"
 
 
 def _largest_leads(evidence: Sequence[Verdict]) -> str:

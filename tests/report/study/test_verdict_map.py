@@ -6,6 +6,7 @@ import json
 import math
 import shlex
 from itertools import product
+from typing import get_args, get_type_hints
 
 import pandas as pd
 import pytest
@@ -157,6 +158,28 @@ def test_the_legend_explains_a_small_region_an_unconfirmed_cell_and_a_missing_on
 def test_there_is_no_map_without_two_settings_and_enough_operations(tmp_path, keys, count):
     points = [dict(zip(keys, values, strict=True)) for values in product((1, 2), repeat=len(keys))]
     assert verdict_map(write(tmp_path, points, lambda *_: {"count": count})) is None
+
+
+@pytest.mark.slow
+def test_the_map_draws_every_kind_of_claim(tmp_path):
+    kinds = {
+        "win": {"mean_ms": 100.0},
+        "trade-off": {"mean_ms": 100.0, "p99_ms": 600.0},
+        "tie": {},
+        "availability": {"in_time_share": 0.5},
+        "too few operations": {"count": 5},
+    }
+    assert {*kinds} == {*get_args(get_type_hints(Claim)["kind"])}
+    points = [{"x": x, "y": y} for x, y in product((1, 2), kinds)]
+    [axes] = verdict_map(write(tmp_path, points, lambda point, _: kinds[point["y"]])).axes
+    titles = [text.get_text() for text in axes.texts if text.get_weight() == "bold"]
+    assert titles == ["EPaxos is faster", "Trade-off", "Tie", "Raft is more available", "Too few operations"]
+
+
+@pytest.mark.parametrize(("given", "drawn"), [(["300,600", "1000,2000"],) * 2, ([10, 2], [2, 10])])
+def test_a_plot_sorts_numbers_and_keeps_the_order_of_text(tmp_path, given, drawn):
+    write(tmp_path, [{"x": x} for x in given], lambda *_: {})
+    assert consensus_bench.plot(tmp_path, "x").points["x"].tolist() == drawn * 2
 
 
 def test_the_rectangles_of_a_region_stay_within_it():
