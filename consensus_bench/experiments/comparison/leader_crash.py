@@ -19,12 +19,13 @@ from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import TYPICAL_LATENCY_S, Run, run_settings
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.trial_length import DISABLED_MS, USUAL_ELECTION_MS
-from consensus_bench.experiments.failover.downtime import crashed_sites, downtime_of
+from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.failover.trial import (
     FaultImpact,
     cost,
     fault_delay_ms,
+    fault_sites,
     fault_spread_ms,
     fault_start_ns,
     outage_in,
@@ -262,12 +263,6 @@ def recoveries(
 
     The value is infinite if the sites do not recover.
     """
-    sites = setup.client_sites
-    geography = setup.geography
-    nearest = {}
-    for number, site in enumerate(sites):
-        first_contact = geography.contacts(number)[0]
-        nearest[site] = setup.sites[first_contact]
     with_contended_trials = {run.protocol for run in runs if _name(run) == _CONTENDED}
     compares_waits = any(map(setup.has_several_groups, setup.entries))
 
@@ -280,7 +275,7 @@ def recoveries(
         if result.numbers is None:  # the protocol raised an exception
             worst = _Worst(math.inf, math.inf)
         else:
-            worst = _worst_site(run, result.numbers, parts.table(run.key), nearest)
+            worst = _worst_site(run, result.numbers, parts.table(run.key), setup.client_sites)
         if worst is None:
             continue
 
@@ -307,7 +302,7 @@ class _Worst(NamedTuple):
     wait_ms: float
 
 
-def _worst_site(run: Run, numbers: Numbers, table: Table, nearest: Mapping[str, str]) -> _Worst | None:
+def _worst_site(run: Run, numbers: Numbers, table: Table, sites: Sequence[str]) -> _Worst | None:
     """Return the longest times among the sites that ``run`` measures, or None if there is none, or no crash.
 
     A probe trial ends with writes in flight. Their wait counts only if the site has not recovered.
@@ -316,9 +311,9 @@ def _worst_site(run: Run, numbers: Numbers, table: Table, nearest: Mapping[str, 
     fault_ns = fault_start_ns(observed)
     if fault_ns is None:
         return None
-    crashed = crashed_sites(nearest, numbers.faults[0].target)
+    crashed = fault_sites(observed, sites)
     wants_crashed = _name(run) == _CRASHED_SITE
-    measured = [number for number, site in enumerate(nearest) if (site in crashed) == wants_crashed]
+    measured = [number for number, site in enumerate(sites) if (site in crashed) == wants_crashed]
     if not measured:
         return None
     site_tables = [table[column(table, "site") == number] for number in measured]

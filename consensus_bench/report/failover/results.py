@@ -136,7 +136,14 @@ class FailoverResults:
         tested = self.definition(fault)
         if isinstance(tested, LinkFault | AdminCommand):
             return trials
-        crashes = self.injected[(self.injected["fault"] == fault) & (self.injected["kind"] == tested.kind)]
+        if trials["lost_replica"].count():
+            return trials.assign(crashed=trials["lost_replica"].eq(1))
+        return self._with_logged_crashes(trials, fault)
+
+    def _with_logged_crashes(self, trials: Frame, fault: str) -> Frame:
+        """Add ``crashed`` to the trials of a release up to 0.7.0, which did not store it."""
+        kind = self.definition(fault).kind
+        crashes = self.injected[(self.injected["fault"] == fault) & (self.injected["kind"] == kind)]
         lost = set()
         for (protocol, seed), rows in split_by(crashes.dropna(subset="target"), ["protocol", "seed"]).items():
             for site in crashed_sites(self._nearest, ",".join(rows["target"])):
