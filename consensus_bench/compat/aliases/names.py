@@ -321,6 +321,14 @@ NAMES: Final = {
     "experiments.throughput.run": _split_off(
         "experiments.throughput.settings", "SLO_MEASURES from_file make_throughput"
     ),
+    "experiments.throughput.tasks": {
+        **_split_off(
+            "experiments.throughput.findings", "ESTIMATE_RESOLUTION MAX_RATE MIN_SERVED_SHARE PILOT_OPERATIONS"
+        ),
+        **_split_off("experiments.throughput.plan", "BATCH_FILL_S BATCH_WAIT_MS MAX_BATCHED_SLOWDOWN MAX_SECONDS"),
+        **_split_off("experiments.throughput.plan", "MIN_OPERATIONS MIN_WINDOW RAMP_ROUNDS SLOWED_RATE"),
+        **_split_off("experiments.throughput.sweep", "SHORT_ABOVE_OPS"),
+    },
     "report.backoff": {"MOST_BALLOTS": "MAX_BALLOTS", "LEAST_SHARE": "MIN_SHARE"},
     "report.common.faults": {
         "kind_meanings": "kind_descriptions",

@@ -10,8 +10,10 @@ import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.values import FRAME_BYTES
+from consensus_bench.experiments.config.client_forms import own_leader
 from consensus_bench.experiments.config.entries import ProtocolEntry
-from consensus_bench.experiments.config.resolve import Setup
+from consensus_bench.experiments.config.resolve import Setup, best_replica
+from consensus_bench.experiments.config.roles import combined
 from consensus_bench.experiments.config.scenario import AUTO_CONFLICTS, Scenario
 from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.workload import Workload
@@ -36,6 +38,14 @@ OPERATION_BYTES: Final = 1400
 """Peak memory per operation, measured with Raft on five replicas at 3,000 ops/s for 10 s and 30 s."""
 
 
+class LeadIn(msgspec.Struct, frozen=True):
+    """An open loop runs at the light ``rate`` until ``until_s``. The client sites in ``silent`` issue nothing."""
+
+    rate: float
+    until_s: float
+    silent: tuple[int, ...] = ()
+
+
 class Run(msgspec.Struct, frozen=True):
     """One planned run.
 
@@ -54,6 +64,8 @@ class Run(msgspec.Struct, frozen=True):
     """If set, the run ends this long after every site has recovered from its fault."""
     shares: tuple[float, ...] = ()
     """The weight of each client site in the run's weighted latencies."""
+    lead_in: LeadIn | None = None
+    """Set if the run measures the steady state under a lasting fault."""
 
     @property
     def urgent(self) -> bool:
@@ -184,6 +196,19 @@ def run_settings(
     )
 
 
+def with_leader(setup: Setup, entry: ProtocolEntry, settings: Settings) -> Settings:
+    """Start with the best leader if the scenario has none, because the first election would outlast a short warm-up."""
+    if settings.first_leader is not None:
+        return settings
+
+    size = len(setup.sites)
+    roles = combined([setup.roles, entry.initial_roles(size)])
+    voters = roles.full_voters(range(size))
+    choice = own_leader(entry.protocol, entry.all_options(size), setup.geography, setup.shares, voters)
+    leader, _ = choice or best_replica(setup.geography, (), settings.route, roles)
+    return msgspec.structs.replace(settings, first_leader=leader)
+
+
 def _takes_no_time(setup: Setup, entry: ProtocolEntry, workload: Workload) -> bool:
     """Whether a closed-loop client only reads, from a replica that answers at once and at no cost."""
     geography = setup.geography
@@ -223,7 +248,7 @@ def plan_run(setup: Setup, purpose: Purpose, entry: ProtocolEntry, seed: int, le
         if scenario.processes:
             settings = msgspec.structs.replace(settings, topology=setup.topology)
     else:
-        settings = run_settings(setup, entry, seed, workload, duration, warmup)
+        settings = with_leader(setup, entry, run_settings(setup, entry, seed, workload, duration, warmup))
 
     rate = settings.workload.rate
     if not rate:

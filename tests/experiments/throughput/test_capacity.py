@@ -19,7 +19,7 @@ from consensus_bench.experiments.metrics.lag import Lag
 from consensus_bench.experiments.metrics.latency import Latencies, Window
 from consensus_bench.experiments.runs.measure import Numbers, measure
 from consensus_bench.experiments.runs.probes import Probe
-from consensus_bench.experiments.throughput import tasks as searching
+from consensus_bench.experiments.throughput import findings as searching
 from consensus_bench.experiments.throughput.run import make_throughput, searches
 from consensus_bench.experiments.throughput.search import ProbeAt, find_capacity, predicted, within_slo
 from consensus_bench.experiments.throughput.tasks import COMPARE_LOADS, Findings, Search, scorecard_searches

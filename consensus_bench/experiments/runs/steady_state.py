@@ -1,0 +1,68 @@
+"""Leads a run into its steady state under a lasting fault, and records who takes part in that state."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from consensus_bench.experiments.config.run_list import LeadIn
+from consensus_bench.experiments.metrics.latency import Window, column, due_within
+from consensus_bench.simulation.clock import ProcessGenerator
+from consensus_bench.simulation.operations import NEVER
+from consensus_bench.simulation.world import SECOND_NS, Usage, World
+
+if TYPE_CHECKING:
+    from consensus_bench.experiments.metrics.latency import Table
+
+_MAX_UNANSWERED: Final = 0.05
+"""A site is served if at most this share of its operations gets no response."""
+
+
+class Service(msgspec.Struct, frozen=True):
+    """The client sites whose operations were ``served`` and ``unserved``. A site that issued none is in neither."""
+
+    served: tuple[int, ...] = ()
+    unserved: tuple[int, ...] = ()
+
+
+def lead_into_load(world: World, lead_in: LeadIn) -> ProcessGenerator:
+    """Offer the light load, and then the run's own. The sites that are not silent share all of it."""
+    yield world.env.at(1)  # the arrival processes exist by then
+    sites = world.population.arrivals
+    active = [arrivals for site, arrivals in enumerate(sites) if site not in lead_in.silent]
+    for arrivals in sites:
+        arrivals.set_speed(min(1.0, lead_in.rate / world.workload.rate) if arrivals in active else 0.0)
+
+    yield world.env.at(round(lead_in.until_s * SECOND_NS))
+    for arrivals in active:
+        arrivals.set_speed(len(sites) / len(active))
+
+
+def service(table: Table, window: Window) -> Service:
+    """Sort the client sites by whether the operations that they issued in ``window`` got responses."""
+    rows = table[due_within(table, window)]
+    site = column(rows, "site")
+    is_unanswered = column(rows, "answered_ns") == NEVER
+    sites = sorted(set(site.tolist()))
+    unserved = tuple(each for each in sites if is_unanswered[site == each].mean() > _MAX_UNANSWERED)
+    return Service(tuple(each for each in sites if each not in unserved), unserved)
+
+
+def usage_without_stragglers(world: World) -> list[Usage]:
+    """Return the usage, in which the CPU of a slow replica is no limit if neither clients nor quorums need it."""
+    usage = world.usage()
+    if world.groups is not None or world.protocol.counts_replies:
+        return usage
+
+    needed = {client.contacts[client.contact] for client in world.population.clients}
+    needed.update(leader for _, leader in world.elections[-1:])
+    voters = [me for me in range(len(usage)) if me not in world.settings.learners]
+    stopped = [me for me in voters if not usage[me].messages_received]
+    spare = max(0, world.protocol.tolerates(len(usage), world.options) - len(stopped))
+    busiest = sorted(set(voters) - needed, key=lambda me: -usage[me].cpu)
+
+    for me in {*busiest[:spare], *world.settings.learners} - needed:
+        usage[me] = replace(usage[me], for_quorum=usage[me].for_quorum | {"cpu": 0.0})
+    return usage

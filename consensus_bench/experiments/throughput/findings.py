@@ -1,0 +1,317 @@
+"""Executes the search for a maximum throughput, its checks, and the load sweep that follows it.
+
+The next load depends only on the earlier results, which are checkpointed. Repeating a search therefore takes the same
+steps without simulating them again. This is how a search resumes, and how the parent process reads a worker's results.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import Final
+
+from msgspec.structs import replace
+
+from consensus_bench.experiments.config.run_list import Run, two_digits
+from consensus_bench.experiments.runs.measure import Result
+from consensus_bench.experiments.runs.probes import Probe
+from consensus_bench.experiments.throughput.hot_key import STEP, KeyCheck, lowest_collapse
+from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS, SLOWED_RATE, Search, as_variant
+from consensus_bench.experiments.throughput.search import (
+    ONE_KEY,
+    RESOLUTION,
+    WINDOW,
+    Capacity,
+    bottleneck,
+    find_capacity,
+    predicted,
+    within_slo,
+)
+from consensus_bench.experiments.throughput.sweep import sweep_run
+from consensus_bench.simulation.workload import Workload
+from consensus_bench.simulation.world import Settings
+
+_FILL_MARGIN: Final = 2.0
+"""The batch timeout that goes with an estimate is this multiple of the time in which a batch fills at that load."""
+_PARTIAL_SHARE: Final = 0.85
+"""The first guess for the capacity with partial batches, as a share of that with full ones."""
+MIN_SERVED_SHARE: Final = 0.75
+"""A probe with full batches counts as sustained if it serves this share of its load.
+
+The threshold is low because completions come in bursts, which makes the measured rate noisy.
+"""
+PILOT_OPERATIONS: Final = 400
+PILOT_RATE: Final = 400.0
+"""The operation count and simulated ops/s of the pilot: a first probe at light load, used to guess the maximum."""
+ESTIMATE_RESOLUTION: Final = 0.2
+MAX_RATE: Final = 2e6
+_NEAR_MAXIMUM: Final = 0.9
+"""The last probes of a full-scale search replace the levels above this one."""
+_IN_PROTOCOL: Final = (WINDOW, ONE_KEY)
+"""The bottlenecks that do not depend on the speed of the machines."""
+_BEYOND_LIMIT: Final = 2.0
+"""A variant that sustains this multiple of another's hidden limit is taken not to share it."""
+
+
+class _NoResult(Exception):
+    """A run violated a property, or is not finished."""
+
+
+class Findings:
+    """The results of a search. The constructor executes ``search``, calling ``result_of`` for each run.
+
+    ``capacity`` is the maximum within the SLO, and ``saturation`` ignores the SLO. Both stay None if a run is
+    unfinished or has a violation.
+    """
+
+    def __init__(self, search: Search, result_of: Callable[[Run], Result | None]) -> None:
+        self.search = search
+        self.runs: list[Run] = []
+        self.results: dict[str, Result] = {}
+        self.probes: list[Probe] = []
+        self.capacity: Capacity | None = None
+        self.saturation: Capacity | None = None
+        self.batch_ms = search.option("batch_ms", 0.0)
+        """The batch timeout with which the protocol reaches the capacity. An estimate may need a longer one."""
+        self.hidden_limit_ops: float | None = None
+        """The capacity, if the load sweep found a limit in the protocol that the estimate had missed."""
+        self.livelock_ops: float | None = None
+        """The capacity, if the load sweep found that many keys livelock together."""
+        self._result_of = result_of
+        self._key_probes = 0
+        self._has_checked_key = False
+        with suppress(_NoResult):
+            found = self._measure() if search.variant == "configured" else self._checked_estimate()
+            self.capacity = within_slo(self._probe, found, search.slo) if search.slo else found
+            self.saturation = found
+
+    @property
+    def is_limited_by_key(self) -> bool:
+        """Whether the workload's hottest key limits the capacity."""
+        return self.capacity is not None and self.capacity.resource == ONE_KEY
+
+    def check_hot_key(self) -> None:
+        """Lower the estimate to what the hottest key allows. One with the scenario's options is already checked."""
+        if self.capacity and not self._has_checked_key:
+            with self._revising():
+                self.capacity = self._within_key_limit(self.capacity)
+
+    def check_hidden_limit(self, limit_ops: float) -> None:
+        """Search again at full scale if this variant does not get well beyond another's ``hidden_limit_ops``."""
+        rate = _BEYOND_LIMIT * limit_ops
+        if self.capacity and self.capacity.ops > rate:
+            with self._revising():
+                if self._probe(rate).saturated:
+                    self.capacity = self._at_full_scale(limit_ops, ESTIMATE_RESOLUTION)
+
+    def check_livelock(self, limit_ops: float) -> None:
+        """Lower the estimate to what all keys together allow, starting from another variant's ``livelock_ops``."""
+        if self.capacity and self.livelock_ops is None:
+            with self._revising():
+                self.capacity = self._within_livelock(self.capacity, limit_ops)
+
+    @contextmanager
+    def _revising(self) -> Iterator[None]:
+        """Withdraw the estimate if a run that checks it is unfinished or has a violation."""
+        try:
+            yield
+        except _NoResult:
+            self.capacity = None
+        self.saturation = self.capacity
+
+    def _measure(self) -> Capacity:
+        guess = self._estimate().ops or PILOT_RATE
+        at_full_scale: list[tuple[Probe, int]] = []
+
+        def probe_at(rate: float) -> Probe:
+            at_full_scale.append((self._probe(rate), len(self.runs) - 1))
+            return at_full_scale[-1][0]
+
+        found = find_capacity(probe_at, guess, MAX_RATE)
+        last = {probe.saturated: index for probe, index in at_full_scale}  # the two that enclose the maximum
+        if not self.search.reuses_probes or len(last) < 2:
+            self._sweep(found)
+            return found
+        reused = [replace(self.runs[last[saturated]], purpose="load") for saturated in (False, True)]
+        self.runs = [run for index, run in enumerate(self.runs) if index not in last.values()]
+        self._sweep(found, _NEAR_MAXIMUM)
+        self.runs += reused
+        return found
+
+    def _checked_estimate(self) -> Capacity:
+        """Estimate the maximum, and search again at full scale if the load sweep contradicts the estimate.
+
+        Slowed machines can hide a limit that does not depend on machine speed, such as a rate limiter in the protocol.
+        """
+        found = self._estimate()
+        if self.search.as_configured:
+            found = self._within_key_limit(found)
+        if self.search.before_sweep:
+            return found
+
+        levels = self._sweep(found)
+        if not (found.resource == ONE_KEY or self._collapse_ops(levels)):  # those are not sharp enough for a search
+            found = self._agreeing_with(levels, found)
+
+        collapse_ops = self._collapse_ops([*levels, *self.probes])
+        if collapse_ops is None:
+            return found
+        found = self._within_livelock(found, collapse_ops / STEP)
+        self.hidden_limit_ops = None
+        self.livelock_ops = found.ops
+        return found
+
+    def _collapse_ops(self, probes: list[Probe]) -> float | None:
+        """Return the lowest load at which many keys livelock together, if the workload has many that conflict."""
+        if self.search.setup.workload.keys == "conflict" or not self._checks_keys:
+            return None
+        return lowest_collapse(probes)
+
+    def _within_livelock(self, found: Capacity, first_rate: float) -> Capacity:
+        search = self.search
+        check = KeyCheck(self._key_probe, search.round_s)
+        ops = check.limit_of_all_keys(search.setup.workload, first_rate, found.ops)
+        return found if ops is None else Capacity(ops, ONE_KEY, probe=found.probe)
+
+    def _agreeing_with(self, levels: list[Probe], found: Capacity) -> Capacity:
+        """Return ``found``, or the result of a search at full scale if one of the sweep's ``levels`` contradicts it."""
+        for probe in levels:
+            limit, _ = bottleneck(probe)
+            is_hidden = probe.saturated and limit in _IN_PROTOCOL and limit != found.resource
+            if is_hidden or probe.saturated != (probe.offered_ops > found.ops):
+                measured = self._at_full_scale(predicted(probe) or PILOT_RATE, RESOLUTION)
+                if measured.resource in _IN_PROTOCOL and found.resource not in _IN_PROTOCOL:
+                    self.hidden_limit_ops = measured.ops
+                return measured
+        return found
+
+    @property
+    def _checks_keys(self) -> bool:
+        """With several groups, one key would load only one of them."""
+        setup = self.search.setup
+        return setup.scenario.method > 1 and not setup.has_several_groups(self.search.entry)
+
+    def _within_key_limit(self, found: Capacity) -> Capacity:
+        """Lower ``found`` to what the hottest key allows."""
+        search = self.search
+        self._has_checked_key = True
+        if not self._checks_keys:
+            return found
+        ops = KeyCheck(self._key_probe, search.round_s).limit(search.setup, search.seed, found.ops)
+        return found if ops is None else Capacity(ops, ONE_KEY, probe=found.probe)
+
+    def _key_probe(self, workload: Workload, operations: int) -> Probe:
+        """Run a probe of the hot key's check. It is not one of ``probes``, whose rates are those of the whole load."""
+        search = self.search
+        settings = search.with_workload(workload, operations)
+        key = f"key-{search.probe_key(self._key_probes)}"
+        self._key_probes += 1
+        return self._execute(Run(key, "capacity", search.entry.label, search.seed, workload.rate, settings, 0), 1.0)
+
+    def _estimate(self) -> Capacity:
+        """Estimate the maximum with a search on slowed machines.
+
+        With batching, extrapolate from the utilization of one probe with full batches instead, unless that probe
+        does not sustain its load, the limit on commands in flight (``window``) may be the bottleneck, or replicas
+        would lag first. Several groups divide the load too finely to fill their batches in such a probe.
+        """
+        search = self.search
+        rate = search.unbatched_leader_ops / 4
+        slowdown = search.slowdown(rate / PILOT_RATE)
+        pilot = self._probe_with(search.settings(rate, slowdown, PILOT_OPERATIONS), slowdown)
+        guess = predicted(pilot)
+        if not guess:
+            guess = rate
+
+        fills_batches = search.batch_size > 1 and not search.setup.has_several_groups(search.entry)
+        if fills_batches and pilot.utilization and as_variant(search, "batched", batch_ms=BATCH_WAIT_MS):
+            full = self._probe_with(search.with_full_batches(guess), confirm=False)
+            guess = full.offered_ops / full.utilization
+
+            commit_ms = pilot.numbers.commit.mean_ms
+            latency_s = min(commit_ms / 1000, 1.0) if commit_ms else 1.0
+            window_ops = search.option("window", math.inf) / latency_s  # Little's law
+            sustains_load = full.served_ops > MIN_SERVED_SHARE * full.offered_ops
+            if guess < window_ops and sustains_load and not full.sheds_replicas:
+                return self._extrapolated(guess, full)
+            guess = min(guess, window_ops)
+
+        capacity = find_capacity(self._slowed_probe, guess, MAX_RATE, ESTIMATE_RESOLUTION)
+        return self._after_catch_up(capacity)
+
+    def _after_catch_up(self, found: Capacity) -> Capacity:
+        """Lower ``found`` to what is served at full scale, where catch-up traffic takes more of a full NIC."""
+        if not found.ops or not any(probe.competes_with_catch_up and probe.slowdown > 1 for probe in self.probes):
+            return found
+        probe = self._probe(found.ops)
+        return replace(found, ops=min(found.ops, probe.served_ops)) if probe.saturated else found
+
+    def _extrapolated(self, ops: float, full: Probe) -> Capacity:
+        """Return the capacity ``ops`` with full batches, and raise ``batch_ms`` if only that fills them.
+
+        Search at full scale instead if the timeout is the user's, or exceeds the heartbeat interval, which limits a
+        follower's wait. Slowed machines overstate the capacity with partial batches.
+
+        Without a leader, "tuned" gets the timeout only for its latency. Otherwise its batches grow with the queues, and
+        the busy replicas move their quorums to farther peers.
+        """
+        search = self.search
+        fill_ms = self.search.fill_ms(ops)
+        gains = search.needs_batch_timeout or search.variant == "tuned"
+        if gains and not search.as_configured and fill_ms <= search.option("heartbeat_ms", 0):
+            self.batch_ms = max(self.batch_ms, float(math.ceil(_FILL_MARGIN * fill_ms)))
+        if search.needs_batch_timeout and self.batch_ms < fill_ms:
+            return self._at_full_scale(_PARTIAL_SHARE * ops, ESTIMATE_RESOLUTION)
+        _, replica, resource = full.busiest
+        return Capacity(ops, resource, replica, full)
+
+    def _at_full_scale(self, guess: float, resolution: float) -> Capacity:
+        """Search at full scale.
+
+        If batches may stay partial, the utilization law overstates the capacity. It is then at most what was served.
+        """
+        found = find_capacity(self._probe, guess, MAX_RATE, resolution)
+        overloaded = [probe.served_ops for probe in self.probes if probe.slowdown == 1 and probe.saturated]
+        if found.probe is None or not (overloaded and self.search.needs_batch_timeout):
+            return found
+        return replace(found, ops=min(found.ops, max(*overloaded, found.probe.served_ops)))
+
+    def _slowed_probe(self, rate: float) -> Probe:
+        slowdown = self.search.slowdown(rate / SLOWED_RATE)
+        return self._probe_with(self.search.settings(rate, slowdown), slowdown)
+
+    def _probe(self, rate: float) -> Probe:
+        return self._probe_with(self.search.settings(rate))
+
+    def _probe_with(self, settings: Settings, slowdown: float = 1.0, *, confirm: bool = True) -> Probe:
+        search = self.search
+        rate = settings.workload.rate * slowdown
+        run = Run(search.probe_key(len(self.probes)), "capacity", search.entry.label, search.seed, rate, settings, 0)
+        self.probes.append(self._confirmed(run, slowdown) if confirm else self._execute(run, slowdown))
+        return self.probes[-1]
+
+    def _sweep(self, found: Capacity, up_to: float = math.inf) -> list[Probe]:
+        search = self.search
+        levels = sorted({two_digits(share * found.ops) for share in search.loads if share <= up_to} - {0})
+        return [self._confirmed(sweep_run(search, level, self.probes[0])) for level in levels]
+
+    def _confirmed(self, run: Run, slowdown: float = 1.0) -> Probe:
+        """Execute ``run``. If it has no faults and is inconclusive, repeat it for longer."""
+        probe = self._execute(run, slowdown)
+        settings = run.settings
+        if not probe.inconclusive or settings.faults:
+            return probe
+        self.runs[-1] = replace(run, purpose="capacity")  # keep its checks, but omit it from load.csv
+        duration_s = 2 * settings.warmup_s + 3 * (settings.duration_s - settings.warmup_s)
+        longer = replace(settings, warmup_s=2 * settings.warmup_s, duration_s=duration_s)
+        return self._execute(replace(run, key=f"long-{run.key}", settings=longer), slowdown)
+
+    def _execute(self, run: Run, slowdown: float) -> Probe:
+        self.runs.append(run)
+        result = self._result_of(run)
+        if result is not None:
+            self.results[run.key] = result
+        if result is None or result.numbers is None:
+            raise _NoResult
+        return Probe(slowdown, result.numbers)

@@ -1,0 +1,217 @@
+"""Describes the search for one protocol's maximum throughput, and derives the settings of its probes.
+
+A probe is a short run at one offered load. To save simulation time, a probe may use a *slowdown*: machines that are N
+times slower, at 1/N of the load. *Full scale* means no slowdown.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Any, Final, Literal, TypeAlias
+
+import msgspec
+from msgspec.structs import replace
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.entries import ProtocolEntry
+from consensus_bench.experiments.config.resolve import Setup
+from consensus_bench.experiments.config.run_list import (
+    leader_capacity,
+    run_settings,
+    with_leader,
+)
+from consensus_bench.experiments.metrics.by_kind import operations_needed
+from consensus_bench.experiments.metrics.latency import NS_PER_S
+from consensus_bench.experiments.runs.probes import longer_timers, slowed
+from consensus_bench.simulation.workload import Workload
+from consensus_bench.simulation.world import Settings
+
+Variant: TypeAlias = Literal["unbatched", "batched", "forwarded", "thrifty", "tuned", "configured"]
+"""``compare`` estimates the maximum without and with batching. With "batched", clients send to the leader; with
+"forwarded", followers batch their clients' requests for it. "thrifty" is "unbatched" with that option, and "tuned" is
+"forwarded" with it. ``throughput`` measures with the options as configured.
+"""
+
+BATCH_FILL_S: Final = 0.2
+"""``Search.with_full_batches`` aims for a load at which each client site fills a batch in this time."""
+BATCH_WAIT_MS: Final = 260.0
+"""The batch timeout of ``Search.with_full_batches``. It exceeds ``BATCH_FILL_S``, so that batches fill first."""
+MAX_BATCHED_SLOWDOWN: Final = 10.0
+"""The largest slowdown with batching. Beyond it, a batch takes so long that a probe never reaches a steady state."""
+SLOWED_RATE: Final = 1500.0
+"""Machines are slowed until a probe needs to simulate only this many operations per second."""
+MIN_WINDOW: Final = 25
+"""A slowdown also divides the limit on commands in flight. The slowdown is capped so that the divided limit is at least
+this large."""
+MIN_OPERATIONS: Final = 1500
+"""A probe is extended, up to ``MAX_SECONDS``, until it measures this many operations."""
+MAX_SECONDS: Final = 8.0
+RAMP_ROUNDS: Final = 2.5
+"""The minimum ramp-up before a probe is measured, in rounds. A round is the longest round trip plus four fsyncs and
+the batch timeout."""
+
+
+class Search(msgspec.Struct, frozen=True):
+    """The search for one protocol and seed.
+
+    The "configured" variant is measured at full scale. The others are estimated (see ``Findings._estimate``).
+    ``loads`` are the levels of the subsequent load sweep, as fractions of the maximum.
+    """
+
+    setup: Setup
+    entry: ProtocolEntry
+    seed: int
+    variant: Variant
+    loads: tuple[float, ...] = ()
+    slo: dict[str, float] = {}
+    urgent: bool = False
+    as_configured: bool = True
+    """Whether the options and the route are the scenario's."""
+    before_sweep: bool = False
+    """Whether to stop after the estimate. The whole search then reuses its probes."""
+
+    @property
+    def key(self) -> str:
+        """The checkpoint key that marks the search as finished."""
+        return f"{'estimate' if self.before_sweep else 'search'}-{self.variant}-{self.entry.label}-seed{self.seed}"
+
+    def probe_key(self, number: int) -> str:
+        """Return the checkpoint key of a probe. Without a leader, the routes "leader" and "nearest" are the same."""
+        is_same = self.variant == "forwarded" and self.setup.scenario.route == "nearest" and not self.has_leader
+        variant = "batched" if is_same and not self.loads else self.variant
+        return f"probe{number}-search-{variant}-{self.entry.label}-seed{self.seed}"
+
+    @property
+    def has_leader(self) -> bool:
+        """Whether requests take a route to one replica that orders all commands."""
+        return self.entry.protocol.has_leader and not self.entry.protocol.counts_replies
+
+    @property
+    def needs_batch_timeout(self) -> bool:
+        """Whether the capacity with full batches is reached only if a timeout fills them.
+
+        Otherwise a busy CPU does. Followers that batch for a leader are rarely busy.
+        """
+        return self.batch_size > 1 and self.has_leader and self.variant in ("forwarded", "tuned")
+
+    def fill_ms(self, ops: float) -> float:
+        """Return the time in which a client site fills a batch at the total rate ``ops``."""
+        return 1000 * self.batch_size * len(self.setup.client_sites) / ops
+
+    @property
+    def batch_size(self) -> int:
+        """The protocol's batch size, or 1 if it does not batch."""
+        return int(self.option("batch_size", 1))
+
+    @property
+    def reuses_probes(self) -> bool:
+        """Whether the last probes can serve as the highest levels of the load sweep."""
+        s = self.setup.scenario
+        alike = not s.faults and (s.duration, s.warmup) == (s.load_duration, s.sweep_warmup)
+        return self.variant == "configured" and bool(self.loads) and alike and s.method > 1
+
+    def option(self, name: str, default: float) -> float:
+        """Return the option's value, or ``default`` if the value is 0 or the protocol has no such option."""
+        return getattr(self.entry.all_options(len(self.setup.sites)), name, None) or default
+
+    @property
+    def unbatched_leader_ops(self) -> float:
+        """The closed-form capacity of a leader without batching, or ``SLOWED_RATE`` if the profile has no costs."""
+        setup = self.setup
+        return leader_capacity(setup.profile, len(setup.sites), setup.scenario.workload.size) or SLOWED_RATE
+
+    @property
+    def weight(self) -> float:
+        """The approximate number of simulated operations."""
+        seconds = 0 if self.before_sweep else sum(self.loads)
+        seconds += 2.5 * self.setup.scenario.duration if self.variant == "configured" else 0
+        return 6 * SLOWED_RATE + self.unbatched_leader_ops * math.sqrt(self.batch_size) * seconds
+
+    def slowdown(self, wanted: float) -> float:
+        """Cap the slowdown ``wanted`` so that it does not distort the capacity."""
+        limit = self.option("window", math.inf) / max(MIN_WINDOW, 4 * self.batch_size)
+        return max(1.0, min(wanted, limit, MAX_BATCHED_SLOWDOWN if self.batch_size > 1 else math.inf))
+
+    def with_full_batches(self, max_rate: float) -> Settings:
+        """Return settings for a light load of at most ``max_rate`` in which a long batch timeout fills every batch.
+
+        The resource usage per operation is then the same as at saturation, but the run is much cheaper to simulate.
+        """
+        rate = min(max_rate, max(SLOWED_RATE, len(self.setup.client_sites) * self.batch_size / BATCH_FILL_S))
+        settings = self.settings(rate)
+        timers = longer_timers(self.entry.all_options(len(self.setup.sites)), 10)
+        options = settings.options | timers | {"batch_ms": BATCH_WAIT_MS}
+        if settings.faults:
+            return replace(settings, options=options)
+        warmup_s = settings.warmup_s + 2 * BATCH_FILL_S
+        return replace(settings, options=options, warmup_s=warmup_s, duration_s=warmup_s + 5 * BATCH_FILL_S)
+
+    def with_workload(self, workload: Workload, operations: int) -> Settings:
+        """Return the settings of a probe at full scale that offers ``workload`` instead of the scenario's."""
+        settings = self.settings(workload.rate)
+        measured_s = max(min(operations / workload.rate, MAX_SECONDS), 2 * self.round_s)
+        settings = replace(settings, duration_s=settings.warmup_s + measured_s)
+        if workload.from_trace:
+            return settings
+        return replace(settings, workload=workload, trace=None)
+
+    def settings(self, rate: float, slowdown: float = 1.0, operations: int = MIN_OPERATIONS) -> Settings:
+        """Return the settings of a probe at the full-scale ``rate``."""
+        setup = self.setup
+        scenario = setup.scenario
+        configured = self.variant == "configured"
+        if configured:
+            duration_s = scenario.duration
+            warmup_s = scenario.warmup
+        else:
+            duration_s = 1.5
+            warmup_s = 0.5
+
+        workload = replace(scenario.workload, rate=rate)
+        base = with_leader(
+            setup, self.entry, run_settings(setup, self.entry, self.seed, workload, duration_s, warmup_s)
+        )
+        if configured and scenario.faults:
+            return slowed(replace(base, faults=scenario.faults), slowdown)
+
+        is_full_scale = slowdown == 1
+        for_operations_s = min(operations * slowdown / rate, MAX_SECONDS)
+        measured_s = max(duration_s - warmup_s, for_operations_s)
+        if is_full_scale:
+            measured_s = max(measured_s, operations_needed(self.slo, setup.workload) / rate)
+
+        ramp_s = 2 * RAMP_ROUNDS * self._round_s(slowdown)  # the load starts halfway through the warm-up
+        warmup_s = max(warmup_s, ramp_s)
+        drain_s = 0.0
+        if (self.slo or self.reuses_probes) and is_full_scale:
+            drain_s = warmup_s * 4
+        return slowed(replace(base, duration_s=warmup_s + measured_s, warmup_s=warmup_s, drain_s=drain_s), slowdown)
+
+    @property
+    def round_s(self) -> float:
+        """The time of one round of replication at full scale."""
+        return self._round_s(1.0)
+
+    def _round_s(self, slowdown: float) -> float:
+        """Estimate the time of one round of replication."""
+        largest_rtt_s = 2 * max(map(max, self.setup.geography.one_way_ns)) / NS_PER_S
+        fsyncs_s = 4 * self.setup.profile.fsync_ms / 1000
+        batching_s: float = self.option("batch_ms", 0) * slowdown / 1000
+        return largest_rtt_s + fsyncs_s + batching_s
+
+
+def as_variant(given: Search, variant: Variant, **changes: Any) -> list[Search]:
+    """Return a list that holds the search with changed options.
+
+    The list is empty if a value is invalid or the protocol lacks the first option in ``changes``. Any other option that
+    the protocol lacks is ignored.
+    """
+    known = given.entry.protocol.options_type.__struct_fields__
+    options = given.entry.options | {name: value for name, value in changes.items() if name in known}
+    search = replace(given, entry=replace(given.entry, options=options), variant=variant, loads=(), as_configured=False)
+    try:
+        search.entry.all_options(len(search.setup.sites))
+    except ConfigError:
+        return []
+    first_option = next(iter(changes))
+    return [search] if first_option in known else []

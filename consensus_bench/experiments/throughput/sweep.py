@@ -1,0 +1,42 @@
+"""Plans the runs of the load sweep that follows a search."""
+
+from __future__ import annotations
+
+from typing import Final, get_args
+
+from msgspec.structs import replace
+
+from consensus_bench.experiments.config.run_list import Run, plan_run
+from consensus_bench.experiments.runs.probes import Probe
+from consensus_bench.experiments.throughput.plan import Search, Variant
+from consensus_bench.simulation.groups.fault_writes import has_several_groups
+from consensus_bench.simulation.world import Settings
+
+SHORT_ABOVE_OPS: Final = dict.fromkeys(get_args(Variant), 1000) | {"configured": 20_000}
+"""Load sweep runs above this rate are shortened in proportion, down to a third of their measured time."""
+_SHORTEST_SHARE: Final = 1 / 4
+"""``compare`` shortens them further, down to this share, as long as they stay longer than a slow operation."""
+
+
+def sweep_run(search: Search, rate: float, pilot: Probe) -> Run:
+    """Plan the level at ``rate``. ``pilot`` is the search's first probe."""
+    run = plan_run(search.setup, "load", search.entry, search.seed, rate)
+    return replace(run, settings=_with_sweep_timing(search, run.settings, pilot))
+
+
+def _with_sweep_timing(search: Search, settings: Settings, pilot: Probe) -> Settings:
+    """Shorten a high-rate sweep run, and extend its warm-up to twice the pilot's p95 latency (at most 2 s)."""
+    latency_s = min((pilot.numbers.execute.p95_ms or 0) / 1000, 1.0)
+    warmup_s = max(settings.warmup_s, round(2 * latency_s, 1))
+    full_s = settings.duration_s - settings.warmup_s
+    least = 1 / 3
+    if search.variant != "configured" and search.setup.scenario.method > 1:
+        least = min(least, max(_SHORTEST_SHARE, 1.1 * latency_s / full_s))
+        if search.batch_size > 1:  # batches grow with the queues, which looks like saturation until they settle
+            warmup_s = max(warmup_s, search.settings(settings.workload.rate).warmup_s)
+    if search.setup.learners or search.entry.options.get("reads") == "local" or has_several_groups(settings):
+        # A few operations are then much slower than most. They must fit into half the run, or count as unbounded.
+        writes = pilot.numbers.by_kind.get("write_execute", pilot.numbers.execute)
+        least = max(least, 3 * (writes.p99_ms or 0) / 1000 / full_s)
+    measured_s = full_s * min(1.0, max(least, SHORT_ABOVE_OPS[search.variant] / settings.workload.rate))
+    return replace(settings, warmup_s=warmup_s, duration_s=round(warmup_s + measured_s, 6))
