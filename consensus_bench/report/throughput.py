@@ -37,7 +37,7 @@ from consensus_bench.report.compare.capacity import OPEN_LOOP, bottleneck, load_
 from consensus_bench.report.compare.figures import FIGURES, RunWithFigures
 from consensus_bench.report.compare.opening import LOAD_CAPTION, card_table, row_table
 from consensus_bench.report.compare.rows import ScoreRow, Topic
-from consensus_bench.report.compare.scorecard import setup_text
+from consensus_bench.report.compare.scorecard import setup_lines
 from consensus_bench.report.compare.significance import MIN_SAMPLES
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_note
 from consensus_bench.report.compare.summary import kinds_of, load_sweep
@@ -85,7 +85,7 @@ def _found(run: Throughput) -> Frame:
 
 def _brief(run: Throughput) -> Brief:
     table = row_table(run.protocols, _rows(run))
-    setup = setup_text(run)
+    setup = "\n".join(setup_lines(run))
     if slo := run.recorded.scenario.slo:
         setup = f"{setup} Target: {', '.join(f'{name} ≤ {ms:g}' for name, ms in slo.items())}."
     conclusions = [*_ranking(run), _bottlenecks(run), f"Safety: {tally(run)}."]

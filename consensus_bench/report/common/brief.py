@@ -24,9 +24,14 @@ class Brief(msgspec.Struct, frozen=True):
     conclusions: list[str]
     warnings: list[str] = []
 
+    @property
+    def _paragraph(self) -> str:
+        """The setup without the line breaks that a terminal shows."""
+        return self.setup.replace("\n", " ")
+
     def section(self, figures: Iterable[tuple[str, str]] = ()) -> Section:
         """Return the same content as the first section of a report."""
-        table = msgspec.structs.replace(self.table, caption=f"{self.setup} {self.table.caption}".strip())
+        table = msgspec.structs.replace(self.table, caption=f"{self._paragraph} {self.table.caption}".strip())
         return Section(
             "answer", "Scorecard", [*self.conclusions], figures=[*figures], headline=[table], warnings=[*self.warnings]
         )
@@ -34,12 +39,12 @@ class Brief(msgspec.Struct, frozen=True):
     def opening(self) -> Section:
         """Return the first section of a report that shows cards or figures instead of the table."""
         first, *others = self.conclusions or [""]
-        return Section("answer", "Scorecard", others, warnings=[*self.warnings], result=first, setup=[self.setup])
+        return Section("answer", "Scorecard", others, warnings=[*self.warnings], result=first, setup=[self._paragraph])
 
 
 def print_brief(brief: Brief, console: Console) -> None:
     """Print the setup, the table, the warnings and the conclusions, each followed by an empty line."""
-    print_paragraphs([brief.setup], console)
+    print_paragraphs(brief.setup.split("\n"), console)
     if brief.table.rows:
         print_table(brief.table, console)
     print_paragraphs([*brief.warnings, " ".join(brief.conclusions)], console)

@@ -1,23 +1,97 @@
-"""States the setup of a run: its sites, and the settings that differ from the defaults."""
+"""States the setup of a run: its sites, its load, its faults, and the settings that differ from the defaults."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import PurePath
 from typing import Any, Final
 
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedWorkload
 from consensus_bench.report.common.formatting import Places, display_name, joined, plural
+from consensus_bench.report.common.scenario_rows import fault_text
+from consensus_bench.simulation.faults.nemesis import SAFE
 from consensus_bench.simulation.profiles import find_profile, profile_names
 
+FAULT_SETTINGS: Final = ("faults", "restart_after", "background", "nemesis", "processes")
+"""The settings that ``fault_lines`` states."""
 _MAX_LISTED: Final = 7
 _OTHER_SETTINGS: Final = ("route", "jitter", "client_timeout_ms", "local_rtt_ms", "zone_rtt_ms", "min_distance_km")
 
 
+def run_lines(manifest: Manifest) -> list[str]:
+    """State what a comparison, a throughput search or failover trials ran: the sites, the load and any faults."""
+    sites = "; ".join(_sites(manifest, opening=""))
+    timeouts = election_timeouts(manifest) if _may_time_out(manifest) else ""
+    load = ", ".join(filter(None, [*_operations(manifest), timeouts]))
+    changes = [*_workload(manifest, _defaults(manifest), after_basics=True), *_overrides(manifest, bool(timeouts))]
+
+    settings = dict(manifest.settings)
+    if manifest.kind == Failover.command:  # each fault has its own trials, and heads their results
+        settings.pop("faults", None)
+    return [
+        f"{'Measured' if manifest.live else 'Simulated'}: {sites}.",
+        f"{'; '.join([load, *changes])}.",
+        *fault_lines(settings, Places(manifest).named),
+    ]
+
+
+def fault_lines(settings: Mapping[str, Any], with_cities: Callable[[str], str] = str) -> list[str]:
+    """State all that disturbs the runs with these ``settings``, in one line, or in none if nothing does."""
+    sentences = []
+    for key, title in (("faults", "Faults"), ("background", "Background faults")):
+        if settings.get(key):
+            sentences.append(f"{title}: {with_cities(_faults(settings[key]))}.")
+    if settings.get("restart_after"):
+        sentences.append(f"Restart or repair after {settings['restart_after']:g} s.")
+    if settings.get("nemesis") is not None:
+        sentences.append(f"Random faults: {_nemesis(settings['nemesis'])}.")
+    if settings.get("processes"):
+        sentences.append(f"User processes: {', '.join(PurePath(spec).name for spec in settings['processes'])}.")
+    return [" ".join(sentences)] if sentences else []
+
+
+def _faults(faults: Sequence[Any]) -> str:
+    """List faults as ``--fault`` takes them, or count them by kind if they are many. A study may have them as text."""
+    if len(faults) <= _MAX_LISTED or not all(isinstance(fault, Mapping) for fault in faults):
+        return "; ".join(map(fault_text, faults))
+    return ", ".join(f"{count} × {kind}" for kind, count in Counter(fault["kind"] for fault in faults).items())
+
+
+def _nemesis(table: Any) -> str:
+    if not isinstance(table, Mapping):
+        return str(table)
+    kinds = table.get("kinds") or SAFE
+    named = f"the {len(SAFE)} kinds of --nemesis safe" if {*kinds} == {*SAFE} else ", ".join(kinds)
+    return "; ".join([named, *(_assignment(key, value) for key, value in table.items() if key != "kinds")])
+
+
+def _may_time_out(manifest: Manifest) -> bool:
+    """Whether the election timeout can be expected to affect a result."""
+    settings = manifest.settings
+    has_crash_trials = manifest.kind == Scenario.command and manifest.scenario.load_rates == "auto"
+    may_stall = isinstance(settings.get("profile"), Mapping) and "fsync_percentiles_ms" in settings["profile"]
+    is_disturbed = manifest.kind == Failover.command or bool(fault_lines(settings))
+    return has_crash_trials or may_stall or is_disturbed or settings.get("leader") == "none"
+
+
+def _operations(manifest: Manifest) -> Iterator[str]:
+    workload = manifest.workload
+    if manifest.kind == "throughput":
+        yield "Open loop at increasing loads"
+    elif workload.keys == "trace":
+        yield "A replayed trace"
+    else:
+        yield f"Open loop at {_load(workload)}" if workload.rate else _load(workload)
+    if workload.size and workload.keys != "trace":
+        yield f"{workload.size:,}-byte {'values' if workload.reads else 'writes'}"
+
+
 def basics(manifest: Manifest) -> str:
-    """Say whether a comparison was simulated, and give the settings that every result depends on."""
+    """Retired: use ``run_lines``. Give the size of the values, the load and the election timeout."""
     workload = manifest.workload
     is_trace = manifest.workload.keys == "trace"
     size = f"{workload.size:,}-byte values" if workload.size and not is_trace else ""
@@ -36,36 +110,42 @@ def election_timeouts(manifest: Manifest) -> str:
 
 
 def conditions(manifest: Manifest, *, after_basics: bool = False) -> str:
-    """Return the setup of a comparison, a throughput search or failover trials, as one line."""
+    """Return a caption for a table: the sites, the kinds of faults, and only the settings that are not defaults."""
     is_failover = manifest.kind == Failover.command  # the results name its own faults
-    default = Failover() if is_failover else Scenario()
-    parts = [*_sites(manifest), *_workload(manifest, default, after_basics)]
+    parts = [*_sites(manifest, "Replicas in "), *_workload(manifest, _defaults(manifest), after_basics)]
     faults = manifest.settings.get("background", ()) if is_failover else manifest.scenario.faults
-    if kinds := dict.fromkeys(fault["kind"] for fault in faults):
+    kinds = [*dict.fromkeys(fault["kind"] for fault in faults), *(["random"] if "nemesis" in manifest.settings else [])]
+    if kinds:
         parts.append(f"{'background faults' if is_failover else 'faults'}: {', '.join(kinds)}")
-    if (hardware := _hardware(manifest)) != default.profile:
-        parts.append(f"hardware {hardware}")
-    if overridden := [*_options(manifest), *_other_settings(manifest.settings, default)]:
-        parts.append(_first_few(overridden))
-    return "; ".join(parts)
+    return "; ".join([*parts, *_overrides(manifest)])
 
 
-def _sites(manifest: Manifest) -> Iterator[str]:
-    yield from _replica_sites(manifest)
-    yield from _client_sites(manifest)
+def _defaults(manifest: Manifest) -> Scenario:
+    return Failover() if manifest.kind == Failover.command else Scenario()
 
 
-def _replica_sites(manifest: Manifest) -> Iterator[str]:
+def _overrides(manifest: Manifest, after_timeouts: bool = False) -> Iterator[str]:
+    default = _defaults(manifest)
+    hardware = _hardware(manifest)
+    if hardware != default.profile:
+        yield f"hardware {hardware}"
+    overridden = [*_options(manifest, after_timeouts), *_other_settings(manifest.settings, default)]
+    if overridden:
+        yield _first_few(overridden)
+
+
+def _sites(manifest: Manifest, opening: str) -> Iterator[str]:
     city = Places(manifest).city
     roles = _leader_roles(manifest)
     if len(manifest.sites) > _MAX_LISTED:
-        yield f"Replicas in {plural(len(manifest.sites), 'site')}"
+        yield opening + plural(len(manifest.sites), "site")
         for role in dict.fromkeys(roles.values()):
             cities = [city(site) for site in roles if roles[site] == role]
             yield f"{role} in {joined(cities)}"
     else:
         named = (f"{city(site)} ({roles[site]})" if site in roles else city(site) for site in manifest.sites)
-        yield f"Replicas in {joined(named)}"
+        yield opening + joined(named)
+    yield from _client_sites(manifest)
 
 
 def _leader_roles(manifest: Manifest) -> dict[str, str]:
@@ -90,6 +170,8 @@ def _client_sites(manifest: Manifest) -> Iterator[str]:
     if len(set(weights.values())) > 1:
         assignments = [f"{name}={weight:.3g}" for name, weight in weights.items()]
         yield f"weights {_first_few(assignments)}"
+    for site, other in manifest.settings.get("reroute", {}).items():
+        yield f"{city(site)} retries at {city(other)}"
 
 
 def _workload(manifest: Manifest, default: Scenario, after_basics: bool) -> Iterator[str]:
@@ -135,7 +217,7 @@ def _hardware(manifest: Manifest) -> str:
     return f"{profile.name} with {_first_few(changes)}" if changes else profile.name
 
 
-def _options(manifest: Manifest) -> list[str]:
+def _options(manifest: Manifest, after_timeouts: bool) -> list[str]:
     """List the options that the user set. One that is the same wherever it exists gets no label."""
     given: Mapping[str, Mapping[str, Any]] = manifest.settings.get("options", {})
     found = []
@@ -143,6 +225,8 @@ def _options(manifest: Manifest) -> list[str]:
         for name, value in options.items():
             owners = [each for each in manifest.protocols if name in manifest.options_of(each)]
             is_common = label == "*" or all(given.get(each, {}).get(name) == value for each in owners)
+            if after_timeouts and is_common and name == "election_timeout_ms":
+                continue
             found.append(_assignment(name if is_common else f"{label}.{name}", value))
     return list(dict.fromkeys(found))
 

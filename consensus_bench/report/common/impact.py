@@ -90,7 +90,7 @@ def _downtime_rows(trials: Frame, sites: Sequence[str]) -> Iterator[_Row]:
         yield "longest_wait_p50_ms", f"Longest wait at {main}, median", medians, outage_text
     if "delayed_share" in first and first["delayed_share"].notna().any():
         shares = first.groupby("protocol")["delayed_share"].mean().dropna().to_dict()
-        yield "delayed_share", "Operations delayed by over 1 s", shares, lambda share: f"{100 * share:.0f} %"
+        yield "delayed_share", f"Delayed by over 1 s at {main}", shares, lambda share: f"{100 * share:.0f} %"
 
 
 def _other_rows(trials: Frame, shares: Mapping[str, float]) -> Iterator[_Row]:

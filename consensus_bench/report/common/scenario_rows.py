@@ -22,7 +22,7 @@ def scenario_rows(scenario: Mapping[str, Any], prefix: str = "", places: Places 
         if isinstance(value, Mapping):
             rows += scenario_rows(value, prefix if key in ("options", "*") else f"{prefix}{key}.")
         elif key in ("faults", "background") and isinstance(value, list):
-            rows.append([prefix + key, "; ".join(map(_fault, value)) or "none"])
+            rows.append([prefix + key, "; ".join(map(fault_text, value)) or "none"])
         elif prefix + key == "protocols" and isinstance(value, list):
             rows.append([key, setting_text([display_name(setting_text(each)) for each in value])])
         elif places and key in _SITE_KEYS:
@@ -46,7 +46,8 @@ def setting_text(value: Any) -> str:
     return f"{value:.9g}" if isinstance(value, float) else str(value)
 
 
-def _fault(fault: Any) -> str:
+def fault_text(fault: Any) -> str:
+    """Format a recorded fault as ``--fault`` takes it."""
     try:
         return fault if isinstance(fault, str) else fault_line(parse_fault(fault))
     except ConfigError:  # a kind or parameter of another release

@@ -11,7 +11,7 @@ import msgspec
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import TOO_SHORT, coordinated_omission, too_short_for
 from consensus_bench.report.common.checks import alerts, safety
-from consensus_bench.report.common.conditions import basics, conditions
+from consensus_bench.report.common.conditions import conditions, run_lines
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.common.lag import falling_behind
 from consensus_bench.report.common.members import member_lines
@@ -58,10 +58,9 @@ def setup_text(run: ComparisonFolder) -> str:
 
 
 def setup_lines(run: ComparisonFolder) -> list[str]:
-    """Return what was simulated; the sites, the other conditions and the roles; the read modes; and the load."""
-    sites = f"{conditions(run.recorded, after_basics=True)}."
-    cluster = " ".join([sites, *member_lines(run), *role_lines(run.recorded)])
-    return [basics(run.recorded), cluster, *read_lines(run.recorded), *load_lines(run)]
+    """Return what was simulated; the members and their roles; the read modes; and the achieved load."""
+    recorded = run.recorded
+    return [*run_lines(recorded), *member_lines(run), *role_lines(recorded), *read_lines(recorded), *load_lines(run)]
 
 
 def scorecard(run: ComparisonFolder) -> Table:

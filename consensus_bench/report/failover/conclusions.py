@@ -12,7 +12,7 @@ from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import with_local_reads
-from consensus_bench.report.common.conditions import conditions
+from consensus_bench.report.common.conditions import run_lines
 from consensus_bench.report.common.estimates import TIE
 from consensus_bench.report.common.faults import outcomes
 from consensus_bench.report.common.formatting import display_name, joined, plural
@@ -55,10 +55,10 @@ _RESUMED_WITHIN_MS: Final = 1000
 def brief_of(run: FailoverResults) -> Brief:
     """Return what the terminal shows by default."""
     faults = run.faults  # first, so that a folder without tables is reported as such
-    setup = f"{conditions(run.recorded)}."
+    sites, load, *disturbances = run_lines(run.recorded)
     if len(faults) == 1:
         [fault] = concluded = faults
-        setup = f"{fault_title(run, fault)}. {setup}"
+        disturbances.insert(0, f"{fault_title(run, fault)}.")
         table = fault_table(run, fault)
         conclusions = [fault_conclusion(run, fault), _client_timeout(run, fault)]
     else:
@@ -69,6 +69,7 @@ def brief_of(run: FailoverResults) -> Brief:
     if not run.recorded.violations:
         conclusions.append(safety_verdict(run))
     violated = [safety_verdict(run)] if run.recorded.violations else []
+    setup = "\n".join([sites, load, " ".join(disturbances)]).strip()
     return Brief(
         setup, table, [*filter(None, conclusions)], [*violated, *verdict_notes(run, concluded), *warnings_of(run)]
     )

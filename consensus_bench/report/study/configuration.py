@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any, Final
 
 import msgspec
@@ -12,10 +13,12 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.resolve import default_sites, topology_of
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.config.toml import load_toml
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.experiments.study.replica_counts import sites_for
 from consensus_bench.experiments.study.settings import SETTINGS
+from consensus_bench.report.common.conditions import FAULT_SETTINGS, election_timeouts, fault_lines
 from consensus_bench.report.common.formatting import joined, plural
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.scenario_rows import scenario_rows, setting_text
@@ -27,6 +30,7 @@ from consensus_bench.topology.matrix import Topology
 
 _MAX_VALUES: Final = 30
 _MAX_CITIES: Final = 7
+_MAX_SETTINGS: Final = 8
 _SITE_SETTINGS: Final = frozenset(("topology", "sites", "client_sites", "replicas"))
 _DEFAULTS: Final = ("topology", "leader", "profile", "jitter", "duration", "warmup")
 """The settings that a study of comparisons lists even at their defaults."""
@@ -39,7 +43,7 @@ def configuration(manifest: AnyManifest, results: Frame) -> Table:
     scenario = manifest.scenario
     keys = varied_columns(results)
     varied = {key: scenario.vary.get(key) or results[key].unique().tolist() for key in keys}
-    fixed = {key: value for key, value in manifest.settings.items() if key not in ("vary", "points", *keys)}
+    fixed = {key: value for key, value in _fixed(manifest, keys).items() if key not in ("vary", "points")}
     if "defaults" in fixed:  # a saved scenario lists every option of every protocol
         fixed["defaults"] = "as recorded in scenario.toml"
     sites = [] if scenario.kind == "elections" else _sites(manifest, varied, results)
@@ -57,6 +61,44 @@ def configuration(manifest: AnyManifest, results: Frame) -> Table:
     return Table("", ["setting", "value"], rows, 2, collapsed="Settings")
 
 
+def _fixed(manifest: Manifest, varied: Sequence[str]) -> dict[str, Any]:
+    """Return the settings that are not varied. The table ``workload`` also adjusts each of the varied workloads."""
+    fixed = {key: value for key, value in manifest.settings.items() if key not in varied}
+    workload = manifest.settings.get("workload")
+    if isinstance(workload, Mapping):
+        replaced = {"preset" if key == "workload" else key.removeprefix("workload.") for key in varied}
+        fixed["workload"] = {key: value for key, value in workload.items() if key not in replaced}
+    return fixed
+
+
+def study_setup(heading: str, manifest: Manifest, varied: Sequence[str], folder: Path) -> str:
+    """State what all runs of a study share, after the ``heading``. Faults are never left out."""
+    changed = changed_settings(manifest, [*varied, *FAULT_SETTINGS])
+    if len(changed) > _MAX_SETTINGS:
+        changed[_MAX_SETTINGS:] = [f"{len(changed) - _MAX_SETTINGS} more in scenario.toml"]
+
+    fixed = _fixed(manifest, varied)
+    varies_faults = not {"fault", "faults"}.isdisjoint(varied)
+    if manifest.scenario.kind == "failover" and not varies_faults:
+        fixed.setdefault("faults", ["crash:leader"])
+    faults = fault_lines(fixed)
+
+    named = [*varied, *dict(scenario_rows({key: value for key, value in fixed.items() if key not in _NOT_LISTED}))]
+    sets_timeouts = any("election_timeout" in key or "replica_timeouts" in key for key in named)
+    if (faults or varies_faults) and not sets_timeouts:
+        changed.append(_default_timeouts(folder))
+    return " ".join([f"{'; '.join(filter(None, [heading, *changed]))}.", *faults])
+
+
+def _default_timeouts(folder: Path) -> str:
+    """Name the election timeouts that the study's scenario file records. Its manifest has no default options."""
+    try:
+        saved = load_toml(folder / "scenario.toml", "a scenario")
+        return election_timeouts(Manifest.of({"options": saved.get("defaults", {})}))
+    except (ConfigError, TypeError, ValueError):  # the file is missing, or was edited
+        return ""
+
+
 def changed_settings(manifest: Manifest, varied: Sequence[str]) -> list[str]:
     """List the settings that are the same in every run of a study, and differ from their defaults."""
     kind = SETTINGS.get(manifest.scenario.kind or "", Scenario)
@@ -68,7 +110,7 @@ def changed_settings(manifest: Manifest, varied: Sequence[str]) -> list[str]:
         if name not in profile_names():  # the name of a measured disk stands for its percentiles
             stock |= {key: value for key, value in profile.items() if key in ("fsync_percentiles_ms", "source")}
         defaults |= dict(scenario_rows({"profile": stock | {"name": DEFAULT_PROFILE}}))
-    fixed = {key: value for key, value in manifest.settings.items() if key not in (*_NOT_LISTED, *varied)}
+    fixed = {key: value for key, value in _fixed(manifest, varied).items() if key not in _NOT_LISTED}
     rows = [(key, value) for key, value in scenario_rows(fixed) if value not in (defaults.get(key), "none")]
     return [f"{key.removeprefix('workload.')}={value}" for key, value in rows]
 

@@ -286,9 +286,9 @@ def test_every_figure_of_the_report_is_protected_from_overwriting() -> None:
     assert {f"figures/{name}.png" for name in (*names, *TIMELINES, "longest_wait")} <= set(FILES)
 
 
-def test_the_first_line_gives_the_value_size_the_load_and_the_election_timeout() -> None:
+def test_the_first_lines_give_the_load_the_value_size_and_the_election_timeout() -> None:
     first, second, _ = setup_lines(load(REFERENCE))
-    assert (first.split(":")[0], re.findall(r"\d+", first + second)) == ("Simulated", ["16", "10", "1", "2"])
+    assert (first.split(":")[0], re.findall(r"\d+", first + second)) == ("Simulated", ["10", "16", "1", "2"])
 
 
 def test_the_crashed_site_is_labelled_by_what_its_trials_time() -> None:

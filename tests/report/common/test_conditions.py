@@ -1,0 +1,81 @@
+"""The lines that open each command's output state what ran."""
+
+import re
+
+import msgspec
+import pytest
+import run_folder
+
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.failover.scenario import make_failover
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.conditions import basics, run_lines
+from consensus_bench.report.study.configuration import changed_settings, study_setup
+
+
+def recorded(kind="compare", **settings):
+    scenario = (make_failover if kind == "failover" else make_scenario)(settings)
+    data = run_folder.manifest(("raft",), 1) | {"kind": kind, "runs": 1, "violations": []}
+    data["scenario"] = msgspec.to_builtins(scenario.identity())
+    data["workload"] = msgspec.to_builtins(scenario.workload)
+    data["options"] = {"raft": {"election_timeout_ms": [700, 900]}}
+    return Manifest.of(data)
+
+
+def study(**settings):
+    return Manifest.of({"kind": "study", "scenario": settings})
+
+
+@pytest.mark.parametrize(
+    ("kind", "settings", "numbers"),
+    [
+        ("compare", {}, "10 16 0.7 0.9"),
+        ("compare", {"load_rates": []}, "10 16"),
+        ("compare", {"load_rates": [], "nemesis": {}, "workload": {"rate": 55}}, "55 16 0.7 0.9"),
+        ("throughput", {}, "16"),
+        ("failover", {}, "4 16 0.7 0.9"),
+        ("failover", {"election_timeout_ms": [700, 900]}, "4 16 0.7 0.9"),
+    ],
+)
+def test_the_load_is_the_one_that_ran_and_the_timeout_is_given_where_it_matters(kind, settings, numbers):
+    _, load, *_ = run_lines(recorded(kind, **settings))
+    assert re.findall(r"\d+(?:\.\d+)?", load) == numbers.split()
+
+
+@pytest.mark.parametrize(
+    ("kind", "settings", "named"),
+    [
+        ("compare", {"faults": ["crash:leader@2+1", "crash:follower@5"]}, ["@2+1", "follower@5"]),
+        ("compare", {"nemesis": {}}, ["safe"]),
+        ("compare", {"nemesis": {"kinds": ["pause", "crash"], "gap": "3 s"}}, ["pause", "crash", "3 s"]),
+        ("compare", {"processes": ["ops/upgrade.py:roll"]}, ["upgrade.py:roll"]),
+        ("failover", {"restart_after": 6.5, "background": ["lossy-link:all,rate=0.03"]}, ["6.5 s", "0.03"]),
+    ],
+)
+def test_a_command_and_a_study_name_every_disturbance(kind, settings, named, tmp_path):
+    assert len(run_lines(recorded(kind))) == 2
+    _, _, line = run_lines(recorded(kind, **settings))
+    of_study = study_setup("", study(kind=kind, **settings), ["rate"], tmp_path)
+    assert [part for part in named if part in line and part in of_study] == named
+
+
+def test_many_faults_are_counted_by_kind():
+    faults = [f"{kind}:follower@{second}+0.1" for second in range(2, 7) for kind in ("crash", "pause")]
+    assert re.findall(r"(\d) × (\w+)", run_lines(recorded(faults=faults))[-1]) == [("5", "crash"), ("5", "pause")]
+
+
+@pytest.mark.parametrize(
+    ("varied", "shown"), [(["workload"], ["size=99", "rate=10"]), (["workload", "rate"], ["size=99"])]
+)
+def test_a_study_lists_what_its_workloads_share(varied, shown):
+    assert changed_settings(study(workload={"preset": "ycsb-a", "size": 99, "rate": 10}), varied) == shown
+
+
+@pytest.mark.parametrize(("varied", "is_shown"), [("rate", True), ("election_timeout_ms", False)])
+def test_a_failover_study_gives_the_recorded_timeout_unless_it_varies(varied, is_shown, tmp_path):
+    (tmp_path / "scenario.toml").write_text("defaults.raft.election_timeout_ms = [700, 900]")
+    assert ("0.7 to 0.9" in study_setup("", study(kind="failover"), [varied], tmp_path)) == is_shown
+
+
+def test_the_retired_first_line_keeps_its_values():
+    assert re.findall(r"\d+(?:\.\d+)?", basics(recorded())) == ["16", "10", "0.7", "0.9"]
