@@ -2,17 +2,20 @@
 
 The player's scenes are the only part of a report that needs the run's protocols and input files, which a scenario may
 name by relative paths. A deferred run therefore leaves a note with its working directory. Only a folder with that note
-is rerun, so the report of any other folder imports no code.
+is rerun, and only if all its code is part of this package: a folder may come from someone else.
 """
 
 from __future__ import annotations
 
 import json
+import re
+import shlex
 import shutil
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import chdir, contextmanager, suppress
 from functools import partial
+from importlib.metadata import entry_points
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
@@ -22,7 +25,7 @@ from consensus_bench.api.uncompiled import call_uncompiled
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import writing
 from consensus_bench.contract.phases import phase
-from consensus_bench.contract.registry import named_in
+from consensus_bench.contract.registry import GROUP, GROUPED, split_entry
 from consensus_bench.experiments.runs.checkpoints import MANIFEST, read_manifest
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.inputs.notices import warn_once
@@ -30,10 +33,14 @@ from consensus_bench.report.common.write import remove_report
 from consensus_bench.report.player.stored import DEFERRED_FILE, read_scenes, remove_scenes
 
 _KINDS_WITH_SCENES: Final = ("compare", "failover")
+_SHIPPED: Final = re.compile(
+    r"consensus_bench\.(protocols|examples|hosted\.libraries|checking\.attacks)(\.\w+)*(?<!\.py):\w+"
+)
+"""Matches the ``MODULE:NAME`` of this package's protocols and processes."""
 
 
 class _Inputs(NamedTuple):
-    """The ``directory`` that has a run's protocols and input files, and whether they or this program have changed."""
+    """The ``directory`` that has a run's input files, and whether they or this program have changed."""
 
     directory: Path
     have_changed: bool
@@ -56,6 +63,12 @@ def write_folder_report(folder: Path, out: Path | None = None) -> Path:
         return kind.write_report(folder, out)
 
     kind.read(folder)  # so that an error names this folder, and precedes the reruns
+    try:
+        _require_shipped_code(folder)
+    except ConfigError as error:
+        warn_once(f"the report has no step-by-step scenes: {error}")
+        return kind.write_report(folder, out)
+
     try:
         inputs = _find_inputs(folder)
     except ConfigError as error:
@@ -101,6 +114,29 @@ def _has_trials(folder: Path) -> bool:
     return bool(FailoverResults(folder).faults)
 
 
+def _require_shipped_code(folder: Path) -> None:
+    """Raise ``ConfigError`` if the run names a protocol or process from outside this package. Imports none of them."""
+    from consensus_bench.experiments.config.scenario import Scenario
+    from consensus_bench.experiments.failover.scenario import Failover
+
+    recorded = _recorded(folder)
+    kind = Failover if recorded.kind == "failover" else Scenario
+    settings = kind.stored(recorded.settings)  # a key has several spellings
+    registered = {point.name: point.value for point in entry_points(group=GROUP)}
+    protocols = [split_entry(entry)[1].removesuffix(GROUPED) for entry in _listed(settings.get("protocols", []))]
+
+    for spec in (*protocols, *_listed(settings.get("processes", []))):
+        if not _SHIPPED.fullmatch(registered.get(spec, spec)):
+            raise ConfigError(
+                f"they would run {spec!r}. If you trust that code, repeat the run's command without --no-report, "
+                f"or use `consensus-bench view {shlex.quote(str(folder))}`"
+            )
+
+
+def _listed(value: object) -> list[str]:
+    return [str(each) for each in value] if isinstance(value, list | tuple) else [str(value)]
+
+
 def _find_inputs(folder: Path) -> _Inputs:
     """Look in the run's working directory, and then in the current one, to which the inputs may have moved."""
     with suppress(ConfigError, OSError, ValueError, LookupError, TypeError, RecursionError):
@@ -111,16 +147,12 @@ def _find_inputs(folder: Path) -> _Inputs:
 
 def _load_inputs(folder: Path, directory: Path) -> _Inputs:
     from consensus_bench.experiments.config.resolve import prepare
-    from consensus_bench.experiments.config.scenario import Scenario, make_scenario
-    from consensus_bench.experiments.failover.scenario import Failover, prepare_failover
+    from consensus_bench.experiments.config.scenario import make_scenario
+    from consensus_bench.experiments.failover.scenario import prepare_failover
     from consensus_bench.experiments.runs.provenance import code_hash
 
     recorded = _recorded(folder)
     is_failover = recorded.kind == "failover"
-    settings = (Failover if is_failover else Scenario).stored(recorded.settings)  # a key has several spellings
-    named_in(folder / MANIFEST, settings.get("protocols"))
-    named_in(folder / MANIFEST, settings.get("processes"))
-
     with _working_in(directory):
         setup = prepare_failover(recorded.settings) if is_failover else prepare(make_scenario(recorded.settings))
         return _Inputs(directory, have_changed=code_hash(setup) != recorded.code.sha256)
@@ -153,5 +185,4 @@ def _working_in(directory: Path) -> Iterator[None]:
         with chdir(directory):
             yield
     finally:
-        added = [entry for entry in sys.path if entry not in absolute]  # by a protocol's file
-        sys.path[:] = [*original, *added]
+        sys.path[:] = original

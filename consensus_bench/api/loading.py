@@ -43,8 +43,8 @@ def write_report(folder: str | PathLike[str]) -> Path:
     """Write ``report.html``, ``report.md`` and ``figures/`` for the run in ``folder``, and return the HTML's path.
 
     Given a result, this is its ``write_report()``. Given a path, it runs no protocol, so the player shows only the
-    scenes that the folder has; the exception is a run with ``--no-report``, whose scenes it makes. The output is
-    deterministic. Raises ``ConfigError`` if the folder contains no run.
+    scenes that the folder has; the exception is a run of shipped protocols with ``--no-report``, whose scenes it makes.
+    The output is deterministic. Raises ``ConfigError`` if the folder contains no run.
     """
     from consensus_bench.api.deferred_reports import write_folder_report
     from consensus_bench.api.results import BenchmarkResult

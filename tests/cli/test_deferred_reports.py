@@ -6,14 +6,16 @@ import shlex
 import shutil
 import subprocess
 import sys
-from contextlib import chdir
+from contextlib import chdir, nullcontext
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
+import run_folder
 from blank_figures import skip_panels, skip_rendering
 from click.testing import CliRunner
 
-import consensus_bench
+from consensus_bench.api.deferred_reports import _require_shipped_code, _working_in
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import writing
@@ -23,8 +25,11 @@ EXAMPLES = Path(__file__).parents[2] / "docs/examples"
 SMALL = "--sites Virginia,Oregon,Dublin --runs 1 --jobs 1"
 SHORT = f"{SMALL} --duration 1 --warmup 0.2"
 OWN = f"compare {SHORT} --clients 1 --no-sweeps --protocols mine.py:FixedPrimary"
+SHIPPED = f"compare {SHORT} --clients 1 --no-sweeps --protocols raft"
+WITH_INPUT = f"{SHIPPED} --topology pings.csv"
+PINGS = "source,destination,rtt_ms\nVirginia,Oregon,60\nVirginia,Dublin,70\nOregon,Dublin,120\n"
 COMMANDS = {
-    "compare": OWN,
+    "compare": SHIPPED,
     "failover": f"failover {SMALL} --clients 1 --protocols raft --warmup 0.2 --at 0.5 --duration 4",
     "throughput": f"throughput {SHORT} --protocols raft --no-sweeps --profile slow.toml",
     "study": f"study {SHORT} --protocols raft,epaxos --vary clients=1,2",
@@ -42,6 +47,7 @@ def project(tmp_path, monkeypatch):
     shutil.copy(EXAMPLES / "experiment.toml", folder)
     (folder / "slow.toml").write_text("receive_us = 15000\n")
     (folder / "elections.toml").write_text('kind = "elections"\n')
+    (folder / "pings.csv").write_text(PINGS)
     monkeypatch.chdir(folder)
     skip_rendering(monkeypatch)
     return folder
@@ -139,89 +145,87 @@ def test_json_limits_and_the_exit_status_do_not_depend_on_the_report():
 
 
 @pytest.mark.slow
-def test_a_protocol_file_is_found_from_another_directory_and_after_a_move(project, tmp_path, monkeypatch):
+def test_an_input_file_is_found_from_another_directory_and_after_a_move(project, tmp_path, monkeypatch):
     skip_panels(monkeypatch)
-    invoke(f"{OWN} --out now")
+    invoke(f"{WITH_INPUT} --out now")
     expected = report_files("now")
     assert read_scenes(Path("now")).scenes
-    invoke(f"{OWN} --out later --no-report")
+    invoke(f"{WITH_INPUT} --out later --no-report")
 
     with chdir(tmp_path):
-        Path("mine.py").write_text("raise SystemExit('another file of that name')")
-        assert "importing Python code from mine.py" in invoke("report project/later --out first").stderr
+        Path("pings.csv").write_text("another file of that name")
+        invoke("report project/later --out first")
     project.rename(tmp_path / "moved")  # it stays the working directory
     invoke("report later")
     assert report_files(tmp_path / "first") == report_files("later") == expected
 
 
 @pytest.mark.slow
-def test_scenes_can_still_be_made_after_a_report_without_the_protocol(caplog, monkeypatch):
+@pytest.mark.parametrize("edited", ["", PINGS.replace("60", "65")], ids=["unreadable", "changed"])
+def test_scenes_can_still_be_made_after_a_report_with_an_edited_input(caplog, monkeypatch, edited):
+    skip_panels(monkeypatch)
+    invoke(f"{WITH_INPUT} --out now")
+    invoke(f"{WITH_INPUT} --out edited --no-report")
+    Path("pings.csv").write_text(edited)
+    invoke("report edited")
+    assert "scenes" in caplog.text and read_scenes(Path("edited")) is None
+
+    Path("pings.csv").write_text(PINGS)
+    invoke("report edited")
+    assert files("edited") == files("now")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["compare", "failover", "throughput", "study", "elections"])
+def test_no_report_imports_a_users_protocol(kind, monkeypatch):
+    skip_panels(monkeypatch)
+    Path("mine.py").write_text("from consensus_bench.protocols.raft import Raft\nclass Mine(Raft): pass")
+    invoke(f"{COMMANDS[kind]} --protocols mine.py:Mine --out run --no-report")
+    Path("mine.py").write_text("open('imported', 'w')")
+    invoke("report run --details")
+    assert Path("run/report.html").exists() and not Path("imported").exists()
+
+
+@pytest.mark.slow
+def test_the_omitted_scenes_come_from_the_commands_that_the_warning_names(caplog, monkeypatch):
     skip_panels(monkeypatch)
     invoke(f"{OWN} --out run --no-report")
-    Path("mine.py").rename("away.py")
     invoke("report run")
-    assert "there is no file mine.py" in caplog.text and read_scenes(Path("run")) is None
-
-    Path("away.py").rename("mine.py")
-    invoke("report run")
+    assert read_scenes(Path("run")) is None
+    invoke(re.search("`consensus-bench (.*)`", caplog.text)[1])
+    assert "cached" in invoke(f"{OWN} --out run").stdout
     assert read_scenes(Path("run")).scenes
 
 
-@pytest.mark.slow
-def test_the_report_of_any_other_folder_runs_no_protocol():
-    invoke(f"{OWN} --out run --no-report")
-    Path("run/.deferred-report.json").unlink()
-    Path("mine.py").write_text("open('imported', 'w')")
-    assert consensus_bench.write_report("run").exists()
-    assert not Path("imported").exists()
+@pytest.mark.parametrize(
+    ("key", "value", "is_rerun"),
+    [
+        ("protocols", ["mine=raft", "raft+groups", "lib-etcd-raft", "consensus_bench.protocols.raft:Raft"], True),
+        ("processes", ["consensus_bench.examples:any"], True),
+        ("protocols", ["raft", "raft=theirs.py:Name"], False),
+        ("protocols", ["theirs:Name+groups"], False),
+        ("protocols", ["consensus_bench.protocols.py:Name"], False),
+        ("protocols", ["exec:theirs.py"], False),
+        ("protocols", ["lib-etcd-raft@./theirs"], False),
+        ("protocols", ["lib-etcd-raft@3.6.0"], False),
+        ("protocol", "raft,theirs.py:Name", False),
+        ("process", ["theirs.py:name"], False),
+        ("processes", ["theirs.py:name"], False),
+    ],
+)
+def test_only_shipped_code_is_rerun(key, value, is_rerun):
+    Path("manifest.json").write_text(json.dumps(run_folder.manifest((), 1) | {"scenario": {key: value}}))
+    with nullcontext() if is_rerun else pytest.raises(ConfigError, match="would run"):
+        _require_shipped_code(Path())
 
 
-@pytest.mark.slow
-def test_scenes_can_still_be_made_after_a_report_with_an_edited_protocol(caplog, monkeypatch):
-    skip_panels(monkeypatch)
-    invoke(f"{OWN} --out now")
-    invoke(f"{OWN} --out edited --no-report")
-    source = Path("mine.py").read_text()
-    Path("mine.py").write_text(f"{source}\nFixedPrimary.on_request = lambda *_: None\n")
-    invoke("report edited")
-    assert len(caplog.records) == 1 and read_scenes(Path("edited")) is None
-    assert report_files("edited")["report.html"] != report_files("now")["report.html"]
-
-    Path("mine.py").write_text(source)
-    invoke("report edited")
-    assert len(caplog.records) == 1 and files("edited") == files("now")
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("key", ["protocols", "process", "processes"])
-def test_all_code_that_a_folder_names_is_announced_first(key):
-    invoke(f"{OWN} --out run --no-report")
-    Path("theirs.py").write_text("import sys\nprint('imported', file=sys.stderr)")
-    manifest = json.loads(Path("run/manifest.json").read_text())
-    del manifest["scenario"]["protocols"]
-    manifest["scenario"][key] = ["theirs.py:name"]
-    Path("run/manifest.json").write_text(json.dumps(manifest))
-
-    lines = invoke("report run").stderr.splitlines()
-    assert "theirs.py" in lines[0] and "run/manifest.json" in lines[0]
-    assert lines[1] == "imported"
-
-
-@pytest.mark.slow
-def test_a_folder_cannot_replace_a_library_in_a_notebook():
-    invoke(f"{OWN} --out run --no-report")
-    Path("run/.deferred-report.json").write_text(json.dumps({"directory": "run"}))
-    Path("run/colorsys.py").write_text("raise SystemExit('replaced')")
-    Path("run/mine.py").write_text("import colorsys\nprint(colorsys.rgb_to_hls(0, 0, 0)[0])\nraise KeyboardInterrupt")
-    program = """
-import sys, consensus_bench
-try:
-    consensus_bench.write_report("run")
-except KeyboardInterrupt:
-    print(repr(sys.path[0]))
-"""
-    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
-    assert done.stdout.split() == ["0.0", "''"], done.stderr
+def test_a_folder_cannot_replace_a_library_in_a_notebook(monkeypatch):
+    Path("run").mkdir()
+    Path("run/their_library.py").touch()
+    monkeypatch.syspath_prepend("")
+    with _working_in(Path("run")):
+        assert find_spec("their_library") is None
+    assert sys.path[0] == ""
 
 
 def test_a_process_of_a_scenario_file_is_announced_first():
@@ -245,6 +249,7 @@ def test_the_report_of_earlier_results_is_removed(monkeypatch):
     deferred = invoke(f"{OWN} --out later --no-report").stdout
     assert not report_files("later") and not Path("later/scenes.json").exists()
     invoke(later_command(deferred))
+    invoke(f"{OWN} --out later")
     invoke(f"{OWN} --out now")
     assert files("later") == files("now")
 
