@@ -11,17 +11,18 @@ import gc
 import os
 import sys
 import traceback
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from importlib import import_module
 from io import TextIOWrapper
+from itertools import pairwise
 from keyword import iskeyword
-from pathlib import Path
 
 import click
 
 from consensus_bench import IS_COMPILED
 from consensus_bench.contract.errors import ConfigError, PropertyViolated, did_you_mean
 from consensus_bench.fast.loader import engine_name
+from consensus_bench.inputs.manual import manual_root, with_installed_examples
 
 _GROUPS = {
     "Start here": {
@@ -60,6 +61,7 @@ _MOST_NEEDED = ("compare", "plan", "failover", "throughput", "study", "view", "b
 """The commands that ``-h`` lists."""
 CHECKING = (*_GROUPS["Checking"],)
 """The commands that check correctness. They always run uncompiled protocols."""
+_OUTPUT_FLAGS = ("--out", "--trace", "--calibrate")
 EXIT_STATUSES = {
     0: "The command succeeded and found no violation. `liveness` also exits with 0 if it finds a livelock, and "
     "`break` if it finds the expected violation.",
@@ -69,6 +71,13 @@ EXIT_STATUSES = {
     4: "An internal error occurred. There is no verdict.",
     130: "The command was interrupted. Finished runs are kept; repeat the command to resume.",
 }
+
+
+def _with_examples(args: Sequence[str]) -> Iterator[str]:
+    """Let the manual's commands run outside a clone. A file to be written is never redirected to the installation."""
+    for previous, argument in pairwise(["", *args]):
+        is_output = previous in _OUTPUT_FLAGS or argument.partition("=")[0] in _OUTPUT_FLAGS
+        yield argument if is_output else with_installed_examples(argument)
 
 
 class _LazyGroup(click.Group):
@@ -95,7 +104,7 @@ class _LazyGroup(click.Group):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         ctx.meta["short_help"] = "-h" in args and "--help" not in args
-        return super().parse_args(ctx, args)
+        return super().parse_args(ctx, [*_with_examples(args)])
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         if ctx.meta.get("short_help"):
@@ -112,9 +121,7 @@ class _LazyGroup(click.Group):
         else:
             with formatter.section("Exit status"):
                 formatter.write_dl([(str(status), meaning) for status, meaning in EXIT_STATUSES.items()])
-        package = Path(__file__).parents[1]
-        root = package / "_manual" if (package / "_manual").is_dir() else package.parent  # a wheel, or a clone
-        formatter.write(f"\nThe manual (docs/...) starts at {root / 'docs' / 'README.md'}\n")
+        formatter.write(f"\nThe manual (docs/...) starts at {manual_root() / 'docs' / 'README.md'}\n")
 
 
 @click.group(

@@ -15,6 +15,7 @@ from consensus_bench.experiments.config.scenario import make_scenario, resolve_p
 from consensus_bench.experiments.elections import run as elections
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.upgrades.scenarios import without_version
+from consensus_bench.inputs.manual import manual_root
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.reproduce.experiment import SHIPPED, Case, Experiment, Kind, convert, error_prefix
 from consensus_bench.topology.deployment import matching_sites
@@ -92,9 +93,7 @@ def _with_paths(data: dict[str, Any], path: Path) -> dict[str, Any]:
 
 def _in_manual(spec: str) -> str:
     """Locate a protocol that a shipped experiment takes from the manual's examples. Any other is unchanged."""
-    package = SHIPPED.parents[1]
-    root = package / "_manual" if (package / "_manual").is_dir() else package.parent  # a wheel, or a clone
-    return str(root / spec) if spec.startswith("docs/") else spec
+    return str(manual_root() / spec) if spec.startswith("docs/") else spec
 
 
 def _setup(kind: Kind, data: dict[str, Any]) -> Setup:
