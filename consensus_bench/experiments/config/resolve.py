@@ -55,7 +55,7 @@ from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology import Topology, load_topology
 from consensus_bench.topology.closed_forms import NO_ROLES, Roles, Route, best_leader
 from consensus_bench.topology.deployment import join_names, resolve_sites, share_entry, split_share
-from consensus_bench.topology.matrix import format_sites
+from consensus_bench.topology.matrix import format_sites, split_zone
 
 FEW_SITES = 7
 """If a scenario names no sites, a topology with at most this many sites is used in full."""
@@ -390,8 +390,17 @@ def _empirical_spread(topology: Topology) -> tuple[tuple[Any, ...], ...]:
         row = [None if source == target else topology.empirical_spread(source, target) for target in topology.sites]
         rows.append(tuple(row))
 
-    if rows and not any(any(row) for row in rows):
-        raise ConfigError(f"jitter 'empirical': topology {topology.name} has no latency distribution; use lognormal:CV")
+    is_one_region = len({split_zone(site)[0] for site in topology.sites}) == 1
+    if not any(any(row) for row in rows):
+        if not is_one_region:
+            raise ConfigError(
+                f"jitter 'empirical': topology {topology.name} has no latency distribution for these sites; "
+                "use lognormal:CV"
+            )
+        warn_once(
+            "--jitter empirical: links between zones have no measured distribution, so this run has no jitter; "
+            "use --jitter lognormal:0.1"
+        )
     return tuple(rows)
 
 

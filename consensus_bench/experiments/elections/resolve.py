@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import shlex
 from typing import Any, Final
 
 import msgspec
@@ -14,12 +15,16 @@ from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.elections.settings import DEFAULT_ONE_WAY, Elections
 from consensus_bench.experiments.elections.trial import Range, Trial
 from consensus_bench.experiments.upgrades.scenarios import VERSION
+from consensus_bench.inputs.notices import warn_once
 from consensus_bench.topology import load_topology
 from consensus_bench.topology.deployment import resolve_sites
 from consensus_bench.topology.matrix import ZONE_RTT_MS
 
 BASIC: Final = {"pre_vote": False, "check_quorum": False}
 """PreVote and CheckQuorum are off by default here, to match the election experiments in the Raft paper and thesis."""
+_PRESETS: Final = ("raft-etcd", "raft-hashicorp")
+_NEED_OLD_LEADER: Final = ("polled_timeouts", "sticky_leader")
+"""These options act on a server that follows a leader. A trial starts the servers from their disks, without one."""
 
 
 class Prepared(msgspec.Struct, frozen=True):
@@ -55,6 +60,9 @@ def prepare(e: Elections) -> Prepared:
             f"--down {e.down}: a majority of {size} servers must be up, so at most {max_down} can be down"
         )
     options = _options(e, size)
+    if departure := _departure(e, options):
+        warn_once(departure)
+        warnings.append(departure)
     since = e.since or ("crash" if e.logs == "staggered" else "last-heartbeat")
     resolved = {
         **e.identity(), "servers": size, "sites": sites, "since": since, "options": options,
@@ -86,6 +94,19 @@ def scenario_text(prepared: Prepared) -> str:
         del data["servers"]
     protocols = [data.pop("protocol")]
     return to_toml({"version": VERSION, "kind": "elections", "protocols": protocols, **data, "options": {"*": options}})
+
+
+def _departure(e: Elections, options: dict[str, Any]) -> str:
+    """Name the options of a preset or of the user that the trials do not honour, or return ""."""
+    missing = [name for name in _NEED_OLD_LEADER if options.get(name)]
+    if e.protocol in _PRESETS:
+        missing += [name for name in BASIC if not options[name]]
+    if not missing:
+        return ""
+    return (
+        f"elections runs {e.protocol} without {', '.join(missing)}, so these are not its election times; "
+        f"`consensus-bench failover --protocols {shlex.quote(e.protocol)}` honours these options"
+    )
 
 
 def _pair(bounds: Range) -> str:
