@@ -12,11 +12,14 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.report.answers.answer import Answer
+from consensus_bench.report.answers.throughput import maximum_verdict, searched_rate
 from consensus_bench.report.common.brief import Brief, print_brief
+from consensus_bench.report.common.capacities import capacities, unlike
 from consensus_bench.report.common.caveats import NOT_SATURATED
 from consensus_bench.report.common.checks import alerts, tally, verification
 from consensus_bench.report.common.estimates import TIE
-from consensus_bench.report.common.formatting import Places, display_name, under_each
+from consensus_bench.report.common.formatting import Places, under_each
 from consensus_bench.report.common.groups import machine_tables
 from consensus_bench.report.common.lag import falling_behind
 from consensus_bench.report.common.page import (
@@ -32,17 +35,17 @@ from consensus_bench.report.common.page import (
 from consensus_bench.report.common.settings import settings
 from consensus_bench.report.common.verdicts import TOLERATED, notable_tolerance, weaker, with_tolerance
 from consensus_bench.report.common.write import write_run_report
-from consensus_bench.report.compare.best import highest
 from consensus_bench.report.compare.capacity import OPEN_LOOP, bottleneck, load_table
 from consensus_bench.report.compare.figures import FIGURES, RunWithFigures
 from consensus_bench.report.compare.opening import LOAD_CAPTION, card_table, row_table
 from consensus_bench.report.compare.rows import ScoreRow, Topic
 from consensus_bench.report.compare.scorecard import setup_lines
 from consensus_bench.report.compare.significance import MIN_SAMPLES
-from consensus_bench.report.compare.stale_reads import is_comparable, stale_note
+from consensus_bench.report.compare.stale_reads import stale_note, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of, load_sweep
 from consensus_bench.report.compare.write import draw_panels
 from consensus_bench.report.frames import Frame, Row, Series, protocol_table, records
+from consensus_bench.report.winners.throughput import decide_throughput
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -97,11 +100,6 @@ def _row(topic: Topic, label: str, unit: str, values: Series, cells: list[str], 
     return ScoreRow(str(values.name), topic, label, unit, numbers, dict(zip(numbers, cells, strict=True)), best)
 
 
-def _rate(ops: float) -> str:
-    """Format a rate to three digits, which is the resolution of a search."""
-    return MISSING if math.isnan(ops) else f"{float(f'{ops:.3g}'):,.9g}/s"
-
-
 def _maxima(run: Throughput) -> Iterator[ScoreRow]:
     found = _found(run)
     has_target = bool(run.recorded.scenario.slo)
@@ -109,7 +107,7 @@ def _maxima(run: Throughput) -> Iterator[ScoreRow]:
     yield _row("throughput", "Max throughput", "ops/s", found["max_throughput_ops"], cells, _winner(run))
     if has_target:
         ops = found["saturation_ops"]
-        yield _row("throughput", "  without the target", "ops/s", ops, [*map(_rate, ops)])
+        yield _row("throughput", "  without the target", "ops/s", ops, [*map(searched_rate, ops)])
     if tolerates := notable_tolerance(run.recorded):
         texts = {protocol: str(failures) for protocol, failures in tolerates.items()}
         yield ScoreRow("tolerated_failures", "throughput", TOLERATED, "", {**tolerates}, texts, None)
@@ -118,7 +116,7 @@ def _maxima(run: Throughput) -> Iterator[ScoreRow]:
 def _maximum(row: Row, has_target: bool) -> str:
     if has_target and row["max_throughput_ops"] == 0:
         return "target not met"
-    return ("≥ " if row["bottleneck"] == NOT_SATURATED else "") + _rate(row["max_throughput_ops"])
+    return ("≥ " if row["bottleneck"] == NOT_SATURATED else "") + searched_rate(row["max_throughput_ops"])
 
 
 def _latencies(run: Throughput) -> Iterator[ScoreRow]:
@@ -145,36 +143,25 @@ def _cpu_times(run: Throughput) -> Iterator[ScoreRow]:
             yield _row("throughput", label, "µs", times, cells)
 
 
-def _is_ranked(run: Throughput) -> bool:
-    """Whether the protocols can be ranked: their reads give the same guarantee, and all or none are libraries."""
-    found = _found(run)
-    is_library = {name in run.recorded.code.hosts for name in run.protocols}
-    has_rivals = (found["max_throughput_ops"] > 0).sum() > 1 and found["bottleneck"].ne(NOT_SATURATED).all()
-    return bool(has_rivals) and is_comparable(run) and len(is_library) == 1
+def answers(run: Throughput) -> list[Answer]:
+    """Return the verdict on the maximum throughput."""
+    searches = run.capacity if len(run.capacity) else run.throughput
+    left_out = unlike(run.protocols, stale_protocols(run), run.recorded.code.hosts)
+    decision = decide_throughput(capacities(searches, run.protocols), left_out=left_out)
+    return [Answer("throughput", decision, maximum_verdict(decision))]
 
 
 def _winner(run: Throughput) -> str | None:
-    """Return the protocol whose lead survives the seeds and the uncertainty of the fitted costs."""
-    best = highest(_found(run)["max_throughput_ops"], TIE) if _is_ranked(run) else None
-    if best is None or not len(run.capacity):
-        return best
-    searches = run.capacity.set_index("protocol")
-    low, high = (searches.get(name, searches["max_throughput_ops"]) for name in ("low_ops", "high_ops"))
-    return best if low[[best]].min() > (1 + TIE) * high.drop(best).max() else None
+    winners = answers(run)[0].decision.winners
+    return winners[0] if len(winners) == 1 else None
 
 
 def _ranking(run: Throughput) -> list[str]:
-    if not _is_ranked(run):
-        return []
-    ops = _found(run)["max_throughput_ops"].dropna().sort_values(ascending=False, kind="stable")
-    first, second = map(display_name, ops.index[:2])
-    ratio = ops.iloc[0] / ops.iloc[1]
-    if _winner(run):
-        sentence = f"With these options, {first} sustains {ratio:.1f}× the throughput of {second}."
-        return [with_tolerance(sentence, [name for name in weaker(run.recorded.tolerates) if name in ops.index[:2]])]
-    if ratio <= 1 + TIE:
-        return [f"There is no winner: {first} and {second} are within {100 * TIE:g} % of each other."]
-    return [f"There is no winner: {first} leads by {100 * (ratio - 1):.0f} %, which is within the model's uncertainty."]
+    [answer] = answers(run)
+    decision = answer.decision
+    named = (*decision.winners, *decision.tiers[1]) if decision.winners else ()
+    fewer = [name for name in weaker(run.recorded.tolerates) if name in named]
+    return [with_tolerance(answer.text, fewer)] if decision.tiers else []
 
 
 def _bottlenecks(run: Throughput) -> str:

@@ -11,7 +11,7 @@ from consensus_bench.report.throughput import Throughput, next_command
 
 
 @pytest.mark.parametrize(
-    ("epaxos_ops", "raft_limit", "raft_reads", "best", "is_ranked"),
+    ("epaxos_ops", "raft_limit", "raft_reads", "best", "has_verdict"),
     [
         (1200, "CPU at us-east-1", "log", {(0, 2, 0)}, True),
         (1040, "CPU at us-east-1", "log", set(), True),
@@ -19,7 +19,7 @@ from consensus_bench.report.throughput import Throughput, next_command
         (1200, "CPU at us-east-1", "local", set(), False),
     ],
 )
-def test_only_a_clear_and_comparable_maximum_is_marked(tmp_path, epaxos_ops, raft_limit, raft_reads, best, is_ranked):
+def test_only_a_clear_and_comparable_maximum_is_marked(tmp_path, epaxos_ops, raft_limit, raft_reads, best, has_verdict):
     options = {"raft": {"reads": raft_reads}, "epaxos": {}}
     workload = run_folder.manifest((), 1)["workload"] | {"reads": 0.5}
     folder = run_folder.write(tmp_path, kind="throughput", options=options, workload=workload)
@@ -28,7 +28,7 @@ def test_only_a_clear_and_comparable_maximum_is_marked(tmp_path, epaxos_ops, raf
     pd.DataFrame(found).to_csv(folder / "throughput.csv", index=False)
     section = Throughput(folder).summary_section()
     assert section.headline[0].best == best
-    assert (len(section.text) == 3) == is_ranked
+    assert (len(section.text) == 3) == has_verdict
     assert any("stale" in line for line in section.warnings) == (raft_reads == "local")
 
 

@@ -56,9 +56,9 @@ INPUTS: Final = {
     "reads": Inputs(files=_generators("reads", "runs")),
     "groups": Inputs(files=_generators("groups", "runs")),
     "baselines": Inputs(files=(*_generators("baselines", "runs"), "docs/examples/swift_raft.py")),
-    "winners": Inputs(("report.common.leads",), _generators("winners", "winner_runs")),
-    "map": Inputs(("report.common.leads", "report.study"), (*_generators("load_map"), "docs/examples/map.toml")),
-    "worked": Inputs((*_PLAN, "report.common.leads", "report.compare"), _WORKED),
+    "winners": Inputs(("report.winners",), _generators("winners", "winner_runs")),
+    "map": Inputs(("report.winners", "report.study"), (*_generators("load_map"), "docs/examples/map.toml")),
+    "worked": Inputs((*_PLAN, "report.winners", "report.compare"), _WORKED),
     "protection": Inputs(files=_generators("protection", "runs")),
     "break": Inputs(_ATTACKS),
     "liveness": Inputs(_ATTACKS, _generators("liveness", "runs")),
@@ -70,7 +70,7 @@ INPUTS: Final = {
     "libraries": Inputs(CHECKERS, (*_generators("libraries", "runs"), *_HOSTS)),
     "hashicorp": Inputs(files=(*_generators("hashicorp"), "tools/hashicorp/*")),
     "capacity": Inputs(files=_generators("capacity")),
-    "sensitivity": Inputs(("report.common.leads", "report.compare"), _generators("sensitivity", "runs")),
+    "sensitivity": Inputs(("report.winners", "report.compare"), _generators("sensitivity", "runs")),
 }
 
 

@@ -138,7 +138,8 @@ def measure_trial(cell: Cell, name: str) -> pd.DataFrame:
 def verdict(rows: pd.DataFrame) -> str:
     """Apply the scorecard's rule to the rows of one trial. Return the winner, "tie" or "trade-off"."""
     mean, tail = (rows.pivot(index="seed", columns="protocol", values=name) for name in STATISTICS)
-    by_mean, by_tail = (leading(each.loc[ALL], each.drop(ALL)) or [] for each in (mean, tail))
+    by_mean = leading(mean.loc[ALL], mean.drop(ALL)) or []
+    by_tail = leading(tail.loc[ALL], tail.drop(ALL), "p99") or []
     found = outcome(mean.loc[ALL], by_mean, tail.loc[ALL], by_tail)
     return found.winners[0] if found.winners else found.verdict
 

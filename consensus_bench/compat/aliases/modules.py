@@ -22,6 +22,7 @@ MODULES: Final = {
     "checking.random_runs.journal": "checking.random_runs.recorder",
     "report.notebook": "api.benchmarks,loading,results,studies",
     "checking.explorer.workers": "experiments.runs.pool",
+    "report.common.leads": "report.winners.latency",
     "report.changes": "report.diff",
     **_grouped("experiments.metrics", "intervals", "outage", statistics="latency", site_metrics="availability"),
     **_grouped(

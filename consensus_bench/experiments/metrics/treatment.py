@@ -34,8 +34,11 @@ def injected_faults(log: Iterable[Injected], settings: Settings) -> list[str]:
 
 
 def missed(injected: Mapping[str, Collection[str]]) -> set[str]:
-    """Return the protocols that lack a fault of another. ``injected`` has the faults of one seed, by protocol."""
-    anywhere = set[str]().union(*injected.values())
+    """Return the protocols that lack a fault of another. ``injected`` has the faults of one seed, by protocol.
+
+    A leadership transfer by a user's process does not count: a protocol without a leader needs none.
+    """
+    anywhere = set[str]().union(*injected.values()) - {"hand-over"}
     return {protocol for protocol, own in injected.items() if anywhere.difference(own)}
 
 

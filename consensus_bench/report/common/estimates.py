@@ -7,12 +7,9 @@ from typing import Final
 
 from consensus_bench.experiments.metrics.intervals import Interval
 from consensus_bench.report.frames import Frame, Series
+from consensus_bench.report.winners.decision import ESTIMATE_ERROR as ESTIMATE_ERROR
+from consensus_bench.report.winners.decision import TIE as TIE
 
-TIE: Final = 0.05
-"""A lead must reach this share of the larger value, and exceed the uncertainty of its measurement. Otherwise the
-protocols tie."""
-ESTIMATE_ERROR: Final = 0.15
-"""The relative error of the scorecard's maximum throughputs (docs/throughput.md#accuracy)."""
 NOT_SIGNIFICANT: Final = "not significantly different"
 
 

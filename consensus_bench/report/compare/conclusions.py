@@ -2,31 +2,33 @@
 
 from __future__ import annotations
 
-import math
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator
 from typing import Final, Literal, NamedTuple
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
 from consensus_bench.experiments.throughput.search import ONE_KEY, WINDOW
-from consensus_bench.report.common.formatting import display_name, joined, under_each
+from consensus_bench.report.answers.answer import ONE_SEED, Answer, with_verb
+from consensus_bench.report.answers.downtime import downtime_verdict
+from consensus_bench.report.answers.latency import latency_verdict, shared_verdict
+from consensus_bench.report.answers.throughput import maximum_verdict
+from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.groups import has_several_groups
-from consensus_bench.report.common.impact import outage_text
 from consensus_bench.report.common.verdicts import weaker, with_tolerance
-from consensus_bench.report.compare.best import latency_leaders, outcome, throughput_leaders
+from consensus_bench.report.compare.best import latency_leaders, throughput_decision
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.causes import cause_sentences
 from consensus_bench.report.compare.lead_limits import standings
-from consensus_bench.report.compare.recovery import first_to_recover, has_recoveries
-from consensus_bench.report.compare.rows import Topic
-from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP
-from consensus_bench.report.compare.stale_reads import is_comparable, labelled
-from consensus_bench.report.compare.summary import overall
-from consensus_bench.report.compare.verdicts import growing, without_too_fast, without_unranked
-from consensus_bench.report.compare.workloads import Latency, Statistic, by_workload
+from consensus_bench.report.compare.recovery import downtime_decision
+from consensus_bench.report.compare.rows import Topic, scorecard_column, throughput_cell
+from consensus_bench.report.compare.stale_reads import is_comparable
+from consensus_bench.report.compare.verdicts import without_too_fast, without_unranked
+from consensus_bench.report.compare.workloads import Latency, decided_workloads
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
+from consensus_bench.report.winners.decision import Decision
+from consensus_bench.report.winners.latency import deciding_statistic, tail_name
 
 _MOST: Final = 3
 _LIMITS: Final = (*RESOURCES_THAT_LIMIT.values(), WINDOW, ONE_KEY)
@@ -41,6 +43,24 @@ class _Conclusion(NamedTuple):
     causes: tuple[str, ...] = ()
 
 
+def answers(run: ComparisonFolder) -> list[Answer]:
+    """Return the verdict on each metric that was measured. Latency has one per workload, the scenario's first."""
+    found = []
+    for row, decision in decided_workloads(run) if len(run.summary) else ():
+        found.append(Answer("latency", decision, latency_verdict(decision, row.phrase), {"workload": row.key}))
+
+    decision = throughput_decision(run)
+    if decision.values["maximum"]:
+        found.append(Answer("throughput", decision, maximum_verdict(decision, throughput_cell)))
+    return [*found, *_crash_answers(run)]
+
+
+def seed_notes(run: ComparisonFolder) -> list[str]:
+    """Say if the protocols were ranked by the latency of a single seed."""
+    decisions = [decision for _, decision in decided_workloads(run)] if len(run.summary) else []
+    return [ONE_SEED] if any(each.tiers and each.samples == 1 for each in decisions[:1]) else []
+
+
 @remembered
 def conclusions(run: ComparisonFolder) -> list[_Conclusion]:
     """Return the first few of: the leads in latency, the other leads, and the ties. A single protocol has none.
@@ -51,9 +71,9 @@ def conclusions(run: ComparisonFolder) -> list[_Conclusion]:
     if len(run.protocols) < 2 or not len(run.summary):
         return []
     ranked = without_unranked(run)
-    first = _availability(ranked) or _latency(ranked) if len(ranked.summary) else []
+    first = _latency(ranked) if len(ranked.summary) else []
     limits = [] if has_estimates(run) else limits_of_lead(run)
-    others = sorted([*throughput_verdict(run), *_failover(without_too_fast(run))], key=lambda each: not each.winners)
+    others = sorted([*throughput_verdict(run), *_failover(run)], key=lambda each: not each.winners)
     less_tolerant = weaker(run.recorded.tolerates)
     return [
         each._replace(text=with_tolerance(each.text, [name for name in each.winners if name in less_tolerant]))
@@ -62,43 +82,27 @@ def conclusions(run: ComparisonFolder) -> list[_Conclusion]:
     ]
 
 
-def _names(protocols: Iterable[str]) -> str:
-    return joined(map(display_name, protocols))
-
-
-def _with_verb(protocols: Sequence[str], singular: str, plural: str) -> str:
-    return f"{_names(protocols)} {singular if len(protocols) == 1 else plural}"
-
-
-def _availability(run: ComparisonFolder) -> list[_Conclusion]:
-    """Compare availability. A difference replaces latency, which would favour a protocol that rarely responds."""
-    table = overall(run)
-    behind = table["in_time_share"] < table["in_time_share"].max() - MAX_AVAILABILITY_GAP
-    winners = tuple(table.index[~behind & table["count"].notna() & ~table.index.isin(growing(run))])
-    if not behind.any():
-        return []
-    if not winners:
-        return [_Conclusion("availability", "No protocol leads in availability.")]
-    names = joined(labelled(run, name) for name in winners)
-    return [_Conclusion("availability", f"Highest availability: {names}.", winners)]
-
-
 def _latency(run: ComparisonFolder) -> list[_Conclusion]:
     """Write a sentence for each outcome, and that on ties last unless it covers the scenario's workload.
 
     Reads and writes are named only if their outcome differs from that of their mix.
     """
-    own, *others = by_workload(run)
-    kinds = [each for each in others if each.key in OPERATION_KINDS and _claim(each) != _claim(own)]
-    by_claim: dict[_Claim, list[Latency]] = {}
-    for each in (own, *(each for each in others if each.key not in OPERATION_KINDS), *kinds):
-        if claim := _claim(each):
-            by_claim.setdefault(claim, []).append(each)
-    claims = sorted(by_claim, key=lambda claim: claim == _Claim() and claim != _claim(own))
+    workloads = decided_workloads(run)
+    _, own = workloads[0]
+    if "availability" in own.leaders:
+        return [_Conclusion("availability", latency_verdict(own), own.winners)]
+
+    by_claim: dict[_Claim, list[tuple[Latency, Decision]]] = {}
+    for row, decision in sorted(workloads, key=lambda each: each[0].key in OPERATION_KINDS):
+        claim = _claim(decision)
+        repeats_the_mix = row.key in OPERATION_KINDS and claim == _claim(own)
+        if claim and not repeats_the_mix:
+            by_claim.setdefault(claim, []).append((row, decision))
+
     found = []
-    for claim in claims:
-        rows = by_claim[claim]
-        found.append(_Conclusion("latency", _sentence(claim, rows), claim.winners, _causes(run, claim, rows[0])))
+    for claim in sorted(by_claim, key=lambda claim: claim == _Claim() and claim != _claim(own)):
+        text = shared_verdict({row.phrase: decision for row, decision in by_claim[claim]})
+        found.append(_Conclusion("latency", text, claim.winners, latency_causes(run, *by_claim[claim][0])))
     return found
 
 
@@ -111,56 +115,24 @@ class _Claim(NamedTuple):
     tail: str = ""
 
 
-def _claim(row: Latency) -> _Claim | None:
-    if row.mean.leaders is None:
+def _claim(decision: Decision) -> _Claim | None:
+    if decision.kind == "not ranked" or "availability" in decision.leaders:
         return None
-    found = outcome(row.mean.ms, row.mean.leaders, row.tail.ms, row.tail.leaders or [])
-    if found.verdict == "trade-off":
-        return _Claim((), tuple(found.by_mean), tuple(found.by_tail), row.tail.name)
-    return _Claim(tuple(found.winners))
+    if decision.kind == "trade-off":
+        tail = tail_name(decision)
+        return _Claim((), decision.leaders["mean"], decision.leaders.get(tail, ()), tail)
+    return _Claim(decision.winners)
 
 
-def _sentence(claim: _Claim, rows: Sequence[Latency]) -> str:
+def latency_causes(run: ComparisonFolder, row: Latency, decision: Decision) -> tuple[str, ...]:
+    """Explain the lead that the verdict on ``row`` states, or each side of a trade-off."""
+    claim = _claim(decision) or _Claim()
     if claim.winners:
-        return f"{_with_verb(claim.winners, 'is', 'are')} faster {joined(_margins(claim.winners, rows))}."
-    if not claim.tail:
-        return f"No protocol has a clear lead in latency {joined((row.phrase for row in rows), 'or')}."
-    where = joined(row.phrase for row in rows)
-    opening = f"{where[0].upper()}{where[1:]}, {_with_verb(claim.by_mean or claim.by_tail, 'has', 'have')} the lower"
-    if claim.by_mean and claim.by_tail:
-        return f"{opening} mean, {_names(claim.by_tail)} the lower {claim.tail}."
-    lower, other = ("mean", claim.tail) if claim.by_mean else (claim.tail, "mean")
-    return f"{opening} {lower}, but may have the higher {other}."
-
-
-def _causes(run: ComparisonFolder, claim: _Claim, row: Latency) -> tuple[str, ...]:
-    """Explain the lead that the claim's sentence gives for ``row``, or each side of a trade-off."""
-    if claim.winners:
-        return tuple(cause_sentences(run, row, _led(claim.winners, row), claim.winners))
+        statistic = row.mean if deciding_statistic(decision) == "mean" else row.tail
+        return tuple(cause_sentences(run, row, statistic, claim.winners))
     of_mean = cause_sentences(run, row, row.mean, claim.by_mean, is_trade_off=True)
     of_tail = cause_sentences(run, row, row.tail, claim.by_tail, is_trade_off=True)
     return (*of_mean, *of_tail)
-
-
-def _led(winners: Sequence[str], row: Latency) -> Statistic:
-    """Return the statistic that sets the ``winners`` apart from the most protocols, by preference the mean."""
-    led = [each for each in (row.mean, row.tail) if {*winners} & {*(each.leaders or ())}]
-    return min(led, key=lambda each: len(each.leaders or ()))
-
-
-def _margins(winners: Sequence[str], rows: Sequence[Latency]) -> Iterator[str]:
-    """Yield each row's phrase with its lead. The statistic is named unless it is that of the previous phrase.
-
-    The lead is over all other protocols, so there is none if one that does not win keeps up.
-    """
-    previous = ""
-    for row in rows:
-        name, ms, leaders = _led(winners, row)
-        lead = 1 - ms[[*winners]].max() / ms.drop(leaders).min()
-        has_margin = lead < 1 and len(leaders or ()) == len(winners)
-        by = "" if name == previous else f"{name} by "
-        yield f"{row.phrase} ({by}{100 * lead:.0f} %)" if has_margin else row.phrase
-        previous = name if has_margin else ""
 
 
 def sweep_sentences(run: ComparisonFolder, sweep: Literal["conflict", "load"]) -> dict[str, bool]:
@@ -170,7 +142,7 @@ def sweep_sentences(run: ComparisonFolder, sweep: Literal["conflict", "load"]) -
     leaders = latency_leaders(run)
     if not leaders:
         return {}
-    subject = _with_verb(leaders, "has", "have")
+    subject = with_verb(leaders, "has", "have")
     return {f"{subject} {text}.": changes for text, changes in standings(without_too_fast(run), sweep, leaders)}
 
 
@@ -182,60 +154,36 @@ def limits_of_lead(run: ComparisonFolder) -> list[_Conclusion]:
 
 
 def throughput_verdict(run: ComparisonFolder) -> Iterator[_Conclusion]:
-    leaders, verdict = throughput_leaders(run)
-    if verdict == "unknown" or not is_comparable(run):
-        return
-    text = {
-        "tie": "Throughput is a tie.",
-        "options": "Throughput has no winner: the order depends on the options.",
-        "uncertain": "Throughput has no winner: the lead is within the uncertainty of the estimates.",
-    }.get(verdict) or _throughput_lead(
-        run, leaders, "whatever the options" if verdict == "lead" else "with the best options"
-    )
-    yield _Conclusion("throughput", text, tuple(leaders))
+    decision = throughput_decision(run)
+    if decision.tiers:
+        text = maximum_verdict(decision, throughput_cell).removesuffix(".")
+        limit = _limit_of_losers(run, decision) if decision.winners else ""
+        yield _Conclusion("throughput", f"{text}{limit}.", decision.winners)
 
 
-def _throughput_lead(run: ComparisonFolder, leaders: Sequence[str], when: str) -> str:
-    """Name the leaders, and what limits the best search of the other protocols."""
-    others = [name for name in without_too_fast(run).protocols if name not in leaders]
-    rivals = run.capacity[run.capacity["protocol"].isin(others)]
+def _limit_of_losers(run: ComparisonFolder, decision: Decision) -> str:
+    """Say what limits the best search of the protocols that do not win."""
+    rivals = run.capacity[run.capacity["protocol"].isin(decision.tiers[1])]
     best = rivals.sort_values("max_throughput_ops", kind="stable").iloc[-1]
     resource = best["bottleneck_resource"]
-    limit = f"; the {resource} limits {display_name(best['protocol'])}" if resource in _LIMITS else ""
-    return f"{_with_verb(leaders, 'has', 'have')} the highest throughput {when}{limit}."
-
-
-def _waits(run: ComparisonFolder) -> Iterator[_Conclusion]:
-    """Compare the longest waits, which is how an outage of some groups shows."""
-    if len(run.scorecard) and (medians := run.by_protocol(run.scorecard)[WAITS[0]].dropna()).size > 1:
-        times = under_each({str(name): outage_text(ms) for name, ms in medians.items()})
-        text = f"After a crash, the longest wait at the other sites is {times}."
-        yield _Conclusion("failover", text, tuple(first_to_recover(run, WAITS[0])))
+    return f"; the {resource} limits {display_name(best['protocol'])}" if resource in _LIMITS else ""
 
 
 def _failover(run: ComparisonFolder) -> Iterator[_Conclusion]:
-    if has_several_groups(run.recorded):
-        yield from _waits(run)
-        return
-    if not has_recoveries(run):
-        return
+    for answer in _crash_answers(run):
+        decision = answer.decision
+        if len(decision.values["median"].keys() - decision.left_out) > 1:
+            yield _Conclusion("failover", answer.text, decision.winners)
 
-    other_sites, _, contended = RECOVERIES
-    card = run.by_protocol(run.scorecard)
-    medians = card[other_sites].dropna()
-    quickest = first_to_recover(run, other_sites)
-    if len(medians) < 2:
-        return
 
-    if math.isinf(medians.min()):
-        text = "no protocol recovers"
-    elif medians.max() == 0:
-        text = "no protocol has an outage at the other sites"
-    elif not quickest:
-        text = "the median downtime is a tie"
-    elif medians[quickest].max() == 0:
-        keys = " on private keys" if card[contended][quickest].max() > 0 else ""
-        text = f"only {_with_verb(quickest, 'keeps', 'keep')} serving the other sites{keys}"
-    else:
-        text = f"{_with_verb(quickest, 'recovers', 'recover')} first, in {outage_text(medians[quickest].max())}"
-    yield _Conclusion("failover", f"After a crash, {text}.", tuple(quickest))
+def _crash_answers(run: ComparisonFolder) -> list[Answer]:
+    """Judge the surviving sites or, without any, the crashed one. An outage of some groups shows only in the waits."""
+    other_sites, crashed_site, contended = RECOVERIES
+    is_wait = has_several_groups(run.recorded)
+    for column in WAITS[:1] if is_wait else (other_sites, crashed_site):
+        decision = downtime_decision(run, column)
+        if decision.values["median"]:
+            serving = [name for name, ms in decision.values["median"].items() if not ms]
+            exception = "on the hot key" if scorecard_column(run, contended)[serving].max() > 0 else ""
+            return [Answer("failover", decision, downtime_verdict(decision, exception=exception, is_wait=is_wait))]
+    return []

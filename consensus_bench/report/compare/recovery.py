@@ -1,28 +1,22 @@
-"""The downtimes after a leader crash, and which differences between them are significant."""
+"""The downtimes after a leader crash, as rows and as samples for ``report.winners``."""
 
 from __future__ import annotations
 
-import math
-from itertools import permutations
 from typing import Final
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
-from consensus_bench.experiments.metrics.intervals import CONFIDENCE, median_interval
+from consensus_bench.experiments.metrics.election_spread import election_spread_ms
 from consensus_bench.report.common.conditions import election_timeouts
-from consensus_bench.report.common.estimates import TIE
 from consensus_bench.report.common.impact import CRASHED_SITE, OTHER_SITES, downtime
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.stale_reads import is_comparable
 from consensus_bench.report.compare.too_fast import too_fast
-from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.winners.decision import Decision
+from consensus_bench.report.winners.downtime import decide_downtime, more_long_outages
 
 HEADING: Final = "Downtime after a crash, median (s)"
 _ROWS: Final = dict(zip(RECOVERIES, (OTHER_SITES, CRASHED_SITE, "  writes to the hot key"), strict=True))
-_LONGER: Final = 1.1
-"""An outage is long if it exceeds the other protocol's p95 by this factor."""
-_RESOLUTION_MS: Final = 100
-"""The mean time between a site's requests in a probe trial."""
 
 
 def has_recoveries(run: ComparisonFolder) -> bool:
@@ -65,56 +59,28 @@ def recovery_notes(run: ComparisonFolder) -> list[str]:
     return [election_timeouts(run.recorded), f"client timeout {crash.client_timeout_ms / 1000:g} s"]
 
 
+def downtime_decision(run: ComparisonFolder, column: str) -> Decision:
+    """Rank the protocols by the trials behind the scorecard's ``column``."""
+    return decide_downtime(
+        _trials(run, column),
+        spread_ms=election_spread_ms(run.recorded.options.values()),
+        left_out=dict.fromkeys(too_fast(run), "responds early"),
+    )
+
+
 def first_to_recover(run: ComparisonFolder, column: str) -> list[str]:
-    """Return the protocols whose median ``column`` is not significantly above the lowest, or none if that is all."""
-    medians = _ranked_medians(run, column)
-    times = _trials(run, column)
-    if len(medians) < 2 or math.isinf(medians.min()):
-        return []
-    first = str(medians.idxmin())
-    tied = [
-        str(name)
-        for name, ms in medians.items()
-        if ms - medians[first] < _RESOLUTION_MS
-        or medians[first] > (1 - TIE) * ms
-        or (ms < math.inf and _overlap(times[str(name)].dropna(), times[first].dropna()))
-    ]
-    return tied if len(tied) < len(medians) else []
+    """Return the winners of ``downtime_decision``."""
+    return [*downtime_decision(run, column).winners]
 
 
 def longer_tails(run: ComparisonFolder) -> list[tuple[str, str]]:
     """Return the pairs with similar median downtimes in which the first has significantly more long outages."""
-    medians = _ranked_medians(run, RECOVERIES[0])
-    times = _trials(run, RECOVERIES[0])
-    pairs = []
-    for slow, quick in permutations(medians.index[medians.between(_RESOLUTION_MS, math.inf, "left")], 2):
-        ours = times[slow].dropna()
-        theirs = times[quick].dropna()
-        long_ms = _LONGER * theirs.quantile(0.95, interpolation="higher")
-        if medians[slow] < long_ms and _chance(ours > long_ms, theirs > long_ms) < (1 - CONFIDENCE) / 2:
-            pairs.append((slow, quick))
-    return pairs
+    trials = _trials(run, RECOVERIES[0])
+    return more_long_outages({name: times for name, times in trials.items() if name not in too_fast(run)})
 
 
-def _ranked_medians(run: ComparisonFolder, column: str) -> Series:
-    return run.by_protocol(run.scorecard)[column].drop(too_fast(run)).dropna()
-
-
-def _chance(ours: Series, theirs: Series) -> float:
-    """The one-sided p-value of Fisher's exact test that ``ours`` is true more often than ``theirs``."""
-    hits = int(ours.sum() + theirs.sum())
-    total = len(ours) + len(theirs)
-    ways = sum(math.comb(len(ours), k) * math.comb(len(theirs), hits - k) for k in range(int(ours.sum()), hits + 1))
-    return ways / math.comb(total, hits)
-
-
-def _trials(run: ComparisonFolder, column: str) -> Frame:
-    """Return the downtimes with a row per seed and a column per protocol. The number of trials differs."""
-    samples = run.scorecard_samples
-    return samples[samples["metric"] == column].pivot(index="seed", columns="protocol", values="value")
-
-
-def _overlap(slower: Series, faster: Series) -> bool:
-    """Whether the confidence intervals of two medians overlap or, with too few trials for those, their ranges."""
-    low = max(median_interval(slower.tolist()).low, slower.min())
-    return bool(low <= min(median_interval(faster.tolist()).high, faster.max()))
+def _trials(run: ComparisonFolder, column: str) -> dict[str, list[float]]:
+    """Return each protocol's downtimes. The number of trials differs."""
+    samples = run.scorecard_samples.reindex(columns=["protocol", "seed", "metric", "value"]).dropna()
+    samples = samples[(samples["metric"] == column) & (samples["seed"] != "ALL")]
+    return {name: samples.loc[samples["protocol"] == name, "value"].tolist() for name in run.protocols}

@@ -20,7 +20,7 @@ from consensus_bench.report.common.roles import leadership_lines, role_lines
 from consensus_bench.report.common.verdicts import MISSED, not_ranked, not_recovering
 from consensus_bench.report.compare.best import SIMILAR as SIMILAR
 from consensus_bench.report.compare.causes import own_conflict_notes
-from consensus_bench.report.compare.conclusions import conclusions
+from consensus_bench.report.compare.conclusions import conclusions, seed_notes
 from consensus_bench.report.compare.deciding_settings import load_lines, read_lines
 from consensus_bench.report.compare.rows import degraded as degraded
 from consensus_bench.report.compare.rows import outage_causes, row_table, score_rows, scorecard_column
@@ -75,7 +75,7 @@ def warnings(run: ComparisonFolder) -> list[str]:
     if not len(run.summary):
         return _problems(run)
     omission = coordinated_omission(run.recorded.settings, injected=len(run.faults) > 0)
-    on_results = [*_problems(run), *stale_note(run), *own_conflict_notes(run)]
+    on_results = [*_problems(run), *stale_note(run), *own_conflict_notes(run), *seed_notes(run)]
     return [*on_results, *falling_behind(run), *leadership_lines(run.recorded), *omission]
 
 

@@ -9,8 +9,6 @@ from consensus_bench.experiments.metrics.intervals import interval, median_inter
 from consensus_bench.report.common.caveats import has_outage, infinite_labels
 from consensus_bench.report.common.estimates import NOT_SIGNIFICANT, plus_minus
 from consensus_bench.report.common.formatting import joined
-from consensus_bench.report.common.leads import MAX_AVAILABILITY_GAP as MAX_AVAILABILITY_GAP
-from consensus_bench.report.common.leads import MIN_SAMPLES as MIN_SAMPLES
 from consensus_bench.report.common.page import Section, Table, number
 from consensus_bench.report.compare.stale_reads import is_comparable, labelled, stale_protocols
 from consensus_bench.report.compare.summary import (
@@ -25,6 +23,8 @@ from consensus_bench.report.compare.verdicts import left_waiting, unranked, with
 from consensus_bench.report.compare.warmup import warm_up
 from consensus_bench.report.frames import Frame, Row
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.winners.latency import MAX_AVAILABILITY_GAP as MAX_AVAILABILITY_GAP
+from consensus_bench.report.winners.latency import MIN_SAMPLES as MIN_SAMPLES
 
 
 def tail_for(count: float) -> str:

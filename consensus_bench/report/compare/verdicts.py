@@ -7,11 +7,14 @@ from collections.abc import Collection
 
 from consensus_bench.experiments.metrics.treatment import load_start_s, missed
 from consensus_bench.report.common.verdicts import injected_rows
+from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.compare.too_fast import too_fast
 from consensus_bench.report.frames import split_by
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
+from consensus_bench.report.winners.decision import Reason
+from consensus_bench.report.winners.latency import Standing
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 
 
@@ -77,3 +80,24 @@ def left_waiting(run: ComparisonFolder) -> list[str]:
     """Return the protocols that never answer some operation. Their latency is a lower bound, so it cannot lead."""
     counts = overall(run)["unanswered"]
     return list(counts.index[counts > 0])
+
+
+def left_out_of(run: ComparisonFolder) -> dict[str, Reason]:
+    """Return why protocols are ranked neither by latency nor by throughput, whatever the faults."""
+    reasons: dict[str, Reason] = dict.fromkeys(too_fast(run), "responds early")
+    if not is_comparable(run):
+        reasons.update(dict.fromkeys(stale_protocols(run), "stale reads"))
+    return reasons
+
+
+@remembered
+def standing_of(run: ComparisonFolder) -> Standing:
+    """Return what keeps protocols from leading in the latency of the main runs."""
+    shares = overall(run)["in_time_share"].dropna()
+    reasons: dict[str, Reason] = dict.fromkeys(spared(run), "missed by a fault")
+    return Standing(
+        left_out=reasons | left_out_of(run),
+        availability={str(name): float(share) for name, share in shares.items()},
+        growing=growing(run),
+        waiting=left_waiting(run),
+    )

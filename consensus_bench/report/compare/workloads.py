@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final, NamedTuple
 
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.page import Table
-from consensus_bench.report.compare.best import leading, leading_in_latency
+from consensus_bench.report.compare.best import latencies_of
 from consensus_bench.report.compare.significance import tail_for
-from consensus_bench.report.compare.stale_reads import is_comparable
 from consensus_bench.report.compare.summary import kinds_of, overall
-from consensus_bench.report.compare.too_fast import too_fast
+from consensus_bench.report.compare.verdicts import left_out_of, standing_of
 from consensus_bench.report.frames import Frame, Series, records, split_by
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
+from consensus_bench.report.winners.decision import Decision
+from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency, tail_name
 
 _FEW_CONFLICTS_PERCENT: Final = 5
 
@@ -47,9 +47,14 @@ class Latency(NamedTuple):
     tail: Statistic
 
 
-@remembered
 def by_workload(run: ComparisonFolder) -> list[Latency]:
     """Return the scenario's workload, its reads and its writes if it has both, and then the other workloads."""
+    return [row for row, _ in decided_workloads(run)]
+
+
+@remembered
+def decided_workloads(run: ComparisonFolder) -> list[tuple[Latency, Decision]]:
+    """Return the rows of ``by_workload``, each with its decision."""
     workload = run.recorded.workload
     label = _mix(run)
     phrase = "overall" if 0 < workload.reads < 1 else f"for {_mix(run)}"
@@ -74,39 +79,44 @@ def _with_hot_key(run: ComparisonFolder, percent: float) -> str:
     return f"{_mix(run)}, {percent:g} % on the hot key"
 
 
-def _own(run: ComparisonFolder, label: str, phrase: str) -> Latency:
-    def statistic(name: str) -> Statistic:
-        ms = overall(run)[f"{name}_ms"]
-        leaders = leading_in_latency(run, ms[overall(run)["mean_ms"].notna()], "execute", f"{name}_ms")
-        return Statistic(name, ms, leaders if is_comparable(run) else None)
+def _own(run: ComparisonFolder, label: str, phrase: str) -> tuple[Latency, Decision]:
+    table = overall(run)
 
-    return Latency(run.operation_kind or "execute", label, phrase, *_mean_and_tail(run, overall(run), statistic))
+    def statistic(name: str) -> Latencies:
+        return latencies_of(run, table[f"{name}_ms"], "execute", f"{name}_ms")
+
+    decision = _decide(table, statistic, standing_of(run))
+    return Latency(run.operation_kind or "execute", label, phrase, *_mean_and_tail(run, decision)), decision
 
 
-def _others(run: ComparisonFolder) -> Iterator[Latency]:
+def _others(run: ComparisonFolder) -> Iterator[tuple[Latency, Decision]]:
     for key, rows in split_by(run.workloads, "workload").items():
         pooled = rows[rows["seed"] == "ALL"]
         label, phrase = _wording(run, key, pooled)
-        mean, tail = _mean_and_tail(run, pooled, partial(_statistic, run, rows))
-        yield Latency(key, label, phrase, mean, tail)
+        decision = _decide(pooled, partial(_statistic, run, rows), Standing(left_out=left_out_of(run)))
+        if not {*run.protocols} <= {*decision.values["mean"], *decision.left_out}:  # the missing one might win
+            decision = Decision(kind="not ranked", values=decision.values, left_out=decision.left_out)
+        yield Latency(key, label, phrase, *_mean_and_tail(run, decision)), decision
 
 
-def _statistic(run: ComparisonFolder, rows: Frame, name: str) -> Statistic:
+def _statistic(run: ComparisonFolder, rows: Frame, name: str) -> Latencies:
     by_seed: Frame = rows.pivot(index="seed", columns="protocol", values=f"sites_{name}_ms")
-    ms = by_seed.T["ALL"].reindex(run.protocols)
-    ranked = ms.drop(too_fast(run))
-    can_rank = is_comparable(run) and ranked.notna().all()
-    return Statistic(name, ms, leading(ranked, by_seed.drop("ALL")) if can_rank else None)
+    return Latencies.of(name, by_seed.T["ALL"].reindex(run.protocols), by_seed.drop("ALL"))
 
 
-def _mean_and_tail(
-    run: ComparisonFolder, pooled: Frame, statistic: Callable[[str], Statistic]
-) -> tuple[Statistic, Statistic]:
-    """A tail varies too much for a single seed to confirm a lead in it."""
-    mean = statistic("mean")
-    name = tail_for(pooled["count"].min()) if "count" in pooled else ""
-    tail = statistic(name) if name else Statistic("", mean.ms * math.nan, None)
-    return mean, tail if len(run.recorded.seeds) > 1 else tail._replace(leaders=None)
+def _decide(pooled: Frame, statistic: Callable[[str], Latencies], standing: Standing) -> Decision:
+    tail = tail_for(pooled["count"].min()) if "count" in pooled else ""
+    return decide_latency(statistic("mean"), statistic(tail) if tail else None, standing)
+
+
+def _mean_and_tail(run: ComparisonFolder, decision: Decision) -> tuple[Statistic, Statistic]:
+    import pandas as pd
+
+    def statistic(name: str) -> Statistic:
+        ms = pd.Series(decision.values.get(name, {}), index=pd.Index(run.protocols, name="protocol"), dtype=float)
+        return Statistic(name, ms, [*decision.leaders[name]] if name in decision.leaders else None)
+
+    return statistic("mean"), statistic(tail_name(decision))
 
 
 def _hot_key_wording(run: ComparisonFolder, rows: Frame) -> _Wording:
@@ -149,7 +159,7 @@ def choices_tables(run: ComparisonFolder) -> list[Table]:
     if not len(run.workloads):
         return []
     rows = []
-    labels = {each.key: each.label for each in _others(run)}
+    labels = {each.key: each.label for each, _ in _others(run)}
     for row in records(run.workloads.query("seed == 'ALL' and workload in ('best_reads', 'best_sites')").fillna("")):
         sites = ", ".join(row[name] for name in row if name.startswith("site_"))
         choice = sites if row["workload"] == "best_sites" else f"{row['reads'] or 'log'} reads"

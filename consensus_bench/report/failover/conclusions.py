@@ -6,23 +6,22 @@ import math
 from collections.abc import Collection
 from typing import Final
 
-from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS
-from consensus_bench.experiments.metrics.intervals import median_interval, quantile
+from consensus_bench.experiments.metrics.election_spread import election_spread_ms
+from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.tables import ALL
+from consensus_bench.report.answers.answer import Answer
+from consensus_bench.report.answers.downtime import downtime_clauses, span_of
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import with_local_reads
 from consensus_bench.report.common.conditions import run_lines
-from consensus_bench.report.common.estimates import TIE
 from consensus_bench.report.common.faults import outcomes
 from consensus_bench.report.common.formatting import display_name, joined, plural
 from consensus_bench.report.common.groups import with_several_groups
 from consensus_bench.report.common.impact import (
-    downtime,
     mixed_kinds,
     of_writes,
     outage_measure,
-    outage_text,
     overview,
     quantile_cells,
     site_groups,
@@ -42,12 +41,13 @@ from consensus_bench.report.common.verdicts import (
 from consensus_bench.report.failover.fault_names import describe_fault
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, split_by
+from consensus_bench.report.winners.decision import Decision, Reason
+from consensus_bench.report.winners.downtime import decide_downtime
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
 
 _MOST_ROWS: Final = 10
 """A table of several faults has a single row for each if it would be longer."""
-_SIMILAR: Final = 0.1
-"""Medians that are not significantly different are called a tie only within this relative difference."""
+_REASONS: Final = {"saturated": "even before the fault, the load saturates", "missed by a fault": MISSED}
 _RESUMED_WITHIN_MS: Final = 1000
 """Clients that retried, and were served this long after the election, were waiting for their own timeout."""
 
@@ -145,45 +145,40 @@ def _medians(run: FailoverResults, fault: str, group: int = 0) -> dict[str, floa
     return {name: quantile(times, 0.5) for name, times in _times(run, fault, group).items()}
 
 
+def answers(run: FailoverResults) -> list[Answer]:
+    """Return the verdict on each fault."""
+    texts = {fault: fault_conclusion(run, fault) or "No protocol can be ranked." for fault in run.faults}
+    return [Answer("failover", _decision(run, fault), text, {"fault": fault}) for fault, text in texts.items()]
+
+
+def _decision(run: FailoverResults, fault: str) -> Decision:
+    left_out: dict[str, Reason] = dict.fromkeys(_elections_before_timeouts(run, fault), "client timeout")
+    return decide_downtime(
+        _times(run, fault) | {name: [0.0] for name in _unaffected(run, fault)},
+        spread_ms=election_spread_ms(run.recorded.options.values()),
+        left_out=left_out | _unranked(run, fault),
+    )
+
+
 def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str:
     """Say in one sentence how long each protocol is down, the shortest first. Protocols that tie share a clause."""
     trials = compared_trials(run, fault)
-    medians = _medians(run, fault)
-    if not medians:
+    if not _medians(run, fault):
         return f"{opening}{'no' if opening else 'No'} client survives."
     where, *_ = site_groups(trials, run.surviving_sites(fault))
     is_wait = outage_measure(trials)[0] != "downtime_ms"
-    elections = {} if is_wait else _elections_before_timeouts(run, fault)
-    left_out = _unranked(run, fault)
-    causes = _causes(run, fault)
-    elections = {name: ms for name, ms in elections.items() if name not in left_out}
-    ranked = {name: times for name, times in _times(run, fault).items() if name not in (*elections, *left_out)}
-    ranked |= {name: [0.0] for name in _unaffected(run, fault) if name not in left_out}
-    medians = {name: quantile(times, 0.5) for name, times in ranked.items()} | medians
-    clauses = []
-    for tied in _ties(ranked):
-        own = [medians[name] for name in tied]
-        names = joined(map(display_name, tied))
-        low = min(own)
-        high = max(own)
-        is_one = len(tied) == 1
-        span = _span(own)
-        if math.isinf(high):
-            clauses += [text.removesuffix(".") for text in not_recovering({name: causes[name] for name in tied})]
-        elif not high:
-            clauses.append(f"{names} {'has' if is_one else 'have'} no downtime")
-        elif is_one:
-            clauses.append(f"{names} {'makes operations wait' if is_wait else 'is down'} for {span}")
-        elif high - low <= max(MIN_EXTRA_GAP_MS, _SIMILAR * high):
-            clauses.append(f"{names} tie at {span}")
-        else:
-            clauses.append(f"{names} take {span}, which these trials cannot tell apart")
+    decision = _decision(run, fault)
+    medians = decision.values["median"]
+    clauses = downtime_clauses(decision, _causes(run, fault), is_wait=is_wait)
+
+    elections = _elections_before_timeouts(run, fault)
+    elections = {name: ms for name, ms in elections.items() if decision.left_out[name] == "client timeout"}
     if elections:
         names = joined(map(display_name, elections))
         has = "has" if len(elections) == 1 else "have"
-        waits = _span([medians[name] for name in elections])
+        waits = span_of([medians[name] for name in elections])
         clauses.append(
-            f"{names} {has} a new leader after {_span([*elections.values()])}, "
+            f"{names} {has} a new leader after {span_of([*elections.values()])}, "
             f"but client timeouts extend the downtime to {waits}"
         )
     if not clauses:
@@ -195,16 +190,13 @@ def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str
     return with_tolerance(f"{opening}{'at' if opening else 'At'} {where}, {sentence}.", fewer)
 
 
-def _span(times_ms: list[float]) -> str:
-    low = min(times_ms)
-    high = max(times_ms)
-    return outage_text(high) if downtime(low) == downtime(high) else f"{downtime(low)} to {outage_text(high)}"
-
-
 def _elections_before_timeouts(run: FailoverResults, fault: str) -> dict[str, float]:
     """Return the median election time of each protocol that is not ranked because client timeouts set its downtime."""
-    main, *_ = site_groups(compared_trials(run, fault), run.surviving_sites(fault)).values()
-    by_protocol = split_by(worst_per_trial(main, "downtime_ms"), "protocol")
+    compared = compared_trials(run, fault)
+    groups = [*site_groups(compared, run.surviving_sites(fault)).values()]
+    if not groups or outage_measure(compared)[0] != "downtime_ms":
+        return {}
+    by_protocol = split_by(worst_per_trial(groups[0], "downtime_ms"), "protocol")
     elections = {}
     for name in (name for name in run.protocols if name in by_protocol):
         trials = by_protocol[name]
@@ -213,27 +205,6 @@ def _elections_before_timeouts(run: FailoverResults, fault: str) -> dict[str, fl
         if timed_out.mean() > 0.5:
             elections[name] = quantile(sorted(trials["elect_ms"].dropna()), 0.5)
     return elections
-
-
-def _ties(times: dict[str, list[float]]) -> list[list[str]]:
-    """Group the protocols whose median does not differ significantly from that of their group's fastest."""
-    groups: list[list[str]] = []
-    for name in sorted(times, key=lambda name: quantile(times[name], 0.5)):
-        if groups and _is_tie(times[groups[-1][0]], times[name]):
-            groups[-1].append(name)
-        else:
-            groups.append([name])
-    return [[name for name in times if name in group] for group in groups]
-
-
-def _is_tie(faster: list[float], slower: list[float]) -> bool:
-    """Whether the intervals of the medians overlap or, with few trials, the ranges. Single trials always tie."""
-    low = quantile(faster, 0.5)
-    high = quantile(slower, 0.5)
-    if not low or math.isinf(high):
-        return low == high
-    overlap = max(median_interval(slower).low, slower[0]) <= min(median_interval(faster).high, faster[-1])
-    return overlap or min(len(faster), len(slower)) == 1 or high - low < max(MIN_EXTRA_GAP_MS, TIE * high)
 
 
 def _causes(run: FailoverResults, fault: str) -> dict[str, str]:
@@ -260,15 +231,16 @@ def _unaffected(run: FailoverResults, fault: str) -> list[str]:
     return [name for name in run.protocols if name in names]
 
 
-def _unranked(run: FailoverResults, fault: str) -> dict[str, str]:
+def _unranked(run: FailoverResults, fault: str) -> dict[str, Reason]:
     """Return the reason for each protocol that cannot be ranked by the trials of ``fault``."""
     kinds = injected_rows(run.injected[run.injected["fault"] == fault]).groupby("protocol")["kind"].agg(set)
     violated = {each.protocol for each in run.recorded.violations}
     spared = missed({name: kinds.get(name, ()) for name in run.protocols if name not in violated})
     shares = run.trials_of(fault).groupby("protocol")["overloaded"].mean()
     overloaded = shares.index[shares >= 0.5] if len(run.protocols) > 1 else ()
-    reasons = dict.fromkeys(overloaded, "even before the fault, the load saturates")
-    return reasons | {name: MISSED for name in run.protocols if name in spared}
+    reasons: dict[str, Reason] = dict.fromkeys(overloaded, "saturated")
+    reasons.update({name: "missed by a fault" for name in run.protocols if name in spared})
+    return reasons
 
 
 def verdict_notes(run: FailoverResults, concluded: Collection[str] = ()) -> list[str]:
@@ -278,7 +250,7 @@ def verdict_notes(run: FailoverResults, concluded: Collection[str] = ()) -> list
         where = f" with {fault}" if len(run.faults) > 1 else ""
         left_out = _unranked(run, fault)
         for reason in dict.fromkeys(left_out.values()):
-            notes += not_ranked([name for name in left_out if left_out[name] == reason], reason, where)
+            notes += not_ranked([name for name in left_out if left_out[name] == reason], _REASONS[reason], where)
         trials = compared_trials(run, fault)
         causes = _causes(run, fault)
         medians = _medians(run, fault)

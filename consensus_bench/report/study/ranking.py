@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import math
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import groupby
-from statistics import fmean, median
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from consensus_bench.experiments.metrics.intervals import interval, median_interval
 from consensus_bench.report.common.estimates import TIE
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.scenario_rows import setting_text
+from consensus_bench.report.winners.other import Ranking as Ranking
+from consensus_bench.report.winners.other import rank as rank
 
 Combination: TypeAlias = tuple[Any, ...]
 """A value for each varied setting."""
@@ -25,49 +24,6 @@ TIES: Final = (
     f"Protocols tie if they differ by less than {100 * TIE:g} %, or not significantly (95 % confidence, paired by "
     "seed). With too few seeds for a confidence interval, the better one must be better with every seed."
 )
-
-
-class Ranking(NamedTuple):
-    """Groups of tied protocols, best first. ``lead`` is the gap between the first two, relative to the larger value."""
-
-    tiers: tuple[_Tier, ...]
-    lead: float = 0.0
-
-
-def rank(
-    runs: Mapping[str, Mapping[int, float]], *, higher: bool, medians: bool, lower_bounds: Collection[str] = ()
-) -> Ranking:
-    """Rank protocols by their values per seed. A protocol joins a group if it ties with the group's best.
-
-    The true values of the protocols in ``lower_bounds`` may be larger than the measured ones.
-    """
-    centres = {name: (median if medians else fmean)(values.values()) for name, values in runs.items()}
-
-    def gap(one: str, other: str) -> float:
-        low, high = sorted((centres[one], centres[other]))
-        return 1 - low / high if low < high else 0.0
-
-    def differ(one: str, other: str) -> bool:
-        low, high = sorted((one, other), key=centres.__getitem__)
-        if gap(low, high) < TIE or low in lower_bounds:
-            return False
-        return math.isinf(centres[high]) or _is_above(runs[high], runs[low], medians)
-
-    tiers: list[list[str]] = []
-    for name in sorted(centres, key=centres.__getitem__, reverse=higher):
-        if not tiers or differ(tiers[-1][0], name):
-            tiers.append([])
-        tiers[-1].append(name)
-    lead = gap(tiers[0][0], tiers[1][0]) if len(tiers) > 1 else 0.0
-    return Ranking(tuple(tuple(name for name in runs if name in tier) for tier in tiers), lead)
-
-
-def _is_above(high: Mapping[int, float], low: Mapping[int, float], medians: bool) -> bool:
-    gaps = [high[seed] - low[seed] if high[seed] != low[seed] else 0.0 for seed in high if seed in low]
-    if not gaps:
-        return False
-    least = (median_interval if medians else interval)(gaps).low
-    return (least if math.isfinite(least) else min(gaps)) > 0
 
 
 def lines_along(points: Collection[Combination], axis: int) -> dict[Combination, list[Combination]]:

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from typing import Final, Literal, NamedTuple
 
 from consensus_bench.report.common.estimates import TIE
-from consensus_bench.report.common.leads import MAX_AVAILABILITY_GAP, MIN_SAMPLES, leading, outcome
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.study.ranking import Combination
 from consensus_bench.report.study.values import AVAILABILITY, MEASURES, Measure, StudyValues
+from consensus_bench.report.winners.latency import MAX_AVAILABILITY_GAP, MIN_SAMPLES, leading, outcome
 
 MEAN: Final = MEASURES["study"][0]
 TAIL: Final = MEASURES["study"][1]

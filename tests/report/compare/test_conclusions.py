@@ -166,7 +166,7 @@ def test_workloads_with_the_same_leaders_share_a_sentence(run: ComparisonFolder)
     with_workloads(run, hot_key=(70, 71), best_reads=(70, 35), best_sites=(50, 100))
     found = conclusions(run)
     assert [each.winners for each in found] == [("raft",), ("epaxos",), ()]
-    assert [re.findall(r"(\d+) %\)", each.text) for each in found] == [["22", "50"], ["50"], []]
+    assert [re.findall(r"(\d+) %(?:\)| lower)", each.text) for each in found] == [["22", "50"], ["50"], []]
 
 
 def with_tails(run: ComparisonFolder, count: int, **tails: tuple[float, list[float]]) -> ComparisonFolder:
@@ -179,7 +179,8 @@ def with_tails(run: ComparisonFolder, count: int, **tails: tuple[float, list[flo
 @pytest.mark.parametrize(
     ("means", "epaxos_ms", "winners", "named"),
     [
-        ((172, 173), [420, 450, 440], ("raft",), ["Raft", "32 %"]),
+        ((172, 173), [420, 450, 440], (), []),
+        ((172, 173), [435, 445, 440], ("raft",), ["Raft", "32 %"]),
         ((172, 173), [250, 450, 440], (), []),
         ((98, 109), [160, 170, 165], (), ["Raft", "EPaxos"]),
         ((112, 104), [290, 320, 305], ("epaxos",), ["EPaxos", "7 %"]),

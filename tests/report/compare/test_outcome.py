@@ -1,13 +1,14 @@
 """A workload is a win, a tie or a trade-off, by its mean and its tail."""
 
 import math
+import re
 
 import pandas as pd
 import pytest
 
+from consensus_bench.report.answers.latency import latency_verdict
 from consensus_bench.report.compare.best import leading, outcome
-from consensus_bench.report.compare.conclusions import _margins
-from consensus_bench.report.compare.workloads import Latency, Statistic
+from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency
 
 
 def statistic(by_protocol):
@@ -38,9 +39,11 @@ def test_a_winner_leads_in_one_statistic_and_keeps_up_in_the_other(means, tails,
     assert outcome(*statistic(means), *statistic(tails))[:2] == (verdict, winners)
 
 
-@pytest.mark.parametrize(("tails", "margin"), [((200, 205, 205), "row (mean by 33 %)"), ((200, 300, 205), "row")])
+@pytest.mark.parametrize(("tails", "margin"), [((200, 205, 205), ["33"]), ((200, 300, 205), [])])
 def test_a_margin_is_stated_only_if_it_holds_against_every_loser(tails, margin) -> None:
-    mean, tail = Statistic("mean", *statistic((100, 101, 150))), Statistic("p99", *statistic(tails))
-    tail = tail._replace(leaders=[])
-    winners = outcome(mean.ms, mean.leaders, tail.ms, tail.leaders).winners
-    assert [*_margins(winners, [Latency("", "", "row", mean, tail)])] == [margin]
+    def with_one_seed(name, values):
+        ms = dict(zip("abc", values, strict=True))
+        return Latencies(name, ms, {protocol: {1: ms[protocol]} for protocol in ms})
+
+    decision = decide_latency(with_one_seed("mean", (100, 101, 150)), with_one_seed("p99", tails), Standing())
+    assert decision.winners and re.findall(r"\d+", latency_verdict(decision)) == margin

@@ -11,10 +11,11 @@ from blank_figures import skip_rendering
 from rich.console import Console
 
 import consensus_bench
-from consensus_bench.report.failover.conclusions import _elections_before_timeouts, _ended_by_timeout, _ties, brief_of
+from consensus_bench.report.failover.conclusions import _elections_before_timeouts, _ended_by_timeout, brief_of
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.sections import print_failover
 from consensus_bench.report.player.stored import read_scenes
+from consensus_bench.report.winners.downtime import decide_downtime
 
 SITES = ["us-east-1", "us-east-2", "us-west-2"]
 SMALL = {"sites": SITES, "leader": SITES[0], "clients": 1, "runs": 3, "client_timeout": 2500, "jobs": 1}
@@ -95,7 +96,12 @@ def test_a_lost_majority_is_no_number_of_seconds(tmp_path: Path) -> None:
 
 def test_only_medians_that_differ_beyond_the_noise_are_ranked() -> None:
     times = {"a": [1500, 1700, 1900], "b": [1600, 1850, 2000], "c": [0, 0, 900], "d": [2500, 2600, 2700]}
-    assert _ties(times | {"e": [float("inf")] * 3}) == [["c"], ["a", "b"], ["d"], ["e"]]
+    assert [*map(list, decide_downtime(times | {"e": [float("inf")] * 3}, spread_ms=300).tiers)] == [
+        ["c"],
+        ["a", "b"],
+        ["d"],
+        ["e"],
+    ]
 
 
 @pytest.mark.slow

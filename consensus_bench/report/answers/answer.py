@@ -1,0 +1,43 @@
+"""A decision with its sentence, and the phrases that all metrics share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, Final, Literal
+
+import msgspec
+
+from consensus_bench.report.common.formatting import display_name, joined, under_each
+from consensus_bench.report.winners.decision import INCOMPARABLE, Decision
+
+ONE_SEED: Final = "The verdict on latency rests on one seed, too few to rank the tail; add --runs 3."
+
+
+class Answer(msgspec.Struct, frozen=True):
+    """The verdict on one metric. ``where`` has the workload, the fault or the varied settings to which it applies."""
+
+    metric: Literal["latency", "throughput", "failover"]
+    decision: Decision
+    text: str
+    where: dict[str, Any] = {}
+
+
+def names_of(protocols: Iterable[str]) -> str:
+    """List protocols, as in "Raft and EPaxos"."""
+    return joined(map(display_name, protocols))
+
+
+def with_verb(protocols: Sequence[str], singular: str, plural: str) -> str:
+    """List protocols as the subject of a verb."""
+    return f"{names_of(protocols)} {singular if len(protocols) == 1 else plural}"
+
+
+def without_ranking(decision: Decision, subject: str, values: Mapping[str, float], cell: Callable[[float], str]) -> str:
+    """State the ``values`` of a single protocol, or of several that are not ranked."""
+    if not values:
+        return f"The {subject} was not measured."
+    statement = f"{subject} is {under_each({name: cell(value) for name, value in values.items()})}."
+    if len(values) == 1:
+        return f"Under {names_of(values)}, the {statement}"
+    is_comparable = not any(reason in INCOMPARABLE for reason in decision.left_out.values())
+    return f"{'Not ranked' if is_comparable else 'Not comparable'}: the {statement}"

@@ -1,0 +1,65 @@
+"""Words a decision on the downtime or, with several groups, on the longest wait."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Mapping, Sequence
+
+from consensus_bench.report.answers.answer import names_of, with_verb
+from consensus_bench.report.common.impact import downtime, outage_text
+from consensus_bench.report.common.verdicts import not_recovering
+from consensus_bench.report.winners.decision import Decision
+from consensus_bench.report.winners.downtime import are_alike
+
+
+def downtime_verdict(decision: Decision, event: str = "a crash", *, exception: str = "", is_wait: bool = False) -> str:
+    """Say briefly who recovers first. ``exception`` qualifies having no downtime, as in "on the hot key"."""
+    medians = decision.values["median"]
+    winners = decision.winners
+    if winners and not is_wait:
+        times = [medians[name] for name in winners]
+        if not any(times):
+            suffix = f", except {exception}" if exception else ""
+            return f"Only {with_verb(winners, 'keeps', 'keep')} serving after {event}{suffix}."
+        if all(0 < ms < math.inf for ms in times):
+            return f"After {event}, {with_verb(winners, 'recovers', 'recover')} first, in {span_of(times)}."
+
+    clauses = downtime_clauses(decision, exception=exception, is_wait=is_wait)
+    return f"After {event}, {'; '.join(clauses) or 'no protocol can be ranked'}."
+
+
+def downtime_clauses(
+    decision: Decision, causes: Mapping[str, str] = {}, *, exception: str = "", is_wait: bool = False
+) -> list[str]:
+    """Say how long each tier is down, the shortest first. ``causes`` say why protocols do not recover."""
+    medians = {name: ms for name, ms in decision.values["median"].items() if name not in decision.left_out}
+    down = [name for name, ms in medians.items() if math.isinf(ms)]
+    clauses = []
+    for tier in decision.tiers or (tuple(medians),):
+        names = [name for name in tier if name not in down]
+        times = [medians[name] for name in names]
+        if any(times):
+            clauses.append(_clause(names, times, is_wait))
+        elif names:
+            suffix = f", except {exception}" if exception else ""
+            clauses.append(f"{with_verb(names, 'has', 'have')} no downtime{suffix}")
+
+    if down and not causes:
+        return [*clauses, f"{with_verb(down, 'does', 'do')} not recover"]
+    return clauses + [text.removesuffix(".") for text in not_recovering({name: causes[name] for name in down})]
+
+
+def _clause(protocols: Sequence[str], times: Sequence[float], is_wait: bool) -> str:
+    names = names_of(protocols)
+    if len(protocols) == 1:
+        return f"{names} {'makes operations wait' if is_wait else 'is down'} for {span_of(times)}"
+    if are_alike(times):
+        return f"{names} tie at {'a longest wait of ' if is_wait else ''}{span_of(times)}"
+    return f"{names} take {span_of(times)}, which these trials cannot tell apart"
+
+
+def span_of(times_ms: Collection[float]) -> str:
+    """Format the range of some downtimes, as in "1.8 to 1.9 s"."""
+    low = min(times_ms)
+    high = max(times_ms)
+    return outage_text(high) if downtime(low) == downtime(high) else f"{downtime(low)} to {outage_text(high)}"

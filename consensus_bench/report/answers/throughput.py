@@ -1,0 +1,64 @@
+"""Words a decision on the maximum throughput."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+
+from consensus_bench.report.answers.answer import with_verb, without_ranking
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.page import MISSING
+from consensus_bench.report.winners.decision import Decision
+from consensus_bench.report.winners.throughput import ANY_OPTIONS
+
+
+def searched_rate(ops: float) -> str:
+    """Format a rate to three digits, which is the resolution of a search."""
+    return MISSING if math.isnan(ops) else f"{float(f'{ops:.3g}'):,.9g}/s"
+
+
+def maximum_verdict(decision: Decision, rate: Callable[[float], str] = searched_rate) -> str:
+    """Say who sustains the highest load, or why nobody wins. ``rate`` formats a throughput."""
+    ops = decision.values["maximum"]
+    options = " with the best options" if ANY_OPTIONS in decision.leaders else ""
+    if decision.kind == "not ranked":
+        is_open = math.inf in decision.values["high"].values()
+        return without_ranking(decision, "highest load served" if is_open else "maximum throughput", ops, rate)
+    if decision.kind == "depends on options":
+        return "Throughput has no winner: the order depends on the options."
+    if decision.kind == "uncertain":
+        return f"Throughput has no winner{options}: {_doubt(decision, rate)}."
+    if decision.kind == "tie":
+        rates = sorted(ops[name] for name in decision.ranked)
+        ends = dict.fromkeys((rate(rates[0]), rate(rates[-1])))
+        return f"Throughput is a tie, at {' to '.join(ends)}{options}."
+    return _win(decision)
+
+
+def _win(decision: Decision) -> str:
+    winners = decision.winners
+    if ANY_OPTIONS in decision.leaders:
+        when = "whatever the options" if decision.leaders[ANY_OPTIONS] else "with the best options"
+        return f"{with_verb(winners, 'has', 'have')} the highest throughput {when}."
+
+    ops = decision.values["maximum"]
+    subject = with_verb(winners, "sustains", "sustain")
+    rival = max(decision.tiers[1], key=ops.__getitem__)
+    if not ops[rival]:
+        return f"Only {subject} any load under these conditions."
+    last = min(winners, key=ops.__getitem__)
+    bound = "at least " if math.isinf(decision.values["high"][last]) else ""
+    return (
+        f"With these options, {subject} {bound}{ops[last] / ops[rival]:.1f}× the throughput of {display_name(rival)}."
+    )
+
+
+def _doubt(decision: Decision, rate: Callable[[float], str]) -> str:
+    """Give the widest range, if it reaches another protocol's value."""
+    ops, low, high = (decision.values[statistic] for statistic in ("maximum", "low", "high"))
+    name = max(decision.ranked, key=lambda name: high[name] - low[name])
+    if math.isinf(high[name]):
+        return f"no load saturated {display_name(name)}"
+    if any(low[name] < ops[other] < high[name] for other in decision.ranked if other != name):
+        return f"that of {display_name(name)} could be anywhere from {rate(low[name])} to {rate(high[name])}"
+    return "the lead is within the model's uncertainty"

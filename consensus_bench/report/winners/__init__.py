@@ -1,0 +1,1 @@
+"""Decides who wins, with one rule per metric. A rule takes samples; it reads no file and writes no sentence."""

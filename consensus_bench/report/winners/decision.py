@@ -1,0 +1,97 @@
+"""The result of every rule, and the two ways to order protocols by their pairwise leads."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Final, Literal, TypeAlias
+
+import msgspec
+
+TIE: Final = 0.05
+"""A lead must reach this share of the larger value, and exceed the uncertainty of its measurement. Otherwise the
+protocols tie."""
+ESTIMATE_ERROR: Final = 0.15
+"""The relative error of the scorecard's maximum throughputs (docs/throughput.md#accuracy)."""
+
+Kind: TypeAlias = Literal["win", "tie", "trade-off", "depends on options", "uncertain", "not ranked"]
+Reason: TypeAlias = Literal[
+    "missed by a fault", "responds early", "saturated", "client timeout", "stale reads", "library"
+]
+Tiers: TypeAlias = tuple[tuple[str, ...], ...]
+INCOMPARABLE: Final = ("stale reads", "library")
+"""With such a protocol among others, the run compares unlike things, and no protocol is ranked."""
+
+
+class Decision(msgspec.Struct, frozen=True, kw_only=True):
+    """Who wins in one metric. A single protocol is "not ranked"."""
+
+    kind: Kind
+    tiers: Tiers = ()
+    """Groups of protocols that the samples do not separate, best first. Only a win has several."""
+    values: dict[str, dict[str, float]] = {}
+    """By statistic and protocol, including those that are left out."""
+    leaders: dict[str, tuple[str, ...]] = {}
+    """For each statistic that was ranked, the protocols with a confirmed lead in it, if any."""
+    margins: dict[str, float] = {}
+    """The gap between a statistic's leaders and the next protocol, as a share of the larger value."""
+    left_out: dict[str, Reason] = {}
+    samples: int = 0
+    """The fewest seeds or trials of a ranked protocol."""
+
+    @property
+    def winners(self) -> tuple[str, ...]:
+        """The protocols that share a win."""
+        return leaders_in(self.tiers)
+
+    @property
+    def ranked(self) -> list[str]:
+        """The protocols that were compared, best first."""
+        return [name for tier in self.tiers for name in tier]
+
+
+def rivals_among(protocols: Iterable[str], left_out: Mapping[str, Reason]) -> list[str]:
+    """Return the protocols to rank: at least two, or none."""
+    rivals = [name for name in protocols if name not in left_out]
+    is_comparable = not any(reason in INCOMPARABLE for reason in left_out.values())
+    return rivals if is_comparable and len(rivals) > 1 else []
+
+
+def unbeaten_tiers(protocols: Iterable[str], beats: Callable[[str, str], bool]) -> Tiers:
+    """Group the protocols that none beats, then those that none of the rest beats, and so on."""
+    rest = list(protocols)
+    if not rest:
+        return ()
+    first = tuple(name for name in rest if not any(beats(other, name) for other in rest))
+    return (first, *unbeaten_tiers((name for name in rest if name not in first), beats))
+
+
+def separate_tiers(protocols: Iterable[str], beats: Callable[[str, str], bool]) -> Tiers:
+    """Form the smallest groups in which each protocol beats all those of the later groups."""
+    rest = list(protocols)
+    if not rest:
+        return ()
+    beaten = {name: {other for other in rest if beats(name, other)} for name in rest}
+    best_first = sorted(rest, key=lambda name: -len(beaten[name]))
+
+    count = 1
+    while not all(beaten[name].issuperset(best_first[count:]) for name in best_first[:count]):
+        count += 1
+    first = tuple(name for name in rest if name in best_first[:count])
+    return (first, *separate_tiers((name for name in rest if name not in first), beats))
+
+
+def leaders_in(tiers: Tiers) -> tuple[str, ...]:
+    """Return the first tier, unless it is the only one."""
+    return tiers[0] if len(tiers) > 1 else ()
+
+
+def gap(one: float, other: float) -> float:
+    """Return the difference of two values as a share of the larger."""
+    low, high = sorted((one, other))
+    return 1 - low / high if low < high else 0.0
+
+
+def margin(values: Mapping[str, float], tiers: Tiers) -> float:
+    """Return the smallest ``gap`` between the first tier and the others, or 0 if there are no others."""
+    others = [name for tier in tiers[1:] for name in tier]
+    return min((gap(values[leader], values[other]) for other in others for leader in tiers[0]), default=0.0)

@@ -1,0 +1,205 @@
+"""Which protocols lead in a latency statistic, and who wins by the mean and the tail together."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Mapping
+from functools import partial
+from typing import Any, Final, Literal, NamedTuple
+
+import msgspec
+
+from consensus_bench.experiments.metrics.intervals import difference
+from consensus_bench.report.frames import Frame, Series
+from consensus_bench.report.winners.decision import (
+    TIE,
+    Decision,
+    Kind,
+    Reason,
+    Tiers,
+    gap,
+    leaders_in,
+    margin,
+    rivals_among,
+    separate_tiers,
+)
+
+SIMILAR: Final = 0.1
+"""The relative uncertainty of a measurement with one seed."""
+MIN_SAMPLES: Final = {"p99_ms": 1_000, "p999_ms": 10_000}
+"""A percentile with fewer samples is left blank, because fewer than ten operations would lie above it."""
+MAX_AVAILABILITY_GAP: Final = 0.01
+"""If two protocols' availabilities differ by more than this, neither is reported as faster."""
+
+
+class Latencies(msgspec.Struct, frozen=True):
+    """The statistic ``name``, such as "mean" or "p99", by protocol: over all seeds, and with each seed."""
+
+    name: str
+    ms: Mapping[str, float]
+    by_seed: Mapping[str, Mapping[Any, float]]
+
+    @classmethod
+    def of(cls, name: str, values: Series, by_seed: Frame) -> Latencies:
+        """Omit the missing values. ``by_seed`` has a row per seed and a column per protocol."""
+        ms = {str(protocol): float(value) for protocol, value in values.dropna().items()}
+        seeds = by_seed.reindex(columns=list(ms))
+        return cls(name, ms, {protocol: seeds[protocol].dropna().to_dict() for protocol in ms})
+
+    @property
+    def is_tail(self) -> bool:
+        """Whether few operations set the statistic, so that it varies widely between seeds."""
+        return self.name not in ("mean", "p50")
+
+
+class Standing(msgspec.Struct, frozen=True, kw_only=True):
+    """What keeps protocols from leading, whatever their latency."""
+
+    left_out: Mapping[str, Reason] = {}
+    availability: Mapping[str, float] = {}
+    growing: Collection[str] = ()
+    """The protocols whose median latency grows with the run."""
+    waiting: Collection[str] = ()
+    """The protocols that never answer some operation, so that their latency is a lower bound."""
+
+    def less_available(self) -> list[str]:
+        """Return the protocols that are behind a rival in availability."""
+        shares = {name: self.availability[name] for name in rivals_among(self.availability, self.left_out)}
+        return [name for name, share in shares.items() if share < max(shares.values()) - MAX_AVAILABILITY_GAP]
+
+
+def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) -> Decision:
+    """Decide by the mean and the tail together.
+
+    A difference in "availability" decides instead, because latency would favour a protocol that rarely responds.
+    """
+    statistics = [mean, tail] if tail else [mean]
+    values = {each.name: {**each.ms} for each in statistics}
+    orders = {each.name: latency_tiers(each, standing) for each in statistics}
+    leaders = {name: leaders_in(tiers) for name, tiers in orders.items() if tiers}
+    rivals = rivals_among(mean.ms, standing.left_out)
+
+    kind: Kind = "not ranked"
+    tiers: Tiers = ()
+    if standing.less_available():
+        tiers = availability_tiers(standing)
+        kind = "win" if tiers else "not ranked"
+        values["availability"] = {**standing.availability}
+        orders["availability"] = tiers
+        leaders["availability"] = leaders_in(tiers)
+    elif orders["mean"]:
+        kind, winners = _by_mean_and_tail(mean, tail, rivals, leaders)
+        losers = [name for name in rivals if name not in winners]
+        tiers = (winners, *separate_tiers(losers, partial(_is_faster, mean))) if winners else (tuple(rivals),)
+
+    return Decision(
+        kind=kind,
+        tiers=tiers,
+        values=values,
+        leaders=leaders,
+        margins={name: margin(values[name], orders[name]) for name in leaders if leaders[name]},
+        left_out={**standing.left_out},
+        samples=min((len(mean.by_seed[name]) for name in rivals), default=0),
+    )
+
+
+def _by_mean_and_tail(
+    mean: Latencies, tail: Latencies | None, rivals: list[str], leaders: Mapping[str, tuple[str, ...]]
+) -> tuple[Kind, tuple[str, ...]]:
+    import pandas as pd
+
+    means = pd.Series({**mean.ms}, index=rivals, dtype=float)
+    tails = pd.Series({**tail.ms} if tail else {}, index=rivals, dtype=float)
+    by_tail = leaders.get(tail.name, ()) if tail else ()
+    found = outcome(means, [*leaders["mean"]], tails, [*by_tail])
+    if found.verdict == "tie" and any(gap(ms.min(), ms.max()) > SIMILAR for ms in (means, tails)):
+        return "uncertain", ()
+    return found.verdict, tuple(found.winners)
+
+
+def availability_tiers(standing: Standing) -> Tiers:
+    """Separate the most available protocols from the rest. There is no order if the latency of all of them grows."""
+    rivals = rivals_among(standing.availability, standing.left_out)
+    behind = standing.less_available()
+    first = tuple(name for name in rivals if name not in behind and name not in standing.growing)
+    if not first:
+        return ()
+    return (first, tuple(name for name in rivals if name not in first)) if behind else (tuple(rivals),)
+
+
+def latency_tiers(statistic: Latencies, standing: Standing) -> Tiers:
+    """Order the protocols by one statistic. There is none if its leaders are barred, or for one seed's tail."""
+    rivals = rivals_among(statistic.ms, standing.left_out)
+    if all(math.isinf(statistic.ms[name]) for name in rivals):
+        return ()
+    if statistic.is_tail and any(len(statistic.by_seed[name]) < 2 for name in rivals):
+        return ()
+
+    tiers = separate_tiers(rivals, partial(_is_faster, statistic))
+    barred = {*standing.growing, *standing.waiting, *standing.less_available()}
+    return tiers if barred.isdisjoint(leaders_in(tiers)) else ()
+
+
+def _is_faster(statistic: Latencies, protocol: str, other: str) -> bool:
+    """Whether a lead exceeds ``TIE`` and is significant. Except in a tail, ``SIMILAR`` with every seed suffices."""
+    if statistic.ms[protocol] >= (1 - TIE) * statistic.ms[other]:
+        return False
+    if math.isinf(statistic.ms[other]):
+        return True
+
+    ours = statistic.by_seed[protocol]
+    theirs = statistic.by_seed[other]
+    seeds = [seed for seed in ours if seed in theirs and math.isfinite(ours[seed] + theirs[seed])]
+    if not seeds:
+        return False
+    if not statistic.is_tail and all(theirs[seed] > (1 + SIMILAR) * ours[seed] for seed in seeds):
+        return True
+    return difference([theirs[seed] for seed in seeds], [ours[seed] for seed in seeds]).low > 0
+
+
+def tail_name(decision: Decision) -> str:
+    """Return the percentile that a decision on latency considered, or ""."""
+    return next((name for name in decision.values if name not in ("mean", "availability")), "")
+
+
+def deciding_statistic(decision: Decision) -> str:
+    """Return the statistic that sets the winners apart from the most protocols, by preference the mean."""
+    led = [name for name, leaders in decision.leaders.items() if {*leaders} & {*decision.winners}]
+    return min(led, key=lambda name: len(decision.leaders[name]))
+
+
+def leading(values: Series, by_seed: Frame, name: str = "mean") -> list[str] | None:
+    """Return the fewest protocols that are each faster than all others in the statistic ``name``, or none if all tie.
+
+    Returns None if there is nothing to rank. ``by_seed`` has a row per seed and a column per protocol.
+    """
+    tiers = latency_tiers(Latencies.of(name, values, by_seed), Standing())
+    return [*leaders_in(tiers)] if tiers else None
+
+
+class Outcome(NamedTuple):
+    """Who wins under one workload. ``by_mean`` and ``by_tail`` have a confirmed lead in that statistic."""
+
+    verdict: Literal["win", "tie", "trade-off"]
+    winners: list[str]
+    by_mean: list[str]
+    by_tail: list[str]
+
+
+def outcome(means: Series, by_mean: list[str], tails: Series, by_tail: list[str]) -> Outcome:
+    """Decide between a win, a tie and a trade-off, from the values over all seeds and their ``leading`` protocols.
+
+    A protocol wins if it leads in one statistic, and is less than ``TIE`` behind those that it beats in the other. That
+    deficit needs no confirmation, so noise can withhold a win but not award one. Without ``tails``, the mean decides.
+    """
+
+    def wins(name: str, leaders: list[str], other: Series, other_leaders: list[str]) -> bool:
+        best = other.drop(leaders).min()
+        is_behind = other[name] > best and other[name] >= (1 + TIE) * best
+        loses_to_peer = name not in other_leaders and any(peer in other_leaders for peer in leaders)
+        return name in leaders and not is_behind and not loses_to_peer
+
+    winners = [
+        name for name in means.index if wins(name, by_mean, tails, by_tail) or wins(name, by_tail, means, by_mean)
+    ]
+    return Outcome("win" if winners else "trade-off" if by_mean or by_tail else "tie", winners, by_mean, by_tail)

@@ -1,0 +1,65 @@
+"""Ranks by the metrics that have no rule of their own, such as CPU time or leader changes."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Mapping
+from statistics import fmean, median
+from typing import NamedTuple
+
+from consensus_bench.experiments.metrics.intervals import interval, median_interval
+from consensus_bench.report.frames import Series
+from consensus_bench.report.winners.decision import TIE, Tiers, gap, margin, unbeaten_tiers
+
+
+class Ranking(NamedTuple):
+    """Groups of tied protocols, best first. ``lead`` is the gap between the first two, relative to the larger value."""
+
+    tiers: Tiers
+    lead: float = 0.0
+
+
+def rank(
+    runs: Mapping[str, Mapping[int, float]], *, higher: bool, medians: bool, lower_bounds: Collection[str] = ()
+) -> Ranking:
+    """Rank protocols by their values per seed.
+
+    The true values of the protocols in ``lower_bounds`` may be larger than the measured ones.
+    """
+    centres = {name: (median if medians else fmean)(values.values()) for name, values in runs.items()}
+
+    def beats(one: str, other: str) -> bool:
+        low, high = (other, one) if higher else (one, other)
+        if centres[low] > centres[high] or gap(centres[low], centres[high]) < TIE or low in lower_bounds:
+            return False
+        return math.isinf(centres[high]) or _is_above(runs[high], runs[low], medians)
+
+    tiers = unbeaten_tiers(runs, beats)
+    return Ranking(tiers, margin(centres, tiers))
+
+
+def _is_above(high: Mapping[int, float], low: Mapping[int, float], medians: bool) -> bool:
+    gaps = [high[seed] - low[seed] if high[seed] != low[seed] else 0.0 for seed in high if seed in low]
+    if not gaps:
+        return False
+    least = (median_interval if medians else interval)(gaps).low
+    return (least if math.isfinite(least) else min(gaps)) > 0
+
+
+def lowest(values: Series, tolerance: float = 0.0, resolution: float = 0.0) -> str | None:
+    """Return the protocol with the lowest of ``values``, which are indexed by protocol.
+
+    Its lead must exceed both the fraction ``tolerance`` and the amount ``resolution``.
+    """
+    ranked = values.dropna().sort_values()
+    if len(ranked) < 2 or not math.isfinite(first := ranked.iloc[0]):
+        return None
+    return str(ranked.index[0]) if ranked.iloc[1] - first > max(tolerance * abs(first), resolution) else None
+
+
+def highest(values: Series, tolerance: float, at_least: Collection[str] = ()) -> str | None:
+    """Like ``lowest``. The values of the protocols ``at_least`` are lower bounds, which no other value beats."""
+    ranked = values.dropna().sort_values(ascending=False)
+    if len(ranked) < 2 or any(name in at_least for name in ranked.index[1:]):
+        return None
+    return str(ranked.index[0]) if ranked.iloc[0] > (1 + tolerance) * ranked.iloc[1] else None

@@ -1,0 +1,104 @@
+"""Who has the highest throughput. A lead must survive the seeds, the fitted costs and the choice of options."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from consensus_bench.report.winners.decision import (
+    TIE,
+    Decision,
+    Kind,
+    Reason,
+    Tiers,
+    leaders_in,
+    margin,
+    rivals_among,
+    separate_tiers,
+)
+
+BEST_OPTIONS: Final = "best options"
+ANY_OPTIONS: Final = "any options"
+"""These two are among a decision's ``leaders`` only if several choices of options were searched."""
+
+
+class Capacity(msgspec.Struct, frozen=True):
+    """A maximum throughput, and its range over the seeds and the plausible costs.
+
+    ``high`` is infinite if no load saturated the protocol. A value that ``is_rough`` neither leads nor ties.
+    """
+
+    ops: float
+    low: float
+    high: float
+    is_rough: bool = False
+    seeds: int = 1
+
+
+def decide_throughput(
+    maxima: Mapping[str, Capacity],
+    *,
+    other_options: Sequence[Mapping[str, Capacity]] = (),
+    error: float = TIE,
+    left_out: Mapping[str, Reason] = {},
+) -> Decision:
+    """Rank by the "maximum". A winner's "low" exceeds each loser's "high" by more than the relative ``error``.
+
+    If there are ``other_options``, then ``maxima`` has each protocol at its best ones.
+    """
+    values = {
+        "maximum": {name: each.ops for name, each in maxima.items()},
+        "low": {name: each.low for name, each in maxima.items()},
+        "high": {name: each.high for name, each in maxima.items()},
+    }
+    rivals = rivals_among(maxima, left_out)
+    never_saturate = all(math.isinf(maxima[name].high) for name in rivals)
+    if never_saturate or not any(maxima[name].ops for name in rivals):
+        return Decision(kind="not ranked", values=values, left_out={**left_out})
+
+    choices = [{name: choice[name] for name in rivals if name in choice} for choice in (maxima, *other_options)]
+    choices = [choice for choice in choices if len(choice) > 1]
+    tiers = _tiers(choices[0], error)
+    winners = leaders_in(tiers)
+    leaders = {"maximum": winners}
+    if other_options:
+        always_lead = all(leaders_in(_tiers(choice, error)) == winners for choice in choices)
+        leaders |= {BEST_OPTIONS: winners, ANY_OPTIONS: winners if always_lead else ()}
+
+    return Decision(
+        kind="win" if winners else _why_no_winner(choices, error),
+        tiers=tiers,
+        values=values,
+        leaders=leaders,
+        margins={"maximum": margin(values["maximum"], tiers)} if winners else {},
+        left_out={**left_out},
+        samples=min(maxima[name].seeds for name in rivals),
+    )
+
+
+def _tiers(maxima: Mapping[str, Capacity], error: float) -> Tiers:
+    def beats(one: str, other: str) -> bool:
+        return not maxima[one].is_rough and maxima[one].low > (1 + error) * maxima[other].high
+
+    return separate_tiers(maxima, beats)
+
+
+def _why_no_winner(choices: Sequence[Mapping[str, Capacity]], error: float) -> Kind:
+    highest = max(choices[0].values(), key=lambda each: (each.ops, each.is_rough))
+    if highest.is_rough:
+        return "uncertain"
+
+    ahead = [_near_the_top(choice, error) for choice in choices]
+    ties = [len(names) == len(choice) for names, choice in zip(ahead, choices, strict=True)]
+    if all(ties):
+        return "tie"
+    has_one_order = not any(ties) and all(names == ahead[0] for names in ahead)
+    return "uncertain" if has_one_order else "depends on options"
+
+
+def _near_the_top(maxima: Mapping[str, Capacity], error: float) -> list[str]:
+    top = max(each.ops for each in maxima.values())
+    return [name for name, each in maxima.items() if (1 + error) * each.ops >= top and not each.is_rough]
