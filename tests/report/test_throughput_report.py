@@ -15,7 +15,7 @@ from consensus_bench.report.throughput import Throughput, next_command
     [
         (1200, "CPU at us-east-1", "log", {(0, 2, 0)}, True),
         (1040, "CPU at us-east-1", "log", set(), True),
-        (1200, NOT_SATURATED, "log", set(), False),
+        (1200, NOT_SATURATED, "log", set(), True),
         (1200, "CPU at us-east-1", "local", set(), False),
     ],
 )

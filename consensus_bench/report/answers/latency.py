@@ -32,9 +32,9 @@ def latency_verdict(decision: Decision, where: str = "") -> str:
 
 
 def shared_verdict(decisions: Mapping[str, Decision]) -> str:
-    """Word the same outcome under several workloads, given by their phrases, in one sentence."""
-    first, *others = decisions.values()
-    if first.winners and others:
+    """Word the same outcome under some workloads, given by their phrases, in one sentence."""
+    first, *_ = decisions.values()
+    if first.winners:
         return f"{with_verb(first.winners, 'is', 'are')} faster {joined(_with_leads(decisions))}."
     return latency_verdict(first, joined(decisions, "and" if first.kind == "trade-off" else "or"))
 
