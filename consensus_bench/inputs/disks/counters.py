@@ -6,7 +6,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from itertools import pairwise
+from itertools import accumulate, pairwise
 from operator import add, sub
 from statistics import median
 from typing import NamedTuple
@@ -98,9 +98,9 @@ def _histogram(labels: dict[str, str], scrapes: _Scrapes, metric: str) -> Histog
     """The increase between the complete scrapes or, if that is nothing, the last values."""
     buckets = dict(sorted(scrapes.buckets.items()))
     times = sorted(set.intersection(*map(set, buckets.values())) - {UNTIMED}) if metric else []
+    times = _without_lost_samples({time: [values[time] for values in buckets.values()] for time in times}) or times
     counts = {bound: values[times[-1] if times else max(values)] for bound, values in buckets.items()}
-    is_cumulative = all(low <= high * (1 + 1e-6) for low, high in pairwise(counts.values()))  # rates are rounded
-    if len(counts) < 2 or math.inf not in counts or not is_cumulative:
+    if len(counts) < 2 or math.inf not in counts or not _is_cumulative(counts.values()):
         raise ConfigError(f'{metric or "histogram"}: expected cumulative counts that end with a bucket le="+Inf"')
 
     if len(times) > 1:
@@ -109,6 +109,35 @@ def _histogram(labels: dict[str, str], scrapes: _Scrapes, metric: str) -> Histog
             return increase
     total = scrapes.totals[max(scrapes.totals)] if scrapes.totals else None
     return Histogram(labels, counts, total, scraped_at=max(times, default=None))
+
+
+def _is_cumulative(counts: Iterable[float]) -> bool:
+    return all(low <= high * (1 + 1e-6) for low, high in pairwise(counts))  # rates are rounded
+
+
+def _without_lost_samples(rows: dict[float, list[float]]) -> list[float]:
+    """The times of the scrapes in ``rows``, except those at which an outdated bucket would distort the increase.
+
+    A query replaces a lost sample with the previous one. The next step makes up for that, so it matters only in the
+    first scrape, and in the last one of a process.
+    """
+    times = [time for time, row in rows.items() if _is_growth(row)]
+    if len(times) < 3:
+        return times
+
+    def gains(earlier: int, later: int) -> list[float]:
+        return [*map(sub, rows[times[later]], rows[times[earlier]])]
+
+    def is_uneven(earlier: int, later: int) -> bool:
+        return earlier >= 0 and min(gains(earlier, later)) >= 0 and not _is_growth(gains(earlier, later))
+
+    # A scrape that disagrees with two neighbours is the outdated one.
+    last = len(times) - 1
+    before_restarts = [n for n in range(last) if min(gains(n, n + 1)) < 0]
+    outdated = {n for n in (*before_restarts, last) if is_uneven(n - 1, n) and is_uneven(n - 2, n)}
+    if is_uneven(0, 1) and is_uneven(0, 2):
+        outdated.add(0)
+    return [time for n, time in enumerate(times) if n not in outdated]
 
 
 def _increase(labels: dict[str, str], scrapes: _Scrapes, times: Sequence[float]) -> Histogram:
@@ -121,14 +150,14 @@ def _increase(labels: dict[str, str], scrapes: _Scrapes, times: Sequence[float])
     for (start, earlier), (end, later) in pairwise(zip(times, rows, strict=True)):
         gains = [*map(sub, later, earlier)]
         total += scrapes.totals.get(end, math.nan)
-        if _is_growth(gains):
+        if min(gains) >= 0:  # only a restart lowers a count
             total -= scrapes.totals.get(start, math.nan)
         else:
             gains = [*later]
             absent_s += max(0, end - start - usual_step_s)
         counts = [*map(add, counts, gains)]
 
-    by_bound = dict(zip(scrapes.buckets, counts, strict=True))
+    by_bound = dict(zip(scrapes.buckets, accumulate(counts, max), strict=True))
     return Histogram(labels, by_bound, total if total > 0 else None, times[-1] - times[0] - absent_s, times[-1])
 
 
