@@ -244,3 +244,20 @@ def test_a_scenario_of_0_6_0_keeps_the_source_column_that_it_names():
 
     assert "10.0.0.1" in topology_of(scenario).sites
     assert "10.0.0.1" not in consensus_bench.load_topology("nat.csv").sites
+
+
+PIVOT = "ms,ash,elm,All\nash,1,20,10\nelm,21,1,11\nAll,11,10,11\n"
+CITIES = "src_city,src_country,dst_city,dst_country,rtt_ms\nash,DE,elm,FR,17\noak,FR,fir,DE,15\n"
+
+
+@pytest.mark.parametrize(
+    ("text", "site", "versions"), [(PIVOT, "All", [5, 6, 7]), (CITIES, "DE", [7])], ids=["margin", "country"]
+)
+@pytest.mark.parametrize("version", [5, 6, 7, 8])
+def test_a_margin_or_a_country_stays_a_site_where_it_was_one(text, site, versions, version):
+    Path("t.csv").write_text(text)
+
+    scenario = load_scenario(save(version=version, topology=str(Path("t.csv").resolve())))
+
+    for each in (scenario, resaved(scenario)):
+        assert (site in topology_of(each).sites) == (version in versions)

@@ -144,38 +144,41 @@ def test_shared_countries_do_not_replace_the_sites(read):
     assert set(topology.sites) == {"Graz", "Wels", "Linz", "Wien"}
 
 
-@pytest.mark.parametrize(
-    "offices",
-    [
-        markdown("RTT (ms),elm,fir,oak", "mill,8,25,66", "port,64,52,7"),
-        markdown("RTT (ms),elm,fir", "mill,8,25", "port,25,9"),
-        markdown("Office,Staff,fir", "mill,20000,25"),
-        markdown(",elm,fir,oak", "mill,8,25,66"),
-        markdown("Branch,Country,to elm (ms),to fir (ms)", "mill,Peru,8,25", "port,Peru,64,52"),
-        markdown("From \\ To,mill,port", "elm,8,64", "fir,25,52"),
-        "\n## Latency to our offices\n" + markdown("Site,mill", "elm,8", "fir,25"),
-        markdown("Site,mill", "elm,8 ms", "fir,25 ms"),
-        markdown("Office,Data centre,RTT (ms)", "mill,elm,8", "mill,fir,25"),
-        markdown("Team,elm,fir,oak", "mill,8,25,66", "port,64,52,7"),
-        "\n## Measured in May\n" + markdown("Toimisto,Maa,oak,fir", "mill,Peru,66,25", "Power Plant,Peru,-,52"),
-    ],
-)
+GUESSED_OFFICES = [
+    markdown("RTT (ms),elm,fir,oak", "mill,8,25,66", "port,64,52,7"),
+    markdown("RTT (ms),elm,fir", "mill,8,25", "port,25,9"),
+    markdown(",elm,fir,oak", "mill,8,25,66"),
+    markdown("Team,elm,fir,oak", "mill,8,25,66", "port,64,52,7"),
+    "\n## Measured in May\n" + markdown("Toimisto,Maa,oak,fir", "mill,Peru,66,25", "Power Plant,Peru,-,52"),
+]
+TITLED_OFFICES = [
+    markdown("Office,Staff,fir", "mill,20000,25"),
+    markdown("Branch,Country,to elm (ms),to fir (ms)", "mill,Peru,8,25", "port,Peru,64,52"),
+    markdown("From \\ To,mill,port", "elm,8,64", "fir,25,52"),
+    "\n## Latency to our offices\n" + markdown("Site,mill", "elm,8", "fir,25"),
+    markdown("Site,mill", "elm,8 ms", "fir,25 ms"),
+    markdown("Office,Data centre,RTT (ms)", "mill,elm,8", "mill,fir,25"),
+]
+
+
+@pytest.mark.parametrize("offices", [*GUESSED_OFFICES, *TITLED_OFFICES])
 @pytest.mark.parametrize("is_first", [False, True])
 def test_a_table_of_offices_adds_client_sites(read, offices, is_first):
     topology = read(f"{offices}\n{SQUARE}" if is_first else SQUARE + offices, "page.md")
 
-    assert (topology.rtt("mill", "fir"), topology.rtt("fir", "mill"), topology.warnings) == (25, 25, ())
+    assert (topology.rtt("mill", "fir"), topology.rtt("fir", "mill")) == (25, 25)
+    assert len(topology.warnings) == GUESSED_OFFICES.count(offices)
     assert default_sites(topology) == ("elm", "fir", "oak")
     assert plan_inputs.candidates(topology, None, None, None, ["mill"]) == (["elm", "fir", "oak"], [])
 
 
-@pytest.mark.parametrize("corner", ["Office", "Team"])
-def test_an_untitled_table_does_not_replace_known_round_trips(read, corner):
+@pytest.mark.parametrize(("corner", "warnings"), [("Office", 1), ("Team", 2)])
+def test_an_untitled_table_does_not_replace_known_round_trips(read, corner, warnings):
     offices = markdown(f"{corner},elm,fir", "mill,8,25") + markdown("Other,elm,fir", "mill,11,29")
 
     topology = read(SQUARE + offices, "page.md")
 
-    assert (topology.rtt("mill", "elm"), len(topology.warnings)) == (8, 1)
+    assert (topology.rtt("mill", "elm"), len(topology.warnings)) == (8, warnings)
 
 
 def test_a_table_of_offices_can_be_read_alone(read):

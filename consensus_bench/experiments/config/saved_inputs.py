@@ -27,21 +27,27 @@ from consensus_bench.inputs.workloads.sources import (
 from consensus_bench.inputs.workloads.ycsb import CPP_SKEW
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.tabular import read_bytes
-from consensus_bench.topology.readers.saved import FORMER_RULES, RULES_WITHOUT_OFFICES, parse_saved_table
+from consensus_bench.topology.readers.saved import (
+    FORMER_RULES,
+    RULES_WITH_MARGINS,
+    RULES_WITHOUT_OFFICES,
+    parse_saved_table,
+)
 from consensus_bench.topology.table_format import TableFormat
 
 _LAST_FORMER_VERSION: Final = 5
-_LAST_WITHOUT_OFFICES: Final = 6
+_TABLE_RULES: Final = {6: RULES_WITHOUT_OFFICES, 7: RULES_WITH_MARGINS}
+"""By version, for the later ones, of whose inputs only latency tables are now read differently."""
 
 
 def with_former_inputs(data: dict[str, Any], version: int | None, path: Path) -> dict[str, Any]:
     """Upgrade ``data``, read from the file ``path`` of this ``version``. Errors are left for its parser to report."""
     code = manifest_beside(path).get("code")
     release = code.get("version") if isinstance(code, Mapping) else None
-    if (version is None and not release) or (version or 0) > _LAST_WITHOUT_OFFICES:
+    if (version is None and not release) or (version or 0) > max(_TABLE_RULES):
         return data
-    if version == _LAST_WITHOUT_OFFICES:
-        return _with_former_tables(data, RULES_WITHOUT_OFFICES)
+    if version in _TABLE_RULES:
+        return _with_former_tables(data, _TABLE_RULES[version])
 
     found = _with_former_tables(data, FORMER_RULES)
     is_before_variants = version != _LAST_FORMER_VERSION or release == "0.4.0"

@@ -22,6 +22,7 @@ _NON_ENDPOINT_WORDS: Final = {*SAMPLE_WORDS, "unit", "units", "loss"}
 _PROVIDER: Final = {"provider", "cloud", "vendor"}
 _ATTRIBUTES: Final = {*_PROVIDER, "port", "asn", "tier", "type", "lat", "lon", "latitude", "longitude", "count"}
 _PLACE: Final = {"region", "site", "city", "name", "location", "dc", "datacenter"}
+_AREA: Final = {"country", "countrycode", "cc", "nation", "continent", "state", "province"}
 _ADDRESS: Final = re.compile(r"\d+(?:\.\d+){3}|[\da-f]*:[\da-f]*:[\da-f:]*", re.I)
 _ENDPOINT_SEPARATORS: Final = (r"<?[-=]+>|[→⇒↔⇄➔]|\bto\b", r"\s[-–—]+\s|/", r"[-–—_:,|]")
 """Separators between two endpoints in one cell. Those of the last two patterns can also occur within a name."""
@@ -42,14 +43,19 @@ def find_endpoints(
     source: int | None,
     destination: int | None,
     by_values: bool = True,
+    keeps_cities: bool = True,
 ) -> Endpoints | None:
     """Find the endpoint columns.
 
     ``values`` has the numbers of the columns with measurements. ``source`` and ``destination`` are user overrides.
     Without ``by_values``, columns that share no names are not replaced by those that do, as up to release 0.6.0.
+    Without ``keeps_cities``, a column of countries may be chosen instead, as up to release 0.7.0.
     """
     words_by_column = {n: set(words(title)) for n, title in enumerate(header.cells) if title and n not in values}
     words_by_column = {n: tokens for n, tokens in words_by_column.items() if not tokens & _NON_ENDPOINT_WORDS}
+    if keeps_cities:
+        areas = _area_columns(words_by_column, body) - {source, destination}
+        words_by_column = {n: tokens for n, tokens in words_by_column.items() if n not in areas}
 
     source_choices = _choices(words_by_column, SOURCE_WORDS, source, destination)
     destination_choices = _choices(words_by_column, DESTINATION_WORDS, destination, source)
@@ -59,6 +65,10 @@ def find_endpoints(
         destination = _site_name_column(_destination_candidates(words_by_column, source), body)
     if by_values and source is not None and destination is not None:
         alternatives = [(a, b) for a in source_choices for b in destination_choices if a != b]
+        if keeps_cities and all(_holds_places(words_by_column.get(n, set()), body, n) for n in (source, destination)):
+            alternatives = [
+                (a, b) for a, b in alternatives if a == source or b == destination or _holds_addresses(body, a)
+            ]
         source, destination = _with_shared_names((source, destination), alternatives, words_by_column, body)
 
     if source is None or destination is None:
@@ -80,6 +90,20 @@ def find_endpoints(
 
     sources, destinations = _site_names(words_by_column, body, source, destination)
     return Endpoints(sources, destinations, f"from '{header.cells[source]}' to '{header.cells[destination]}'")
+
+
+def _area_columns(words_by_column: dict[int, set[str]], body: Sequence[Row]) -> set[int]:
+    """The columns such as src_country, if another one names the site at the same end."""
+    areas = set()
+    for marks in (SOURCE_WORDS, DESTINATION_WORDS):
+        end = {n: tokens for n, tokens in words_by_column.items() if tokens & marks}
+        if any(_holds_places(tokens, body, n) for n, tokens in end.items()):
+            areas |= {n for n, tokens in end.items() if tokens & _AREA}
+    return areas
+
+
+def _holds_places(title: set[str], body: Sequence[Row], column: int) -> bool:
+    return title <= ENDPOINT_WORDS | _PLACE | {"office", "town"} and not _holds_addresses(body, column)
 
 
 def _choices(words_by_column: dict[int, set[str]], marks: set[str], given: int | None, taken: int | None) -> list[int]:

@@ -252,7 +252,9 @@ def _pairs(header: Row, body: Sequence[Row], delimiter: str, quantity: Quantity,
         return None
 
     body = [row for row in body if not _is_total(row)]
-    endpoints = find_endpoints(header, body, value_columns, source, destination, by_values=not given.rules)
+    endpoints = find_endpoints(
+        header, body, value_columns, source, destination, by_values=given.has_offices, keeps_cities=not given.rules
+    )
     if endpoints is None:
         return None
 

@@ -113,6 +113,25 @@ def untitled_office_layout(sheet: Sheet, rows: Sequence[Row], given: TableFormat
     return None
 
 
+def guess_warnings(sheet: Sheet, layout: Layout) -> list[str]:
+    """Warn of a table of offices that only its shape, or a word such as "RTT", marks as one."""
+    if not layout.is_matrix:  # its titles name the endpoints
+        return []
+    corner = set(words(layout.titles["rtt"]))
+    caption = set(words(f"{sheet.caption} {sheet.name}"))
+    if corner & (_PLACE_WORDS - {"name"}) or (corner <= _TIME_WORDS and caption & _CLIENT_WORDS):
+        return []
+
+    sources = format_sites([*dict.fromkeys(entry.source for entry in layout.entries)], 3)
+    destinations = format_sites([*dict.fromkeys(entry.destination for entry in layout.entries)], 3)
+    table = f"table {sheet.name}" if sheet.name else "the table"
+    remedy = "choose another with --table-sheet" if sheet.name else "give each site one name in rows and columns"
+    return [
+        f"guessed that {table} has round trips from the sites {sources} to other sites, {destinations}: "
+        f"if so, write 'Office' in its first cell; if not, {remedy}"
+    ]
+
+
 def fits_sites(offices: Table, sites: Table) -> bool:
     """Whether each office, its nearest site and any other site form a triangle. Prices and sizes rarely do."""
     between = _rtts_ms(sites)

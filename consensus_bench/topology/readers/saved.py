@@ -14,6 +14,7 @@ from consensus_bench.topology.table_format import TableFormat
 
 FORMER_RULES: Final = "0.5.0"
 RULES_WITHOUT_OFFICES: Final = "0.6.0"
+RULES_WITH_MARGINS: Final = "0.7.0"
 _AS_SAVED: Final = "read as when the scenario was saved"
 
 
@@ -27,7 +28,7 @@ class _SavedTable(NamedTuple):
 
 def parse_saved_table(data: bytes, file: str, given: TableFormat) -> _SavedTable:
     """Read the table of a scenario that the release ``given.rules`` saved. The default is the oldest one."""
-    if given.rules == RULES_WITHOUT_OFFICES:
+    if given.rules in (RULES_WITHOUT_OFFICES, RULES_WITH_MARGINS):
         return _since_0_6_0(data, file, given)
     saved = _since_0_5_0(data, file, given)
     if not saved.is_usual:
@@ -37,10 +38,11 @@ def parse_saved_table(data: bytes, file: str, given: TableFormat) -> _SavedTable
 
 
 def _since_0_6_0(data: bytes, file: str, given: TableFormat) -> _SavedTable:
-    """Keep the reading of 0.6.0 if today's has other columns as its endpoints, or more tables."""
+    """Keep the reading of 0.6.0 or 0.7.0 if today's has other columns as its endpoints, more tables or no margin."""
+    saved = given if given.rules == RULES_WITH_MARGINS else replace(given, rules=RULES_WITHOUT_OFFICES)
     usual = replace(given, rules="")
     try:
-        former = parse_table(data, file, replace(given, rules=RULES_WITHOUT_OFFICES))
+        former = parse_table(data, file, saved)
     except ConfigError:
         return _SavedTable(parse_table(data, file, usual))
     try:

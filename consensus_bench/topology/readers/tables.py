@@ -18,7 +18,8 @@ from consensus_bench.tabular.text import MAX_TITLE_ROWS
 from consensus_bench.topology.matrix import BASE_STATISTICS, format_sites, site_key
 from consensus_bench.topology.readers.headers import OTHER_QUANTITIES, words
 from consensus_bench.topology.readers.layouts import LATENCY, Entry, Layout, column_named, find_layout
-from consensus_bench.topology.readers.offices import fits_sites, office_layout, untitled_office_layout
+from consensus_bench.topology.readers.margins import without_margins
+from consensus_bench.topology.readers.offices import fits_sites, guess_warnings, office_layout, untitled_office_layout
 from consensus_bench.topology.readers.pairs import Pair, Table, round_trips
 from consensus_bench.topology.readers.pings import is_ping_output
 from consensus_bench.topology.readers.shapes import pair_tables
@@ -41,6 +42,16 @@ class _Loaded(NamedTuple):
 class _Found(NamedTuple):
     sheet: Sheet
     layout: Layout
+
+
+class _Tables(NamedTuple):
+    """The tables that name their own sites, those from offices to these sites, and the remaining sheets."""
+
+    main: list[_Found]
+    offices: list[_Found]
+    skipped: list[_Loaded]
+    has_only_offices: bool
+    """Whether ``main`` holds tables of offices, for lack of any other."""
 
 
 def read_table(file: Traversable) -> Table:
@@ -66,18 +77,25 @@ def parse_table(data: bytes, file: str, given: TableFormat) -> Table:
         )
 
     sheets = parse_sheets(data, file, given.delimiter, pair_tables)
-    main, offices, skipped = _find_tables(sheets, file, given)
+    main, offices, skipped, has_only_offices = _find_tables(sheets, file, given)
     table = _merged(main, offices, file, given)
-    if skipped and not given.rules:
+    if skipped and given.has_offices:
         untitled, skipped = _with_untitled_offices(skipped, main, table, given)
         if untitled:
-            table = _merged(main, [*offices, *untitled], file, given)
-    if given.sheet:
-        return table
-    return table._replace(warnings=(*_skipped_warnings(skipped, sheets[0]), *table.warnings))
+            offices += untitled
+            table = _merged(main, offices, file, given)
+
+    warnings = [] if given.sheet else [*_skipped_warnings(skipped, sheets[0])]
+    for found in [*main, *offices] if has_only_offices else offices:
+        warnings += guess_warnings(*found)
+    return table._replace(warnings=(*warnings, *table.warnings))
 
 
 def _merged(main: Sequence[_Found], offices: Sequence[_Found], file: str, given: TableFormat) -> Table:
+    if not given.rules:
+        main = [_Found(sheet, without_margins(layout)) for sheet, layout in main]
+        offices = [_Found(sheet, without_margins(layout)) for sheet, layout in offices]
+
     tables = [round_trips(layout, sheet, given) for sheet, layout in main]
     for table, (_, layout) in zip(tables, main, strict=True):
         if table.columns != tables[0].columns:
@@ -120,12 +138,9 @@ def _office_table(found: _Found, main: Layout, statistics: Sequence[str], given:
     return table._replace(columns=tuple(statistics), pairs=pairs)
 
 
-def _find_tables(
-    sheets: Sequence[Sheet], file: str, given: TableFormat
-) -> tuple[list[_Found], list[_Found], list[_Loaded]]:
-    """Return the tables that name their own sites, those from offices to these sites, and the remaining sheets."""
+def _find_tables(sheets: Sequence[Sheet], file: str, given: TableFormat) -> _Tables:
     loaded = [_Loaded(sheet, sheet.load()) for sheet in _selected(sheets, file, given.sheet)]
-    may_have_offices = not given.rules
+    may_have_offices = given.has_offices
 
     main = []
     others = []
@@ -137,7 +152,8 @@ def _find_tables(
             main.append(_Found(each.sheet, layout))
         else:
             others.append(each)
-    if not main and may_have_offices:
+    has_only_offices = not main and may_have_offices
+    if has_only_offices:
         main, others = _with_offices(others, given, known=set(), fewest_columns=2 if len(sheets) == 1 else 1)
     if not main:
         top_rows = [row for each in loaded for row in each.rows[:MAX_TITLE_ROWS] if not row.is_comment]
@@ -150,9 +166,9 @@ def _find_tables(
         raise ConfigError(f"{file}: holds several tables ({several}): keep one of them, or choose with --table-sheet")
 
     if not (others and may_have_offices):
-        return main, [], others
+        return _Tables(main, [], others, has_only_offices)
     offices, others = _with_offices(others, given, _site_keys(main))
-    return main, offices, others
+    return _Tables(main, offices, others, has_only_offices)
 
 
 def _selected(sheets: Sequence[Sheet], file: str, name: str) -> Sequence[Sheet]:
@@ -230,7 +246,7 @@ def _skipped_warnings(skipped: Sequence[_Loaded], first: Sheet) -> Iterator[str]
     if names:
         yield (
             f"skipped table {format_sites(names)}: no round trips between the sites were recognized; "
-            "if it has them, write 'RTT' in its first cell and spell the sites alike"
+            "if it has them, write 'Office RTT' in its first cell and spell the sites alike"
         )
     for description in first.unread:
         yield f"skipped {description} on the page: to use it, save it as a file of its own"
