@@ -67,7 +67,8 @@ def _etcd() -> dict[str, str]:
     _require(saved_s >= 1, "the longest timeout saves some time")
 
     decision = (
-        f"**Raise the election timeout to {timeout_ms:,} ms.** The estimate of needless elections falls from "
+        f"**Use an election timeout of at least {timeout_ms:,} ms; if yours is longer, keep it.** "
+        "Against etcd's default, the estimate of needless elections falls from "
         f"{default['elections_per_day']:.0f} a day to one in {1 / chosen['elections_per_day']:.0f} days. "
         f"The cost is that an election after a crash takes {chosen['crash_downtime_s']:.1f} s instead of "
         f"{default['crash_downtime_s']:.1f} s. "

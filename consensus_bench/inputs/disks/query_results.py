@@ -58,8 +58,10 @@ def read_query_results(text: str) -> QueryResults:
         found = _NEXT_OBJECT.match(text, end) or _OBJECT_ON_A_LINE.search(text, end)
 
     if collector.empty and not collector.series:
-        needed = "job must select one etcd cluster, scraped for at least 20 minutes"
-        raise ConfigError(f"the query's result is empty; {needed}, in: {WEEK_QUERY}")
+        needed = "make job select one etcd cluster, scraped for at least 20 minutes"
+        raise ConfigError(
+            f"the query's result is empty; give each member's saved /metrics instead, or {needed}, in: {WEEK_QUERY}"
+        )
     return QueryResults(collector.series, collector.empty, "".join([*between, text[end:]]))
 
 

@@ -5,7 +5,9 @@ The evidence decides how much is said. A short scrape gets no figure per day or 
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
@@ -13,7 +15,7 @@ import msgspec
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.placement.etcd_timeout import ABOUT_A_WEEK, NOTICED, TOLERATED_S, Choice, Estimate
 from consensus_bench.experiments.placement.stall_evidence import ABOUT_A_DAY, DAY, Evidence, Member
-from consensus_bench.experiments.placement.system_settings import ETCD_DEFAULT_MS
+from consensus_bench.experiments.placement.system_settings import ETCD_DEFAULT_MS, ETCD_MAX_ELECTION_MS
 from consensus_bench.inputs.disks.query_results import WEEK_QUERY
 from consensus_bench.inputs.disks.stalls import MemberStalls, Stalls
 from consensus_bench.report.common.brief import print_paragraphs
@@ -27,10 +29,14 @@ if TYPE_CHECKING:
 DISK_KEY: Final = "disk"
 _TITLE: Final = "Election timeout for etcd on this disk"
 _RATE_KEYS: Final = ("elections_per_day", "elections_per_day_range", "failing_s_per_month")
+_ADVISED_P99_MS: Final = 10
+"""For the fsyncs of the WAL, in etcd's FAQ."""
+_BUCKET_SLACK: Final = 1.05
+"""A bucket that ends at 1,024 ms is no evidence of an fsync over 1,000 ms."""
 _UPPER_BOUND: Final = "That is an upper bound: finding the same leader again counts too."
 
 
-def disk_section(choice: Choice, profile: Profile) -> Section | None:
+def disk_section(choice: Choice, profile: Profile, disks: Sequence[Stalls] = ()) -> Section | None:
     """The advice for a measured disk. If its stalls have no rate, the section has only the query that gives one."""
     if choice.evidence is None:
         return _without_counters(choice, profile) if profile.fsync_percentiles_ms else None
@@ -40,6 +46,7 @@ def disk_section(choice: Choice, profile: Profile) -> Section | None:
     if _needs_a_week(choice, evidence):
         section.commands = [WEEK_QUERY]
     section.text = [
+        *_longer_fsyncs(choice, disks),
         *_why_no_longer(choice),
         *_worse_members(choice, evidence),
         *_leader_changes(choice, evidence),
@@ -83,12 +90,19 @@ def _disk_as_data(disk: Stalls) -> dict[str, Any]:
 
 
 def _without_counters(choice: Choice, profile: Profile) -> Section:
-    slowest_ms = max(ms for _, ms in profile.fsync_percentiles_ms or ())
-    gap = "does not say how often the disk stalls"
+    percentiles = profile.fsync_percentiles_ms or ()
+    slowest_ms = max(ms for _, ms in percentiles)
+    p99_ms = max((ms for percent, ms in percentiles if percent <= 99), default=0)
+
     if slowest_ms > choice.election_timeout_ms:
-        gap = f"has an fsync of up to {seconds(slowest_ms)}, but does not say how often that happens"
+        timeout = f"{choice.election_timeout_ms:,} ms"
+        advice = f"{profile.name} has fsyncs of up to {seconds(slowest_ms)}, which can cause elections at {timeout}."
+    else:
+        advice = f"{profile.name} does not say how often the disk stalls. {_setting(choice)}"
+    if p99_ms > _ADVISED_P99_MS:
+        advice += f" Get a faster disk: the p99 reaches {rounded(p99_ms)} ms, and etcd advises {_ADVISED_P99_MS} ms."
     result = (
-        f"{profile.name} {gap}. {_setting(choice)} A choice needs etcd's raw counters, without increase() or rate(). "
+        f"{advice} Choosing a longer timeout needs etcd's raw counters, without increase() or rate(). "
         "Give this query's result as --profile:"
     )
     return Section(DISK_KEY, _TITLE, result=result, commands=[WEEK_QUERY])
@@ -108,7 +122,7 @@ def _advice(choice: Choice, evidence: Evidence) -> str:
     if _needs_a_week(choice, evidence):
         return f"{_setting(choice)} This scrape covers only {covered}, so confirm that with a week of data:"
     if choice.verdict == "keep" and not choice.is_limited:
-        return f"{_setting(choice)} The stalls do not justify a longer timeout."
+        return f"The stalls do not call for a change. {_setting(choice)}"
     return _setting(choice)
 
 
@@ -121,11 +135,29 @@ def _setting(choice: Choice) -> str:
         return f"Use {timeout}, as no longer timeout within --outage is clearly better."
     if choice.is_limited:
         return f"Use {timeout}, as longer timeouts exceed --outage."
+
+    reason = "etcd's default"
     if choice.verdict == "raise":
-        return f"Use {timeout}, as the stalls cause needless elections at {choice.baseline_ms:,} ms."
-    if choice.election_timeout_ms > ETCD_DEFAULT_MS:
-        return f"Use the {timeout} that the network needs."
-    return f"Keep etcd's default of {timeout}."
+        reason = f"as the stalls cause needless elections at {choice.baseline_ms:,} ms"
+    elif choice.election_timeout_ms > ETCD_DEFAULT_MS:
+        reason = "which the network needs"
+    has_limit = choice.longest_ms < ETCD_MAX_ELECTION_MS
+    limit = f", up to the {choice.longest_ms:,} ms that --outage allows" if has_limit else ""
+    return f"Use at least {timeout}, {reason}. Keep a longer timeout{limit}."
+
+
+def _longer_fsyncs(choice: Choice, disks: Sequence[Stalls]) -> Iterator[str]:
+    """Say if the slowest fsync lies in a bucket that exceeds the chosen timeout."""
+    buckets = [
+        (1000 * low, 1000 * high)
+        for disk in disks
+        for low, high in pairwise([*disk.above, math.inf])
+        if disk.above[low]
+    ]
+    low_ms, high_ms = max(buckets, default=(0, 0))
+    if high_ms > _BUCKET_SLACK * choice.election_timeout_ms:
+        verb = "exceeds" if low_ms >= choice.election_timeout_ms else "may exceed"
+        yield f"The slowest fsync took over {seconds(low_ms)}, which {verb} the chosen timeout."
 
 
 def _table(choice: Choice, evidence: Evidence) -> Table:

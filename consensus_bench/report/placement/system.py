@@ -105,7 +105,7 @@ def system_sections(plan: Plan) -> list[Section]:
     system = shown_system(plan)
     choice = plan.etcd_timeout
     if system is not None and system.system == "etcd" and choice is not None:
-        sections.append(disk_section(choice, find_profile(plan.profile)))
+        sections.append(disk_section(choice, find_profile(plan.profile), plan.stalls))
     if system is not None and plan.failures:
         sections.append(failures_section(plan, system))
     if system is not None and _has_simulated_tie_breaker(plan):
@@ -152,7 +152,12 @@ def _disk_notes(plan: Plan, system: SystemSettings) -> list[str]:
         return [f"{system.system} keeps a leader whose disk stalls, so no timeout helps against stalls."]
     if system.system != "etcd":
         return ["Timeouts are estimated from a disk's stalls only for etcd."] if plan.stalls else []
+
+    of_sites = [(site, times) for site, key, times in profile.sites or () if key == "fsync_percentiles_ms"]
+    slowest_ms, site = max(((ms, site) for site, times in of_sites for _, ms in times or ()), default=(0, ""))
+    if slowest_ms > system.election_timeout_ms:
+        return [f"The disk in {site} has fsyncs of up to {seconds(slowest_ms)}, which exceed that timeout."]
     if profile.fsync_percentiles_ms or system.election_timeout_ms < ETCD_DEFAULT_MS:  # the settings have a warning
         return []
     survived_ms = system.election_timeout_ms - system.heartbeat_ms
-    return [f"Disk stalls over {seconds(survived_ms)} can cause elections; give /metrics as --profile."]
+    return [f"These are minimums. If fsyncs can exceed {seconds(survived_ms)}, give /metrics as --profile."]

@@ -1,9 +1,11 @@
 """The evidence in a scrape decides which timeout is chosen, and how much is said about it."""
 
+import re
 from collections import Counter
 
 import numpy as np
 import pytest
+from msgspec.structs import replace
 
 from consensus_bench.experiments.placement.etcd_timeout import choose, covered_s
 from consensus_bench.experiments.placement.stall_evidence import DAY, pooled, rates_of
@@ -179,3 +181,23 @@ def test_a_raised_timeout_says_why_it_is_no_longer(lengths, timeout_ms, reasons)
     choice = advice(member(lengths))
     assert choice.election_timeout_ms == timeout_ms
     assert [reason for reason in ("60 s", "halve") if f"{reason} " in shown(choice)] == reasons
+
+
+@pytest.mark.parametrize(("bound", "named"), [(0.512, []), (1.024, ["1.0"]), (8.192, ["8.2"])])
+def test_one_fsync_above_the_chosen_timeout_is_named(bound, named):
+    disk = MemberStalls({each: float(each <= bound) for each in BOUNDS}, 10 * WEEK, WEEK)
+    choice = advice(disk)
+    section = disk_section(choice, find_profile(DEFAULT_PROFILE), [disk])
+    assert "at least 1,000 ms" in section.result
+    assert re.findall(r"slowest fsync took over (\S+)", " ".join(section.text)) == named
+
+
+@pytest.mark.parametrize(
+    ("p99_ms", "max_ms", "figures"),
+    [(5, 90, "1,000"), (5, 3800, "3.8 1,000"), (169, 900, "1,000 169 10"), (169, 3800, "3.8 1,000 169 10")],
+)
+def test_without_counters_no_timeout_below_a_measured_fsync_is_advised(p99_ms, max_ms, figures):
+    profile = replace(find_profile(DEFAULT_PROFILE), fsync_percentiles_ms=((50, 2), (99, p99_ms), (100, max_ms)))
+    result = disk_section(advice(), profile).result
+    assert re.findall(r"([\d,.]+) m?s\b", result) == figures.split()
+    assert ("Use" in result) == (max_ms < 1000)
