@@ -12,6 +12,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.values import FRAME_BYTES
 from consensus_bench.experiments.config.client_forms import own_leader
 from consensus_bench.experiments.config.entries import ProtocolEntry
+from consensus_bench.experiments.config.instant_operations import takes_no_time
 from consensus_bench.experiments.config.resolve import Setup, best_replica
 from consensus_bench.experiments.config.roles import combined
 from consensus_bench.experiments.config.scenario import AUTO_CONFLICTS, Scenario
@@ -172,10 +173,11 @@ def run_settings(
             f"a run of about {two_digits(count):,.0f} operations is too large (limit: {MAX_OPERATIONS:,}); "
             f"reduce the duration or the {load_setting}"
         )
-    if _takes_no_time(setup, entry, workload):
+    if takes_no_time(setup, entry, workload):
+        delay = "raise --zone-rtt, or add" if setup.scenario.zone_rtt_ms == 0 else "add --local-rtt or"
         raise ConfigError(
-            f"{entry.label}: these reads take no simulated time, so closed-loop clients would issue infinitely many; "
-            "add --local-rtt or --set workload.think_ms=1"
+            f"{entry.label}: these operations take no simulated time, so a closed loop would issue infinitely many; "
+            f"{delay} --set workload.think_ms=1"
         )
 
     trace = setup.replay.mix if setup.replay else None
@@ -207,25 +209,6 @@ def with_leader(setup: Setup, entry: ProtocolEntry, settings: Settings) -> Setti
     choice = own_leader(entry.protocol, entry.all_options(size), setup.geography, setup.shares, voters)
     leader, _ = choice or best_replica(setup.geography, (), settings.route, roles)
     return msgspec.structs.replace(settings, first_leader=leader)
-
-
-def _takes_no_time(setup: Setup, entry: ProtocolEntry, workload: Workload) -> bool:
-    """Whether a closed-loop client only reads, from a replica that answers at once and at no cost."""
-    geography = setup.geography
-    profile = setup.profile
-    has_cost = profile.receive_us or profile.send_us or profile.command_us() or profile.bandwidth_mbps
-    if workload.rate or workload.think_ms or workload.reads < 1 or has_cost:
-        return False
-    reads = entry.options.get("reads")
-    layout = setup.layout(entry)
-    leaders = [setup.for_protocol(entry.label).settled_leader] if layout is None else layout.homes
-    for site, place in enumerate(geography.clients):
-        nearest = geography.contacts(site)[0]
-        delay_ns = geography.one_way_ns[place][geography.replicas[nearest]]
-        answers_alone = reads == "local" or (reads == "lease" and nearest in leaders)
-        if not delay_ns and answers_alone:
-            return True
-    return False
 
 
 def main_settings(setup: Setup, entry: ProtocolEntry, seed: int) -> Settings:
@@ -271,6 +254,7 @@ def _load_and_length(scenario: Scenario, purpose: Purpose, level: float | None) 
 
     if purpose == "conflict":
         assert level is not None
+        # A closed loop has a finite latency even at a level at which a protocol cannot sustain the scenario's rate.
         workload = msgspec.structs.replace(scenario.workload, conflict=level, rate=0.0)
         duration = scenario.conflict_duration
         warmup = scenario.sweep_warmup

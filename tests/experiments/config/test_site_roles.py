@@ -153,6 +153,31 @@ def test_a_closed_loop_of_reads_that_take_no_time_is_rejected(reads):
         assert plan(setup_of(**data | change))
 
 
+@pytest.mark.parametrize(
+    "cluster",
+    [
+        {"protocols": "multi-paxos", "sites": FIVE, "set": ["phase1_quorum=5", "phase2_quorum=1"]},
+        {"protocols": "multi-paxos", "sites": FIVE, "set": ["phase1_quorum=5", "phase2_quorum=1"], "leader": "none"},
+        {"protocols": "raft", "set": ["first_members=1"], "read_percent": 50, "read_by": "index"},
+        {"protocols": "raft", "sites": "Ohio:2,Oregon", "zone_rtt": 0},
+        {"protocols": "epaxos", "sites": "Ohio:3", "zone_rtt": 0},
+    ],
+)
+def test_a_closed_loop_of_writes_that_take_no_time_is_rejected(cluster):
+    data = {"profile": "zero", "no_sweeps": True, **cluster}
+    with pytest.raises(ConfigError, match="take no simulated time"):
+        plan(setup_of(**data))
+    delay = "zone_rtt" if "zone_rtt" in cluster else "local_rtt"
+    for change in ({delay: 0.1}, {"rate": 10}, {"profile": "m5-large"}, {"client_sites": "Sydney"}):
+        assert plan(setup_of(**data | change))
+
+
+def test_empirical_jitter_in_one_region_runs_with_a_warning(caplog):
+    setup = setup_of(sites="us-east-1:3", jitter="empirical")
+    assert setup.geography.spread == ((None,) * 3,) * 3
+    assert "links between zones" in caplog.text
+
+
 def test_a_live_etcd_starts_at_the_preferred_leader_and_refuses_other_roles(monkeypatch):
     monkeypatch.setattr(live, "find_etcd", lambda path: None)
     data = {"sites": FIVE.split(","), "protocols": ["etcd"]}
