@@ -19,11 +19,12 @@ from consensus_bench.experiments.placement.conditions import Conditions
 from consensus_bench.experiments.placement.failures import Failure, NextLeader, UserDowntime
 from consensus_bench.experiments.placement.results import TRIALS, Plan
 from consensus_bench.experiments.placement.simulate import crashing, results_of, scenario_of
+from consensus_bench.experiments.placement.steady_state import steady_state
 from consensus_bench.experiments.placement.system_settings import SYSTEMS
 from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import majority
-from consensus_bench.topology.placement import Demand, Deployment, region_of
+from consensus_bench.topology.placement import Demand, Deployment, Placement, region_of
 
 _ELECTION_TRIALS: Final = 40
 """For a failure that includes the leader. Any other lasts a fixed number of client timeouts, and gets ``TRIALS``."""
@@ -56,7 +57,22 @@ def simulated_failures(
         failure: _measured(failure, demand, deployment, group, [results[trial.key] for trial in group])
         for failure, group in planned.items()
     }
+    if plan.has_own_load:
+        measured = {failure: _under_own_load(plan, demand, each) for failure, each in measured.items()}
     return [measured.get(failure, failure) for failure in failures]
+
+
+def _under_own_load(plan: Plan, demand: Demand, failure: Failure) -> Failure:
+    """Measure the latency under each next leader again, because the trials have a light load of small writes."""
+    best = plan.rows[0]
+    placement = Placement(plan.topology, demand)
+    leaders = []
+    violated = set(failure.violated)
+    for each in failure.next_leaders:
+        state = steady_state(placement, best, lost=failure.replicas, leader=each.site, **plan.scenario_keys(best))
+        leaders.append(replace(each, write_ms=state.mean_ms("write", demand.users)))
+        violated.update(state.violated)
+    return replace(failure, next_leaders=tuple(leaders), violated=tuple(sorted(violated)))
 
 
 def _with_writable_replicas(plan: Plan) -> Deployment:

@@ -18,7 +18,7 @@ class UserDowntime(msgspec.Struct, frozen=True):
 
 
 class NextLeader(msgspec.Struct, frozen=True):
-    """A replica that won ``wins`` elections, and the mean latency of writes under it in the median of those trials."""
+    """A replica that won ``wins`` elections, and the mean latency of writes under it."""
 
     site: str
     is_tie_breaker: bool

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from itertools import zip_longest
-from typing import Final, Literal
+from typing import Any, Final, Literal
 
 import msgspec
 
@@ -197,6 +197,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
     failures_at_default: list[Failure] = []
     """The same at the system's default, or nothing if that is recommended."""
     route: Route = DEFAULT_ROUTE
+    has_own_load: bool = False
+    """Whether the user gave a rate or a value size. The failure trials then do not show the latency."""
 
     @property
     def deployable_first(self) -> list[Deployment]:
@@ -268,6 +270,13 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
             return Conditions(self.profile, systems[self.system], has_witnesses=False)
         preset = next((each for each in systems.values() if deployment.protocols == (each.protocol,)), None)
         return Conditions(self.profile, preset)
+
+    def scenario_keys(self, deployment: Deployment) -> dict[str, Any]:
+        """The user's settings beyond the demand. The scenario files and every run under the user's load have them."""
+        keys = self.conditions_of(deployment).changes(self.topology, deployment)
+        if self.client_timeout_ms != FAILOVER_TIMEOUT_MS:
+            keys["client_timeout_ms"] = self.client_timeout_ms
+        return keys | {"workload": {"size": self.value_bytes, "rate": self.rate}}
 
     def validation_of(self, deployment: Deployment) -> Validation | None:
         """The simulation of ``deployment``, if there was one."""

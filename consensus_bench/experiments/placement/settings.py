@@ -37,7 +37,7 @@ class Planning(Config, frozen=True, kw_only=True):
         "election timeout.", "NAME|FILE", common=True, accepts="str | Path | Profile | Mapping[str, Any]",
     )] = DEFAULT_PROFILE
     rate: Annotated[float | None, Setting(
-        "Give the monthly traffic cost at this load, and with --system the p99.", "OPS/S",
+        "Simulate latencies and limits at this load, and give its monthly traffic cost.", "OPS/S",
         "Load", common=True, least=1, most=100_000, needs=(_PROOF,), default_text="as scraped, or 200")] = None
     replicas: Annotated[int | tuple[int, ...] | str | None, Setting(
         "Try these numbers of voters, including witnesses.", "COUNT,...", "Cluster", common=True,

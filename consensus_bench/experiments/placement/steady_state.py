@@ -1,9 +1,9 @@
-"""Simulates a deployment without faults, to measure its reads and writes apart and to check latency limits."""
+"""Simulates a deployment under the user's load, to measure its reads and writes and to check latency limits."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from pathlib import Path
 from statistics import fmean
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -32,7 +32,8 @@ from consensus_bench.experiments.metrics.latency import (
     summarise,
     weighted_percentile_ms,
 )
-from consensus_bench.experiments.placement.simulate import bypassing_learners, scenario_of
+from consensus_bench.experiments.placement.results import DEFAULT_RATE
+from consensus_bench.experiments.placement.simulate import after_loss, bypassing_learners, scenario_of
 from consensus_bench.experiments.runs.limits import Limit, LimitVerdict, Measurements, verdicts
 from consensus_bench.experiments.runs.measure import run_and_check, window_of
 from consensus_bench.simulation.world import World
@@ -47,8 +48,11 @@ _PERCENTILES: Final = {
 }  # fmt: skip
 LIMITED: Final = latency_metrics(_PERCENTILES)
 """The metrics that ``plan`` can limit."""
-_RATE: Final = 200
-"""Operations per second and client site."""
+_MEAN_SAMPLES: Final = 200
+_MARGIN: Final = 1.4
+"""Arrivals are random, so a run is this much longer than its samples need."""
+_LONGEST_S: Final = 3600
+"""A rate that gives a limit too few samples in this time is raised, to at most 14 operations per second and site."""
 _WARMUP_S: Final = 2.0
 _MIN_SAMPLES: Final = 30
 _MAX_OPERATIONS: Final = 50_000
@@ -91,24 +95,55 @@ def latency_limit(limit: Limit) -> LatencyLimit:
 
 @phase("measuring reads and writes")
 def steady_state(
-    placement: Placement, deployment: Deployment, limits: Sequence[Limit] = (), **changes: Any
+    placement: Placement,
+    deployment: Deployment,
+    limits: Sequence[Limit] = (),
+    *,
+    with_tail: bool = False,
+    lost: Sequence[str] = (),
+    **changes: Any,
 ) -> _SteadyState:
-    """Simulate the first of the deployment's protocols under a light open loop, for long enough to judge ``limits``.
+    """Simulate the first of the deployment's protocols under an open loop, for long enough to judge ``limits``.
 
-    ``changes`` are keys of the scenario.
+    ``with_tail`` also asks for a p99. The replicas at the sites ``lost`` are down. ``changes`` are keys of the
+    scenario, including its load.
     """
     demand = placement.demand
-    shares = {"": 1.0, "read": demand.reads, "write": 1 - demand.reads}
-    needed = [_MIN_SAMPLES / share for share in shares.values() if share]
-    needed += [samples_needed(each.measure) / shares[split_kind(each.measure)[0]] for each in limits]
-    load = {
-        "workload": {"rate": _RATE * len(demand.users)},
-        "warmup": _WARMUP_S,
-        "duration": _WARMUP_S + min(1.4 * max(*needed, _RATE), _MAX_OPERATIONS) / _RATE,  # arrivals are random
-    }
+    operations = _operations_needed(demand, limits)
+    rate = max(changes.get("workload", {}).get("rate", DEFAULT_RATE), operations / _LONGEST_S)
+    measured_s = max(operations / rate, 1.0)
+    if with_tail:
+        measured_s = max(measured_s, _tail_seconds(demand, rate, changes.get("profile", {})))
+    load = merged({"warmup": _WARMUP_S, "duration": _WARMUP_S + measured_s, **changes}, {"workload": {"rate": rate}})
+
     first = msgspec.structs.replace(deployment, protocols=deployment.protocols[:1])
-    setup = prepare(make_scenario(merged(scenario_of(placement.topology, demand, first), load | changes)))
+    setup = prepare(make_scenario(merged(scenario_of(placement.topology, demand, first), load)))
     settings = main_settings(setup, setup.entries[0], 1)
+    if lost:
+        settings = after_loss(settings, [deployment.replicas.index(site) for site in lost])
+    return _measured(settings, demand)
+
+
+def _shares(demand: Demand) -> dict[str, float]:
+    return {kind: share for kind, share in (("read", demand.reads), ("write", 1 - demand.reads)) if share}
+
+
+def _operations_needed(demand: Demand, limits: Sequence[Limit]) -> float:
+    """Every site gets the same part of the load, because a limit applies to each, however small its share."""
+    shares = {"": 1.0, **_shares(demand)}
+    needed = [_MIN_SAMPLES / share for share in shares.values()]
+    needed += [samples_needed(each.measure) / shares[split_kind(each.measure)[0]] for each in limits]
+    return len(demand.users) * min(_MARGIN * max(*needed, _MEAN_SAMPLES), _MAX_OPERATIONS)
+
+
+def _tail_seconds(demand: Demand, rate: float, profile: Container[str]) -> float:
+    operations = min(_TAIL_SAMPLES / min(_shares(demand).values()), _MAX_TAIL_OPERATIONS)
+    if PERCENTILES_KEY in profile:  # a few stalls of a measured disk determine the p99
+        operations = _MAX_TAIL_OPERATIONS
+    return min(max(operations / rate, TAIL_SECONDS[0]), TAIL_SECONDS[1])
+
+
+def _measured(settings: Settings, demand: Demand) -> _SteadyState:
     table, violated = _operations(settings, demand)
     sites = {}
     samples = {}
@@ -142,17 +177,16 @@ def _run(settings: Settings) -> tuple[Table, tuple[str, ...]]:
 
 
 def tail_latency(
-    placement: Placement, deployment: Deployment, rate: float, size: int, **changes: Any
+    placement: Placement, deployment: Deployment, rate: float, size: int, limits: Sequence[Limit] = (), **changes: Any
 ) -> tuple[dict[str, float | None], tuple[str, ...]]:
-    """Return the p99 of each kind of operation at a total of ``rate`` per second, and the violated properties."""
+    """Return the p99 of each kind of operation at a total of ``rate`` per second, and the violated properties.
+
+    The run is the one that judges ``limits``, so that the two cannot disagree.
+    """
     demand = placement.demand
-    shares = {kind: share for kind, share in (("read", demand.reads), ("write", 1 - demand.reads)) if share}
-    operations = min(_TAIL_SAMPLES / min(shares.values()), _MAX_TAIL_OPERATIONS)
-    if PERCENTILES_KEY in changes.get("profile", {}):  # a few stalls of a measured disk determine the p99
-        operations = _MAX_TAIL_OPERATIONS
-    duration = _WARMUP_S + min(max(operations / rate, TAIL_SECONDS[0]), TAIL_SECONDS[1])
-    state = steady_state(placement, deployment, workload={"rate": rate, "size": size}, duration=duration, **changes)
-    return {kind: state.p99_ms(kind, demand.users) for kind in shares}, state.violated
+    changes = merged(changes, {"workload": {"rate": rate, "size": size}})
+    state = steady_state(placement, deployment, limits, with_tail=True, **changes)
+    return {kind: state.p99_ms(kind, demand.users) for kind in _shares(demand)}, state.violated
 
 
 def closed_form_verdicts(placement: Placement, deployment: Deployment, limits: Sequence[Limit]) -> list[LimitVerdict]:
@@ -167,14 +201,15 @@ def closed_form_verdicts(placement: Placement, deployment: Deployment, limits: S
 
 
 def simulated_verdicts(
-    placement: Placement, deployment: Deployment, limits: Sequence[Limit], **changes: Any
+    placement: Placement, deployment: Deployment, limits: Sequence[Limit], *, with_tail: bool = False, **changes: Any
 ) -> tuple[list[LimitVerdict], list[str]]:
     """Like ``closed_form_verdicts``, from a simulation of each protocol. Also return the violated properties."""
     rows: list[dict[str, Any]] = []
     violated: list[str] = []
     for protocol in deployment.protocols:
         if own := [each for each in limits if each.protocol in ("", protocol)]:
-            state = steady_state(placement, msgspec.structs.replace(deployment, protocols=(protocol,)), own, **changes)
+            alone = msgspec.structs.replace(deployment, protocols=(protocol,))
+            state = steady_state(placement, alone, own, with_tail=with_tail, **changes)
             rows += _rows(protocol, state)
             violated += state.violated
     return _verdicts(deployment, limits, rows), violated

@@ -133,11 +133,29 @@ def advice_line(plan: Plan, best: Deployment) -> str:
         advice += f"; reads take {_ms(best.read_ms)} and writes {_ms(best.write_ms)}"
     if best.over_limit_ms:
         advice += f"; this misses a limit by {_ms(best.over_limit_ms)}"
-    elif best == plan.rows[0] and {each.verdict for each in plan.limits} == {"passed"}:
-        advice += "; this meets the limits"
-    elif best != plan.rows[0] and plan.limits:  # only the first row is simulated against them
+    elif best == plan.rows[0] and plan.simulated_limits:  # only the first row is simulated against them
+        verdicts = {each.verdict for each in plan.limits}
+        if "exceeded" in verdicts:
+            advice += "; this misses a limit in the simulation"
+        elif verdicts == {"passed"}:
+            advice += "; this meets the limits"
+    elif plan.limits:
         advice += "; its network latency meets the limits"
-    return advice + "."
+    return f"{advice}.{_under_own_load(plan, best)}"
+
+
+def _under_own_load(plan: Plan, best: Deployment) -> str:
+    """The ranking ignores the load, so give its effect, unless the system's section does."""
+    simulated = plan.validation_of(best)
+    if not plan.has_own_load or plan.system or simulated is None:
+        return ""
+    if math.isinf(simulated.mean_ms):
+        return f" It is overloaded {_load(plan)}."
+    return f" Its simulated mean is {_ms(simulated.mean_ms)} {_load(plan)}."
+
+
+def _load(plan: Plan) -> str:
+    return f"at {plan.rate:,g} ops/s with values of {plan.value_bytes:,} bytes"
 
 
 def _where(deployment: Deployment, system: str) -> str:

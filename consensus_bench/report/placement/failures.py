@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator
 from itertools import zip_longest
 from typing import Final
@@ -101,17 +102,22 @@ def _latencies(plan: Plan) -> Iterator[str]:
     healthy = plan.validations[0]
     before_ms = healthy.write_ms if plan.read_by else healthy.mean_ms
     *_, failure = _elections(plan)
-    after = _latency_span(each for each in failure.next_leaders if not each.is_tie_breaker)
-    if before_ms is None or not after:
+    leaders = [each for each in failure.next_leaders if not each.is_tie_breaker]
+    if before_ms is None or math.isinf(before_ms):
         return
+    usual = f"With disk and CPU, writes take {rounded(before_ms)} ms"
     cause = f"{city(plan.topology, failure.region)} fails" if failure.region else "the leader crashes"
-    yield f"With disk and CPU, writes take {rounded(before_ms)} ms, and {after} ms after {cause}."
+    after = _latency_span(leaders)
+    if any(each.write_ms == math.inf for each in leaders):
+        yield f"{usual}. After {cause}, this load can overload the cluster."
+    elif after:
+        yield f"{usual}, and {after} ms after {cause}."
 
 
 def _latency_span(leaders: Iterable[NextLeader]) -> str:
-    """Return the range of the latencies under ``leaders``, or nothing if none was measured."""
+    """Return the range of the latencies under ``leaders``, or nothing if none was measured or one is unbounded."""
     latencies_ms = [each.write_ms for each in leaders if each.write_ms is not None]
-    if not latencies_ms:
+    if not latencies_ms or math.inf in latencies_ms:
         return ""
     return span([rounded(min(latencies_ms)), rounded(max(latencies_ms))])
 

@@ -95,7 +95,7 @@ def latency_section(plan: Plan) -> Section:
     for each, validation in plan.shown:
         after = f"{each.after_ms:.1f}" if math.isfinite(each.after_ms) else "no majority"
         slowest = f"{city(topology, each.worst_site)} {each.worst_ms:.1f}"
-        simulated = [f"{validation.mean_ms:.1f}" if validation else ""] if plan.validations else []
+        simulated = [_simulated_mean(validation)] if plan.validations else []
         by_kind = [f"{getattr(each, f'{kind}_ms'):.1f}" for kind in kinds]
         rows.append([deployment_name(plan, each), f"{each.mean_ms:.1f}", slowest, after, *simulated, *by_kind])
     columns = [DEPLOYMENT, "mean", "slowest site", "after failure"]
@@ -113,6 +113,12 @@ def latency_section(plan: Plan) -> Section:
     if labels := [topology.label(site) for site in sites if topology.label(site) != site]:
         text.append(f"Regions: {', '.join(labels)}.")
     return Section("latency", "Latency, ms", text, [Table("", [*columns, *kinds], rows)])
+
+
+def _simulated_mean(validation: Validation | None) -> str:
+    if validation is None:
+        return ""
+    return "unbounded" if math.isinf(validation.mean_ms) else f"{validation.mean_ms:.1f}"
 
 
 def _downtime_by_system(plan: Plan) -> Section:

@@ -1,0 +1,68 @@
+"""``plan`` simulates latencies and limits under the user's load."""
+
+import json
+import math
+import tomllib
+
+import pytest
+from blank_figures import skip_rendering
+
+import consensus_bench
+from consensus_bench.experiments.placement.steady_state import steady_state
+from consensus_bench.topology import load_topology
+from consensus_bench.topology.placement import Demand, Placement
+
+SITES = ["us-east-1", "us-east-2", "us-west-2"]
+SHORT = {
+    "simulate.TRIALS": 1,
+    "simulate.CLIENTS": 1,
+    "simulate.CRASHES": 2,
+    "system_downtime._TRIALS": 1,
+    "system_downtime.TRIALS": 1,
+    "failure_trials._ELECTION_TRIALS": 1,
+    "failure_trials.TRIALS": 1,
+    "steady_state._TAIL_SAMPLES": 200,
+    "traffic._OPERATIONS": 10,
+}
+
+
+@pytest.fixture
+def plan(monkeypatch, tmp_path):
+    skip_rendering(monkeypatch)
+    monkeypatch.setattr("consensus_bench.report.placement.text.SHOWN", 1)
+    monkeypatch.setattr("consensus_bench.api.planning.traffic_of", lambda *_: [])
+    for name, value in SHORT.items():
+        monkeypatch.setattr(f"consensus_bench.experiments.placement.{name}", value)
+    fixed = {"candidates": SITES, "replicas": 3, "limits": ["write_p99_ms=25"], "size": "1MB", "jobs": 1}
+    return lambda **settings: consensus_bench.plan(SITES[:1], out=tmp_path, **fixed, **settings)
+
+
+@pytest.mark.slow
+def test_a_limit_is_judged_on_the_p99_that_is_printed(plan):
+    result = plan(system="etcd", rate=10)
+    [verdict] = result.limits
+    assert result.exit_status == 1
+    assert verdict.value == pytest.approx(result.plan.p99_ms["write"], abs=0.001)
+
+    [successor] = result.plan.failures[0].next_leaders
+    assert result.plan.validations[0].mean_ms > result.best.mean_ms + 10
+    assert successor.write_ms > result.best.after_ms + 10
+    for file in result.folder.glob("*.toml"):
+        workload = tomllib.loads(file.read_text())["workload"]
+        assert (workload["rate"], workload["size"]) == (10, 1 << 20)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("settings", [{"system": "etcd"}, {"protocols": ["raft"]}])
+def test_a_load_beyond_the_capacity_exceeds_the_limit(plan, settings):
+    result = plan(**settings)
+    assert (result.exit_status, result.plan.validations[0].mean_ms) == (1, math.inf)
+    assert "overloaded" in result._repr_html_()
+    assert json.dumps(result.to_dict(), allow_nan=False)
+
+
+def test_the_latency_after_a_loss_is_that_of_the_remaining_replicas():
+    placement = Placement(load_topology("aws-2025"), Demand(users={SITES[0]: 1.0}))
+    deployment = placement.evaluate(("raft",), SITES, 0)
+    state = steady_state(placement, deployment, lost=SITES[:1], leader=SITES[1], profile="zero", jitter="none")
+    assert state.mean_ms("write", placement.demand.users) == pytest.approx(deployment.after_ms, abs=0.01)
