@@ -95,6 +95,16 @@ def has_outage(rows: Frame) -> bool:
     return "unavailable_ms" in rows or ("silence_ms" in rows and bool((rows["silence_ms"] >= OUTAGE_MS).any()))
 
 
+def failover_best_case(manifest: Manifest) -> list[str]:
+    """Say how simulated downtimes compare with those of the experiment independent-failover."""
+    if manifest.live:
+        return []
+    evidence = "a real implementation can take much longer"
+    if any("execution_order" in options for options in manifest.options.values()):
+        evidence = "in two real EPaxos implementations, a stalled hot key also stopped other keys"
+    return [f"Failover times are a best case: {evidence}."]
+
+
 def coordinated_omission(scenario: Mapping[str, Any], *, injected: bool = False) -> list[str]:
     """Return a warning if a closed-loop run has faults, and otherwise an empty list.
 

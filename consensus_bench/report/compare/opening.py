@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
+from consensus_bench.report.common.caveats import failover_best_case
 from consensus_bench.report.common.checks import tally
 from consensus_bench.report.common.estimates import ESTIMATE_ERROR
 from consensus_bench.report.common.formatting import display_name, joined, plural, under_each
@@ -79,6 +80,8 @@ def opening(run: ComparisonFolder) -> Section:
         section.setup.append(f"Throughput estimates have an error of up to {100 * ESTIMATE_ERROR:g} %.")
         if has_key_limit(run):
             section.setup.append("Those that the hot key limits are accurate only to a factor of two.")
+    if any(row.topic == "failover" for row in rows):
+        section.setup += failover_best_case(run.recorded)
 
     for name, topic in topics.items():
         _, has_data = FIGURES[topic.figure]

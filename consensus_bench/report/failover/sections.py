@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.brief import print_brief, print_paragraphs
+from consensus_bench.report.common.caveats import failover_best_case
 from consensus_bench.report.common.checks import VERDICTS, check_label
 from consensus_bench.report.common.faults import kind_descriptions, outcomes
 from consensus_bench.report.common.folder import Folder
@@ -76,6 +77,7 @@ def write_failover_report(folder: Path, out: Path | None = None) -> Path:
     first = summary(run)
     details = [_fault(run, fault) for fault in run.faults]
     first.result, *first.text = first.text or [""]
+    first.setup += failover_best_case(run.recorded)
 
     def draw_all(stage: Path) -> dict[str, str]:
         drawn = {}

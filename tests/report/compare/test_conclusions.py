@@ -331,3 +331,8 @@ def test_the_setup_says_when_epaxos_is_the_best_case(
     options = {"raft": {}, "epaxos": {"execution_order": "pairwise", **changes}}
     monkeypatch.setattr(type(run.recorded), "options_of", lambda _, label: options[label])
     assert any("best case" in text for text in opening(run).text) == is_best_case
+
+
+def test_the_report_calls_its_failover_times_a_best_case() -> None:
+    [caveat] = [text for text in opening(load(REFERENCE)).setup if "best case" in text]
+    assert "EPaxos" in caveat
