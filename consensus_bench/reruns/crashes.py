@@ -9,7 +9,7 @@ from pathlib import Path as FilePath
 from typing import NamedTuple
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, crash_runs
+from consensus_bench.experiments.comparison.leader_crash import MOST_PROBES, RECOVERIES, crash_runs
 from consensus_bench.experiments.config.run_list import expected_operations
 from consensus_bench.experiments.metrics.latency import Window, column
 from consensus_bench.experiments.metrics.outage import trial_gaps
@@ -75,7 +75,8 @@ def typical_trial(stored: StoredComparison, protocol: str) -> Trial | None:
     for name in (_OTHER_SITES, _CONTENDED):
         rows = samples[(samples["protocol"] == protocol) & (samples["metric"] == name)]
         if len(rows) and 0 < (row := _median_row(rows, "value"))["value"] < math.inf:
-            [run] = (run for run in crash_runs(stored.setup) if run.key == f"{name}-{protocol}-seed{row['seed']}")
+            planned = crash_runs(stored.setup, MOST_PROBES)
+            [run] = (run for run in planned if run.key == f"{name}-{protocol}-seed{row['seed']}")
             settings = run.settings
             sites = range(len(stored.setup.client_sites))
             end_ns = settings.faults[0].time_ns("at") + round(1e6 * row["value"]) + _MARGIN_NS

@@ -3,16 +3,20 @@
 They are measured like the trials of the ``failover`` command. A few have closed-loop clients, which wait for their
 timeout if a request is lost. The many *probe trials* send writes in an open loop and never retry, so they show when the
 protocol serves a site again, whatever the client timeout. They end as soon as it does.
+
+Every trial keeps the scenario's sites, leader, options, machines and jitter. It has none of the scenario's faults and
+processes, which would hide the crash, and a light load, so that it measures no backlog. ``failover`` keeps the load.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from msgspec import UNSET
-from msgspec.structs import replace
+from msgspec import UNSET, Struct
+from msgspec.structs import astuple, replace
 
 from consensus_bench.experiments.config.entries import ProtocolEntry
 from consensus_bench.experiments.config.resolve import Setup
@@ -28,7 +32,9 @@ from consensus_bench.experiments.failover.trial import (
     fault_sites,
     fault_spread_ms,
     fault_start_ns,
+    milestones_in,
     outage_in,
+    trial_events,
 )
 from consensus_bench.experiments.metrics.intervals import more_seeds
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, column
@@ -52,7 +58,7 @@ CRASH_FILES: Final = ("crash.csv", "crash_timeline.csv")
 TRIALS_PER_SEED: Final = 3
 _PROBES_PER_SEED: Final = 25
 """Probe trials of a protocol with a leader. Elections have a tail, which a few trials would miss."""
-_MOST_PROBES: Final = 200
+MOST_PROBES: Final = 200
 _FULLY_PROBED_GROUPS: Final = 25
 """A trial costs in proportion to its groups, so more groups than this get fewer probe trials."""
 CLIENTS: Final = 2
@@ -75,6 +81,10 @@ _WAIT_OF: Final = dict(zip((_OTHER_SITES, _CONTENDED), WAITS, strict=True))
 _SHORT_TIMEOUT_MS: Final = 500.0
 _PROBE_RATE: Final = 10.0
 """Writes per second and site in a probe trial."""
+_LARGEST_VALUE: Final = 1024
+"""Larger values are cut to this many bytes, because they could saturate a link or a disk at the trials' rates."""
+_CPU_SHARE: Final = 0.25
+"""On slow machines, the trials' rates are lowered to about this share of a leader's CPU."""
 _PROBED_OUTAGES: Final = 4
 """A probe trial gives up after this many times two elections. Repeated split votes can take that long."""
 _NEVER_MS: Final = 1e9
@@ -93,7 +103,7 @@ def crash_settings(scenario: Scenario, rtt_ms: float = 0.0) -> dict[str, Any] | 
         short_ms = max(_SHORT_TIMEOUT_MS, 100.0 * math.ceil(2 * rtt_ms / 100))
         timeout_ms = Failover().client_timeout_ms if scenario.method == 1 else short_ms
     trials = TRIALS_PER_SEED * len(scenario.seeds)
-    probes = max(trials, min(_PROBES_PER_SEED * len(scenario.seeds), _MOST_PROBES)) if scenario.method > 1 else 0
+    probes = max(trials, min(_PROBES_PER_SEED * len(scenario.seeds), MOST_PROBES)) if scenario.method > 1 else 0
     return {"trials": trials, "probe_trials": probes, "clients": CLIENTS, "client_timeout_ms": timeout_ms}
 
 
@@ -102,8 +112,8 @@ def largest_rtt_ms(setup: Setup) -> float:
     return 2 * max(map(max, setup.geography.one_way_ns)) / NS_PER_MS
 
 
-def crash_runs(setup: Setup) -> list[Run]:
-    """Plan the trials, the closed-loop ones of each protocol first."""
+def crash_runs(setup: Setup, probes: int = 0) -> list[Run]:
+    """Plan the trials, the closed-loop ones of each protocol first. ``probes`` can raise their usual number."""
     config = crash_settings(setup.scenario, largest_rtt_ms(setup))
     if config is None:
         return []
@@ -120,7 +130,7 @@ def crash_runs(setup: Setup) -> list[Run]:
         if planner.groups > 1:
             runs += planner.probes_of_groups(few_seeds, probe_trials, timeout_ms)
         else:
-            runs += planner.probes_of_one_group(few_seeds, probe_trials)
+            runs += planner.probes_of_one_group(few_seeds, max(probe_trials, probes))
     return runs
 
 
@@ -137,14 +147,17 @@ class _Planner:
         self._outage_s = self._two_elections_s * (1.5 if setup.witnesses else 1)  # a witness may win an election
         first_election_s = self._two_elections_s if setup.settled_leader is None else 0
         self._warmup_s = max(0.5, 2 * self._rtt_ms / 1000) + first_election_s
+        self._size = min(setup.scenario.workload.size, _LARGEST_VALUE)
+        self._highest_rate = _light_rate(setup) / len(setup.client_sites)
         self.has_leader = entry.protocol.has_leader
         self.groups: int = layout.count if (layout := setup.layout(entry)) else 1
 
     def closed_loop(self, seed: int, client_timeout_ms: float) -> Run:
-        """Plan a trial with the scenario's workload."""
+        """Plan a trial with the scenario's keys and mix of operations."""
         setup = self._setup
         scenario = self._setup.scenario
-        workload = replace(scenario.workload, rate=0.0, clients=CLIENTS, think_ms=max(0.0, MIN_CYCLE_MS - self._rtt_ms))
+        think_ms = max(0.0, max(MIN_CYCLE_MS, 1000 * CLIENTS / self._highest_rate) - self._rtt_ms)
+        workload = replace(scenario.workload, rate=0.0, clients=CLIENTS, think_ms=think_ms, size=self._size)
         if scenario.has_local_reads and not workload.from_trace:  # they would hide that the cluster cannot commit
             workload = replace(workload, reads=0.0, swaps=0.5)
         moving_s = self._two_elections_s if len(setup.preferred_leaders) > 1 else 0
@@ -183,16 +196,18 @@ class _Planner:
         return runs
 
     def probe(self, name: str, seed: int) -> Run:
-        """Plan a probe trial. Clients that only knew the leader could not probe a surviving replica."""
+        """Plan a probe trial. It only writes, because reads may need no quorum, and ``name`` decides on its keys.
+
+        Clients that only knew the leader could not probe a surviving replica.
+        """
         setup = self._setup
         conflict = 100.0 if name == _CONTENDED else 0.0
-        rate = _PROBE_RATE * len(setup.client_sites)
-        size = setup.scenario.workload.size
+        rate = min(_PROBE_RATE, self._highest_rate) * len(setup.client_sites)
         before_s = _BEFORE_ELECTION_S if self.has_leader else BEFORE_S
         at_s = self._crash_s(seed, before_s)
         after_s = self._limited(_PROBED_OUTAGES * self._outage_s)
         locality = setup.workload.locality if self.groups > 1 else UNSET
-        workload = Workload(rate=rate, conflict=conflict, size=size, locality=locality)
+        workload = Workload(rate=rate, conflict=conflict, size=self._size, locality=locality)
         base = run_settings(setup, self._entry, seed, workload, at_s + after_s, at_s - before_s)
         route = "nearest" if base.route == "leader" else base.route
         base = replace(base, trace=None, route=route, client_timeout_ms=_NEVER_MS)
@@ -218,6 +233,13 @@ class _Planner:
         return Run(f"{name}-{label}-seed{seed}", "crash", label, seed, None, settings, operations, settle_s)
 
 
+def _light_rate(setup: Setup) -> float:
+    """Return the writes per second that take ``_CPU_SHARE`` of a leader's CPU."""
+    profile = setup.profile
+    write_us = len(setup.sites) * (profile.receive_us + profile.send_us) + profile.command_us()
+    return _CPU_SHARE * 1e6 / write_us if write_us else math.inf
+
+
 def _crashing(settings: Settings, at_s: float, after_s: float) -> Settings:
     crash = Crash(target="leader", at=time_text(round(at_s * NS_PER_S)))
     return replace(settings, faults=(crash,), duration_s=at_s + after_s, drain_s=1.0)
@@ -235,7 +257,8 @@ def _during_a_write_s(settings: Settings, at_s: float) -> float:
         return at_s
     place = geography.replicas[leader]
     delay_ns = geography.one_way_ns
-    due = arrivals_ns(_PROBE_RATE, settings.seed, own[0], round(settings.warmup_s * NS_PER_S) // 2)
+    site_rate = settings.workload.rate / len(geography.clients)
+    due = arrivals_ns(site_rate, settings.seed, own[0], round(settings.warmup_s * NS_PER_S) // 2)
     arrival_ns = next(ns for ns in due if ns >= at_s * NS_PER_S) + delay_ns[geography.clients[own[0]]][place]
     first_reply_ns = min(2 * delay_ns[place][other] for other in geography.replicas if other != place)
     return (arrival_ns + first_reply_ns) / NS_PER_S + settings.profile.fsync_ms / 1000
@@ -256,6 +279,20 @@ class _Observed(NamedTuple):
         return cls(settings, numbers.faults, numbers.suspicions, numbers.elections, numbers.group_elections)
 
 
+class CrashTrial(Struct, frozen=True):
+    """A row of ``crash_trials.csv``: the longest times at the sites of ``metric``, and the trial's ``Milestones``."""
+
+    protocol: str
+    seed: int
+    metric: str
+    downtime_ms: float | None
+    longest_wait_ms: float
+    detect_ms: float | None = None
+    last_leader_ms: float | None = None
+    elect_ms: float | None = None
+    election_rounds: int | None = None
+
+
 def recoveries(
     setup: Setup, runs: Sequence[Run], results: Mapping[str, Result], parts: Checkpoints[Result]
 ) -> Iterator[tuple[str, int, str, float]]:
@@ -263,30 +300,26 @@ def recoveries(
 
     The value is infinite if the sites do not recover.
     """
+    trials = (measured_crash(setup, run, results.get(run.key), parts) for run in runs)
+    return recovery_samples(setup, runs, filter(None, trials))
+
+
+def recovery_samples(
+    setup: Setup, runs: Sequence[Run], trials: Iterable[CrashTrial]
+) -> Iterator[tuple[str, int, str, float]]:
+    """Like ``recoveries``, given the measured ``trials`` of ``runs``."""
     with_contended_trials = {run.protocol for run in runs if _name(run) == _CONTENDED}
     compares_waits = any(map(setup.has_several_groups, setup.entries))
 
-    for run in runs:
-        result = results.get(run.key)
-        if result is None or result.violated:
-            continue
-
-        worst: _Worst | None
-        if result.numbers is None:  # the protocol raised an exception
-            worst = _Worst(math.inf, math.inf)
-        else:
-            worst = _worst_site(run, result.numbers, parts.table(run.key), setup.client_sites)
-        if worst is None:
-            continue
-
-        names = [_name(run)]
-        if _OTHER_SITES in names and run.protocol not in with_contended_trials:  # all keys fare alike
+    for trial in trials:
+        names = [trial.metric]
+        if _OTHER_SITES in names and trial.protocol not in with_contended_trials:  # all keys fare alike
             names.append(_CONTENDED)
         for name in names:
-            if not has_several_groups(run.settings):
-                yield run.protocol, run.seed, name, worst.downtime_ms
+            if trial.downtime_ms is not None:
+                yield trial.protocol, trial.seed, name, trial.downtime_ms
             if compares_waits and name in _WAIT_OF:
-                yield run.protocol, run.seed, _WAIT_OF[name], worst.wait_ms
+                yield trial.protocol, trial.seed, _WAIT_OF[name], trial.longest_wait_ms
 
 
 def _name(run: Run) -> str:
@@ -297,29 +330,34 @@ def _name(run: Run) -> str:
     return _CONTENDED if workload.conflict else _OTHER_SITES
 
 
-class _Worst(NamedTuple):
-    downtime_ms: float
-    wait_ms: float
-
-
-def _worst_site(run: Run, numbers: Numbers, table: Table, sites: Sequence[str]) -> _Worst | None:
-    """Return the longest times among the sites that ``run`` measures, or None if there is none, or no crash.
+def measured_crash(setup: Setup, run: Run, result: Result | None, parts: Checkpoints[Result]) -> CrashTrial | None:
+    """Measure a trial, unless it is unfinished, violated a property, had no crash or has no site to measure.
 
     A probe trial ends with writes in flight. Their wait counts only if the site has not recovered.
     """
-    observed = _Observed.of(run, numbers)
+    if result is None or result.violated:
+        return None
+    trial = partial(CrashTrial, run.protocol, run.seed, _name(run))
+    has_groups = has_several_groups(run.settings)
+    if result.numbers is None:  # the protocol raised an exception
+        return trial(None if has_groups else math.inf, math.inf)
+
+    observed = _Observed.of(run, result.numbers)
     fault_ns = fault_start_ns(observed)
-    if fault_ns is None:
-        return None
-    crashed = fault_sites(observed, sites)
+    crashed = fault_sites(observed, setup.client_sites)
     wants_crashed = _name(run) == _CRASHED_SITE
-    measured = [number for number, site in enumerate(sites) if (site in crashed) == wants_crashed]
-    if not measured:
+    measured = [number for number, site in enumerate(setup.client_sites) if (site in crashed) == wants_crashed]
+    if fault_ns is None or not measured:
         return None
+
+    table = parts.table(run.key)
+    events = trial_events(observed, table, fault_ns)
     site_tables = [table[column(table, "site") == number] for number in measured]
-    downtime_ms = max(downtime_of(outage_in(observed, rows, fault_ns)) for rows in site_tables)
-    wait_ms = max(_longest_answered_ms(rows, fault_ns) for rows in site_tables)
-    return _Worst(downtime_ms, math.inf if math.isinf(downtime_ms) else wait_ms)
+    downtime_ms = max(downtime_of(outage_in(observed, rows, fault_ns, events)) for rows in site_tables)
+    wait_ms = math.inf if math.isinf(downtime_ms) else max(_longest_answered_ms(rows, fault_ns) for rows in site_tables)
+    if has_groups:
+        return trial(None, wait_ms)
+    return trial(downtime_ms, wait_ms, *astuple(milestones_in(observed, table, range(fault_ns, events.window.end_ns))))
 
 
 def _longest_answered_ms(table: Table, fault_ns: int) -> float:

@@ -16,9 +16,9 @@ from msgspec.structs import replace
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.best_sites import check_distance
 from consensus_bench.experiments.comparison.causes import CAUSES_FILE, CausesTable
+from consensus_bench.experiments.comparison.crash_trials import CRASH_TRIALS_FILE, CrashTrials
 from consensus_bench.experiments.comparison.leader_crash import (
     CRASH_FILES,
-    crash_runs,
     crash_settings,
     largest_rtt_ms,
     write_crashes,
@@ -71,6 +71,7 @@ FILES: Final = (
     *COMPARE_FILES,
     *CAPACITY_FILES,
     *CRASH_FILES,
+    CRASH_TRIALS_FILE,
     SCORECARD_FILE,
     SAMPLES_FILE,
     PUBLISHED_FILE,
@@ -182,7 +183,7 @@ class _Comparison:
         self._progress = progress
         self._parts = parts
         self._searches = scorecard_searches(setup)
-        self._crashes = crash_runs(setup)
+        self._crashes = CrashTrials(setup, parts)
         self._published = published_runs(setup)
         self._alternatives = alternatives(setup)
         self._rotated = with_rotated_keys(setup)
@@ -226,10 +227,14 @@ class _Comparison:
         if scenario.load_rates or scenario.conflict_levels:  # otherwise there are only the main runs
             by_stage = {stage: self._tasks_of(stage) for stage in _STAGES}
             self._awaited = {stage: tasks for stage, tasks in by_stage.items() if tasks}
-        yield self._all_tasks()
+        while True:  # probes that are added during a batch need another
+            planned = len(self._crashes.runs)
+            yield self._all_tasks()
+            if len(self._crashes.runs) == planned and not self._crashes.add_probes():
+                return
 
     def _all_runs(self) -> list[Run]:
-        return [*self._runs, *self._workloads, *self._crashes, *self._published]
+        return [*self._runs, *self._workloads, *self._crashes.runs, *self._published]
 
     def _all_tasks(self) -> list[Run | Variants]:
         by_key = {task.key: task for stage in _STAGES for task in self._tasks_of(stage)}
@@ -262,6 +267,8 @@ class _Comparison:
         for stage, tasks in list(self._awaited.items()):
             while tasks and self._parts.holds(tasks[0]):
                 del tasks[0]
+                if stage == "crash" and not tasks:
+                    tasks += self._crashes.add_probes()
             if tasks:
                 return
             del self._awaited[stage]
@@ -285,7 +292,7 @@ class _Comparison:
         published = self._published
 
         findings = stored_variants(searches, parts)
-        runs = [*self._runs, *self._crashes]
+        runs = [*self._runs, *self._crashes.runs]
         for found in findings:
             runs += found.runs
         runs_by_key = {run.key: run for run in runs}
@@ -324,10 +331,11 @@ class _Comparison:
         if stage == "workload":
             others = write_workloads(setup, main, self._alternatives, results, parts) if self._alternatives else []
             self._causes.add_others(others, self._rotated, results)
-        if stage == "crash" and self._crashes:
-            write_crashes(setup, self._crashes, results, parts)
+        if stage == "crash" and self._crashes.runs:
+            write_crashes(setup, self._crashes.runs, results, parts)
+            self._crashes.write()
         if stage == "crash" and setup.scenario.method > 1:
-            write_samples(setup, runs, results, parts)
+            write_samples(setup, runs, results, parts, self._crashes.finished())
 
     def _manifest(self, runs: list[Run], results: dict[str, Result]) -> dict[str, Any]:
         setup = self._setup

@@ -9,7 +9,13 @@ from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
-from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS, recoveries
+from consensus_bench.experiments.comparison.leader_crash import (
+    RECOVERIES,
+    WAITS,
+    CrashTrial,
+    recoveries,
+    recovery_samples,
+)
 from consensus_bench.experiments.comparison.limits import FAILOVER_TAIL, SCORECARD_LATENCIES
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run, two_digits
@@ -224,10 +230,16 @@ def write_leaders(folder: Path, setup: Setup, runs: Sequence[Run], results: Mapp
     write_csv(folder / LEADERS_FILE, _LEADERS, rows)
 
 
-def write_samples(setup: Setup, runs: Sequence[Run], results: Mapping[str, Result], parts: Checkpoints[Result]) -> None:
+def write_samples(
+    setup: Setup,
+    runs: Sequence[Run],
+    results: Mapping[str, Result],
+    parts: Checkpoints[Result],
+    trials: Sequence[CrashTrial] = (),
+) -> None:
     """Write the scorecard's latencies and recovery times for each seed, and its latencies over all seeds.
 
-    ``summary.csv`` must already be in the folder.
+    ``summary.csv`` must already be in the folder. The crash ``trials`` are measured unless they are given.
     """
     rows = list(_weighted_latencies(parts.folder))
     workload = setup.workload
@@ -236,7 +248,8 @@ def write_samples(setup: Setup, runs: Sequence[Run], results: Mapping[str, Resul
             main = [run for run in _finished_main_runs(runs, results) if run.protocol == entry.label]
             tables = [(parts.table(run.key), window_of(run.settings)) for run in main]
             rows += [(entry.label, ALL, *row) for row in _populations(tables, setup.shares)]
-    rows += recoveries(setup, [run for run in runs if run.purpose == "crash"], results, parts)
+    crashes = [run for run in runs if run.purpose == "crash"]
+    rows += recovery_samples(setup, crashes, trials) if trials else recoveries(setup, crashes, results, parts)
     write_csv(parts.folder / SAMPLES_FILE, SAMPLES, rows)
 
 

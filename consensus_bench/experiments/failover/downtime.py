@@ -3,19 +3,27 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+import msgspec
+from msgspec.structs import replace
+
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.metrics.latency import NS_PER_MS
-from consensus_bench.experiments.metrics.outage import DELAYED_NS, Outage
+from consensus_bench.experiments.failover.phases import is_old_retry
+from consensus_bench.experiments.metrics.by_kind import is_of_kind
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, Window, column
+from consensus_bench.experiments.metrics.outage import DELAYED_NS, Outage, trial_gaps
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.config.resolve import Setup
+    from consensus_bench.experiments.metrics.latency import Table
     from consensus_bench.experiments.runs.limits import Limit
 
 MIN_EXTRA_GAP_MS: Final = 100
 """A gap between responses is downtime if it exceeds an ordinary gap by this much."""
+RESUMED_WITHIN_MS: Final = 1000
+"""Clients that are served this long after an election, or after a link heals, were waiting for something else."""
 
 
 def downtime_ms(gap_ms: float, usual_ms: float, after_ms: float | None) -> float:
@@ -33,9 +41,73 @@ def downtime_of(outage: Outage) -> float:
 
     With several groups, the others keep responding. The longest wait of an operation then stands for the downtime.
     """
+    if outage.downtime_ms is not None:
+        return outage.downtime_ms
     if outage.unavailable_ms is None or outage.usual_ms is None:
         return outage.longest_wait_ms or 0.0
     return math.inf if outage.ongoing else downtime_ms(outage.unavailable_ms, outage.usual_ms, outage.after_ms)
+
+
+class TrialEvents(msgspec.Struct, frozen=True):
+    """What the operations of one site do not show."""
+
+    window: Window
+    fault_ns: int
+    changes_ns: Sequence[int]
+    """When a fault began or ended, or a leader was elected. Each can change the latency."""
+    failovers: Sequence[range]
+    """The times from each fault to the first commit under the next leader."""
+
+
+def with_downtimes(found: Outage, table: Table, events: TrialEvents) -> Outage:
+    """Add the downtime of all the operations in ``table``, and that of the writes."""
+    of_all = math.inf if found.ongoing else _downtime_in(table, events, found.usual_ms, found.after_ms)
+    writes = table[is_of_kind(table, "write")]
+    if len(writes) == len(table):
+        of_writes = of_all
+    elif found.write_ongoing:
+        of_writes = math.inf
+    else:
+        of_writes = _downtime_in(writes, events, found.write_usual_ms, found.write_after_ms)
+    return replace(found, downtime_ms=of_all, write_downtime_ms=of_writes)
+
+
+def _downtime_in(table: Table, events: TrialEvents, usual_ms: float | None, after_ms: float | None) -> float:
+    """The latency at the time of the gap makes it ordinary too. Otherwise a protocol that ends a slowdown would have
+    downtime, and one that stays slow would have none."""
+    gap = _longest_gap(table, events)
+    latencies_ms = (after_ms, _passing_latency_ms(table, gap, events))
+    return min(downtime_ms(len(gap) / NS_PER_MS, usual_ms or 0.0, ms) for ms in latencies_ms)
+
+
+def _longest_gap(table: Table, events: TrialEvents) -> range:
+    """Return the longest gap after the fault. During a failover, the response to an old retry does not end one."""
+    import numpy as np
+
+    begin, end = trial_gaps(table, events.window, events.fault_ns)
+    for failover in events.failovers:
+        response_ns = column(table, "answered_ns")[is_old_retry(table, failover.start)]
+        early_ns = response_ns[(response_ns >= failover.start) & (response_ns < failover.stop)]
+        joints = np.flatnonzero((end[:-1] == begin[1:]) & np.isin(end[:-1], early_ns))
+        begin, end = np.delete(begin, joints + 1), np.delete(end, joints)
+
+    lengths = np.where(end > events.fault_ns, end - begin, 0)
+    if not lengths.any():
+        return range(0)
+    return range(begin[lengths.argmax()], end[lengths.argmax()])
+
+
+def _passing_latency_ms(table: Table, gap: range, events: TrialEvents) -> float | None:
+    """Return the mean latency outside ``gap``, between the changes before and after its start, if there are both."""
+    start_ns = max(gap.start, events.fault_ns)
+    since_ns = max((at for at in events.changes_ns if at <= start_ns), default=events.fault_ns)
+    until_ns = min((at for at in events.changes_ns if start_ns < at < events.window.end_ns), default=since_ns)
+
+    due_ns = column(table, "due_ns")
+    response_ns = column(table, "answered_ns")
+    is_between = (since_ns <= due_ns) & (due_ns <= response_ns) & (response_ns < until_ns)
+    waits_ns = (response_ns - due_ns)[is_between & ((response_ns <= gap.start) | (due_ns >= gap.stop))]
+    return float(waits_ns.mean()) / NS_PER_MS if len(waits_ns) else None
 
 
 def refuse_gap_limit(setup: Setup, limit: Limit, instead: str) -> None:

@@ -48,7 +48,7 @@ def is_open_gap(row: Mapping[str, Any], name: str) -> bool:
 
     if name == "silence_ms":
         return number("unanswered") > 0
-    if name in ("unavailable_ms", "downtime_ms"):
+    if name in ("unavailable_ms", "downtime_ms", "other_sites_ms"):
         return number("failed") > 0 or number("downtime_ms") == math.inf
     if name == "write_unavailable_ms":
         return str(row.get("write_ongoing")) == "True"

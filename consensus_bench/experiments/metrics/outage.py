@@ -40,8 +40,9 @@ MIN_STEADY_NS: Final = NS_PER_S
 class Outage(msgspec.Struct, frozen=True):
     """The impact of one fault on the clients of one site, or of all sites.
 
-    - ``unavailable_ms``: the downtime, which is the longest gap between responses that ended after the fault. It is a
-      lower bound if the outage was ``ongoing`` at the end of the run.
+    - ``unavailable_ms``: the longest gap between responses that ended after the fault. It is a lower bound if the
+      outage was ``ongoing`` at the end of the run.
+    - ``downtime_ms``: see failover/downtime.py. It needs the trial's events, so ``outage`` leaves it out.
     - ``usual_ms``: the longest gap before the fault.
     - ``recovered_ms``: the time from the fault to the start of the first one-second window in which throughput reaches
       90 % of the lower of ``before_ops`` and ``after_ops``. The lower is used because closed-loop clients never regain
@@ -88,6 +89,8 @@ class Outage(msgspec.Struct, frozen=True):
     write_ongoing: bool = False
     longest_wait_ms: float | None = None
     delayed_share: float | None = None
+    downtime_ms: float | None = None
+    write_downtime_ms: float | None = None
 
 
 def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0) -> Outage:

@@ -15,6 +15,8 @@ from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN,
 from consensus_bench.inputs.notices import warn_once
 
 _ONE_REGION_MS: Final = 5.0
+_OUTAGES: Final = ("downtime_ms", "other_sites_ms", "unavailable_ms", "write_unavailable_ms", "longest_wait_ms")
+"""A backlogged failover trial passes no limit on these."""
 _SEVERITY: Final = ("not measured", "passed", "inconclusive", "exceeded")
 
 
@@ -52,7 +54,7 @@ class LimitVerdict(msgspec.Struct, frozen=True):
     value: float | Literal["unbounded"] | None = None
     where: str = ""
     reason: str = ""
-    """Why the verdict is inconclusive."""
+    """Why the verdict is inconclusive, or does not follow from the value."""
 
     def __str__(self) -> str:
         value = f"{self.value:.6g}" if isinstance(self.value, float) else self.value or "unknown"
@@ -148,6 +150,8 @@ def _judged(row: Mapping[str, Any], metric: Metric, blank: LimitVerdict) -> tupl
         }
     elif math.isnan(value):
         found = {"verdict": "not measured"}
+    elif blank.measure in _OUTAGES and row.get("end_state") == "backlogged":
+        found |= {"verdict": "exceeded", "reason": "the cluster did not catch up with the load"}
     elif is_open_gap(row, blank.measure):
         found |= {"verdict": "inconclusive", "reason": "a lower bound, because the gap may not have ended"}
     elif _number(row.get(BELOW_BOUND_COLUMN)) > 0:

@@ -1,0 +1,86 @@
+"""How a failover trial ended, and which of its measurements that leaves valid."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from consensus_bench.experiments.metrics.end_state import STEADY_STATES, EndState, end_state, latency_trend
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, due_within, throughput
+from consensus_bench.experiments.metrics.outage import Outage
+from consensus_bench.experiments.runs.measure import window_of
+from consensus_bench.simulation.faults.effects import NO_EFFECT, Injected
+from consensus_bench.simulation.operations import NEVER
+from consensus_bench.simulation.world import Settings
+
+if TYPE_CHECKING:
+    from consensus_bench.experiments.metrics.latency import Table
+
+
+class Ending(msgspec.Struct, frozen=True):
+    """The state of the sites that are not down.
+
+    If it is "backlogged", the rates are theirs in the second half of the time since the last fault.
+    """
+
+    state: EndState = "recovered"
+    served_ops: float | None = None
+    offered_ops: float | None = None
+
+
+def is_down(outage: Outage) -> bool:
+    """Whether an outage of all operations, or of the writes, outlasted the trial."""
+    return outage.ongoing or outage.write_ongoing
+
+
+def ending_of(
+    table: Table, outages: Sequence[Outage], settings: Settings, fault_log: Sequence[Injected], fault_ns: int
+) -> Ending:
+    """Judge a trial. ``outages`` are those of its client sites, in order."""
+    import numpy as np
+
+    sites = [number for number, outage in enumerate(outages) if not is_down(outage)]
+    if not sites:
+        return Ending("down")
+    rows = table[np.isin(column(table, "site"), sites) & (column(table, "given_up_ns") == NEVER)]
+
+    window = window_of(settings)
+    starts_ns = [each.start_ns for each in fault_log if each.outcome != NO_EFFECT and each.start_ns < window.end_ns]
+    after = Window(max([fault_ns, *starts_ns]), window.end_ns)
+    rate = settings.workload.rate
+    state = end_state(rows, Window(window.start_ns, fault_ns), after, longest_rtt_ms(settings), open_loop=rate > 0)
+    if state != "backlogged":
+        return Ending(state)
+
+    second_half = Window((after.start_ns + after.end_ns) // 2, after.end_ns)
+    if len(rows) < len(table):  # the other sites offer only a part of the load
+        rate = int(due_within(rows, second_half).sum()) / second_half.seconds
+    return Ending(state, throughput(rows, second_half), rate)
+
+
+def longest_rtt_ms(settings: Settings) -> float:
+    """The longest fault-free round trip between a replica and any site."""
+    return 2 * max(map(max, settings.geography.one_way_ns)) / NS_PER_MS
+
+
+def with_ending(outage: Outage, ending: Ending) -> Outage:
+    """Remove the measurements that assume a steady state, if the trial reached none."""
+    if ending.state in STEADY_STATES:
+        return outage
+    recovered_ms = None if ending.state == "backlogged" else outage.recovered_ms
+    return msgspec.structs.replace(
+        outage, after_ms=None, read_after_ms=None, write_after_ms=None, recovered_ms=recovered_ms
+    )
+
+
+def is_cut_short(ending: Ending, table: Table, settings: Settings, settle_s: float) -> bool:
+    """Whether an open loop's latency was still high, or changing, in the ``settle_s`` before the trial ended."""
+    if not settings.workload.rate or settle_s < 1:  # a shorter time shows no trend
+        return False
+    end_ns = window_of(settings).end_ns
+    half_ns = round(settle_s * NS_PER_S / 2)
+    earlier = table[due_within(table, Window(end_ns - 2 * half_ns, end_ns - half_ns))]
+    later = table[due_within(table, Window(end_ns - half_ns, end_ns))]
+    return ending.state != "recovered" or latency_trend(earlier, later) != 0

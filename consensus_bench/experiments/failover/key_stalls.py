@@ -1,0 +1,54 @@
+"""Without a leader, a crash stops a key only if it leaves a write to it uncommitted. A median hides those trials."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from typing import Final
+
+from consensus_bench.contract.registry import find_protocol
+from consensus_bench.experiments.failover.downtime import downtime_of
+from consensus_bench.experiments.failover.ending import longest_rtt_ms
+from consensus_bench.experiments.failover.trial import ALL, FaultImpact, Trial, shortest_timeout_ms
+
+_FEWEST_TRIALS: Final = 30
+_FEWEST_STALLS: Final = 5
+_CONTENDED_PERCENT: Final = 10
+
+
+def key_stalls_ms(trial: Trial, cost: FaultImpact) -> dict[str, float]:
+    """Return how long a key stopped at each site that kept its replica, and the longest as that of ``ALL``.
+
+    A key stopped if committed operations awaited a recovery, which takes longer than the two round trips of an ordinary
+    dependency. Returns nothing with a leader, or if the fault stops no replica.
+    """
+    settings = trial.settings
+    if not settings.faults[0].stops or find_protocol(settings.protocol).has_leader:
+        return {}
+    least_ms = max(shortest_timeout_ms(settings) / 2, 2 * longest_rtt_ms(settings))
+
+    found = {}
+    for site in trial.sites:
+        outage = cost.outages[site]
+        if site not in cost.fault_sites:
+            has_stalled = cost.detect_ms is not None and outage.held_ms > least_ms
+            found[site] = (outage.longest_wait_ms or 0.0) if has_stalled else 0.0
+    return found | {ALL: max(found.values())} if found else {}
+
+
+def needs_more_stalls(trials: Sequence[tuple[Trial, FaultImpact]]) -> bool:
+    """Whether one protocol's trials of a fault are too few to say how often, and for how long, a busy key stops."""
+    stalls = 0
+    downtimes_ms = []
+    for trial, cost in trials:
+        by_site = key_stalls_ms(trial, cost)
+        if by_site:
+            stalls += by_site.pop(ALL) > 0
+            downtimes_ms.append(max(downtime_of(cost.outages[site]) for site in by_site))
+
+    settings = trials[0][0].settings
+    always_stops = stalls == len(downtimes_ms) or min(downtimes_ms) >= shortest_timeout_ms(settings)
+    if always_stops or math.inf in downtimes_ms:
+        return False
+    is_busy = settings.workload.conflict >= _CONTENDED_PERCENT or bool(stalls and any(downtimes_ms))
+    return is_busy and (len(downtimes_ms) < _FEWEST_TRIALS or stalls < _FEWEST_STALLS)

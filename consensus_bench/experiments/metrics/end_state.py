@@ -1,0 +1,74 @@
+"""Whether a cluster that responds again after a fault has really recovered (docs/measures.md#end-states)."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, due_within
+from consensus_bench.simulation.operations import NEVER
+
+if TYPE_CHECKING:
+    from consensus_bench.experiments.metrics.latency import Table
+
+EndState: TypeAlias = Literal["recovered", "slower", "backlogged", "unsettled", "down"]
+STEADY_STATES: Final = ("recovered", "slower")
+"""Only these have a latency afterwards."""
+_LEAST_CHANGE: Final = 0.1
+_LEAST_CHANGE_MS: Final = 20
+_STANDARD_ERRORS: Final = 3
+_SHORTEST_TREND_NS: Final = 3 * NS_PER_S
+
+
+def end_state(table: Table, before: Window, after: Window, rtt_ms: float, *, open_loop: bool) -> EndState:
+    """Judge the operations of the sites that are not down. ``after`` begins with the last fault.
+
+    The next leader or quorum may be far away, so a recovered cluster may take twice as long as ``before`` plus three
+    times ``rtt_ms``, the longest round trip. Above that, the trend since the middle of ``after`` decides.
+    """
+    last = _last_second(table, after.end_ns)
+    earlier = table[due_within(table, before) & (column(table, "answered_ns") < before.end_ns)]
+    if _mean_ms(last) <= 2 * _mean_ms(earlier[column(earlier, "answered_ns") != NEVER]) + 3 * rtt_ms:
+        return "recovered"
+    if after.end_ns - after.start_ns < _SHORTEST_TREND_NS:
+        return "unsettled"
+
+    trend = latency_trend(_last_second(table, (after.start_ns + after.end_ns) // 2), last)
+    if trend > 0 and open_loop:
+        return "backlogged"
+    return "unsettled" if trend < 0 or math.isinf(_mean_ms(last)) else "slower"
+
+
+def latency_trend(earlier: Table, later: Table) -> int:
+    """Return 1 if the ``later`` operations take significantly longer on average, -1 if shorter, and otherwise 0."""
+    if not len(earlier) or not len(later):
+        return 0
+    if math.isinf(_mean_ms(later)):
+        return 1
+    if math.isinf(_mean_ms(earlier)):
+        return -1
+
+    change_ms = _mean_ms(later) - _mean_ms(earlier)
+    error_ms = math.sqrt(sum(_waits_ns(rows).var() / len(rows) for rows in (earlier, later))) / NS_PER_MS
+    if abs(change_ms) <= max(_LEAST_CHANGE * _mean_ms(earlier), _LEAST_CHANGE_MS, _STANDARD_ERRORS * error_ms):
+        return 0
+    return 1 if change_ms > 0 else -1
+
+
+def _last_second(table: Table, end_ns: int) -> Table:
+    """Return the operations that were issued in the second up to the last one before ``end_ns``."""
+    due_ns = column(table, "due_ns")
+    last_ns = int(due_ns[due_ns < end_ns].max(initial=0))
+    rows: Table = table[due_within(table, Window(last_ns - NS_PER_S, end_ns))]
+    return rows
+
+
+def _mean_ms(table: Table) -> float:
+    """The mean latency, which is infinite if an operation got no response, and 0 without operations."""
+    if (column(table, "answered_ns") == NEVER).any():
+        return math.inf
+    return float(_waits_ns(table).mean()) / NS_PER_MS if len(table) else 0.0
+
+
+def _waits_ns(table: Table) -> Table:
+    return column(table, "answered_ns") - column(table, "due_ns")
