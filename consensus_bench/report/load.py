@@ -29,7 +29,7 @@ NEEDED: Final = ("name", "command", "protocols", "sites", "client_sites", "topol
 """The manifest keys that a report requires."""
 TEXTS: Final = (
     "seed", "protocol", "site", "busiest_site", "new_leader", "target", "bottleneck_site", "worst_site", "keys",
-    "leader",
+    "leader", "successor", "unserved_sites",
 )  # fmt: skip
 """Columns that stay text even if a site is called "NA" or "01"."""
 

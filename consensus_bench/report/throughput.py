@@ -8,6 +8,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from consensus_bench.report.common.maxima import printed_maxima
+from consensus_bench.report.answers.bottlenecks import fault_notes, full_causes
+from consensus_bench.report.compare.capacity import preset_notes
+from consensus_bench.report.common.presets import system_presets
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.metrics.latency import rounded
@@ -91,8 +95,9 @@ def _brief(run: Throughput) -> Brief:
     setup = "\n".join(setup_lines(run))
     if slo := run.recorded.scenario.slo:
         setup = f"{setup} Target: {', '.join(f'{name} ≤ {ms:g}' for name, ms in slo.items())}."
-    conclusions = [*_ranking(run), _bottlenecks(run), f"Safety: {tally(run)}."]
-    return Brief(setup, table, conclusions, [*alerts(run), *stale_note(run), *falling_behind(run)])
+    conclusions = [*_ranking(run), *causes(run), f"Safety: {tally(run)}."]
+    limits = [*fault_notes(printed_maxima(run), Places(run.recorded).named), *preset_notes(run), *falling_behind(run)]
+    return Brief(setup, table, conclusions, [*alerts(run), *stale_note(run), *limits])
 
 
 def _row(topic: Topic, label: str, unit: str, values: Series, cells: list[str], best: str | None = None) -> ScoreRow:
@@ -164,10 +169,10 @@ def _ranking(run: Throughput) -> list[str]:
     return [with_tolerance(answer.text, fewer)] if decision.tiers else []
 
 
-def _bottlenecks(run: Throughput) -> str:
-    named = Places(run.recorded).named
-    limits = _found(run)["bottleneck"]
-    return f"Bottleneck: {under_each({protocol: named(bottleneck(limits[protocol])) for protocol in run.protocols})}."
+def causes(run: Throughput) -> list[str]:
+    """Name each protocol's bottleneck, its replica, and what an operation costs there."""
+    operation = "operation" if run.recorded.workload.reads else "write"
+    return full_causes(printed_maxima(run), operation, Places(run.recorded).named)
 
 
 def _opening(run: Throughput) -> Section:
@@ -243,7 +248,8 @@ def next_command(folder: Path) -> str:
     """Suggest the same search with batching or with thrifty quorums, unless the user has set that option."""
     recorded = Throughput(folder).recorded
     given = {name for options in recorded.settings.get("options", {}).values() for name in options}
+    tunable = [options for label, options in recorded.options.items() if label not in system_presets(recorded)]
     for name, off, on in (("batch_size", 1, "100"), ("thrifty", False, "true")):
-        if name not in given and any(each.get(name) == off for each in recorded.options.values()):
+        if name not in given and any(each.get(name) == off for each in tunable):
             return shlex.join(["throughput", str(folder / "scenario.toml"), "--set", f"{name}={on}"])
     return shlex.join(["report", str(folder), "--details"])

@@ -117,8 +117,9 @@ def slowed(settings: Settings, factor: float) -> Settings:
     options = make_options(find_protocol(settings.protocol), settings.options, len(settings.geography.replicas))
     # The heartbeats of many groups are a real share of the load, which must stay the same.
     changes = longer_timers(options, factor if has_several_groups(settings) else max(1.0, factor / 10))
-    if window := getattr(options, "window", 0):
-        changes["window"] = max(1, round(window / factor))
+    for name in ("window", "max_inflight"):
+        if limit := getattr(options, name, 0):
+            changes[name] = max(1, round(limit / factor))
     if delay_ms := getattr(options, "batch_ms", 0):
         changes["batch_ms"] = delay_ms * factor
     workload = settings.workload

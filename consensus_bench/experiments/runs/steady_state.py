@@ -8,7 +8,8 @@ import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.experiments.config.run_list import LeadIn
-from consensus_bench.experiments.metrics.latency import Window, column, due_within
+from consensus_bench.experiments.metrics.intervals import quantile
+from consensus_bench.experiments.metrics.latency import Window, column, due_within, latencies_ns
 from consensus_bench.simulation.clock import ProcessGenerator
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.world import SECOND_NS, Usage, World
@@ -25,6 +26,8 @@ class Service(msgspec.Struct, frozen=True):
 
     served: tuple[int, ...] = ()
     unserved: tuple[int, ...] = ()
+    p95_ms: float = 0.0
+    """The response time of the operations that got a response."""
 
 
 def lead_into_load(world: World, lead_in: LeadIn) -> ProcessGenerator:
@@ -47,7 +50,12 @@ def service(table: Table, window: Window) -> Service:
     is_unanswered = column(rows, "answered_ns") == NEVER
     sites = sorted(set(site.tolist()))
     unserved = tuple(each for each in sites if is_unanswered[site == each].mean() > _MAX_UNANSWERED)
-    return Service(tuple(each for each in sites if each not in unserved), unserved)
+    served = tuple(each for each in sites if each not in unserved)
+    if not served:
+        return Service(served, unserved)
+
+    times_ns = latencies_ns(rows[~is_unanswered], "execute")
+    return Service(served, unserved, quantile(sorted(times_ns.tolist()), 0.95) / 1e6)
 
 
 def usage_without_stragglers(world: World) -> list[Usage]:

@@ -16,15 +16,19 @@ from msgspec.structs import replace
 from consensus_bench.experiments.config.run_list import Run, two_digits
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.probes import Probe
+from consensus_bench.experiments.throughput.causes import explained, last_leader
 from consensus_bench.experiments.throughput.hot_key import STEP, KeyCheck, lowest_collapse
+from consensus_bench.experiments.throughput.lasting_faults import SteadyState
 from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS, SLOWED_RATE, Search, as_variant
 from consensus_bench.experiments.throughput.search import (
+    NO_LOAD,
     ONE_KEY,
     RESOLUTION,
     WINDOW,
     Capacity,
     bottleneck,
     find_capacity,
+    highest_passing,
     predicted,
     within_slo,
 )
@@ -50,12 +54,18 @@ _NEAR_MAXIMUM: Final = 0.9
 """The last probes of a full-scale search replace the levels above this one."""
 _IN_PROTOCOL: Final = (WINDOW, ONE_KEY)
 """The bottlenecks that do not depend on the speed of the machines."""
+_LAG_OPERATIONS: Final = 6000
+"""A slowly growing lag takes this many operations to stand out from the commands in flight."""
 _BEYOND_LIMIT: Final = 2.0
 """A variant that sustains this multiple of another's hidden limit is taken not to share it."""
 
 
 class _NoResult(Exception):
     """A run violated a property, or is not finished."""
+
+
+def _falling_behind(probe: Probe) -> set[int]:
+    return {replica for replica, lag in enumerate(probe.numbers.lags) if lag.grows}
 
 
 class Findings:
@@ -78,13 +88,40 @@ class Findings:
         """The capacity, if the load sweep found a limit in the protocol that the estimate had missed."""
         self.livelock_ops: float | None = None
         """The capacity, if the load sweep found that many keys livelock together."""
+        self.survey: Probe | None = None
+        """Under a lasting fault, the run at a light load."""
+        self.keep_up_ops: float | None = None
+        """The highest load at which all replicas keep up, if some do not at the maximum."""
         self._result_of = result_of
         self._key_probes = 0
         self._has_checked_key = False
         with suppress(_NoResult):
             found = self._measure() if search.variant == "configured" else self._checked_estimate()
-            self.capacity = within_slo(self._probe, found, search.slo) if search.slo else found
+            found = explained(search, found)
+            capacity = within_slo(self._probe, found, search.slo) if search.slo else found
+            if search.checks_lag and capacity.probe and self.lagging(capacity.probe):
+                self.keep_up_ops = highest_passing(self._keeps_up, capacity.probe.offered_ops)
+            self.capacity = capacity
             self.saturation = found
+
+    @property
+    def successor(self) -> int | None:
+        """The leader at the maximum, if a lasting fault has replaced the first one."""
+        if not (self.survey and self.capacity and self.capacity.probe):
+            return None
+        leader = last_leader(self.search, self.capacity.probe)
+        return None if leader == self.runs[0].settings.first_leader else leader
+
+    def lagging(self, probe: Probe) -> set[int]:
+        """Return the replicas that the load of ``probe`` leaves behind, without those that a fault has stopped."""
+        return _falling_behind(probe) - (_falling_behind(self.survey) if self.survey else set())
+
+    def _keeps_up(self, rate: float) -> bool:
+        search = self.search
+        settings = search.settings(rate, operations=_LAG_OPERATIONS)
+        key = f"lag-{search.probe_key(len(self.runs))}"
+        probe = self._execute(Run(key, "capacity", search.entry.label, search.seed, rate, settings, 0), 1.0)
+        return not self.lagging(probe)
 
     @property
     def is_limited_by_key(self) -> bool:
@@ -103,7 +140,7 @@ class Findings:
         if self.capacity and self.capacity.ops > rate:
             with self._revising():
                 if self._probe(rate).saturated:
-                    self.capacity = self._at_full_scale(limit_ops, ESTIMATE_RESOLUTION)
+                    self.capacity = explained(self.search, self._at_full_scale(limit_ops, ESTIMATE_RESOLUTION))
 
     def check_livelock(self, limit_ops: float) -> None:
         """Lower the estimate to what all keys together allow, starting from another variant's ``livelock_ops``."""
@@ -121,6 +158,11 @@ class Findings:
         self.saturation = self.capacity
 
     def _measure(self) -> Capacity:
+        if self.search.has_lasting_fault:
+            self.survey = self._execute(SteadyState(self.search).survey_run(), 1.0)
+            if not self.survey.numbers.service.served:
+                return Capacity(0.0, NO_LOAD)
+
         guess = self._estimate().ops or PILOT_RATE
         at_full_scale: list[tuple[Probe, int]] = []
 
@@ -128,7 +170,7 @@ class Findings:
             at_full_scale.append((self._probe(rate), len(self.runs) - 1))
             return at_full_scale[-1][0]
 
-        found = find_capacity(probe_at, guess, MAX_RATE)
+        found = find_capacity(probe_at, guess, self._ceiling)
         last = {probe.saturated: index for probe, index in at_full_scale}  # the two that enclose the maximum
         if not self.search.reuses_probes or len(last) < 2:
             self._sweep(found)
@@ -231,14 +273,21 @@ class Findings:
 
             commit_ms = pilot.numbers.commit.mean_ms
             latency_s = min(commit_ms / 1000, 1.0) if commit_ms else 1.0
-            window_ops = search.option("window", math.inf) / latency_s  # Little's law
+            window_ops = search.in_flight_limit / latency_s  # Little's law
             sustains_load = full.served_ops > MIN_SERVED_SHARE * full.offered_ops
             if guess < window_ops and sustains_load and not full.sheds_replicas:
                 return self._extrapolated(guess, full)
             guess = min(guess, window_ops)
 
-        capacity = find_capacity(self._slowed_probe, guess, MAX_RATE, ESTIMATE_RESOLUTION)
+        capacity = find_capacity(self._slowed_probe, guess, self._ceiling, ESTIMATE_RESOLUTION)
         return self._after_catch_up(capacity)
+
+    @property
+    def _ceiling(self) -> float:
+        """The highest load worth probing. Under a small window, idle resources suggest far too high a one."""
+        pilot = self.probes[0]
+        is_swamped = pilot.slowdown == 1 and pilot.saturated and 0 < pilot.served_ops < pilot.offered_ops / 2
+        return pilot.offered_ops if is_swamped else MAX_RATE
 
     def _after_catch_up(self, found: Capacity) -> Capacity:
         """Lower ``found`` to what is served at full scale, where catch-up traffic takes more of a full NIC."""
@@ -294,20 +343,22 @@ class Findings:
     def _sweep(self, found: Capacity, up_to: float = math.inf) -> list[Probe]:
         search = self.search
         levels = sorted({two_digits(share * found.ops) for share in search.loads if share <= up_to} - {0})
-        return [self._confirmed(sweep_run(search, level, self.probes[0])) for level in levels]
+        return [self._confirmed(sweep_run(search, level, self.probes[0])) for level in (*levels, *search.rates)]
 
     def _confirmed(self, run: Run, slowdown: float = 1.0) -> Probe:
-        """Execute ``run``. If it has no faults and is inconclusive, repeat it for longer."""
+        """Execute ``run``. If it is inconclusive, repeat it for longer, unless that would dilute its faults."""
         probe = self._execute(run, slowdown)
         settings = run.settings
-        if not probe.inconclusive or settings.faults:
+        if not probe.inconclusive or (settings.faults and not self.search.has_lasting_fault):
             return probe
-        self.runs[-1] = replace(run, purpose="capacity")  # keep its checks, but omit it from load.csv
+        self.runs[-1] = replace(self.runs[-1], purpose="capacity")  # keep its checks, but omit it from load.csv
         duration_s = 2 * settings.warmup_s + 3 * (settings.duration_s - settings.warmup_s)
         longer = replace(settings, warmup_s=2 * settings.warmup_s, duration_s=duration_s)
         return self._execute(replace(run, key=f"long-{run.key}", settings=longer), slowdown)
 
     def _execute(self, run: Run, slowdown: float) -> Probe:
+        if self.search.has_lasting_fault:
+            run = SteadyState(self.search, self.survey).settled(run)
         self.runs.append(run)
         result = self._result_of(run)
         if result is not None:

@@ -20,9 +20,11 @@ from consensus_bench.experiments.config.run_list import (
     run_settings,
     with_leader,
 )
+from consensus_bench.experiments.config.system_presets import imitates_system, options_under_load
 from consensus_bench.experiments.metrics.by_kind import operations_needed
 from consensus_bench.experiments.metrics.latency import NS_PER_S
 from consensus_bench.experiments.runs.probes import longer_timers, slowed
+from consensus_bench.simulation.faults.kinds import Fault, Swizzle
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import Settings
 
@@ -36,6 +38,8 @@ BATCH_FILL_S: Final = 0.2
 """``Search.with_full_batches`` aims for a load at which each client site fills a batch in this time."""
 BATCH_WAIT_MS: Final = 260.0
 """The batch timeout of ``Search.with_full_batches``. It exceeds ``BATCH_FILL_S``, so that batches fill first."""
+_LEADER_BATCHES: Final = 2
+"""The leader must fill this many batches in that time, or followers do not take it to be busy."""
 MAX_BATCHED_SLOWDOWN: Final = 10.0
 """The largest slowdown with batching. Beyond it, a batch takes so long that a probe never reaches a steady state."""
 SLOWED_RATE: Final = 1500.0
@@ -69,6 +73,10 @@ class Search(msgspec.Struct, frozen=True):
     """Whether the options and the route are the scenario's."""
     before_sweep: bool = False
     """Whether to stop after the estimate. The whole search then reuses its probes."""
+    rates: tuple[float, ...] = ()
+    """Further levels of the load sweep, in ops/s."""
+    checks_lag: bool = False
+    """Whether to find the load at which all replicas keep up, if some do not at the maximum."""
 
     @property
     def key(self) -> str:
@@ -94,9 +102,53 @@ class Search(msgspec.Struct, frozen=True):
         """
         return self.batch_size > 1 and self.has_leader and self.variant in ("forwarded", "tuned")
 
+    @property
+    def is_ranked(self) -> bool:
+        """Whether the system has this variant. The other variants of a preset only fill columns of the scorecard."""
+        return self.as_configured or self.setup.scenario.method == 1 or not imitates_system(self.entry.protocol.name)
+
+    def is_lasting(self, fault: Fault) -> bool:
+        """Whether ``fault`` lasts, or keeps repeating, until the scenario's duration is over."""
+        if fault.every:
+            return not fault.times
+        end_s = sum(fault.time_ns(name) for name in ("at", "after", "duration")) / NS_PER_S
+        return not isinstance(fault, Swizzle) and (not fault.duration or end_s >= self.setup.scenario.duration)
+
+    @property
+    def has_lasting_fault(self) -> bool:
+        """Whether the search measures the steady state under a fault. Estimates are those of a healthy cluster."""
+        return self.variant == "configured" and any(map(self.is_lasting, self.setup.scenario.faults))
+
+    @property
+    def logged_share(self) -> float:
+        """The share of the operations that go through the log."""
+        return 1.0 if self._reads == "log" else 1 - self.setup.workload.reads
+
+    @property
+    def _reads(self) -> str:
+        return getattr(self.entry.all_options(len(self.setup.sites)), "reads", "log")
+
     def fill_ms(self, ops: float) -> float:
-        """Return the time in which a client site fills a batch at the total rate ``ops``."""
-        return 1000 * self.batch_size * len(self.setup.client_sites) / ops
+        """Return the time in which batches fill at the total rate ``ops``."""
+        return 1000 * self._operations_per_batch / ops
+
+    @property
+    def _operations_per_batch(self) -> float:
+        """The operations, at all sites together, in which each site fills a batch.
+
+        Followers forward reads in batches too, but only while the leader's batches, which hold no reads, are full.
+        """
+        at_sites = self.batch_size * len(self.setup.client_sites)
+        forwards_reads = self._reads in ("lease", "index") and not self.option("follower_reads", False)
+        if not (self.needs_batch_timeout and forwards_reads and self.logged_share):
+            return at_sites
+        return max(at_sites, _LEADER_BATCHES * self.batch_size / self.logged_share)
+
+    @property
+    def in_flight_limit(self) -> float:
+        """The most commands that the options allow in flight."""
+        in_messages = self.option("max_inflight", math.inf) * self.option("max_append_entries", math.inf)
+        return min(self.option("window", math.inf), math.inf if self.option("thrifty", False) else in_messages)
 
     @property
     def batch_size(self) -> int:
@@ -107,7 +159,8 @@ class Search(msgspec.Struct, frozen=True):
     def reuses_probes(self) -> bool:
         """Whether the last probes can serve as the highest levels of the load sweep."""
         s = self.setup.scenario
-        alike = not s.faults and (s.duration, s.warmup) == (s.load_duration, s.sweep_warmup)
+        has_same_faults = self.has_lasting_fault or not s.faults
+        alike = has_same_faults and (s.duration, s.warmup) == (s.load_duration, s.sweep_warmup)
         return self.variant == "configured" and bool(self.loads) and alike and s.method > 1
 
     def option(self, name: str, default: float) -> float:
@@ -130,6 +183,7 @@ class Search(msgspec.Struct, frozen=True):
     def slowdown(self, wanted: float) -> float:
         """Cap the slowdown ``wanted`` so that it does not distort the capacity."""
         limit = self.option("window", math.inf) / max(MIN_WINDOW, 4 * self.batch_size)
+        limit = min(limit, self.option("max_inflight", math.inf) / MIN_WINDOW)
         return max(1.0, min(wanted, limit, MAX_BATCHED_SLOWDOWN if self.batch_size > 1 else math.inf))
 
     def with_full_batches(self, max_rate: float) -> Settings:
@@ -137,11 +191,11 @@ class Search(msgspec.Struct, frozen=True):
 
         The resource usage per operation is then the same as at saturation, but the run is much cheaper to simulate.
         """
-        rate = min(max_rate, max(SLOWED_RATE, len(self.setup.client_sites) * self.batch_size / BATCH_FILL_S))
+        rate = min(max_rate, max(SLOWED_RATE, self._operations_per_batch / BATCH_FILL_S))
         settings = self.settings(rate)
         timers = longer_timers(self.entry.all_options(len(self.setup.sites)), 10)
         options = settings.options | timers | {"batch_ms": BATCH_WAIT_MS}
-        if settings.faults:
+        if settings.faults and not self.has_lasting_fault:
             return replace(settings, options=options)
         warmup_s = settings.warmup_s + 2 * BATCH_FILL_S
         return replace(settings, options=options, warmup_s=warmup_s, duration_s=warmup_s + 5 * BATCH_FILL_S)
@@ -168,11 +222,10 @@ class Search(msgspec.Struct, frozen=True):
             warmup_s = 0.5
 
         workload = replace(scenario.workload, rate=rate)
-        base = with_leader(
-            setup, self.entry, run_settings(setup, self.entry, self.seed, workload, duration_s, warmup_s)
-        )
-        if configured and scenario.faults:
-            return slowed(replace(base, faults=scenario.faults), slowdown)
+        base = run_settings(setup, self.entry, self.seed, workload, duration_s, warmup_s)
+        base = replace(with_leader(setup, self.entry, base), faults=scenario.faults if configured else ())
+        if base.faults and not self.has_lasting_fault:  # a longer run would dilute the faults
+            return slowed(base, slowdown)
 
         is_full_scale = slowdown == 1
         for_operations_s = min(operations * slowdown / rate, MAX_SECONDS)
@@ -198,6 +251,12 @@ class Search(msgspec.Struct, frozen=True):
         fsyncs_s = 4 * self.setup.profile.fsync_ms / 1000
         batching_s: float = self.option("batch_ms", 0) * slowdown / 1000
         return largest_rtt_s + fsyncs_s + batching_s
+
+
+def under_load(setup: Setup) -> Setup:
+    """Give each preset the options with which it predicts its system's throughput, unless the user has set them."""
+    entries = [replace(entry, options=options_under_load(entry.protocol.name) | entry.options) for entry in setup.entries]
+    return replace(setup, entries=tuple(entries))
 
 
 def as_variant(given: Search, variant: Variant, **changes: Any) -> list[Search]:

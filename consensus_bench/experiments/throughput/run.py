@@ -5,10 +5,12 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import REPORT, images
 from consensus_bench.experiments.config.resolve import Setup, prepare
-from consensus_bench.experiments.config.run_list import Run, leader_capacity, plan
+from consensus_bench.experiments.config.run_list import Run, leader_capacity, load_levels, plan
 from consensus_bench.experiments.metrics.by_kind import check_kind
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import Job, Notify, run_scenario, run_tasks
@@ -17,6 +19,7 @@ from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.run_folder import Done
 from consensus_bench.experiments.runs.runner import Progress, load_results, silent
 from consensus_bench.experiments.runs.tables import write_checks, write_csv, write_load
+from consensus_bench.experiments.throughput.plan import under_load
 from consensus_bench.experiments.throughput.settings import KIND, Throughput, throughput_command
 from consensus_bench.experiments.throughput.tables import (
     CAPACITY_FILES,
@@ -47,7 +50,7 @@ def searches(setup: Setup) -> list[Search]:
     return [
         Search(setup, entry, seed, "configured", THROUGHPUT_LOADS if seed in swept else (), scenario.slo)
         for seed in scenario.seeds
-        for entry in setup.entries
+        for entry in under_load(setup).entries
     ]
 
 
@@ -59,8 +62,14 @@ def plan_throughput(scenario: Throughput, where: str, _notify: Notify) -> Job:
 
 def run_throughput(setup: Setup, progress: Progress = silent) -> RunOutcome:
     """Run or resume the searches and write the folder. Raises ``Interrupted`` after Ctrl-C."""
-    planned = searches(setup)
+    setup = under_load(setup)
+    planned = [replace(search, checks_lag=True) for search in searches(setup)]
     runs = [run for run in plan(setup) if run.purpose == "load"]
+    if planned[0].has_lasting_fault:  # only a search knows how to reach the steady state
+        swept = {run.seed for run in runs}
+        planned = [replace(each, rates=tuple(load_levels(setup))) if each.seed in swept else each for each in planned]
+        runs = []
+
     write = partial(_write, setup, runs, planned)
     do = partial(run_tasks, [tasks(runs, planned)], do_task, setup.scenario.jobs, progress, write)
     return run_scenario(setup, Result, do, FILES)
@@ -73,7 +82,7 @@ def _write(setup: Setup, sweep: list[Run], planned: list[Search], parts: Checkpo
     results = load_results(runs, parts)
     if not any(map(parts.holds, planned)):
         return Done(len(results), len(runs), None)
-    searched = {e.label: [each for each in findings if each.search.entry == e] for e in setup.entries}
+    searched = {e.label: [each for each in findings if each.search.entry.label == e.label] for e in setup.entries}
     rows = [(label, *found, all_up_to_date(seeds)) for label, seeds in searched.items() if (found := maximum(seeds))]
     write_csv(folder / "throughput.csv", THROUGHPUT, rows)
     write_capacity(folder, findings)

@@ -27,9 +27,9 @@ SLO_RESOLUTION: Final = 0.04
 MAX_PROBES: Final = 16
 MIN_RATE: Final = 1.0
 BUSY: Final = 0.9
-"""If the backlog grows while all utilizations are below this, the bottleneck is taken to be the protocol's limit on
-commands in flight."""
+"""If the backlog grows while all utilizations are below this, the limit lies in the protocol (see causes.py)."""
 WINDOW: Final = "window"
+UNEXPLAINED: Final = "unexplained"
 ONE_KEY: Final = "hot key"
 LATENCY_TARGET: Final = "latency target"
 NOT_SATURATED: Final = "not saturated"
@@ -127,6 +127,19 @@ def _next_rate(low: float, high: float, guess: float, step: float, misses: int) 
     if misses > 3 or guess > high:
         return math.sqrt(low * high)
     return min(rate, high / step)
+
+
+def highest_passing(passes: Callable[[float], bool], failing: float) -> float:
+    """Bisect for the highest load below ``failing`` that ``passes``. Return 0 if not even 1 % of it does."""
+    low = 0.0
+    high = failing
+    while high > max(low * (1 + RESOLUTION), failing / 100):
+        rate = math.sqrt(low * high) if low else high / 2
+        if passes(rate):
+            low = rate
+        else:
+            high = rate
+    return low
 
 
 def meets(probe: Probe, slo: Mapping[str, float]) -> bool:

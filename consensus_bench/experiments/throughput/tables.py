@@ -8,9 +8,12 @@ from pathlib import Path
 from statistics import fmean, mode
 from typing import Final, NamedTuple
 
+from msgspec.structs import astuple
+
 from consensus_bench.experiments.metrics.definition import RATE, Metric
 from consensus_bench.experiments.runs.limits import Measurements
 from consensus_bench.experiments.runs.tables import Row, read_csv, write_csv
+from consensus_bench.experiments.throughput.causes import Cost, cost
 from consensus_bench.experiments.throughput.hot_key import STEP
 from consensus_bench.experiments.throughput.search import NOT_SATURATED
 from consensus_bench.experiments.throughput.tasks import Findings
@@ -29,10 +32,12 @@ class Maximum(NamedTuple):
     saturation_ops: float
 
 
+CAUSE: Final = (*Cost.__struct_fields__, "successor", "unserved_sites", "unserved_cause", "keep_up_ops")
+SITE_SEPARATOR: Final = "|"
 THROUGHPUT: Final = ("protocol", *Maximum._fields, "all_up_to_date")
 CAPACITY: Final = (
     "protocol", "seed", "variant", *Maximum._fields, "slowdown", "probes", "all_up_to_date", "as_configured", "route",
-    "batch_size", "batch_ms", "window", "thrifty", "low_ops", "high_ops",
+    "batch_size", "batch_ms", "window", "thrifty", "low_ops", "high_ops", *CAUSE,
 )  # fmt: skip
 PROBES: Final = ("protocol", "seed", "variant", "slowdown", "offered_ops", "throughput_ops", "utilisation", "saturated")
 LAG: Final = ("protocol", "seed", "variant", "site", "offered_ops", "falls_behind", "cpu", "groups_led")
@@ -80,14 +85,15 @@ def all_up_to_date(seeds: Sequence[Findings]) -> int | None:
 
 def write_capacity(folder: Path, findings: Sequence[Findings]) -> None:
     """Write ``capacity.csv`` with a row per finished search, ``probes.csv`` with one per probe, and ``lag.csv``."""
-    write_csv(folder / "capacity.csv", CAPACITY, _searches(findings))
+    ranked = [each for each in findings if each.search.is_ranked]
+    write_csv(folder / "capacity.csv", CAPACITY, _searches(ranked))
     rows = (
         (*_name(each), probe.slowdown, probe.offered_ops, probe.served_ops, probe.utilization, int(probe.saturated))
         for each in findings
         for probe in each.probes
     )
     write_csv(folder / "probes.csv", PROBES, rows)
-    write_csv(folder / "lag.csv", LAG, _lags(findings))
+    write_csv(folder / "lag.csv", LAG, _lags(ranked))
 
 
 def _lags(findings: Iterable[Findings]) -> Iterator[Row]:
@@ -101,8 +107,31 @@ def _lags(findings: Iterable[Findings]) -> Iterator[Row]:
 def _searches(findings: Iterable[Findings]) -> Iterator[Row]:
     for each in findings:
         if found := maximum([each]):
-            probes = (each.probes[-1].slowdown, len(each.probes))
-            yield (*_name(each), *found, *probes, all_up_to_date([each]), *_configuration(each), *_range(each))
+            probes = (each.probes[-1].slowdown if each.probes else 1.0, len(each.probes))
+            yield (
+                *_name(each),
+                *found,
+                *probes,
+                all_up_to_date([each]),
+                *_configuration(each),
+                *_range(each),
+                *cause(each),
+            )
+
+
+def cause(findings: Findings) -> Row:
+    """Return the columns ``CAUSE`` of a finished search."""
+    assert findings.capacity is not None
+    setup = findings.search.setup
+    successor = None if findings.successor is None else setup.sites[findings.successor]
+    keep_up_ops = None if findings.keep_up_ops is None else round(findings.keep_up_ops, 1)
+
+    unserved = reason = None
+    survey = findings.survey
+    if survey and survey.numbers.service.unserved:
+        unserved = SITE_SEPARATOR.join(setup.client_sites[site] for site in survey.numbers.service.unserved)
+        reason = survey.numbers.diagnosis.cause
+    return (*astuple(cost(findings.search, findings.capacity)), successor, unserved, reason, keep_up_ops)
 
 
 def _configuration(findings: Findings) -> Row:

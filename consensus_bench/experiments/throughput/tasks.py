@@ -14,7 +14,7 @@ from consensus_bench.experiments.runs.measure import Result, run_and_save
 from consensus_bench.experiments.throughput.findings import PILOT_RATE as PILOT_RATE
 from consensus_bench.experiments.throughput.findings import Findings as Findings
 from consensus_bench.experiments.throughput.plan import Search as Search
-from consensus_bench.experiments.throughput.plan import Variant, as_variant
+from consensus_bench.experiments.throughput.plan import Variant, as_variant, under_load
 from consensus_bench.topology.closed_forms import Route
 
 BATCH_SIZE: Final = 100
@@ -41,12 +41,12 @@ def scorecard_searches(setup: Setup) -> list[Search]:
 
     searches = []
     for seed in scenario.seeds[: scenario.sweep_seeds]:
-        for entry in setup.entries:
+        for entry in under_load(setup).entries:
             by_batching = _by_batching(Search(setup, entry, seed, "unbatched", loads))
             searches += by_batching
             for search in by_batching:
                 searches += _with_thrifty(search)
-    return searches
+    return [search for search in searches if search.is_ranked or search.variant in ("unbatched", "batched")]
 
 
 def _by_batching(given: Search) -> list[Search]:

@@ -50,7 +50,8 @@ class Variants(msgspec.Struct, frozen=True):
         }
         variants = [found[search.variant] for search in self.searches]
 
-        best = max(variants, key=lambda each: each.capacity.ops if each.capacity else 0.0)
+        ranked = [each for each in variants if each.search.is_ranked]
+        best = max(ranked or variants, key=lambda each: each.capacity.ops if each.capacity else 0.0)
         best.check_hot_key()
         if any(each.is_limited_by_key or each.capacity is None for each in variants):
             for each in variants:

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.registry import display_name, find_protocol, split_entry, with_labels
+from consensus_bench.experiments.config.system_presets import options_under_load
 from consensus_bench.experiments.upgrades.folders import manifest_beside
 from consensus_bench.experiments.upgrades.machines import recorded_profile, with_former_machines
 from consensus_bench.experiments.upgrades.releases import (
@@ -149,7 +150,7 @@ def versioned(data: Mapping[str, Any], protocols: Iterable[str]) -> dict[str, An
     derived = _SET_BY_ELECTIONS if data.get("kind") == "elections" else ()
     defaults = {}
     for label, protocol in _labelled(protocols):
-        values = default_values(protocol) | _recorded(label, protocol, data.get("defaults", {}))
+        values = _fixed_defaults(protocol) | _recorded(label, protocol, data.get("defaults", {}))
         unset = _unset(values, label, data.get("options", {}))
         defaults[label] = {name: value for name, value in unset.items() if name not in derived}
     return {"version": VERSION, **data, "defaults": defaults}
@@ -159,11 +160,17 @@ def recorded_options(protocols: Iterable[str], options: OptionTables, defaults: 
     """Add to ``options`` the recorded ``defaults`` that differ from the current ones and are not overridden."""
     found = dict(options)
     for label, protocol in _labelled(protocols):
-        current = default_values(protocol)
+        current = _fixed_defaults(protocol)
         recorded = _unset(_recorded(label, protocol, defaults), label, options)
         if changed := {name: value for name, value in recorded.items() if value != current.get(name)}:
             found[label] = {**changed, **options.get(label, {})}
     return found
+
+
+def _fixed_defaults(protocol: type[Replica]) -> dict[str, Any]:
+    """Return the defaults that hold in every run. Files up to version 7 record the others too, which fixes them."""
+    varying = options_under_load(protocol.name)
+    return {name: value for name, value in default_values(protocol).items() if name not in varying}
 
 
 def _labelled(protocols: Iterable[str]) -> Iterator[tuple[str, type[Replica]]]:

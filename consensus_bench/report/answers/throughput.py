@@ -17,10 +17,13 @@ def searched_rate(ops: float) -> str:
     return MISSING if math.isnan(ops) else f"{float(f'{ops:.3g}'):,.9g}/s"
 
 
-def maximum_verdict(decision: Decision, rate: Callable[[float], str] = searched_rate) -> str:
-    """Say who sustains the highest load, or why nobody wins. ``rate`` formats a throughput."""
+def maximum_verdict(decision: Decision, rate: Callable[[float], str] = searched_rate, *, has_reads: bool = False) -> str:
+    """Say who sustains the highest load, or why nobody wins. ``rate`` formats a throughput.
+
+    The options that were searched never include the read mode, which matters if the workload ``has_reads``.
+    """
     ops = decision.values["maximum"]
-    options = " with the best options" if ANY_OPTIONS in decision.leaders else ""
+    options = f" {_at_best(has_reads)}" if ANY_OPTIONS in decision.leaders else ""
     if decision.kind == "not ranked":
         is_open = math.inf in decision.values["high"].values()
         return without_ranking(decision, "highest load served" if is_open else "maximum throughput", ops, rate)
@@ -32,13 +35,18 @@ def maximum_verdict(decision: Decision, rate: Callable[[float], str] = searched_
         rates = sorted(ops[name] for name in decision.ranked)
         ends = dict.fromkeys((rate(rates[0]), rate(rates[-1])))
         return f"Throughput is a tie, at {' to '.join(ends)}{options}."
-    return _win(decision)
+    return _win(decision, has_reads)
 
 
-def _win(decision: Decision) -> str:
+def _at_best(has_reads: bool) -> str:
+    return "with these read modes, once tuned" if has_reads else "with the best options"
+
+
+def _win(decision: Decision, has_reads: bool) -> str:
     winners = decision.winners
     if ANY_OPTIONS in decision.leaders:
-        when = "whatever the options" if decision.leaders[ANY_OPTIONS] else "with the best options"
+        always = "with these read modes" if has_reads else "whatever the options"
+        when = always if decision.leaders[ANY_OPTIONS] else _at_best(has_reads)
         return f"{with_verb(winners, 'has', 'have')} the highest throughput {when}."
 
     ops = decision.values["maximum"]

@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from consensus_bench.report.common.maxima import printed_maxima
+from consensus_bench.report.common.formatting import under_each
+from consensus_bench.report.answers.throughput import searched_rate
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.frames import records
 from consensus_bench.report.load import ComparisonFolder
@@ -17,9 +20,21 @@ def falling_behind(run: ComparisonFolder) -> list[str]:
     """Return one line on the replicas that fall behind in a comparison, or else at its maximum throughput."""
     if line := _line(run, _flagged(run.resources)):
         return [f"{line}, so only a quorum is up to date."]
-    if line := _line(run, _flagged(run.lag)):
-        return [f"At the maximum throughput, {line}."]
-    return []
+
+    flagged = _flagged(run.lag)
+    if flagged and len(run.throughput) and "keep_up_ops" in run.capacity:
+        return _with_safe_loads(run, flagged)
+    return [f"At the maximum throughput, {_line(run, flagged)}."] if flagged else []
+
+
+def _with_safe_loads(run: ComparisonFolder, flagged: list[tuple[str, str]]) -> list[str]:
+    """Add the load at which all keep up. A search has none if only replicas that a fault has stopped are behind."""
+    loads = {name: each.keep_up_ops for name, each in printed_maxima(run).items() if each.keep_up_ops is not None}
+    if not loads:
+        return []
+    line = _line(run, [(protocol, site) for protocol, site in flagged if protocol in loads])
+    rates = {name: searched_rate(ops) if ops else "no load" for name, ops in loads.items()}
+    return [f"At the maximum throughput, {line}. All replicas keep up at {under_each(rates)}."]
 
 
 def _flagged(table: Frame) -> list[tuple[str, str]]:

@@ -81,7 +81,8 @@ def throughput_leaders(run: ComparisonFolder) -> _ThroughputLeaders:
     decision = throughput_decision(run)
     match decision.kind:
         case "win":
-            return _ThroughputLeaders([*decision.winners], "lead" if decision.leaders[ANY_OPTIONS] else "best")
+            always_lead = decision.leaders.get(ANY_OPTIONS, decision.winners)
+            return _ThroughputLeaders([*decision.winners], "lead" if always_lead else "best")
         case "tie" | "uncertain":
             return _ThroughputLeaders([], decision.kind)
         case "depends on options":
@@ -104,9 +105,10 @@ def throughput_decision(run: ComparisonFolder) -> Decision:
     as_configured = searches[searches["as_configured"] == 1]
     unbatched = searches[searches["variant"] == "unbatched"]
     unbatched_or_thrifty = searches[searches["variant"].isin(["unbatched", "thrifty"])]
+    choices = (as_configured, unbatched, unbatched_or_thrifty) if len(as_configured) < len(searches) else ()
     return decide_throughput(
         _best_variants(run, searches),
-        other_options=[_best_variants(run, rows) for rows in (as_configured, unbatched, unbatched_or_thrifty)],
+        other_options=[_best_variants(run, rows) for rows in choices],
         error=ESTIMATE_ERROR,
         left_out=left_out_of(run),
     )

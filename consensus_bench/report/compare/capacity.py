@@ -5,8 +5,10 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from consensus_bench.report.common.maxima import printed_maxima
+from consensus_bench.report.common.presets import saturated_without, searched_with, system_presets
 from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
-from consensus_bench.experiments.throughput.search import ONE_KEY
+from consensus_bench.experiments.throughput.search import BUSY, ONE_KEY
 from consensus_bench.report.common.caveats import FULL_UTILISATION, NOT_SATURATED, saturated
 from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import MISSING, Section, Table, collapsed, number
@@ -34,6 +36,17 @@ _NO_SWEEP: Final = (
 def has_estimates(run: ComparisonFolder) -> bool:
     """Whether a comparison searched for the maximum throughput."""
     return len(run.scorecard) > 0 and bool(run.scorecard["max_throughput_ops"].notna().any())
+
+
+def preset_notes(run: ComparisonFolder) -> list[str]:
+    """Say which presets were searched with batching, and which were saturated in a run without it."""
+    if not system_presets(run.recorded):
+        return []
+    batched = [name for name, each in printed_maxima(run).items() if (each.batch_size or 1) > 1]
+    busy = {*run.resources.loc[run.resources["cpu"] >= BUSY, "protocol"]} if len(run.resources) else set()
+    if len(run.load) and not len(run.capacity):
+        busy.update(run.load.loc[saturated(run.load), "protocol"])
+    return [*searched_with(run.recorded, batched), *saturated_without(run.recorded, busy)]
 
 
 def has_key_limit(run: ComparisonFolder) -> bool:
@@ -109,7 +122,8 @@ def sensitivity(run: ComparisonFolder) -> list[str]:
 def throughput_section(run: ComparisonFolder) -> Section:
     """Build the Throughput section of a comparison."""
     section = Section("load", "Throughput", collapsed=True)
-    section.figures = [("searches", "Maximum throughput by options."), ("cpu", "CPU time without batching.")]
+    cpu = "CPU time at the maximum." if system_presets(run.recorded) else "CPU time without batching."
+    section.figures = [("searches", "Maximum throughput by options."), ("cpu", cpu)]
     if has_estimates(run) and len(run.capacity):
         section.tables.append(collapsed(estimates_table(run), "Options and bottlenecks"))
         section.notes.append(
@@ -163,6 +177,8 @@ def load_table(run: ComparisonFolder) -> Table:
         rows.append([*row, places.named(_busiest(level)), f"{level['utilisation']:.0%}"])
     columns = ["protocol", *seed, "offered ops/s", "achieved ops/s", "p50 ms", "p99 ms"]
     columns += ["busiest resource", "utilization"]
-    caption = f"{latency_name(run)} by offered load. Batching is off unless batch_size is set."
+    caption = f"{latency_name(run)} by offered load."
+    if not system_presets(run.recorded):
+        caption += " Batching is off unless batch_size is set."
     label = f"{latency_name(run)} by offered load" if run.operation_kind else ""
     return Table(caption, columns, rows, grouped=True, collapsed=label)

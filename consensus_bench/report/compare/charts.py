@@ -220,8 +220,9 @@ def searches(axes: Any, run: ComparisonFolder) -> None:
 
 
 def cpu(axes: Any, run: ComparisonFolder) -> None:
-    """Draw the CPU time per operation at the maximum throughput, which in a comparison is the unbatched one."""
-    rows = run.capacity[run.capacity["variant"].isin(["configured", "unbatched"])].groupby("protocol")
+    """Draw the CPU time per operation at the maximum throughput, without batching if there is a choice."""
+    is_only_variant = run.capacity.groupby("protocol")["variant"].transform("nunique") == 1
+    rows = run.capacity[is_only_variant | run.capacity["variant"].eq("unbatched")].groupby("protocol")
     columns = {"busiest replica": "busiest_cpu_us_per_op", "all replicas": "cpu_us_per_op"}
     _grouped_bars(axes, run, {name: rows[column].mean() for name, column in columns.items()}, rounded)
     axes.set_xlabel("CPU time per operation, µs")

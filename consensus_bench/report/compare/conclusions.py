@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, Literal, NamedTuple
 
+from consensus_bench.report.compare.best import throughput_leaders
+from consensus_bench.report.common.maxima import printed_maxima
+from consensus_bench.report.answers.bottlenecks import operation_name, short_causes
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
@@ -31,7 +34,6 @@ from consensus_bench.report.winners.decision import Decision
 from consensus_bench.report.winners.latency import deciding_statistic, tail_name
 
 _MOST: Final = 3
-_LIMITS: Final = (*RESOURCES_THAT_LIMIT.values(), WINDOW, ONE_KEY)
 
 
 class _Conclusion(NamedTuple):
@@ -51,7 +53,7 @@ def answers(run: ComparisonFolder) -> list[Answer]:
 
     decision = throughput_decision(run)
     if decision.values["maximum"]:
-        found.append(Answer("throughput", decision, maximum_verdict(decision, throughput_cell)))
+        found.append(Answer("throughput", decision, _maximum_verdict(run)))
     return [*found, *_crash_answers(run)]
 
 
@@ -156,17 +158,18 @@ def limits_of_lead(run: ComparisonFolder) -> list[_Conclusion]:
 def throughput_verdict(run: ComparisonFolder) -> Iterator[_Conclusion]:
     decision = throughput_decision(run)
     if decision.tiers:
-        text = maximum_verdict(decision, throughput_cell).removesuffix(".")
-        limit = _limit_of_losers(run, decision) if decision.winners else ""
-        yield _Conclusion("throughput", f"{text}{limit}.", decision.winners)
+        causes = throughput_causes(run) if decision.winners else ()
+        yield _Conclusion("throughput", _maximum_verdict(run), decision.winners, tuple(causes))
 
 
-def _limit_of_losers(run: ComparisonFolder, decision: Decision) -> str:
-    """Say what limits the best search of the protocols that do not win."""
-    rivals = run.capacity[run.capacity["protocol"].isin(decision.tiers[1])]
-    best = rivals.sort_values("max_throughput_ops", kind="stable").iloc[-1]
-    resource = best["bottleneck_resource"]
-    return f"; the {resource} limits {display_name(best['protocol'])}" if resource in _LIMITS else ""
+def _maximum_verdict(run: ComparisonFolder) -> str:
+    return maximum_verdict(throughput_decision(run), throughput_cell, has_reads=run.recorded.workload.reads > 0)
+
+
+def throughput_causes(run: ComparisonFolder) -> list[str]:
+    """Explain the maxima with the scenario's options, or the best ones if only these give a winner."""
+    maxima = printed_maxima(run, best=throughput_leaders(run).verdict == "best")
+    return short_causes(maxima, operation_name(maxima, run.recorded.workload.reads))
 
 
 def _failover(run: ComparisonFolder) -> Iterator[_Conclusion]:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Sequence, Callable, Iterator, Sequence
 from typing import Final, Literal, NamedTuple, TypeAlias
 
+from consensus_bench.report.winners.decision import ESTIMATE_ERROR
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.comparison.limits import FAILOVER_TAIL
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
@@ -317,13 +318,26 @@ def _throughput(run: ComparisonFolder) -> Iterator[ScoreRow]:
     yield _led_by(configured_row, configured_leaders)
 
     batched = searches[searches["batch_size"] > 1]
-    if len(batched):
+    if len(batched) and not searches["as_configured"].all():
         label = "  with the best options (estimate)" if batched["as_configured"].any() else _BATCHED
         ops = scorecard_column(run, "max_throughput_best_ops")
         ops = ops.where(ops.index.isin(batched["protocol"]))
         best_row = _with_rates("max_throughput_best_ops", label, ops, [*unsaturated["protocol"]])
         best_leaders = leaders if ops.notna().all() else None
         yield _led_by(_with_key_limits(best_row, searches), best_leaders)
+
+
+def corrected_rows(run: ComparisonFolder, printed: Sequence[ScoreRow]) -> list[ScoreRow]:
+    """Return the rows that have changed since they were ``printed``, unless only within the error of an estimate."""
+    earlier = {row.key: row for row in printed}
+    return [row for row in score_rows(run) if row.key not in earlier or _has_changed(earlier[row.key], row)]
+
+
+def _has_changed(before: ScoreRow, after: ScoreRow) -> bool:
+    changed = [name for name, cell in after.cells.items() if cell != before.cells.get(name)]
+    if after.topic != "throughput":
+        return bool(changed)
+    return not all(math.isclose(before.values[name], after.values[name], rel_tol=ESTIMATE_ERROR) for name in changed)
 
 
 def _with_key_limits(row: ScoreRow, searches: Frame) -> ScoreRow:

@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from consensus_bench.report.compare.capacity import preset_notes
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import TOO_SHORT, coordinated_omission, too_short_for
 from consensus_bench.report.common.checks import alerts, safety
@@ -76,7 +77,7 @@ def warnings(run: ComparisonFolder) -> list[str]:
         return _problems(run)
     omission = coordinated_omission(run.recorded.settings, injected=len(run.faults) > 0)
     on_results = [*_problems(run), *stale_note(run), *own_conflict_notes(run), *seed_notes(run)]
-    return [*on_results, *falling_behind(run), *leadership_lines(run.recorded), *omission]
+    return [*on_results, *preset_notes(run), *falling_behind(run), *leadership_lines(run.recorded), *omission]
 
 
 def sentences(run: ComparisonFolder) -> list[str]:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from consensus_bench.report.compare.rows import corrected_rows
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, Scenario
 from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY, infinite_labels
@@ -86,8 +87,7 @@ def scorecard_preview(run: ComparisonFolder) -> RenderableType:
 
 def print_conclusions(run: ComparisonFolder, console: Console, printed: Sequence[ScoreRow]) -> None:
     """Print what follows the table. A load sweep can overturn a ``printed`` estimate, which is then corrected."""
-    cells = {row.key: row.cells for row in printed}
-    if corrected := [row._replace(pair=None) for row in score_rows(run) if row.cells != cells.get(row.key)]:
+    if corrected := [row._replace(pair=None) for row in corrected_rows(run, printed)]:
         print_table(replace(row_table(run.protocols, corrected), caption="Corrected by the load sweep:"), console)
     notes = [*warnings(run), *effects(run), *warm_up_warning(run)] if len(run.summary) else warnings(run)
     print_paragraphs([*notes, *_verdicts(run)], console)
@@ -100,7 +100,7 @@ def _verdicts(run: ComparisonFolder) -> Iterator[str]:
     """Yield the conclusions, with the causes of the first few indented below them."""
     for index, conclusion in enumerate(conclusions(run)):
         yield conclusion.text
-        if index < _WITH_CAUSES:
+        if index < _WITH_CAUSES or conclusion.topic == "throughput":
             yield from (f"  {cause}" for cause in conclusion.causes)
 
 

@@ -116,7 +116,7 @@ def test_a_limit_that_slowing_hides_is_found_at_full_scale(monkeypatch: pytest.M
     findings = Findings(replace(search, loads=COMPARE_LOADS), lambda run: measure(run)[0])
     assert max(probe.served_ops for probe in findings.probes) > 900
     assert findings.capacity is not None
-    assert (findings.capacity.resource, findings.capacity.ops) == ("window", pytest.approx(500, rel=0.05))
+    assert (findings.capacity.resource, findings.capacity.ops) == ("unexplained", pytest.approx(500, rel=0.05))
     assert {run.settings.profile for run in findings.runs if run.purpose == "load"} == {search.setup.profile}
 
 

@@ -116,7 +116,7 @@ def test_a_livelock_of_many_keys_limits_every_variant_to_a_load_that_it_serves(b
 
 def test_a_rate_limit_is_not_taken_for_a_livelock_of_many_keys():
     found = estimates(Model(total=300), sweep=True, workload={"preset": "zipf", "zipf_constant": 0.2})
-    assert (found["unbatched"].ops, found["unbatched"].resource) == (pytest.approx(300, rel=0.07), "window")
+    assert (found["unbatched"].ops, found["unbatched"].resource) == (pytest.approx(300, rel=0.07), "unexplained")
 
 
 @pytest.mark.parametrize(

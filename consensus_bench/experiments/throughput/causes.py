@@ -1,0 +1,103 @@
+"""Explains a maximum throughput: which resource is full, and what one operation costs there."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT, Probe
+from consensus_bench.experiments.throughput.plan import Search
+from consensus_bench.experiments.throughput.search import BUSY, UNEXPLAINED, WINDOW, Capacity
+
+CPU: Final = RESOURCES_THAT_LIMIT["cpu"]
+NETWORK: Final = RESOURCES_THAT_LIMIT["network_card"]
+TCP_WINDOW: Final = RESOURCES_THAT_LIMIT["tcp_window"]
+DISK: Final = RESOURCES_THAT_LIMIT["disk_bandwidth"]
+_FULL_WINDOW: Final = 0.5
+"""A window can be the limit only if the commands in flight reach this share of it, on average."""
+
+
+class Cost(msgspec.Struct, frozen=True):
+    """What one operation costs at the bottleneck. docs/output.md describes the fields, which are columns."""
+
+    bottleneck_us_per_op: float | None = None
+    message_us_per_op: float | None = None
+    messages_per_op: float | None = None
+    bytes_per_op: float | None = None
+    fills_tcp_window: int | None = None
+    in_flight_limit: float | None = None
+    at_leader: int | None = None
+
+
+def explained(search: Search, found: Capacity) -> Capacity:
+    """Check the bottleneck of ``found``, which is ``WINDOW`` whenever a backlog grew while no resource was full."""
+    probe = found.probe
+    if probe is None or found.replica is None:
+        return found
+    if found.resource == TCP_WINDOW and _fills_nic_and_tcp_window(found.ops, probe, found.replica):
+        return replace(found, resource=NETWORK)
+    if found.resource != WINDOW:
+        return found
+
+    if _in_flight(search, found.ops, probe) >= _FULL_WINDOW * search.in_flight_limit:
+        leader = last_leader(search, probe)
+        return found if leader is None else replace(found, replica=leader)
+
+    # Under overload, batches grow and relieve the resource that was full just before.
+    utilization, replica, resource = probe.busiest
+    if utilization * found.ops >= BUSY * probe.offered_ops:
+        return replace(found, resource=resource, replica=replica)
+    return replace(found, resource=UNEXPLAINED, replica=None)
+
+
+def last_leader(search: Search, probe: Probe) -> int | None:
+    """Return the winner of the probe's last election, if the protocol has a single leader."""
+    if not probe.numbers.elections or search.setup.has_several_groups(search.entry):
+        return None
+    _, leader = probe.numbers.elections[-1]
+    return leader
+
+
+def _in_flight(search: Search, ops: float, probe: Probe) -> float:
+    """Return the mean number of uncommitted commands at the rate ``ops``, by Little's law."""
+    latencies = probe.numbers.by_kind.get("write_commit", probe.numbers.commit)
+    return ops * search.logged_share * (latencies.mean_ms or 0) / 1000
+
+
+def _fills_nic_and_tcp_window(ops: float, probe: Probe, replica: int) -> bool:
+    """Whether both are nearly full. A larger window alone then only lets lagging replicas take more of the NIC."""
+    usage = probe.numbers.usage[replica]
+    return min(usage.network_card, usage.limiting("tcp_window")) * ops >= BUSY * probe.offered_ops
+
+
+def cost(search: Search, found: Capacity) -> Cost:
+    """Return the cost of an operation at the highest sustained load."""
+    probe = found.probe
+    if probe is None or found.replica is None or not probe.numbers.commits:
+        return Cost()
+    at_leader = int(found.replica == last_leader(search, probe))
+    return replace(_cost_at(search, found, probe, found.replica), at_leader=at_leader)
+
+
+def _cost_at(search: Search, found: Capacity, probe: Probe, replica: int) -> Cost:
+    if found.resource == WINDOW:
+        return Cost(in_flight_limit=search.in_flight_limit)
+
+    usage = probe.numbers.usage[replica]
+    if found.resource == CPU:
+        return Cost(
+            bottleneck_us_per_op=round(probe.cpu_us_per_op[replica], 2),
+            message_us_per_op=round(1e6 * usage.message_cpu / probe.offered_ops, 2),
+            messages_per_op=round((usage.messages_received + usage.messages_sent) / probe.numbers.commits, 2),
+        )
+    if found.resource == DISK:
+        disk_mbps = search.setup.profile.at(search.setup.sites[replica]).disk_mbps
+        return Cost(bytes_per_op=round(usage.disk_bandwidth * disk_mbps * 1e6 / 8 / probe.offered_ops))
+    return Cost(
+        bytes_per_op=round(usage.bytes_sent / probe.numbers.commits),
+        fills_tcp_window=int(
+            found.resource == TCP_WINDOW or _fills_nic_and_tcp_window(found.ops, probe, replica)
+        ),
+    )

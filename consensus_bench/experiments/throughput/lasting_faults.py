@@ -1,0 +1,107 @@
+"""Moves a probe's measurement to the steady state under faults that last for the whole run.
+
+The cluster first idles, while the faults begin and a leader is elected. A light load follows, under which clients time
+out and move to a replica that serves them. Neither costs much to simulate. Only then does the probe's own load start.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from consensus_bench.experiments.config.run_list import LeadIn, Run
+from consensus_bench.experiments.metrics.latency import NS_PER_S
+from consensus_bench.experiments.runs.probes import Probe
+from consensus_bench.experiments.throughput.plan import MAX_SECONDS, Search
+from consensus_bench.simulation.faults.kinds import Fault
+
+_ELECTIONS: Final = 5
+"""The cluster idles for at least this many election timeouts."""
+_MAX_CLIENT_TIMEOUT_MS: Final = 10_000.0
+"""A longer timeout would only delay the steady state."""
+_LIGHT_SITE_RATE: Final = 4.0
+_LIGHT_SHARE: Final = 0.05
+"""The light load is this many ops/s per client site, but at most this share of a healthy leader's capacity."""
+_SURVEY_OPERATIONS: Final = 400
+_RAMP_LATENCIES: Final = 2
+_MEASURED_LATENCIES: Final = 5
+"""The shortest ramp-up and measurement, in multiples of the p95 latency under the light load."""
+
+
+class SteadyState(msgspec.Struct, frozen=True):
+    """The state into which the faults of ``search`` lead. ``survey`` is the result of ``survey_run``, once known."""
+
+    search: Search
+    survey: Probe | None = None
+
+    def survey_run(self) -> Run:
+        """Plan a run that stays at the light load. It shows which sites are served, and how long that takes."""
+        search = self.search
+        rate = self._light_rate
+        settings = search.settings(rate)
+        settings = replace(settings, duration_s=settings.warmup_s + _SURVEY_OPERATIONS / rate, drain_s=self._moving_s)
+        return Run(f"survey-{search.probe_key(0)}", "capacity", search.entry.label, search.seed, rate, settings, 0)
+
+    def settled(self, run: Run) -> Run:
+        """Return ``run`` with the faults, and with the time to settle before its load."""
+        settings = run.settings
+        latency_s = self._latency_s
+        ramp_s = max(settings.warmup_s / 2, _RAMP_LATENCIES * latency_s)
+        measured_s = max(settings.duration_s - settings.warmup_s, min(_MEASURED_LATENCIES * latency_s, MAX_SECONDS))
+
+        warmup_s = 2 * max(self._electing_s, self._moving_s + ramp_s)  # clients start halfway through the warm-up
+        settings = replace(
+            settings,
+            warmup_s=warmup_s,
+            duration_s=warmup_s + measured_s,
+            client_timeout_ms=self._client_timeout_ms,
+            faults=tuple(self._retimed(fault, warmup_s, measured_s) for fault in self.search.setup.scenario.faults),
+        )
+        return replace(run, settings=settings, lead_in=LeadIn(self._light_rate, warmup_s - ramp_s, self._silent))
+
+    def _retimed(self, fault: Fault, warmup_s: float, measured_s: float) -> Fault:
+        """Make a lasting fault cover the longer run, and keep any other at its place in the measurement."""
+        if not self.search.is_lasting(fault):
+            at_s = fault.time_ns("at") / NS_PER_S + warmup_s - self.search.setup.scenario.warmup
+            return replace(fault, at=f"{min(at_s, warmup_s + 0.99 * measured_s):.6f} s")
+        if fault.duration and not fault.every:
+            return replace(fault, duration=f"{2 * warmup_s + measured_s:.6f} s")
+        return fault
+
+    @property
+    def _light_rate(self) -> float:
+        search = self.search
+        return min(_LIGHT_SITE_RATE * len(search.setup.client_sites), _LIGHT_SHARE * search.unbatched_leader_ops)
+
+    @property
+    def _client_timeout_ms(self) -> float:
+        return min(self.search.setup.scenario.client_timeout_ms, _MAX_CLIENT_TIMEOUT_MS)
+
+    @property
+    def _electing_s(self) -> float:
+        """When the last fault has begun, and a leader has been elected."""
+        setup = self.search.setup
+        begun_ns = max(fault.time_ns("at") + fault.time_ns("after") for fault in setup.scenario.faults)
+        timeout_ms = self.search.entry.all_options(len(setup.sites)).longest_timeout_ms()
+        return begun_ns / NS_PER_S + _ELECTIONS * timeout_ms / 1000
+
+    @property
+    def _moving_s(self) -> float:
+        """The time in which a client tries a majority of the replicas. Each attempt may wait for a few arrivals."""
+        setup = self.search.setup
+        arrivals_s = 4 * len(setup.client_sites) / self._light_rate
+        return (len(setup.sites) // 2 + 1) * (self._client_timeout_ms / 1000 + arrivals_s)
+
+    @property
+    def _silent(self) -> tuple[int, ...]:
+        """The client sites that are down, or that no replica serves. Their backlog would grow at any load."""
+        if self.survey is None:
+            return ()
+        sites = range(len(self.search.setup.client_sites))
+        return tuple(site for site in sites if site not in self.survey.numbers.service.served)
+
+    @property
+    def _latency_s(self) -> float:
+        return 0.0 if self.survey is None else self.survey.numbers.service.p95_ms / 1000

@@ -1,0 +1,131 @@
+"""Words the cause of a maximum throughput, and the conditions under which it holds."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final, TypeAlias
+
+from consensus_bench.experiments.throughput.causes import DISK, NETWORK
+from consensus_bench.experiments.throughput.search import NO_LOAD, NOT_SATURATED, UNEXPLAINED
+from consensus_bench.report.answers.answer import names_of
+from consensus_bench.report.common.formatting import joined
+from consensus_bench.report.common.maxima import ExplainedMaximum
+
+_Maxima: TypeAlias = Mapping[str, ExplainedMaximum]
+_WITHOUT_RESOURCE: Final = {
+    UNEXPLAINED: "The search cannot explain the limit of {}: no resource or window is full.",
+    NOT_SATURATED: "No load saturated {}.",
+    NO_LOAD: "No load is sustained under {}.",
+}
+
+
+def operation_name(maxima: _Maxima, reads: float) -> str:
+    """Name the unit of a comparison's costs, given the share of ``reads``."""
+    noun = "operation" if reads else "write"
+    batches = {each.batch_size > 1 for each in maxima.values() if each.batch_size}
+    if len(batches) != 1:
+        return noun
+    return f"batched {noun}" if True in batches else f"unbatched {noun}"
+
+
+def short_causes(maxima: _Maxima, operation: str = "operation") -> list[str]:
+    """Return one sentence per bottleneck, with what an ``operation``, such as "unbatched write", costs there."""
+    by_resource = _grouped(maxima, lambda each: each.resource)
+    sentences = []
+    for resource, limited in by_resource.items():
+        if resource in _WITHOUT_RESOURCE:
+            sentences.append(_WITHOUT_RESOURCE[resource].format(names_of(limited)))
+            continue
+        limits = "is the limit" if len(by_resource) == 1 else f"limits {names_of(limited)}"
+        costs = ", ".join(_compared_costs(limited, operation))
+        sentences.append(f"The {resource} {limits}: {costs}." if costs else f"The {resource} {limits}.")
+    return sentences
+
+
+def _compared_costs(maxima: _Maxima, operation: str) -> Iterator[str]:
+    """Yield each distinct cost with those who pay it. Only the first has the unit."""
+    leaders = {name for name, each in maxima.items() if each.cost.at_leader}
+    for index, (amount, paying) in enumerate(_grouped(maxima, _amount).items()):
+        if paying.keys() == leaders:
+            where = "at the leader" if len(maxima) == 1 else "at a leader"
+        else:
+            where = "at the busiest replica" if len(paying) == len(maxima) else f"in {names_of(paying)}"
+        first, *_ = paying.values()
+        yield f"{amount} {where}" if index else f"{amount} {_unit(first, operation)} {where}"
+
+
+def full_causes(maxima: _Maxima, operation: str = "operation", named: Callable[[str], str] = str) -> list[str]:
+    """Like ``short_causes``, with each protocol's replica and work. ``named`` puts cities in place of sites."""
+    sentences = []
+    for limit, limited in _grouped(maxima, lambda each: _limit(each, operation, named)).items():
+        if limit in _WITHOUT_RESOURCE:
+            sentences += short_causes(limited)
+        else:
+            sentences.append(f"Bottleneck of {names_of(limited)}: the {limit}.")
+    return sentences
+
+
+def _limit(maximum: ExplainedMaximum, operation: str, named: Callable[[str], str]) -> str:
+    cost = maximum.cost
+    text = maximum.resource
+    if text == NETWORK and cost.fills_tcp_window:
+        text += " (both NIC and TCP window)"
+    if maximum.site:
+        text += f" {'of the leader ' if cost.at_leader else ''}in {named(maximum.site)}"
+    if _amount(maximum):
+        text += f", with {cost_text(maximum, operation)}"
+    if cost.bottleneck_us_per_op and cost.message_us_per_op:
+        text += f" ({_figure(cost.message_us_per_op)} µs for {_figure(cost.messages_per_op or 0)} messages)"
+    return text
+
+
+def cost_text(maximum: ExplainedMaximum, operation: str = "operation") -> str:
+    """Return the cost at the bottleneck, as in "73 µs per write", or "" if it has none."""
+    amount = _amount(maximum)
+    return amount and f"{amount} {_unit(maximum, operation)}"
+
+
+def _amount(maximum: ExplainedMaximum) -> str:
+    cost = maximum.cost
+    if cost.in_flight_limit:
+        return f"{cost.in_flight_limit:,.0f}"
+    if cost.bytes_per_op:
+        return f"{_figure(cost.bytes_per_op / 1024)} KB"
+    return f"{_figure(cost.bottleneck_us_per_op)} µs" if cost.bottleneck_us_per_op else ""
+
+
+def _unit(maximum: ExplainedMaximum, operation: str) -> str:
+    if maximum.cost.in_flight_limit:
+        return "commands in flight"
+    if maximum.cost.bytes_per_op:
+        return f"{'stored' if maximum.resource == DISK else 'sent'} per {operation}"
+    return f"per {operation}"
+
+
+def _figure(value: float) -> str:
+    return f"{value:,.0f}" if value >= 10 else f"{value:.2g}"
+
+
+def fault_notes(maxima: _Maxima, named: Callable[[str], str] = str) -> Iterator[str]:
+    """Say which clients a lasting fault leaves without service, and to which leader the maximum applies."""
+    for text, affected in _grouped(maxima, _unserved).items():
+        yield f"Under {names_of(affected)}, {named(text)}."
+    for sites, affected in _grouped(maxima, lambda each: " or ".join(each.successors)).items():
+        yield f"The maximum of {names_of(affected)} is that with the new leader in {named(sites)}."
+
+
+def _unserved(maximum: ExplainedMaximum) -> str:
+    if not maximum.unserved_sites:
+        return ""
+    if maximum.resource == NO_LOAD:
+        return ": ".join(filter(None, ("no site is served even at a light load", maximum.unserved_cause)))
+    return f"clients in {joined(maximum.unserved_sites)} are not served at any load; the maximum is that of the others"
+
+
+def _grouped(maxima: _Maxima, text_of: Callable[[ExplainedMaximum], str]) -> dict[str, dict[str, ExplainedMaximum]]:
+    """Group the protocols by their text, and leave out those that have none."""
+    groups: dict[str, dict[str, ExplainedMaximum]] = {}
+    for name, each in maxima.items():
+        groups.setdefault(text_of(each), {})[name] = each
+    groups.pop("", None)
+    return groups

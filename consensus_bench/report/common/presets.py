@@ -1,0 +1,40 @@
+"""Says when a preset ran with the options that it needs under load, and when it saturated without them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+from consensus_bench.contract.registry import split_entry, with_labels
+from consensus_bench.experiments.config.system_presets import imitates_system, options_under_load
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.formatting import display_name
+
+
+def system_presets(manifest: Manifest) -> dict[str, str]:
+    """Return the names of the presets that imitate a system, by label."""
+    entries = map(split_entry, with_labels([*manifest.settings.get("protocols", ())]))
+    return {label or spec: spec for label, spec in entries if imitates_system(spec)}
+
+
+def searched_with(manifest: Manifest, batched: Collection[str]) -> Iterator[str]:
+    """Name the options that the searches of the ``batched`` protocols added."""
+    for label, option in _left_to_preset(manifest, batched):
+        yield f"The maximum of {display_name(label)} is measured with {option}, because the real system batches."
+
+
+def saturated_without(manifest: Manifest, saturated: Collection[str]) -> Iterator[str]:
+    """Name the options that the ``saturated`` protocols lacked in a run that is no search."""
+    for label, option in _left_to_preset(manifest, saturated):
+        yield f"{display_name(label)} is saturated, but the real system would batch; add --set {label}.{option}."
+
+
+def _left_to_preset(manifest: Manifest, protocols: Collection[str]) -> Iterator[tuple[str, str]]:
+    """Yield the label and NAME=VALUE of each option for high loads that the user has neither set nor varied."""
+    options = manifest.settings.get("options", {})
+    tables = [manifest.settings.get("vary", {}), *manifest.settings.get("points", ())]
+    varied = {key.rpartition(".")[2] for table in tables for key in table}
+    for label, preset in system_presets(manifest).items():
+        given = {*options.get("*", ()), *options.get(label, ()), *varied}
+        for name, value in options_under_load(preset).items():
+            if label in protocols and name not in given:
+                yield label, f"{name}={value}"
