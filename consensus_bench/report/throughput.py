@@ -8,24 +8,22 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from consensus_bench.report.common.maxima import printed_maxima
-from consensus_bench.report.answers.bottlenecks import fault_notes, full_causes
-from consensus_bench.report.compare.capacity import preset_notes
-from consensus_bench.report.common.presets import system_presets
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.report.answers.answer import Answer
+from consensus_bench.report.answers.bottlenecks import fault_notes, full_causes
 from consensus_bench.report.answers.throughput import maximum_verdict, searched_rate
 from consensus_bench.report.common.brief import Brief, print_brief
 from consensus_bench.report.common.capacities import capacities, unlike
 from consensus_bench.report.common.caveats import NOT_SATURATED
 from consensus_bench.report.common.checks import alerts, tally, verification
 from consensus_bench.report.common.estimates import TIE
-from consensus_bench.report.common.formatting import Places, under_each
+from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.common.groups import machine_tables
 from consensus_bench.report.common.lag import falling_behind
+from consensus_bench.report.common.maxima import printed_maxima
 from consensus_bench.report.common.page import (
     MISSING,
     Card,
@@ -36,10 +34,11 @@ from consensus_bench.report.common.page import (
     number,
     print_table,
 )
+from consensus_bench.report.common.presets import system_presets
 from consensus_bench.report.common.settings import settings
 from consensus_bench.report.common.verdicts import TOLERATED, notable_tolerance, weaker, with_tolerance
 from consensus_bench.report.common.write import write_run_report
-from consensus_bench.report.compare.capacity import OPEN_LOOP, bottleneck, load_table
+from consensus_bench.report.compare.capacity import OPEN_LOOP, load_table, preset_notes
 from consensus_bench.report.compare.figures import FIGURES, RunWithFigures
 from consensus_bench.report.compare.opening import LOAD_CAPTION, card_table, row_table
 from consensus_bench.report.compare.rows import ScoreRow, Topic

@@ -97,7 +97,5 @@ def _cost_at(search: Search, found: Capacity, probe: Probe, replica: int) -> Cos
         return Cost(bytes_per_op=round(usage.disk_bandwidth * disk_mbps * 1e6 / 8 / probe.offered_ops))
     return Cost(
         bytes_per_op=round(usage.bytes_sent / probe.numbers.commits),
-        fills_tcp_window=int(
-            found.resource == TCP_WINDOW or _fills_nic_and_tcp_window(found.ops, probe, replica)
-        ),
+        fills_tcp_window=int(found.resource == TCP_WINDOW or _fills_nic_and_tcp_window(found.ops, probe, replica)),
     )

@@ -255,7 +255,9 @@ class Search(msgspec.Struct, frozen=True):
 
 def under_load(setup: Setup) -> Setup:
     """Give each preset the options with which it predicts its system's throughput, unless the user has set them."""
-    entries = [replace(entry, options=options_under_load(entry.protocol.name) | entry.options) for entry in setup.entries]
+    entries = [
+        replace(entry, options=options_under_load(entry.protocol.name) | entry.options) for entry in setup.entries
+    ]
     return replace(setup, entries=tuple(entries))
 
 

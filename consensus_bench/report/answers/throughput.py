@@ -17,7 +17,9 @@ def searched_rate(ops: float) -> str:
     return MISSING if math.isnan(ops) else f"{float(f'{ops:.3g}'):,.9g}/s"
 
 
-def maximum_verdict(decision: Decision, rate: Callable[[float], str] = searched_rate, *, has_reads: bool = False) -> str:
+def maximum_verdict(
+    decision: Decision, rate: Callable[[float], str] = searched_rate, *, has_reads: bool = False
+) -> str:
     """Say who sustains the highest load, or why nobody wins. ``rate`` formats a throughput.
 
     The options that were searched never include the read mode, which matters if the workload ``has_reads``.

@@ -5,13 +5,13 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from consensus_bench.report.common.maxima import printed_maxima
-from consensus_bench.report.common.presets import saturated_without, searched_with, system_presets
 from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
 from consensus_bench.experiments.throughput.search import BUSY, ONE_KEY
 from consensus_bench.report.common.caveats import FULL_UTILISATION, NOT_SATURATED, saturated
 from consensus_bench.report.common.formatting import Places, display_name
+from consensus_bench.report.common.maxima import printed_maxima
 from consensus_bench.report.common.page import MISSING, Section, Table, collapsed, number
+from consensus_bench.report.common.presets import saturated_without, searched_with, system_presets
 from consensus_bench.report.compare.significance import percentile
 from consensus_bench.report.compare.stale_reads import stale_protocols
 from consensus_bench.report.compare.summary import kinds_of, latency_name, load_sweep

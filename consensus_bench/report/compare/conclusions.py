@@ -5,21 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, Literal, NamedTuple
 
-from consensus_bench.report.compare.best import throughput_leaders
-from consensus_bench.report.common.maxima import printed_maxima
-from consensus_bench.report.answers.bottlenecks import operation_name, short_causes
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
-from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
-from consensus_bench.experiments.throughput.search import ONE_KEY, WINDOW
 from consensus_bench.report.answers.answer import ONE_SEED, Answer, with_verb
+from consensus_bench.report.answers.bottlenecks import operation_name, short_causes
 from consensus_bench.report.answers.downtime import downtime_verdict
 from consensus_bench.report.answers.latency import latency_verdict, shared_verdict
 from consensus_bench.report.answers.throughput import maximum_verdict
-from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.groups import has_several_groups
+from consensus_bench.report.common.maxima import printed_maxima
 from consensus_bench.report.common.verdicts import weaker, with_tolerance
-from consensus_bench.report.compare.best import latency_leaders, throughput_decision
+from consensus_bench.report.compare.best import latency_leaders, throughput_decision, throughput_leaders
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.causes import cause_sentences
 from consensus_bench.report.compare.lead_limits import standings

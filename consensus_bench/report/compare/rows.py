@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence, Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final, Literal, NamedTuple, TypeAlias
 
-from consensus_bench.report.winners.decision import ESTIMATE_ERROR
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.comparison.limits import FAILOVER_TAIL
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
@@ -29,6 +28,7 @@ from consensus_bench.report.compare.workloads import Latency, by_workload
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
+from consensus_bench.report.winners.decision import ESTIMATE_ERROR
 
 Topic: TypeAlias = Literal["availability", "latency", "throughput", "failover", "tolerance"]
 _GAP_RESOLUTION_MS: Final = 100

@@ -8,7 +8,6 @@ from typing import Final
 
 import msgspec
 
-from consensus_bench.report.compare.capacity import preset_notes
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import TOO_SHORT, coordinated_omission, too_short_for
 from consensus_bench.report.common.checks import alerts, safety
@@ -20,6 +19,7 @@ from consensus_bench.report.common.page import Section, Table, latency_cell
 from consensus_bench.report.common.roles import leadership_lines, role_lines
 from consensus_bench.report.common.verdicts import MISSED, not_ranked, not_recovering
 from consensus_bench.report.compare.best import SIMILAR as SIMILAR
+from consensus_bench.report.compare.capacity import preset_notes
 from consensus_bench.report.compare.causes import own_conflict_notes
 from consensus_bench.report.compare.conclusions import conclusions, seed_notes
 from consensus_bench.report.compare.deciding_settings import load_lines, read_lines

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from consensus_bench.report.compare.rows import corrected_rows
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, Scenario
 from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY, infinite_labels
@@ -31,7 +30,7 @@ from consensus_bench.report.common.roles import counting_notes
 from consensus_bench.report.compare.capacity import estimates_table, has_estimates
 from consensus_bench.report.compare.conclusions import conclusions, limits_of_lead
 from consensus_bench.report.compare.recovery import recovery_notes, recovery_rows
-from consensus_bench.report.compare.rows import ScoreRow, row_table, score_rows
+from consensus_bench.report.compare.rows import ScoreRow, corrected_rows, row_table, score_rows
 from consensus_bench.report.compare.scorecard import setup_lines, warnings
 from consensus_bench.report.compare.significance import milliseconds, speedup_summaries
 from consensus_bench.report.compare.stale_reads import labelled, staleness_rows

@@ -1,0 +1,99 @@
+"""The named bottleneck is the one that matters, also for presets and with reads."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any
+
+import pytest
+from searching import NEARBY, SLOW_CPU, planned, searched
+
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.experiments.throughput.causes import cost
+from consensus_bench.experiments.throughput.plan import Search
+from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.experiments.upgrades.scenarios import versioned
+
+
+def estimates(**settings: Any) -> list[Search]:
+    return scorecard_searches(prepare(Scenario.of({"sites": NEARBY, **settings}, "")))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("profile", "resource", "named", "other"),
+    [
+        (SLOW_CPU | {"disk_mbps": 20}, "CPU", {"receive_us": 5000}, {"disk_mbps": 40}),
+        ({"base": "zero", "receive_us": 1000, "disk_mbps": 2}, "disk", {"disk_mbps": 4}, {"receive_us": 500}),
+    ],
+)
+def test_only_doubling_the_named_resource_helps(profile: Any, resource: str, named: Any, other: Any) -> None:
+    given, with_named, with_other = (
+        searched(planned(profile=profile | change, workload={"size": 8192}), variant="unbatched")
+        for change in ({}, named, other)
+    )
+    ops = given.capacity.ops
+    assert given.capacity.resource == resource
+    assert with_named.capacity.ops > 1.5 * ops
+    assert with_other.capacity.ops == pytest.approx(ops, rel=0.1)
+
+    each = cost(given.search, given.capacity)
+    implied_ops = 1e6 / each.bottleneck_us_per_op if resource == "CPU" else 2e6 / 8 / each.bytes_per_op
+    assert implied_ops == pytest.approx(ops, rel=0.15)
+
+
+@pytest.mark.slow
+def test_slowed_machines_do_not_hide_the_leaders_window() -> None:
+    sites = ["Virginia", "Oregon", "Dublin"]
+    options = {"*": {"max_append_entries": 4}}
+    search, _ = estimates(protocols=["raft-hashicorp"], sites=sites, options=options, profile={"receive_us": 100})
+    found = searched(search, before_sweep=True).capacity
+    assert (found.resource, found.replica, cost(search, found).in_flight_limit) == ("window", 0, 8)
+    assert found.ops == pytest.approx(8 / 0.067, rel=0.15)
+
+
+def test_a_preset_has_one_ranked_variant_and_fills_the_other_columns() -> None:
+    found = estimates(protocols=["raft-etcd", "raft-hashicorp"])
+    ranked = [(each.entry.label, each.batch_size) for each in found if each.is_ranked]
+    assert ranked == [("raft-etcd", 100), ("raft-hashicorp", 1)]
+    assert [each.variant for each in found] == ["unbatched", "batched", "forwarded", "unbatched", "batched"]
+
+
+def test_etcd_is_searched_with_batching_unless_the_user_or_an_earlier_file_says_otherwise() -> None:
+    etcd = {"protocols": ["raft-etcd"]}
+    earlier = etcd | {"version": 7, "defaults": {"raft-etcd": {"batch_size": 1}}}
+    assert planned(**etcd).batch_size == planned(**versioned(etcd, ["raft-etcd"])).batch_size == 100
+    assert planned(**etcd, options={"*": {"batch_size": 1}}).batch_size == planned(**earlier).batch_size == 1
+    assert planned(**earlier, options={"*": {"batch_size": 8}}).batch_size == 8
+
+
+@pytest.mark.slow
+def test_lease_reads_reach_the_leader_in_full_batches() -> None:
+    *_, tuned = estimates(protocols=["raft"], workload={"reads": 0.9}, options={"*": {"reads": "lease"}})
+    found = searched(tuned).capacity
+    received = found.probe.numbers.usage[found.replica].messages_received
+    assert received / found.probe.numbers.commits == pytest.approx(1 / len(NEARBY), rel=0.1)  # its own clients'
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("measured_ops", [5000, 13_728])
+def test_the_manuals_calibration_returns_the_measurement(measured_ops: float) -> None:
+    manual = (Path(__file__).parents[3] / "docs" / "scenarios.md").read_text()
+    [other_us] = re.findall(r"`execute_us` = 1,000,000 / T - (\d+)", manual)
+    benchmark = {
+        "protocols": ["raft-etcd"],
+        "sites": ["us-east-1:3"],
+        "client_sites": ["us-east-1a"],
+        "leader": "us-east-1a",
+        "workload": {"clients": 1000, "size": 256, "conflict": 0},
+        "options": {"*": {"batch_size": 100}},
+        "profile": {"execute_us": 1e6 / measured_ops - int(other_us)},
+        "warmup": 0.3,
+        "duration": 0.3 + 8000 / measured_ops,
+    }
+    result, _ = measure(plan(prepare(Scenario.of(benchmark, "")))[0])
+    assert result.numbers.throughput_ops == pytest.approx(measured_ops, rel=0.1)

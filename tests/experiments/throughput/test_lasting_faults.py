@@ -1,0 +1,69 @@
+"""The maximum throughput in the steady state under a fault."""
+
+from __future__ import annotations
+
+import pytest
+from searching import NEARBY, planned, searched
+
+from consensus_bench.experiments.config.run_list import plan_run
+from consensus_bench.experiments.throughput.lasting_faults import SteadyState
+from consensus_bench.experiments.throughput.tables import CAUSE, cause
+
+QUIET = {"*": {"heartbeat_ms": 1000, "retry_ms": 2000, "election_timeout_ms": [3000, 6000]}}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "successors", "unserved"),
+    [
+        ("pause:us-west-2@0", [None], None),
+        ("crash-leader@0", NEARBY[1:], None),
+        ("partition:us-west-2@0", [None], "us-west-2"),
+    ],
+)
+def test_the_maximum_is_that_of_the_remaining_replicas(fault: str, successors: list[str], unserved: str) -> None:
+    found = searched(planned(faults=[fault], options=QUIET), rates=(20.0,))
+    assert (found.capacity.resource, found.capacity.ops) == ("CPU", pytest.approx(50, rel=0.1))
+    columns = dict(zip(CAUSE, cause(found), strict=True))
+    assert columns["successor"] in successors
+    assert columns["unserved_sites"] == unserved
+
+    [level] = (found.results[run.key].numbers for run in found.runs if run.purpose == "load")
+    assert len(level.faults) == 1
+    assert level.throughput_ops == pytest.approx(20, rel=0.4)
+    assert level.execute.p50_ms < 300
+
+
+@pytest.mark.slow
+def test_no_load_is_probed_without_a_majority() -> None:
+    found = searched(planned(faults=["crash:followers@0"], options=QUIET))
+    assert (found.capacity.ops, found.probes, found.survey.numbers.service.unserved) == (0, [], (0, 1, 2))
+
+
+@pytest.mark.slow
+def test_a_slow_replica_that_nobody_needs_only_falls_behind() -> None:
+    search = planned(faults=["slow-cpu:us-west-2@0"], client_sites=NEARBY[:1], options=QUIET)
+    found = searched(search, checks_lag=True)
+    # The slow replica acknowledges 10 writes/s, which takes a tenth of the leader's CPU.
+    assert (found.capacity.replica, found.capacity.ops) == (0, pytest.approx(45, rel=0.1))
+    assert found.keep_up_ops == pytest.approx(10, rel=0.3)
+
+
+@pytest.mark.parametrize(("when", "lasts"), [("1", True), ("0+2", True), ("1+0.5", False), ("0+0.1,every=1", True)])
+def test_a_fault_lasts_unless_it_ends_before_the_probe(when: str, lasts: bool) -> None:
+    assert planned(faults=[f"pause:follower@{when}"]).has_lasting_fault == lasts
+
+
+def test_faults_keep_their_place_in_the_later_measurement() -> None:
+    state = SteadyState(planned(faults=["crash:us-west-2@0+2", "pause:leader@1+0.1"]))
+    settings = state.settled(state.survey_run()).settings
+    crash, pause = settings.faults
+    assert crash.time_ns("duration") / 1e9 > settings.duration_s
+    assert pause.time_ns("at") / 1e9 == pytest.approx(settings.warmup_s + 0.5)
+
+
+def test_sweeps_start_with_the_leader_of_the_probes() -> None:
+    search = planned(leader="none")
+    assert plan_run(search.setup, "main", search.entry, 1, None).settings.first_leader is None
+    assert plan_run(search.setup, "load", search.entry, 1, 10).settings.first_leader == 1
+    assert search.settings(10).first_leader == 1

@@ -1,0 +1,51 @@
+"""The causes of maximum throughputs, from the rows of searches."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pandas as pd
+
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.answers.bottlenecks import fault_notes, full_causes, short_causes
+from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima
+from consensus_bench.report.common.presets import saturated_without
+
+
+def search(protocol: str, resource: str = "CPU", ops: float = 100.0, **columns: Any) -> dict[str, Any]:
+    limit = {"bottleneck": resource, "bottleneck_resource": resource}
+    return {"protocol": protocol, "max_throughput_ops": ops, **limit, **columns}
+
+
+def maxima(*rows: dict[str, Any]) -> dict[str, ExplainedMaximum]:
+    return explained_maxima(pd.DataFrame(rows), ["multi-paxos", "raft", "epaxos"])
+
+
+def test_leaders_with_the_same_cost_are_named_together() -> None:
+    leaders = [search(name, bottleneck_us_per_op=73.1, at_leader=1) for name in ("raft", "multi-paxos")]
+    found = maxima(*leaders, search("epaxos", bottleneck_us_per_op=59.8, at_leader=0))
+    assert short_causes(found, "write") == ["The CPU is the limit: 73 µs per write at a leader, 60 µs in EPaxos."]
+
+
+def test_the_cause_is_that_of_the_highest_variant_and_most_seeds() -> None:
+    seeds = [search("raft", resource, 200, variant="tuned") for resource in ("disk", "network", "network")]
+    [found] = maxima(search("raft", variant="unbatched"), *seeds).values()
+    assert (found.capacity.ops, found.capacity.seeds, found.resource) == (200, 3, "network")
+
+
+def test_an_unexplained_limit_and_a_search_without_costs_claim_no_more() -> None:
+    unexplained, plain = full_causes(maxima(search("raft", "unexplained"), search("epaxos")))
+    assert "cannot explain" in unexplained
+    assert plain == "Bottleneck of EPaxos: the CPU."
+
+
+def test_every_successor_and_unserved_site_is_named() -> None:
+    seeds = [search("raft", successor=site, unserved_sites="c|d") for site in "ab"]
+    unserved, successors = fault_notes(maxima(*seeds))
+    assert "c and d" in unserved and "a or b" in successors
+
+
+def test_batching_is_advised_only_for_the_preset_and_only_if_unset() -> None:
+    settings = {"protocols": ["raft", "a=raft-etcd", "b=raft-etcd"], "options": {"b": {"batch_size": 1}}}
+    [advice] = saturated_without(Manifest(settings=settings), ["raft", "a", "b"])
+    assert "--set a.batch_size=100" in advice
