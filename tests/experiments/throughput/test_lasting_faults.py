@@ -14,16 +14,18 @@ QUIET = {"*": {"heartbeat_ms": 1000, "retry_ms": 2000, "election_timeout_ms": [3
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("fault", "successors", "unserved"),
+    ("fault", "ops", "successors", "unserved"),
     [
-        ("pause:us-west-2@0", [None], None),
-        ("crash-leader@0", NEARBY[1:], None),
-        ("partition:us-west-2@0", [None], "us-west-2"),
+        ("pause:us-west-2@0", 43, [None], None),  # the other follower also relays two thirds of the writes
+        ("crash-leader@0", 50, NEARBY[1:], None),
+        ("partition:us-west-2@0", 50, [None], "us-west-2"),
     ],
 )
-def test_the_maximum_is_that_of_the_remaining_replicas(fault: str, successors: list[str], unserved: str) -> None:
+def test_the_maximum_is_that_of_the_remaining_replicas(
+    fault: str, ops: float, successors: list[str], unserved: str
+) -> None:
     found = searched(planned(faults=[fault], options=QUIET), rates=(20.0,))
-    assert (found.capacity.resource, found.capacity.ops) == ("CPU", pytest.approx(50, rel=0.1))
+    assert (found.capacity.resource, found.capacity.ops) == ("CPU", pytest.approx(ops, rel=0.1))
     columns = dict(zip(CAUSE, cause(found), strict=True))
     assert columns["successor"] in successors
     assert columns["unserved_sites"] == unserved
