@@ -19,7 +19,7 @@ from consensus_bench.experiments.config.flag_values import pairs
     metavar="MEASURE",
     default="",
     show_default=False,
-    help="Plot this column, such as sites_p99_ms.  [default: mean_ms, max_throughput_ops or downtime_ms]",
+    help="Plot this column, such as sites_p99_ms.  [default: mean_ms, max_throughput_ops or other_sites_ms]",
 )
 @click.option("--by", metavar="KEY", default="", show_default=False, help="Draw a line for each value of this setting.")
 @click.option("--where", metavar="KEY=VALUE", multiple=True, help="Use only runs with this setting (repeatable).")

@@ -144,7 +144,7 @@ def outage_measure(trials: Frame) -> tuple[str, str]:
 
 def worst_per_trial(rows: Frame, column: str) -> Frame:
     """Return the row of each trial's worst site."""
-    ordered = _with_downtime(rows).dropna(subset=column).sort_values([column, "unavailable_ms"], kind="stable")
+    ordered = with_downtime(rows).dropna(subset=column).sort_values([column, "unavailable_ms"], kind="stable")
     return ordered.drop_duplicates(["protocol", "seed"], keep="last")
 
 
@@ -171,7 +171,7 @@ def of_writes(trials: Frame) -> Frame:
     )
 
 
-def _with_downtime(trials: Frame) -> Frame:
+def with_downtime(trials: Frame) -> Frame:
     """Derive ``downtime_ms`` from the gaps, which the folders of all releases have."""
     gaps = trials["unavailable_ms"]
     times = trials.assign(downtime_ms=[*map(downtime_ms, gaps, trials["usual_ms"], trials["after_ms"])])["downtime_ms"]
@@ -223,5 +223,5 @@ def _mean(values: Series) -> str:
 
 def _downtime(trials: Frame, measure: str) -> str:
     """Format the median (nearest rank) and maximum of the downtime or the longest wait."""
-    times = sorted(_with_downtime(trials)[measure])
+    times = sorted(with_downtime(trials)[measure])
     return " / ".join(dict.fromkeys(downtime(quantile(times, share)) for share in (0.5, 1.0)))

@@ -25,11 +25,7 @@ from consensus_bench.report.frames import Frame, Row
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.winners.latency import MAX_AVAILABILITY_GAP as MAX_AVAILABILITY_GAP
 from consensus_bench.report.winners.latency import MIN_SAMPLES as MIN_SAMPLES
-
-
-def tail_for(count: float) -> str:
-    """Return the highest of "p99" and "p90" that ``count`` operations support, or ""."""
-    return "p99" if count >= MIN_SAMPLES["p99_ms"] else "p90" if count >= 100 else ""
+from consensus_bench.report.winners.latency import tail_for as tail_for
 
 
 def percentile(row: Row, name: str, infinite: str = "unbounded") -> str:

@@ -6,6 +6,7 @@ import math
 from collections.abc import Collection
 from typing import Final
 
+from consensus_bench.experiments.failover.downtime import RESUMED_WITHIN_MS
 from consensus_bench.experiments.metrics.election_spread import election_spread_ms
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.treatment import missed
@@ -28,6 +29,7 @@ from consensus_bench.report.common.impact import (
     worst_per_trial,
 )
 from consensus_bench.report.common.page import Table
+from consensus_bench.report.common.trials import SATURATES, waited_for_timeout
 from consensus_bench.report.common.verdicts import (
     MISSED,
     TOLERATED,
@@ -47,9 +49,7 @@ from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
 
 _MOST_ROWS: Final = 10
 """A table of several faults has a single row for each if it would be longer."""
-_REASONS: Final = {"saturated": "even before the fault, the load saturates", "missed by a fault": MISSED}
-_RESUMED_WITHIN_MS: Final = 1000
-"""Clients that retried, and were served this long after the election, were waiting for their own timeout."""
+_REASONS: Final = {"saturated": SATURATES, "missed by a fault": MISSED}
 
 
 def brief_of(run: FailoverResults) -> Brief:
@@ -200,9 +200,7 @@ def _elections_before_timeouts(run: FailoverResults, fault: str) -> dict[str, fl
     elections = {}
     for name in (name for name in run.protocols if name in by_protocol):
         trials = by_protocol[name]
-        late_ms = trials["downtime_ms"] - trials["elect_ms"]
-        timed_out = (trials["retried"] > 0) & late_ms.between(_RESUMED_WITHIN_MS, math.inf, inclusive="left")
-        if timed_out.mean() > 0.5:
+        if waited_for_timeout(trials, "downtime_ms").mean() > 0.5:
             elections[name] = quantile(sorted(trials["elect_ms"].dropna()), 0.5)
     return elections
 
@@ -281,8 +279,8 @@ def _ended_by_timeout(rows: Frame, timeout_ms: float) -> list[str]:
     trials = worst_per_trial(rows, "downtime_ms")
     downtime_ms = trials["downtime_ms"]
     elect_ms = trials["elect_ms"]
-    by_first_retry = downtime_ms.between(timeout_ms, timeout_ms + _RESUMED_WITHIN_MS) & ~(elect_ms >= timeout_ms)
-    is_late = (downtime_ms - elect_ms).between(_RESUMED_WITHIN_MS, math.inf, inclusive="left")
+    by_first_retry = downtime_ms.between(timeout_ms, timeout_ms + RESUMED_WITHIN_MS) & ~(elect_ms >= timeout_ms)
+    is_late = (downtime_ms - elect_ms).between(RESUMED_WITHIN_MS, math.inf, inclusive="left")
     shares = ((trials["retried"] > 0) & (by_first_retry | is_late)).groupby(trials["protocol"], sort=False).mean()
     return [display_name(name) for name in shares.index[shares > 0.5]]
 

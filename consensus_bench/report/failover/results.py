@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
@@ -13,8 +14,11 @@ from consensus_bench.experiments.failover.downtime import crashed_sites
 from consensus_bench.experiments.failover.tables import FAILOVER, FAULTS, OUTAGES, SUMMARY, TIMELINE
 from consensus_bench.experiments.failover.trial import fault_names
 from consensus_bench.experiments.metrics.latency import NS_PER_MS
+from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.caveats import with_local_reads
 from consensus_bench.report.common.formatting import Places
+from consensus_bench.report.common.impact import mixed_kinds, of_writes, with_downtime
 from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.load import csv_table, read_table
 from consensus_bench.simulation.faults.effects import NO_EFFECT
@@ -23,6 +27,7 @@ from consensus_bench.simulation.faults.parsing import parse_fault, parse_faults
 from consensus_bench.simulation.faults.targets import sites_at
 
 SITE_CRASH_PREFIX: Final = "crash-site:"
+_ROW_KEYS: Final = ["protocol", "seed", "fault", "site"]
 
 
 class FailoverResults:
@@ -45,8 +50,34 @@ class FailoverResults:
             raise ConfigError(f"{path}: file not found; the report needs it")
         return read_table(path, columns)
 
-    failover = csv_table("failover.csv", [name for name in FAILOVER if name != "recovered90_ms"])
-    """A row per trial and site."""
+    _stored = csv_table("failover.csv", [name for name in FAILOVER if name != "recovered90_ms"])
+
+    @cached_property
+    def failover(self) -> Frame:
+        """A row per trial and site. For a release up to 0.7.0, the times at the other sites are derived."""
+        stored = self._stored
+        if len(stored) and not stored["lost_replica"].count():
+            with suppress(ConfigError):  # a copy of a folder may lack the other tables
+                return stored.fillna(stored[_ROW_KEYS].merge(self._at_other_sites(), how="left"))
+        return stored
+
+    def _at_other_sites(self) -> Frame:
+        """Return the times of each site that kept its replica, and the longest of a trial as those of ``ALL``."""
+        import pandas as pd
+
+        kept = []
+        for fault in self.faults:
+            trials = self.trials_of(fault)
+            trials = trials[~trials["crashed"]] if "crashed" in trials else trials
+            kept.append(trials[trials["site"].isin(self.surviving_sites(fault))])
+        rows = pd.concat(kept)
+
+        downtimes = with_downtime(rows)["downtime_ms"]
+        if mixed_kinds(rows):
+            reads_locally = rows["protocol"].isin(with_local_reads(self.recorded, self.protocols))
+            downtimes = downtimes.mask(reads_locally, with_downtime(of_writes(rows))["downtime_ms"])
+        sites = rows[_ROW_KEYS].assign(other_sites_ms=downtimes, other_sites_wait_ms=rows["longest_wait_ms"])
+        return pd.concat([sites, sites.assign(site=ALL).groupby(_ROW_KEYS, as_index=False).max()])
 
     outages = csv_table("outages.csv", OUTAGES)
     """Latency, throughput and delayed operations around the outage, by trial and site."""
@@ -73,7 +104,7 @@ class FailoverResults:
     @cached_property
     def faults(self) -> list[str]:
         """The faults that had an effect, in command-line order."""
-        return list(dict.fromkeys(self.failover["fault"]))
+        return list(dict.fromkeys(self._stored["fault"]))
 
     @cached_property
     def has_operations(self) -> bool:
@@ -95,7 +126,7 @@ class FailoverResults:
         tested = self.definition(fault)
         trial = ["protocol", "seed"]
         earliest_ms = max(tested.time_ns("at") / NS_PER_MS, 1000 * self.recorded.scenario.warmup)
-        rows = self.injected.merge(self.failover[[*trial, "fault"]].drop_duplicates())
+        rows = self.injected.merge(self._stored[[*trial, "fault"]].drop_duplicates())
         rows = rows[(rows["fault"] == fault) & (rows["kind"] == tested.kind) & (rows["start_ms"] >= earliest_ms)]
         if "outcome" in rows and not isinstance(tested, AdminCommand):
             rows = rows[rows["outcome"] != NO_EFFECT]
@@ -128,7 +159,7 @@ class FailoverResults:
     @cached_property
     def trials(self) -> Frame:
         """A row per trial and site with everything that was measured."""
-        return self.failover.merge(self.outages, on=["protocol", "seed", "fault", "site"])
+        return self._stored.merge(self.outages, on=_ROW_KEYS)
 
     def trials_of(self, fault: str) -> Frame:
         """Return the ``trials`` of ``fault``. If it targets replicas, ``crashed`` marks the sites nearest to them."""

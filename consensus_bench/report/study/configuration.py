@@ -102,7 +102,7 @@ def _default_timeouts(folder: Path) -> str:
 def changed_settings(manifest: Manifest, varied: Sequence[str]) -> list[str]:
     """List the settings that are the same in every run of a study, and differ from their defaults."""
     kind = SETTINGS.get(manifest.scenario.kind or "", Scenario)
-    defaults = dict(scenario_rows(msgspec.to_builtins(kind())))
+    defaults = dict(scenario_rows(msgspec.to_builtins(kind()) | dict(kind.with_implied({"seeds": ()}))))
     profile = manifest.settings.get("profile")
     if isinstance(profile, Mapping):
         name = profile.get("name", DEFAULT_PROFILE)

@@ -6,7 +6,7 @@ import math
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import combinations
-from statistics import fmean, median
+from statistics import fmean, median, median_low
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
 import msgspec
@@ -25,7 +25,7 @@ from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.estimates import NOT_SIGNIFICANT
 from consensus_bench.report.common.formatting import display_name, filled, joined
 from consensus_bench.report.common.style import BOUND, DASHES, MARKERS, RC, literal_text
-from consensus_bench.report.study.metrics import unit_of, uses_medians
+from consensus_bench.report.study.metrics import is_trial_time, unit_of, uses_medians
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -39,6 +39,7 @@ _NAMES: Final = {
     "p99_ms": "p99 latency", "p999_ms": "p99.9 latency", "downtime_ms": "downtime",
     "throughput_ops": "achieved throughput", "unavailable_ms": "downtime", "leader_changes": "leader changes",
     "clients": "clients per site", "conflict": "operations on the hot key, %", "rate": "offered load, ops/s",
+    "other_sites_ms": "downtime at other sites", "other_sites_wait_ms": "longest wait at other sites",
 }  # fmt: skip
 
 
@@ -199,7 +200,12 @@ class Curves(NamedTuple):
     def _interval(self, line: str, x: Any, values: list[float]) -> Interval:
         centre, quotient = (median_interval, median_ratio) if self.medians else (interval, ratio)
         found = quotient(values, [*self.base[line][x].values()]) if self.base else centre(values)
+        if self.medians and not self.base:
+            return found._replace(mean=self._median(values))
         return Interval(found.mean, -math.inf, math.inf) if self.outages and not self.medians else found
+
+    def _median(self, values: Iterable[float]) -> float:
+        return median_low(values) if is_trial_time(self.spec.y) else median(values)
 
     def crossings(self) -> list[Crossing]:
         """Find the pairs of lines that cross exactly once, using the seeds that both have at every point.
@@ -225,7 +231,7 @@ class Curves(NamedTuple):
         seeds = [seed for seed in a[xs[0]] if all(seed in a[x] and seed in b[x] for x in xs)]
         gaps = [[a[x][seed] - b[x][seed] for x in xs] for seed in seeds]
         if gaps and self.outages:  # intersect the plotted lines, which gives no confidence interval
-            centre = median if self.medians else fmean
+            centre = self._median if self.medians else fmean
             gaps = [[centre(a[x].values()) - centre(b[x].values()) for x in xs]]
         first = sum(run[0] for run in gaps)
         last = sum(run[-1] for run in gaps)

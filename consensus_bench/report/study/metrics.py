@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from consensus_bench.experiments.failover.tables import MEASUREMENTS as FAILOVER
 from consensus_bench.experiments.metrics.definition import RATE, TIME
 from consensus_bench.experiments.study.store import MEASUREMENTS
 
@@ -26,3 +27,8 @@ def uses_medians(column: str, outages: bool) -> bool:
     Counts, such as failed operations, always use the mean, because a median would hide rare failures.
     """
     return outages and column.endswith(("_ms", "_ops", "_share"))
+
+
+def is_trial_time(column: str) -> bool:
+    """Whether ``column`` is a time of a failover trial. Its median is nearest-rank, as in ``failover``."""
+    return column in FAILOVER.metrics and unit_of(column) == "ms"

@@ -43,7 +43,14 @@ TOO_FAST_SHARE: Final = 0.5
 _MAX_CHOICES: Final = 12
 _PERCENTILES: Final = ("p50_ms", "p90_ms", "p95_ms", "p99_ms", "p999_ms")
 _GAPS: Final = ("downtime_ms", "unavailable_ms")
-_MAIN_METRICS: Final = ("mean_ms", "max_throughput_ops", "downtime_ms", "unavailable_ms")
+_MAIN_METRICS: Final = (
+    "mean_ms",
+    "max_throughput_ops",
+    "other_sites_ms",
+    "other_sites_wait_ms",
+    "downtime_ms",
+    "unavailable_ms",
+)
 """A plot without a metric shows the first of these that the study has."""
 
 
@@ -65,7 +72,8 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
     if "fault" in frame and "fault" not in keys:
         keys.append("fault")
     if not spec.y:
-        spec = replace(spec, y=next((name for name in _MAIN_METRICS if name in frame), AVERAGED))
+        measured = (name for name in _MAIN_METRICS if name in frame and frame[name].count())
+        spec = replace(spec, y=next(measured, AVERAGED))
     _validate(frame, keys, spec)
     if spec.site:
         spec = replace(spec, site=_site(spec.site, frame, manifest))
@@ -122,8 +130,9 @@ def _departure(column: str, frame: Frame, manifest: Manifest) -> _Departure | No
         return None
     kind, plain = split_kind(column)
     if plain in _GAPS:
-        note = f"{column} counts only the time in which no site is served; reports lead with the worst-hit site"
-        return _Departure("all sites at once", f"{note}, which --site can select")
+        headline = "other_sites_ms" if "other_sites_ms" in frame else "the worst-hit site, which --site can select"
+        note = f"{column} counts only the time in which no site is served; reports lead with {headline}"
+        return _Departure("all sites at once", note)
     if plain in WEIGHTED and manifest.shares is None:
         note = f"{column} weights the sites by their shares; these vary in this study, so its report does not"
         return _Departure("", note)

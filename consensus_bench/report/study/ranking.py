@@ -1,4 +1,4 @@
-"""Ranks the protocols at each combination of a study, and says where the ranking changes."""
+"""Says where the ranking of the protocols changes among the combinations of a study."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ _Tier: TypeAlias = tuple[str, ...]
 _MAX_CHANGES: Final = 2
 _MAX_ROWS: Final = 300
 TIES: Final = (
-    f"Protocols tie if they differ by less than {100 * TIE:g} %, or not significantly (95 % confidence, paired by "
-    "seed). With too few seeds for a confidence interval, the better one must be better with every seed."
+    f"Protocols tie if they differ by less than {100 * TIE:g} %, or by less than the uncertainty of the measurement. "
+    "The rules are those of compare, throughput and failover (docs/measures.md)."
 )
 
 

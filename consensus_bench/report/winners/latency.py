@@ -87,6 +87,9 @@ def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) 
         values["availability"] = {**standing.availability}
         orders["availability"] = tiers
         leaders["availability"] = leaders_in(tiers)
+    elif orders["mean"] and not any(leaders.values()):
+        tiers = orders["mean"]
+        kind = "tie" if all(_are_alike(each, rivals) for each in statistics) else "uncertain"
     elif orders["mean"]:
         kind, winners = _by_mean_and_tail(mean, tail, rivals, leaders)
         losers = [name for name in rivals if name not in winners]
@@ -103,6 +106,11 @@ def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) 
     )
 
 
+def _are_alike(statistic: Latencies, rivals: list[str]) -> bool:
+    ms = [value for name, value in statistic.ms.items() if name in rivals]
+    return not ms or gap(min(ms), max(ms)) <= SIMILAR
+
+
 def _by_mean_and_tail(
     mean: Latencies, tail: Latencies | None, rivals: list[str], leaders: Mapping[str, tuple[str, ...]]
 ) -> tuple[Kind, tuple[str, ...]]:
@@ -112,8 +120,6 @@ def _by_mean_and_tail(
     tails = pd.Series({**tail.ms} if tail else {}, index=rivals, dtype=float)
     by_tail = leaders.get(tail.name, ()) if tail else ()
     found = outcome(means, [*leaders["mean"]], tails, [*by_tail])
-    if found.verdict == "tie" and any(gap(ms.min(), ms.max()) > SIMILAR for ms in (means, tails)):
-        return "uncertain", ()
     return found.verdict, tuple(found.winners)
 
 
@@ -155,6 +161,11 @@ def _is_faster(statistic: Latencies, protocol: str, other: str) -> bool:
     if not statistic.is_tail and all(theirs[seed] > (1 + SIMILAR) * ours[seed] for seed in seeds):
         return True
     return difference([theirs[seed] for seed in seeds], [ours[seed] for seed in seeds]).low > 0
+
+
+def tail_for(count: float) -> str:
+    """Return the highest of "p99" and "p90" that ``count`` operations support, or ""."""
+    return "p99" if count >= MIN_SAMPLES["p99_ms"] else "p90" if count >= 100 else ""
 
 
 def tail_name(decision: Decision) -> str:

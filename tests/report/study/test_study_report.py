@@ -257,13 +257,14 @@ def test_the_direction_of_a_ranking_does_not_depend_on_its_wording(tmp_path: Pat
 
 
 @pytest.mark.slow
-def test_leader_changes_come_first_unless_there_are_none(tmp_path: Path) -> None:
+def test_leader_changes_stand_beside_the_latency_unless_there_are_none(tmp_path: Path) -> None:
     disk = {"fsync_percentiles_ms": "p50=1 p98=2 p99=900 max=900"}
     settings = {"sites": ["us-east-1:3"], "profile": disk, "rate": 50, "duration": 12, "runs": 1, "jobs": 1}
     settings |= {"protocols": ["raft-etcd"], "heartbeat": 15}
     consensus_bench.study(vary=["election_timeout_ms=150,300;3000,6000"], out=tmp_path / "study", **settings)
     consensus_bench.compare(election_timeout=(150, 300), no_sweeps=True, out=tmp_path / "one", **settings)
     found, [counted] = StudyReport(tmp_path / "study"), pd.read_csv(tmp_path / "one/scorecard.csv")["leader_changes"]
-    assert counted > 0 and [row[1] for row in found.brief().table.rows] == [f"{counted:.1f}", "0.0"]
+    assert counted > 0 and found.headline.column == "mean_ms"
+    assert [row[1].split()[-1] for row in found.brief().table.rows] == [f"{counted:.1f})", "0.0)"]
     consensus_bench.study(vary=["election_timeout_ms=3000,6000"], out=tmp_path / "calm", **settings)
     assert "leader_changes" not in [each.column for each in StudyReport(tmp_path / "calm").measures]

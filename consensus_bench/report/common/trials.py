@@ -1,0 +1,17 @@
+"""What keeps a protocol's failover trials from being ranked, in ``failover`` and in a study."""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from consensus_bench.experiments.failover.downtime import RESUMED_WITHIN_MS
+from consensus_bench.report.frames import Frame, Series
+
+SATURATES: Final = "even before the fault, the load saturates"
+
+
+def waited_for_timeout(trials: Frame, column: str) -> Series:
+    """For each row, whether a client timeout rather than the election ended the downtime in ``column``."""
+    late_ms = trials[column] - trials["elect_ms"]
+    return (trials["retried"] > 0) & late_ms.between(RESUMED_WITHIN_MS, math.inf, inclusive="left")

@@ -1,0 +1,60 @@
+"""The notes that qualify a study's rankings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from consensus_bench.report.answers.answer import ONE_SEED, names_of
+from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.common.trials import SATURATES
+from consensus_bench.report.common.verdicts import MISSED, not_ranked, responds_early
+from consensus_bench.report.study.ranking import conditions
+from consensus_bench.report.study.values import StudyValues
+from consensus_bench.report.winners.decision import Reason
+
+_REASONS: Final = {
+    "missed by a fault": MISSED,
+    "saturated": SATURATES,
+    "client timeout": "client timeouts set the downtime under",
+}
+_UNLIKE: Final = {"stale reads": "reads may be stale", "library": "a library runs"}
+_MAX_NAMED: Final = 2
+
+
+def unranked_notes(study: StudyValues) -> Iterator[str]:
+    """Say which protocols are not ranked, how often, and why."""
+    cases: dict[tuple[Reason, tuple[str, ...]], int] = {}
+    for left_out in study.left_out.values():
+        for reason in dict.fromkeys(left_out.values()):
+            names = tuple(name for name in left_out if left_out[name] == reason)
+            cases[reason, names] = cases.get((reason, names), 0) + 1
+
+    for (reason, names), count in cases.items():
+        where = f" in {plural(count, 'combination')}"
+        if reason in _UNLIKE:
+            yield f"The protocols are not comparable{where}: {_UNLIKE[reason]} only under {names_of(names)}."
+        elif reason in _REASONS:
+            yield from not_ranked(names, _REASONS[reason], where)
+        else:
+            yield from (responds_early(name, where) for name in names)
+
+
+def evidence_notes(study: StudyValues) -> Iterator[str]:
+    """Warn of a single seed, of lagging replicas, and of what an earlier release did not store."""
+    rows = study.results
+    is_ranked = any(found.at for found in study.rankings.values())
+    if study.kind == "study" and is_ranked and rows["seed"].nunique() == 1:
+        yield ONE_SEED
+    if study.kind == "throughput" and is_ranked and "low_ops" not in rows:
+        yield "This folder is from an earlier release, so its ranking ignores the uncertainty of the fitted costs."
+    if study.kind == "failover" and "other_sites_ms" not in rows:
+        yield "This folder is from an earlier release, so its downtime includes the client timeout at a crashed site."
+
+    if "all_up_to_date" in rows and rows["all_up_to_date"].eq(0).any():
+        lagging = rows[rows["all_up_to_date"].eq(0)]
+        points = [*lagging[study.keys].drop_duplicates().itertuples(index=False, name=None)]
+        named = "; ".join(conditions(study.keys, point).removeprefix(", ") for point in points[:_MAX_NAMED])
+        more = f"; {len(points) - _MAX_NAMED} more in the column all_up_to_date" if len(points) > _MAX_NAMED else ""
+        names = names_of(lagging["protocol"].unique())
+        yield f"At the maximum throughput, replicas fall behind under {names} ({named}{more})."
