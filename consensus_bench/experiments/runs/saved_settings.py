@@ -14,7 +14,7 @@ from consensus_bench.experiments.config.toml import load_toml
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.upgrades.manifests import upgrade_manifest
 from consensus_bench.experiments.upgrades.releases import FIRST, FORMER_DEFAULTS, default_values, unrecorded_options
-from consensus_bench.experiments.upgrades.scenarios import with_former_duration
+from consensus_bench.experiments.upgrades.scenarios import with_former_duration, with_former_trials
 from consensus_bench.inputs.workloads.sources import YCSB_VERSION_KEY
 from consensus_bench.inputs.workloads.trace_version_1 import FORMER_COLUMN_KEYS
 
@@ -45,7 +45,7 @@ def _settings(folder: Path) -> dict[str, Any]:
     scenario, release = upgrade_manifest(manifest)
     scenario.pop("defaults", None)
     if manifest.get("kind") == "study":  # the rerun of an earlier study states the default
-        scenario = with_former_duration(scenario)
+        scenario = with_former_duration(with_former_trials(scenario))
     if manifest.get("kind") != "elections":
         profile = resolved(scenario.get("profile", Scenario().profile))
         profile |= {} if release else manifest.get("profile", {})

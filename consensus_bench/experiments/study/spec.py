@@ -147,7 +147,17 @@ def _parse(given: Mapping[str, Any], where: str) -> tuple[dict[str, Any], dict[s
     design = {"vary": {key: list(values) for key, values in vary.items()}, "points": listed, "sample": sample}
     if "kind" not in data and has_local_reads(data | design):  # all combinations must have the same clients
         data["workload"] = with_defaults(data.get("workload", {}), think_ms=LOCAL_THINK_MS)
+    if data.get("kind") == failover.KIND:
+        varied = [*listed, *({key: value} for key, values in vary.items() for value in values)]
+        data = _implied_timing(data, varied) | data
     return data, {key: what for key, what in design.items() if what}
+
+
+def _implied_timing(data: Mapping[str, Any], varied: Sequence[Point]) -> dict[str, Any]:
+    """Return the earlier fault and the early end of ``failover``, if it would choose them at all ``varied`` values."""
+    first, *others = (failover.Failover.with_implied({**data, **point}) for point in varied)
+    keys = [key for key in ("at", "settle") if key in first and not any(key in point for point in varied)]
+    return {key: first[key] for key in keys if all(key in other for other in others)}
 
 
 class _GridRuns(msgspec.Struct):

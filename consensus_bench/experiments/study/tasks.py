@@ -29,6 +29,7 @@ from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.failover.run import trial_command
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
 from consensus_bench.experiments.failover.trial import Trial, run_trial, trials
+from consensus_bench.experiments.metrics.election_spread import SPREAD_COLUMN, election_spread_ms
 from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN
 from consensus_bench.experiments.metrics.treatment import injected_faults
 from consensus_bench.experiments.runs.bounds import WriteQuorum, write_quorum
@@ -40,7 +41,7 @@ from consensus_bench.experiments.study.grid import Point, format_point, setups
 from consensus_bench.experiments.study.lower_bound import below_bound_cell
 from consensus_bench.experiments.throughput import settings as throughput
 from consensus_bench.experiments.throughput.run import searches
-from consensus_bench.experiments.throughput.tables import Maximum, maximum
+from consensus_bench.experiments.throughput.tables import Maximum, all_up_to_date, capacity_range, maximum
 from consensus_bench.experiments.throughput.tasks import PILOT_RATE, Findings, Search
 from consensus_bench.experiments.upgrades.scenarios import recorded_options
 from consensus_bench.inputs.notices import warn_once
@@ -124,6 +125,11 @@ def _tolerated(settings: Settings) -> int:
     protocol = find_protocol(settings.protocol)
     size = len(settings.geography.replicas)
     return protocol.tolerates(size, make_options(protocol, settings.options, size))
+
+
+def _spread_ms(settings: Settings) -> float:
+    options = make_options(find_protocol(settings.protocol), settings.options, len(settings.geography.replicas))
+    return election_spread_ms([msgspec.structs.asdict(options)])
 
 
 class Simulation(msgspec.Struct, frozen=True):
@@ -214,7 +220,8 @@ class FaultTrial(msgspec.Struct, frozen=True):
     def do(self, stop: Callable[[], bool]) -> tuple[Rows, Sequence[Check]]:
         result, _ = run_trial(self.trial, stop)
         rows = () if result.cost is None else rows_of_trial(self.trial, result.cost)
-        return [(*row, _tolerated(self.trial.settings)) for row in rows], result.verdict.checks
+        of_trial = (_tolerated(self.trial.settings), _spread_ms(self.trial.settings))
+        return [(*row, *of_trial) for row in rows], result.verdict.checks
 
     def shortened(self) -> Work:
         settings, share = _short(self.trial.settings, self.weight)
@@ -257,8 +264,13 @@ class CapacitySearch(msgspec.Struct, frozen=True):
         findings = Findings(self.search, lambda run: measure(run, stop)[0])
         found = maximum([findings])
         checks = [check for result in findings.results.values() for check in result.checks]
+        if not found:
+            return [], checks
+
         tolerated = self.search.entry.tolerates(len(self.search.setup.sites))
-        return [(self.protocol, self.seed, *found, tolerated)] if found else [], checks
+        local_reads = self.search.setup.workload.reads > 0 and self.search.option("reads", "") == "local"
+        evidence = (*capacity_range(findings), all_up_to_date([findings]), int(local_reads))
+        return [(self.protocol, self.seed, *found, tolerated, *evidence)], checks
 
     def shortened(self) -> Work:
         full = self.search.settings(min(PILOT_RATE, self.search.unbatched_leader_ops))
@@ -328,8 +340,8 @@ def columns(kind: str) -> tuple[str, ...]:
     """Return the result columns for a kind of study."""
     of_other_kinds = {
         ELECTIONS: ELECTION_COLUMNS,
-        failover.KIND: (*FAILOVER, TOLERATED_COLUMN),
-        throughput.KIND: (*SEARCH_COLUMNS, TOLERATED_COLUMN),
+        failover.KIND: (*FAILOVER, TOLERATED_COLUMN, SPREAD_COLUMN),
+        throughput.KIND: (*SEARCH_COLUMNS, TOLERATED_COLUMN, "low_ops", "high_ops", "all_up_to_date", "local_reads"),
     }
     return of_other_kinds.get(kind, (*SUMMARY, TOLERATED_COLUMN, "leader_changes", BELOW_BOUND_COLUMN))
 

@@ -114,7 +114,7 @@ def _searches(findings: Iterable[Findings]) -> Iterator[Row]:
                 *probes,
                 all_up_to_date([each]),
                 *_configuration(each),
-                *_range(each),
+                *capacity_range(each),
                 *cause(each),
             )
 
@@ -142,7 +142,7 @@ def _configuration(findings: Findings) -> Row:
     )  # fmt: skip
 
 
-def _range(findings: Findings) -> tuple[float, float]:
+def capacity_range(findings: Findings) -> tuple[float, float]:
     """Return the lowest and highest capacity that the uncertainty of the fitted cost per dependency allows.
 
     The limit of a hot key lies below the next higher rate of its check.

@@ -81,6 +81,8 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
         return found
     if version <= 5 and "defaults" in found:  # a saved file
         found = with_former_duration(found)
+    if version <= 7:
+        found = with_former_trials(found)
     if version <= 5:
         found = _with_former_presets(found, BEFORE_ADDED_OPTIONS if version <= 3 else IN_VERSIONS_4_AND_5)
     if version <= 2:
@@ -107,6 +109,15 @@ def setting_tables(data: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     """Return ``data`` and, in a study, the tables of its varied settings."""
     tables = [data, data.get("vary"), *(points if isinstance(points := data.get("points"), list) else ())]
     return [table for table in tables if isinstance(table, Mapping)]
+
+
+def with_former_trials(data: Mapping[str, Any]) -> dict[str, Any]:
+    """Add the timing of a failover study. Up to version 7, its faults began at 5 s and its trials never ended early."""
+    tables = setting_tables(data)
+    if len(tables) == 1 or data.get("kind") != "failover":
+        return dict(data)
+    timing = {"at": 5.0, "settle": 0.0}
+    return {key: value for key, value in timing.items() if not any(key in table for table in tables)} | dict(data)
 
 
 def with_former_duration(data: Mapping[str, Any]) -> dict[str, Any]:
@@ -268,7 +279,7 @@ def upgraded(
     if release == FIRST:
         found = with_current_faults(found)
     used = ", ".join(_differences(data, release, default_protocols))
-    found = _from_version_3(with_current_profile(found))
+    found = _from_version_3(with_current_profile(with_former_trials(found)))
     found["defaults"] = FORMER_DEFAULTS[release]
     return found, used and f"was saved by release 0.1.0 ({release}) and uses that release's defaults: {used}"
 

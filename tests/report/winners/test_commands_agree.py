@@ -1,0 +1,97 @@
+"""A command, a study of one point and its plot give one headline and one winner, and ``diff`` watches that headline."""
+
+from pathlib import Path
+
+import msgspec
+import pandas as pd
+import pytest
+
+import consensus_bench
+from consensus_bench.experiments.study.spec import identity_of
+from consensus_bench.experiments.upgrades.scenarios import without_version
+from consensus_bench.report import load, throughput
+from consensus_bench.report.compare import conclusions as comparison
+from consensus_bench.report.diff import compare_folders
+from consensus_bench.report.failover import conclusions as failover
+from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.study import verdicts
+from consensus_bench.report.study.sections import StudyReport
+
+SHARED = {"protocols": ["raft", "epaxos"], "sites": ["Virginia", "Dublin", "Tokyo"], "jobs": 1}
+
+
+def assert_agreement(answer, statistic: str, column: str, folder: Path, **settings) -> None:
+    consensus_bench.study({"size": [16]}, **settings, out=folder)
+    study = StudyReport(folder)
+    [of_study] = verdicts.answers(study)
+    assert (of_study.decision.kind, of_study.decision.tiers) == (answer.decision.kind, answer.decision.tiers)
+    assert study.rankings[study.headline].at[16,].tiers == answer.decision.tiers
+    assert msgspec.json.decode(msgspec.json.encode(of_study))["where"] == {"size": 16}
+
+    headline = pytest.approx([*answer.decision.values[statistic].values()], rel=1e-3)
+    assert study.by_combination(study.headline).tolist() == headline
+    assert consensus_bench.plot(folder, "size").points[column].tolist() == headline
+
+
+def regressions(folder: Path) -> set[str]:
+    changes, _ = compare_folders(folder / "before", folder / "after")
+    return {change.measure for change in changes if change.is_worse(0.01)}
+
+
+@pytest.mark.slow
+def test_latency(tmp_path: Path) -> None:
+    given = SHARED | {"runs": 2, "duration": 4, "clients": 1, "conflict": 0}
+    consensus_bench.compare(**given, no_sweeps=True, out=tmp_path / "before")
+    [answer] = comparison.answers(load(tmp_path / "before"))
+    assert answer.decision.winners == ("epaxos",)
+    assert_agreement(answer, "mean", "mean_ms", tmp_path / "study", **given)
+
+    consensus_bench.compare(**given, no_sweeps=True, leader="Tokyo", out=tmp_path / "after")
+    assert "execute_mean_ms" in regressions(tmp_path)
+
+
+@pytest.mark.slow
+def test_throughput(tmp_path: Path) -> None:
+    given = SHARED | {"runs": 1, "sites": ["us-east-1:3"], "profile": {"receive_us": 3000, "execute_us": 5000}}
+    consensus_bench.throughput(**given, load_rates=[], out=tmp_path / "before")
+    [answer] = throughput.answers(throughput.Throughput(tmp_path / "before"))
+    assert answer.decision.kind == "uncertain"
+    assert_agreement(answer, "maximum", "max_throughput_ops", tmp_path / "study", kind="throughput", **given)
+
+    slower = {"protocols": ["raft"], "profile": {"receive_us": 6000, "execute_us": 5000}}
+    consensus_bench.throughput(**given | slower, load_rates=[], out=tmp_path / "after")
+    assert "max_throughput_ops" in regressions(tmp_path)
+
+
+@pytest.mark.slow
+def test_failover(tmp_path: Path) -> None:
+    given = SHARED | {"runs": 4, "clients": 1, "conflict": 0}
+    consensus_bench.failover(**given, out=tmp_path / "before")
+    before = FailoverResults(tmp_path / "before")
+    [answer] = failover.answers(before)
+    assert answer.decision.winners == ("epaxos",)
+    assert_agreement(answer, "median", "other_sites_ms", tmp_path / "study", kind="failover", **given)
+
+    thrifty = {"protocols": ["epaxos"], "options": {"epaxos": {"thrifty": True}}}
+    consensus_bench.failover(**given | thrifty, out=tmp_path / "after")
+    assert "other_sites_ms" in regressions(tmp_path)
+
+    derived = ["other_sites_ms", "other_sites_wait_ms"]
+    stored = before.failover
+    stored.drop(columns=[*derived, "lost_replica"]).to_csv(before.folder / "failover.csv", index=False)
+    pd.testing.assert_frame_equal(FailoverResults(before.folder).failover[derived], stored[derived])
+
+
+@pytest.mark.parametrize(
+    ("settings", "timing"),
+    [
+        ({}, (2, 2)),
+        ({"version": 7}, (5, 0)),
+        ({"duration": 12}, (None, None)),
+        ({"vary": {"duration": [12, 20]}}, (None, None)),
+        ({"vary": {"warmup": [1, 3]}}, (None, 2)),
+    ],
+)
+def test_only_a_new_study_shortens_its_trials(settings, timing) -> None:
+    study = identity_of(without_version({"kind": "failover", "vary": {"size": [16]}} | settings))
+    assert (study.get("at"), study.get("settle")) == timing
