@@ -25,10 +25,11 @@ def test_only_a_clear_and_comparable_maximum_is_marked(tmp_path, epaxos_ops, raf
     folder = run_folder.write(tmp_path, kind="throughput", options=options, workload=workload)
     found = {"protocol": ["raft", "epaxos"], "max_throughput_ops": [1000, epaxos_ops]}
     found |= {"bottleneck": [raft_limit, "CPU at eu-west-1"], "cpu_us_per_op": 9, "busiest_cpu_us_per_op": 3}
+    found["bottleneck_resource"] = [raft_limit.removesuffix(" at us-east-1"), "CPU"]
     pd.DataFrame(found).to_csv(folder / "throughput.csv", index=False)
     section = Throughput(folder).summary_section()
     assert section.headline[0].best == best
-    assert (len(section.text) == 3) == has_verdict
+    assert (len(section.text) == 2 + len({*found["bottleneck_resource"]})) == has_verdict
     assert any("stale" in line for line in section.warnings) == (raft_reads == "local")
 
 

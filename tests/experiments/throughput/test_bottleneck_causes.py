@@ -80,10 +80,11 @@ def test_lease_reads_reach_the_leader_in_full_batches() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("measured_ops", [5000, 13_728])
+@pytest.mark.parametrize("measured_ops", [2000, 13_728])
 def test_the_manuals_calibration_returns_the_measurement(measured_ops: float) -> None:
     manual = (Path(__file__).parents[3] / "docs" / "scenarios.md").read_text()
-    [other_us] = re.findall(r"`execute_us` = 1,000,000 / T - (\d+)", manual)
+    [other_us] = re.findall(r"C = 1,000,000 / T - (\d+)", manual)
+    cost_us = 1e6 / measured_ops - int(other_us)
     benchmark = {
         "protocols": ["raft-etcd"],
         "sites": ["us-east-1:3"],
@@ -91,7 +92,7 @@ def test_the_manuals_calibration_returns_the_measurement(measured_ops: float) ->
         "leader": "us-east-1a",
         "workload": {"clients": 1000, "size": 256, "conflict": 0},
         "options": {"*": {"batch_size": 100}},
-        "profile": {"execute_us": 1e6 / measured_ops - int(other_us)},
+        "profile": {"execute_us": 2 * cost_us / 3, "request_us": cost_us / 3},
         "warmup": 0.3,
         "duration": 0.3 + 8000 / measured_ops,
     }

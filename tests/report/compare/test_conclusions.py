@@ -23,7 +23,7 @@ from consensus_bench.report.compare.conclusions import conclusions, throughput_v
 from consensus_bench.report.compare.lead_limits import LeadLimits, brackets, lead_limits
 from consensus_bench.report.compare.opening import TIMELINES, opening
 from consensus_bench.report.compare.recovery import first_to_recover, longer_tails
-from consensus_bench.report.compare.rows import score_rows, throughput_cell
+from consensus_bench.report.compare.rows import corrected_rows, score_rows, throughput_cell
 from consensus_bench.report.compare.scorecard import setup_lines
 from consensus_bench.report.compare.sections import sections
 from consensus_bench.report.compare.terminal import print_conclusions, print_scores
@@ -213,9 +213,10 @@ def test_one_seed_confirms_no_lead_in_the_tail(tmp_path: Path) -> None:
 def test_a_lead_at_the_best_options_is_stated_after_three_other_sentences(run: ComparisonFolder) -> None:
     with_workloads(run, hot_key=(70, 71), best_reads=(70, 35))
     with_searches(run, {"unbatched": 12, "tuned": 12.5}, {"unbatched": 13, "tuned": 25})
-    run.capacity["bottleneck_resource"] = ["CPU", "TCP window", "CPU", "disk"]
+    run.capacity["bottleneck"] = run.capacity["bottleneck_resource"] = ["CPU", "TCP window", "CPU", "disk"]
     *latency, last = conclusions(run)
-    assert (len(latency), last.topic, last.winners) == (3, "throughput", ("epaxos",)) and "TCP window" in last.text
+    assert (len(latency), last.topic, last.winners) == (3, "throughput", ("epaxos",))
+    assert last.causes == ("The TCP window limits Raft.", "The disk limits EPaxos.")
 
 
 def test_each_sweep_is_described_in_its_own_section() -> None:
@@ -264,6 +265,15 @@ def test_the_setup_gives_uneven_shares_of_the_clients() -> None:
     data = run_folder.manifest(("raft", "epaxos"), 1)
     uneven = data | {"shares": {data["client_sites"][0]: 3.0}}
     assert [re.findall(r"=(\d+)", conditions(Manifest.of(each))) for each in (data, uneven)] == [[], ["3", "1"]]
+
+
+@pytest.mark.parametrize(("factor", "corrections"), [(0.9, 0), (0.7, 1)])
+def test_a_throughput_is_corrected_only_beyond_its_error(
+    run: ComparisonFolder, factor: float, corrections: int
+) -> None:
+    printed = score_rows(run)
+    run.load["throughput_ops"] *= factor
+    assert len(corrected_rows(run, printed)) == corrections
 
 
 @pytest.mark.slow
