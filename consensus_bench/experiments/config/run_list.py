@@ -230,7 +230,7 @@ def plan_run(setup: Setup, purpose: Purpose, entry: ProtocolEntry, seed: int, le
         )
         if scenario.processes:
             settings = msgspec.structs.replace(settings, topology=setup.topology)
-    else:
+    else:  # faults and processes are timed for the main runs, and would mask the effect of the level
         settings = with_leader(setup, entry, run_settings(setup, entry, seed, workload, duration, warmup))
 
     rate = settings.workload.rate

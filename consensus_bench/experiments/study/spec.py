@@ -38,6 +38,8 @@ from consensus_bench.topology.closed_forms import DEFAULT_ROUTE
 
 KIND: Final = "study"
 KINDS: Final = (failover.KIND, throughput.KIND, ELECTIONS)
+_EXAMPLES: Final = {throughput.KIND: "size=16,1024", ELECTIONS: "down=0,1"}
+"""A setting to vary, for the kinds that have no number of clients."""
 """The kinds of experiment that a study can run besides ``compare``."""
 _DESIGN: Final = ("vary", "points", "sample")
 """The keys that a study file has in addition to a scenario's."""
@@ -138,7 +140,8 @@ def _parse(given: Mapping[str, Any], where: str) -> tuple[dict[str, Any], dict[s
     if data.get("kind") != "elections":
         data = {"route": DEFAULT_ROUTE, **without_version(data)}  # a manifest without a route would mean "direct"
     if not given.get("vary") and not given.get("points"):
-        raise ConfigError(f"{prefix}nothing varies: give --vary KEY=VALUES, as in clients=1,10,100")
+        example = _EXAMPLES.get(str(data.get("kind")), "clients=1,10,100")
+        raise ConfigError(f"{prefix}nothing varies: give --vary KEY=VALUES, as in {example}")
     vary = parse_vary(given.get("vary", {}))
     listed = parse_points(given.get("points", ()))
     sample = given.get("sample", 0)

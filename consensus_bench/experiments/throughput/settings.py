@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import shlex
 from collections.abc import Mapping
 from typing import Annotated, Any, ClassVar, Final, Self
 
@@ -16,6 +17,7 @@ from consensus_bench.experiments.config.flag_values import pairs
 from consensus_bench.experiments.config.scenario import Levels, Scenario, make_scenario_of
 from consensus_bench.experiments.metrics.by_kind import variants
 from consensus_bench.experiments.metrics.latency import Latencies
+from consensus_bench.simulation.faults.parsing import fault_line
 
 KIND: Final = "throughput"
 _LATENCIES: Final = tuple(
@@ -96,6 +98,10 @@ class Throughput(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True
         super().validate()
         if self.workload.rate:
             raise ConfigError(f"rate: {self.unsupported['rate']}")
+        for fault in self.faults:
+            if not fault.at and not fault.when:
+                lasting = fault_line(replace(fault, at="0 s"))
+                raise ConfigError(f"a fault has no trigger; for the whole run, give --fault {shlex.quote(lasting)}")
         for name, target in self.slo.items():
             if name not in SLO_MEASURES:
                 raise ConfigError(f"slo: unknown metric '{name}'{did_you_mean(name, SLO_MEASURES)}")
