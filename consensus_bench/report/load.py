@@ -226,6 +226,9 @@ class ComparisonFolder:
     crash = csv_table("crash.csv", ())
     """Downtime and latency around a leader crash, by protocol, seed and site."""
 
+    crash_trials = csv_table("crash_trials.csv", ())
+    """The downtime and its phases in each crash trial."""
+
     crash_timeline = csv_table("crash_timeline.csv", ())
     """Throughput over time around the leader crash."""
 

@@ -34,6 +34,7 @@ _FAILOVER_FIGURES: Final = {
     "timeline": charts.draw_timeline,
     "outage": charts.draw_outage,
     "phases": charts.draw_phases,
+    "downtime_by_phase": charts.draw_downtime_by_phase,
 }
 
 

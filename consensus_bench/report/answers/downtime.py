@@ -22,7 +22,8 @@ def downtime_verdict(decision: Decision, event: str = "a crash", *, exception: s
             suffix = f", except {exception}" if exception else ""
             return f"Only {with_verb(winners, 'keeps', 'keep')} serving after {event}{suffix}."
         if all(0 < ms < math.inf for ms in times):
-            return f"After {event}, {with_verb(winners, 'recovers', 'recover')} first, in {span_of(times)}."
+            recover = with_verb(winners, "recovers", "recover")
+            return f"After {event}, {recover} first, in {span_of(times)}{_tail(decision, winners)}."
 
     clauses = downtime_clauses(decision, exception=exception, is_wait=is_wait)
     return f"After {event}, {'; '.join(clauses) or 'no protocol can be ranked'}."
@@ -31,7 +32,7 @@ def downtime_verdict(decision: Decision, event: str = "a crash", *, exception: s
 def downtime_clauses(
     decision: Decision, causes: Mapping[str, str] = {}, *, exception: str = "", is_wait: bool = False
 ) -> list[str]:
-    """Say how long each tier is down, the shortest first. ``causes`` say why protocols do not recover."""
+    """Say who does not recover, with their ``causes``, and then how long each tier is down, the shortest first."""
     medians = {name: ms for name, ms in decision.values["median"].items() if name not in decision.left_out}
     down = [name for name, ms in medians.items() if math.isinf(ms)]
     clauses = []
@@ -39,14 +40,14 @@ def downtime_clauses(
         names = [name for name in tier if name not in down]
         times = [medians[name] for name in names]
         if any(times):
-            clauses.append(_clause(names, times, is_wait))
+            clauses.append(_clause(names, times, is_wait) + _tail(decision, names))
         elif names:
             suffix = f", except {exception}" if exception else ""
             clauses.append(f"{with_verb(names, 'has', 'have')} no downtime{suffix}")
 
     if down and not causes:
-        return [*clauses, f"{with_verb(down, 'does', 'do')} not recover"]
-    return clauses + [text.removesuffix(".") for text in not_recovering({name: causes[name] for name in down})]
+        return [f"{with_verb(down, 'does', 'do')} not recover", *clauses]
+    return [text.removesuffix(".") for text in not_recovering({name: causes[name] for name in down})] + clauses
 
 
 def _clause(protocols: Sequence[str], times: Sequence[float], is_wait: bool) -> str:
@@ -56,6 +57,11 @@ def _clause(protocols: Sequence[str], times: Sequence[float], is_wait: bool) -> 
     if are_alike(times):
         return f"{names} tie at {'a longest wait of ' if is_wait else ''}{span_of(times)}"
     return f"{names} take {span_of(times)}, which these trials cannot tell apart"
+
+
+def _tail(decision: Decision, tier: Sequence[str]) -> str:
+    slow = [name for name in tier if name in decision.values.get("long outages", ())]
+    return f", but {with_verb(slow, 'has', 'have')} more long outages" if slow else ""
 
 
 def span_of(times_ms: Collection[float]) -> str:

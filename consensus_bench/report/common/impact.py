@@ -18,12 +18,12 @@ from consensus_bench.report.frames import Frame, Series, split_by
 
 DOWNTIME: Final = (
     "Downtime is a site's longest gap between responses. It is 0 if that gap is an ordinary one: less than 0.1 s above "
-    "the longest gap before the fault, or above the latency after recovery."
+    "the longest gap before the fault, or above the site's latency afterwards."
 )
 OTHER_SITES: Final = "  clients at the other sites"
 CRASHED_SITE: Final = "  clients at the crashed site"
 COLUMNS: Final = ("site", "downtime s", "latency before ms", "latency after ms")
-_TRIALS_FOR_P95: Final = 60
+TRIALS_FOR_P95: Final = 60
 """With fewer trials, less than three lie above the 95th percentile."""
 _WAIT: Final = "longest_wait_ms"
 _Row: TypeAlias = tuple[str, str, Mapping[Any, float], Callable[[float], str]]
@@ -79,7 +79,7 @@ def _downtime_rows(trials: Frame, sites: Sequence[str]) -> Iterator[_Row]:
     worst = worst_per_trial(first, measure)
     key = measure.removesuffix("_ms")
     yield f"{key}_p50_ms", f"{name} at {main}, median", _quantiles(worst, measure, 0.5), outage_text
-    if worst.groupby("protocol").size().min() >= _TRIALS_FOR_P95:
+    if worst.groupby("protocol").size().min() >= TRIALS_FOR_P95:
         yield f"{key}_p95_ms", "  p95", _quantiles(worst, measure, 0.95), outage_text
     yield f"{key}_max_ms", "  worst trial", _quantiles(worst, measure, 1.0), outage_text
     for where, rows in others:
@@ -166,13 +166,14 @@ def outage_text(ms: float) -> str:
 
 def of_writes(trials: Frame) -> Frame:
     """Replace the gaps between all responses by those between the responses to writes."""
-    return trials.assign(
-        **{name: trials[f"write_{name}"] for name in ("unavailable_ms", "usual_ms", "after_ms", "ongoing")}
-    )
+    names = ("unavailable_ms", "usual_ms", "after_ms", "ongoing", "downtime_ms")
+    return trials.assign(**{name: trials.get(f"write_{name}", math.nan) for name in names})
 
 
 def with_downtime(trials: Frame) -> Frame:
-    """Derive ``downtime_ms`` from the gaps, which the folders of all releases have."""
+    """Derive ``downtime_ms`` from the gaps in a folder up to 0.7.0. Later ones store all downtimes."""
+    if "end_state" in trials and trials["end_state"].count():
+        return trials
     gaps = trials["unavailable_ms"]
     times = trials.assign(downtime_ms=[*map(downtime_ms, gaps, trials["usual_ms"], trials["after_ms"])])["downtime_ms"]
     never_responded = trials["ongoing"].isna() & trials["after_ops"].eq(0) & (times > 0)
@@ -208,6 +209,9 @@ def after_fault(trials: Frame, column: str, write: Callable[[float], str] = roun
     If most trials have no such value, return the reason instead, because the remaining trials would be a biased sample.
     """
     if trials[column].isna().mean() > 0.5:
+        for state in ("backlogged", "unsettled"):
+            if "end_state" in trials and trials["end_state"].eq(state).any():
+                return state
         return TOO_SHORT if trials["after_ops"].isna().any() else "no response"
     return write(trials[column].mean())
 

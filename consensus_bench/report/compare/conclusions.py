@@ -19,7 +19,7 @@ from consensus_bench.report.compare.best import latency_leaders, throughput_deci
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.causes import cause_sentences
 from consensus_bench.report.compare.lead_limits import standings
-from consensus_bench.report.compare.recovery import downtime_decision
+from consensus_bench.report.compare.recovery import crash_causes, downtime_decision
 from consensus_bench.report.compare.rows import Topic, scorecard_column, throughput_cell
 from consensus_bench.report.compare.stale_reads import is_comparable
 from consensus_bench.report.compare.verdicts import without_too_fast, without_unranked
@@ -172,7 +172,7 @@ def _failover(run: ComparisonFolder) -> Iterator[_Conclusion]:
     for answer in _crash_answers(run):
         decision = answer.decision
         if len(decision.values["median"].keys() - decision.left_out) > 1:
-            yield _Conclusion("failover", answer.text, decision.winners)
+            yield _Conclusion("failover", answer.text, decision.winners, tuple(crash_causes(run)))
 
 
 def _crash_answers(run: ComparisonFolder) -> list[Answer]:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs.typed_manifest import RecordedTopology
+from consensus_bench.report.common.downtime_phases import downtime_by_phase
 from consensus_bench.report.common.faults import lanes, shade, with_cities
 from consensus_bench.report.common.folder import Charts, Folder
 from consensus_bench.report.common.formatting import Places, display_name, joined
@@ -22,6 +23,7 @@ from consensus_bench.report.compare.causes_section import chart_lines, draw_caus
 from consensus_bench.report.compare.latency import breakdown_at
 from consensus_bench.report.compare.metrics import metrics_figure
 from consensus_bench.report.compare.over_time import latency_timeline
+from consensus_bench.report.compare.recovery import headline_crashes
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of
 from consensus_bench.report.load import ComparisonFolder
@@ -95,6 +97,10 @@ CHARTS: Final = {
     "utilization": Chart(charts.utilization, lambda run: len(run.resources) > 0 and run.resources["cpu"].sum() > 0),
     "latency_by_load": Chart(charts.load_with_tail, _has("load"), table="load"),
     "downtime": _downtime("failover_other_sites_ms"),
+    "downtime_by_phase": Chart(
+        lambda axes, run: downtime_by_phase(axes, headline_crashes(run), run.protocols),
+        lambda run: len(headline_crashes(run)) > 0,
+    ),
     "downtime_contended": _downtime("failover_contended_ms"),
     "longest_wait": _downtime("failover_longest_wait_ms"),
     "conflict_p99": Chart(partial(charts.conflict, name="p99"), _has("conflict"), table="conflict"),

@@ -6,14 +6,17 @@ from typing import Final
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.experiments.metrics.election_spread import election_spread_ms
+from consensus_bench.experiments.metrics.tails import unequal_tails
+from consensus_bench.report.answers.downtime_causes import downtime_causes
 from consensus_bench.report.common.conditions import election_timeouts
 from consensus_bench.report.common.impact import CRASHED_SITE, OTHER_SITES, downtime
 from consensus_bench.report.compare.capacity import has_estimates
 from consensus_bench.report.compare.stale_reads import is_comparable
 from consensus_bench.report.compare.too_fast import too_fast
+from consensus_bench.report.frames import Frame
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.winners.decision import Decision
-from consensus_bench.report.winners.downtime import decide_downtime, more_long_outages
+from consensus_bench.report.winners.downtime import decide_downtime
 
 HEADING: Final = "Downtime after a crash, median (s)"
 _ROWS: Final = dict(zip(RECOVERIES, (OTHER_SITES, CRASHED_SITE, "  writes to the hot key"), strict=True))
@@ -76,7 +79,29 @@ def first_to_recover(run: ComparisonFolder, column: str) -> list[str]:
 def longer_tails(run: ComparisonFolder) -> list[tuple[str, str]]:
     """Return the pairs with similar median downtimes in which the first has significantly more long outages."""
     trials = _trials(run, RECOVERIES[0])
-    return more_long_outages({name: times for name, times in trials.items() if name not in too_fast(run)})
+    tails = unequal_tails({name: times for name, times in trials.items() if name not in too_fast(run)})
+    return [(tail.slow, tail.quick) for tail in tails if tail.is_significant]
+
+
+def headline_crashes(run: ComparisonFolder) -> Frame:
+    """Return the rows of ``crash_trials.csv`` for the surviving sites or, without any, for the crashed one.
+
+    There are none in a folder up to 0.7.0, or if groups make the run compare waits.
+    """
+    trials = run.crash_trials
+    if not len(trials) or trials["downtime_ms"].isna().any():
+        return trials[:0]
+    other_sites, crashed_site, _ = RECOVERIES
+    return trials[trials["metric"] == (other_sites if trials["metric"].eq(other_sites).any() else crashed_site)]
+
+
+def crash_causes(run: ComparisonFolder) -> list[str]:
+    """Say in short sentences what the downtime after a crash is spent on."""
+    trials = headline_crashes(run)
+    if not len(trials):
+        return []
+    ranked = trials[~trials["protocol"].isin(too_fast(run))]
+    return downtime_causes(ranked, election_spread_ms(run.recorded.options.values()))
 
 
 def _trials(run: ComparisonFolder, column: str) -> dict[str, list[float]]:

@@ -8,6 +8,7 @@ from typing import Any, Final, Literal
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.report.common.checks import verification
+from consensus_bench.report.common.downtime_phases import BY_PHASE
 from consensus_bench.report.common.faults import effects, kind_descriptions, rows_of, with_cities
 from consensus_bench.report.common.formatting import Places, display_name, joined, under_each
 from consensus_bench.report.common.groups import LONGEST_WAIT, has_several_groups, machine_tables
@@ -25,7 +26,7 @@ from consensus_bench.report.compare.latency import conflict_levels, has_commits,
 from consensus_bench.report.compare.metrics import metrics_section
 from consensus_bench.report.compare.opening import TIMELINES, opening
 from consensus_bench.report.compare.over_time import before_and_after
-from consensus_bench.report.compare.recovery import has_recoveries, longer_tails, recovery_notes
+from consensus_bench.report.compare.recovery import crash_causes, has_recoveries, longer_tails, recovery_notes
 from consensus_bench.report.compare.rows import score_rows
 from consensus_bench.report.compare.significance import MIN_SAMPLES, percentile
 from consensus_bench.report.compare.step_by_step import step_by_step
@@ -161,9 +162,12 @@ def _failover(run: ComparisonFolder) -> Section:
     notes = recovery_notes(run)
     setup = [f"{', '.join(notes).capitalize()}."] if notes else []
     setup += [f"Trials {where}: {counts}." for where, _, counts in outages]
-    section.text = [" ".join(setup)] if setup else []
+    section.text = [" ".join(each) for each in (crash_causes(run), setup) if each]
 
-    section.figures = [("downtime_contended", "Writes to the hot key, at the worst of the other sites.")]
+    section.figures = [
+        ("downtime_by_phase", BY_PHASE),
+        ("downtime_contended", "Writes to the hot key, at the worst of the other sites."),
+    ]
     section.tables.append(collapsed(_crashes_by_site(run), "By site"))
 
     definition = LONGEST_WAIT if has_groups else DOWNTIME

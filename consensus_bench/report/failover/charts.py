@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING, Any
 from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.downtime_phases import downtime_by_phase
 from consensus_bench.report.common.faults import FAULT, lanes, with_cities
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.impact import mixed_kinds, outage_measure, site_groups, worst_per_trial
 from consensus_bench.report.common.style import legend_above
-from consensus_bench.report.failover.conclusions import compared_trials
+from consensus_bench.report.failover.conclusions import compared_trials, headline_trials
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.timeline import Timeline, timeline_of
 from consensus_bench.report.frames import Frame, Series, records
@@ -40,6 +41,18 @@ def draw_phases(run: FailoverResults, fault: str) -> Figure:
     whole = run.failover[(run.failover["fault"] == fault) & (run.failover["site"] == ALL)].set_index("protocol")
     phases = ("detect", "elect") if run.recorded.has_leader else ("detect",)
     return _cdfs(run, {f"time to {phase}": whole[f"{phase}_ms"] for phase in phases}, "never occurred")
+
+
+def draw_downtime_by_phase(run: FailoverResults, fault: str) -> Figure:
+    """Draw the downtime of the verdict as stacked bars. With several groups, they show the longest wait."""
+    import matplotlib.pyplot as plt
+
+    trials = headline_trials(run, fault)
+    measure, name = outage_measure(trials)
+    figure, axes = plt.subplots(layout="constrained")
+    downtime_by_phase(axes, trials.assign(downtime_ms=trials[measure]), run.protocols, name.lower())
+    legend_above(figure)
+    return figure
 
 
 def _cdfs(run: FailoverResults, shown: dict[str, Series], if_empty: str) -> Figure:

@@ -13,16 +13,20 @@ from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.answers.answer import Answer
 from consensus_bench.report.answers.downtime import downtime_clauses, span_of
+from consensus_bench.report.answers.downtime_causes import downtime_causes
+from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import with_local_reads
 from consensus_bench.report.common.conditions import run_lines
 from consensus_bench.report.common.faults import outcomes
-from consensus_bench.report.common.formatting import display_name, joined, plural
+from consensus_bench.report.common.formatting import display_name, joined, plural, under_each
 from consensus_bench.report.common.groups import with_several_groups
 from consensus_bench.report.common.impact import (
+    median_trial,
     mixed_kinds,
     of_writes,
     outage_measure,
+    outage_text,
     overview,
     quantile_cells,
     site_groups,
@@ -60,11 +64,11 @@ def brief_of(run: FailoverResults) -> Brief:
         [fault] = concluded = faults
         disturbances.insert(0, f"{fault_title(run, fault)}.")
         table = fault_table(run, fault)
-        conclusions = [fault_conclusion(run, fault), _client_timeout(run, fault)]
+        conclusions = [fault_conclusion(run, fault), *fault_causes(run, fault), _client_timeout(run, fault)]
     else:
         table = _table_of_faults(run)
         worst = sorted(run.faults, key=lambda fault: -max(_medians(run, fault).values(), default=0))
-        concluded = worst[:2]
+        concluded = [fault for fault in worst if fault in worst[:2] or ending_sentences(_whole_trials(run, fault))]
         conclusions = [fault_conclusion(run, fault, f"With {fault}, ") for fault in concluded]
     if not run.recorded.violations:
         conclusions.append(safety_verdict(run))
@@ -132,17 +136,26 @@ def _table_of_faults(run: FailoverResults) -> Table:
     return Table("", [heading, *map(display_name, run.protocols)], [*rows, *_tolerance_rows(run, run.protocols)])
 
 
-def _times(run: FailoverResults, fault: str, group: int = 0) -> dict[str, list[float]]:
-    """Return each protocol's sorted downtimes in the main group of sites or, with -1, in the last one."""
+def headline_trials(run: FailoverResults, fault: str) -> Frame:
+    """Return the row of each trial's worst site in the main group of sites."""
     trials = compared_trials(run, fault)
     groups = [*site_groups(trials, run.surviving_sites(fault)).values()]
-    measure, _ = outage_measure(trials)
-    by_protocol = split_by(worst_per_trial(groups[group], measure), "protocol") if groups else {}
+    return worst_per_trial(groups[0], outage_measure(trials)[0]).sort_index() if groups else trials[:0]
+
+
+def _whole_trials(run: FailoverResults, fault: str) -> Frame:
+    return run.trials[(run.trials["fault"] == fault) & (run.trials["site"] == ALL)]
+
+
+def _times(run: FailoverResults, fault: str) -> dict[str, list[float]]:
+    """Return each protocol's sorted downtimes in the main group of sites."""
+    measure, _ = outage_measure(compared_trials(run, fault))
+    by_protocol = split_by(headline_trials(run, fault), "protocol")
     return {name: sorted(by_protocol[name][measure]) for name in run.protocols if name in by_protocol}
 
 
-def _medians(run: FailoverResults, fault: str, group: int = 0) -> dict[str, float]:
-    return {name: quantile(times, 0.5) for name, times in _times(run, fault, group).items()}
+def _medians(run: FailoverResults, fault: str) -> dict[str, float]:
+    return {name: quantile(times, 0.5) for name, times in _times(run, fault).items()}
 
 
 def answers(run: FailoverResults) -> list[Answer]:
@@ -156,11 +169,54 @@ def _decision(run: FailoverResults, fault: str) -> Decision:
     return decide_downtime(
         _times(run, fault) | {name: [0.0] for name in _unaffected(run, fault)},
         spread_ms=election_spread_ms(run.recorded.options.values()),
-        left_out=left_out | _unranked(run, fault),
+        left_out=left_out | misleading_medians(_whole_trials(run, fault)) | _unranked(run, fault),
     )
 
 
 def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str:
+    """Give the verdict: the trials that did not recover, the order, and the keys that stopped only at times."""
+    whole = _whole_trials(run, fault)
+    sentences = [opening + sentence for sentence in ending_sentences(whole)]
+    sentences.append(_order(run, fault, opening))
+    sentences += stall_sentences(whole, opening)
+    return " ".join(filter(None, sentences))
+
+
+def fault_causes(run: FailoverResults, fault: str) -> list[str]:
+    """Say in short sentences what the downtime is spent on."""
+    trials = headline_trials(run, fault)
+    if outage_measure(trials)[0] != "downtime_ms":
+        return []
+    unranked = [name for name, reason in _decision(run, fault).left_out.items() if reason != "client timeout"]
+    trials = trials[~trials["protocol"].isin(unranked)]
+    is_cut_off = trials.groupby("protocol")["until_healed"].transform("mean") > 0.5
+
+    event = "crash" if run.definition(fault).kind == "crash" else "fault"
+    sentences = downtime_causes(trials[~is_cut_off], election_spread_ms(run.recorded.options.values()), event)
+    if is_cut_off.any():
+        sentences.insert(0, _isolation(run, fault, [*trials["protocol"][is_cut_off].unique()]))
+    return sentences
+
+
+def _isolation(run: FailoverResults, fault: str, protocols: list[str]) -> str:
+    """Say that sites waited for their links to heal, and how long the others were down."""
+    rows = compared_trials(run, fault)
+    rows = rows[rows["protocol"].isin(protocols) & (rows["site"] != ALL)]
+    waited = rows["until_healed"].eq(1)
+    shares = waited.groupby(rows["site"], sort=False).mean()
+    sites = [run.places.city(site) for site in shares.index[shares > 0.5]]
+    others = split_by(worst_per_trial(rows[~waited], "downtime_ms"), "protocol")
+
+    under = "" if len(protocols) == len(run.protocols) else f" under {joined(map(display_name, protocols))}"
+    until = f"down until the {run.definition(fault).kind.replace('-', ' ')} ends{under}"
+    if len(sites) == len(shares):
+        return f"Every site is {until}."
+    subject = f"{joined(sites) or 'The isolated site'} {'are' if len(sites) > 1 else 'is'}"
+    times = {name: outage_text(median_trial(others[name]["downtime_ms"])) for name in protocols if name in others}
+    return f"{subject} {until}; at the other sites, the downtime is {under_each(times)}."
+
+
+def _order(run: FailoverResults, fault: str, opening: str) -> str:
     """Say in one sentence how long each protocol is down, the shortest first. Protocols that tie share a clause."""
     trials = compared_trials(run, fault)
     if not _medians(run, fault):

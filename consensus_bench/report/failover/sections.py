@@ -14,6 +14,7 @@ from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.brief import print_brief, print_paragraphs
 from consensus_bench.report.common.caveats import failover_best_case
 from consensus_bench.report.common.checks import VERDICTS, check_label
+from consensus_bench.report.common.downtime_phases import BY_PHASE
 from consensus_bench.report.common.faults import kind_descriptions, outcomes
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import display_name
@@ -25,7 +26,7 @@ from consensus_bench.report.common.settings import preamble
 from consensus_bench.report.common.style import PANEL, drawing, save
 from consensus_bench.report.common.variants import variants
 from consensus_bench.report.common.write import write_run_report
-from consensus_bench.report.failover.charts import draw_outage, draw_phases, draw_timeline
+from consensus_bench.report.failover.charts import draw_downtime_by_phase, draw_outage, draw_phases, draw_timeline
 from consensus_bench.report.failover.conclusions import (
     brief_of,
     fault_conclusion,
@@ -58,6 +59,7 @@ _FIGURES: Final = (
         "Throughput (median and range of the trials) and latency (median operation, shaded up to the slowest) by the "
         "time of the response. Solid vertical lines mark the start of a fault, and dotted ones its end.",
     ),
+    ("downtime_by_phase", draw_downtime_by_phase, BY_PHASE),
     ("outage", draw_outage, "Distribution of the downtime."),
     ("phases", draw_phases, "Distribution of the time to react to the fault."),
 )

@@ -15,8 +15,9 @@ ESTIMATE_ERROR: Final = 0.15
 
 Kind: TypeAlias = Literal["win", "tie", "trade-off", "depends on options", "uncertain", "not ranked"]
 Reason: TypeAlias = Literal[
-    "missed by a fault", "responds early", "saturated", "client timeout", "stale reads", "library"
-]
+    "missed by a fault", "responds early", "saturated", "client timeout", "stale reads", "library",
+    "backlogged", "stays slower", "stops at times",
+]  # fmt: skip
 Tiers: TypeAlias = tuple[tuple[str, ...], ...]
 INCOMPARABLE: Final = ("stale reads", "library")
 """With such a protocol among others, the run compares unlike things, and no protocol is ranked."""

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Mapping, Sequence
-from itertools import permutations
 from typing import Final
 
-from consensus_bench.experiments.metrics.intervals import CONFIDENCE, median_interval, quantile
+from consensus_bench.experiments.metrics.intervals import median_interval, quantile
+from consensus_bench.experiments.metrics.tails import Tail, is_more_frequent, unequal_tails
 from consensus_bench.report.winners.decision import (
     TIE,
     Decision,
     Kind,
     Reason,
+    Tiers,
     gap,
     leaders_in,
     margin,
@@ -26,14 +27,15 @@ _FEW_TRIALS: Final = 4
 """With no more trials than this, two samples of one protocol often lie apart by chance."""
 _ALIKE: Final = 0.1
 """Medians that are not significantly different are called a tie only within this relative difference."""
-_LONGER: Final = 1.1
-"""An outage is long if it exceeds the other protocol's p95 by this factor."""
 
 
 def decide_downtime(
     trials: Mapping[str, Collection[float]], *, spread_ms: float, left_out: Mapping[str, Reason] = {}
 ) -> Decision:
-    """Rank by the nearest-rank "median". ``spread_ms`` is the width of the widest range of election timeouts."""
+    """Rank by the nearest-rank "median". ``spread_ms`` is the width of the widest range of election timeouts.
+
+    A protocol with a longer tail than another of its tier gets the share of its "long outages" as a value.
+    """
     times = {name: sorted(own) for name, own in trials.items() if own}
     medians = {name: quantile(own, 0.5) for name, own in times.items()}
     rivals = rivals_among(times, left_out)
@@ -46,7 +48,7 @@ def decide_downtime(
     return Decision(
         kind="win" if winners else without_winner,
         tiers=tiers,
-        values={"median": medians},
+        values={"median": medians, "long outages": _long_shares(times, tiers)},
         leaders={"median": winners},
         margins={"median": margin(medians, tiers)} if winners else {},
         left_out={**left_out},
@@ -80,25 +82,21 @@ def _recovers_sooner(ours: Sequence[float], theirs: Sequence[float], spread_ms: 
 
 def _sets_apart(ours: Sequence[bool], theirs: Sequence[bool]) -> bool:
     """Whether an outcome is that of all our trials and none of theirs, or is significantly more frequent in ours."""
-    return (all(ours) and not any(theirs)) or _is_more_frequent(ours, theirs)
+    return (all(ours) and not any(theirs)) or is_more_frequent(ours, theirs)
 
 
-def more_long_outages(trials: Mapping[str, Collection[float]]) -> list[tuple[str, str]]:
-    """Return the pairs with similar medians in which the first has significantly more long outages."""
-    times = {name: sorted(own) for name, own in trials.items() if own}
-    recovering = [name for name in times if _RESOLUTION_MS <= quantile(times[name], 0.5) < math.inf]
-    pairs = []
-    for slow, quick in permutations(recovering, 2):
-        long_ms = _LONGER * quantile(times[quick], 0.95)
-        ours = [ms > long_ms for ms in times[slow]]
-        theirs = [ms > long_ms for ms in times[quick]]
-        if quantile(times[slow], 0.5) < long_ms and _is_more_frequent(ours, theirs):
-            pairs.append((slow, quick))
-    return pairs
+def longer_tails(trials: Mapping[str, Collection[float]]) -> dict[str, Tail]:
+    """Return the protocols that have significantly more long outages than another with a similar median.
+
+    Each is compared with the shortest such tail.
+    """
+    tails = [tail for tail in unequal_tails(trials) if tail.is_significant]
+    return {tail.slow: tail for tail in sorted(tails, key=lambda tail: -tail.long_ms)}
 
 
-def _is_more_frequent(ours: Sequence[bool], theirs: Sequence[bool]) -> bool:
-    """Fisher's exact test that ``ours`` is true more often than ``theirs``."""
-    hits = sum(ours) + sum(theirs)
-    ways = sum(math.comb(len(ours), k) * math.comb(len(theirs), hits - k) for k in range(sum(ours), hits + 1))
-    return ways / math.comb(len(ours) + len(theirs), hits) < (1 - CONFIDENCE) / 2
+def _long_shares(times: Mapping[str, Sequence[float]], tiers: Tiers) -> dict[str, float]:
+    shares = {}
+    for tier in tiers:
+        for name, tail in longer_tails({name: times[name] for name in tier}).items():
+            shares[name] = sum(ms > tail.long_ms for ms in times[name]) / len(times[name])
+    return shares

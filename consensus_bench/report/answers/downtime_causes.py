@@ -1,0 +1,72 @@
+"""Says which phase of a failover accounts for the downtime, or for the difference between two protocols."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from consensus_bench.report.answers.answer import with_verb
+from consensus_bench.report.answers.downtime import span_of
+from consensus_bench.report.common.downtime_phases import PHASES, phases_at, phases_of, trials_near
+from consensus_bench.report.common.formatting import display_name, joined
+from consensus_bench.report.common.impact import outage_text
+from consensus_bench.report.frames import Frame, Series, split_by
+from consensus_bench.report.winners.downtime import decide_downtime, longer_tails
+
+_MAIN_SHARE: Final = 2 / 3
+"""Phases are named, the longest first, until they cover this share of a difference."""
+
+
+def downtime_causes(trials: Frame, spread_ms: float, event: str = "crash") -> list[str]:
+    """Explain the protocols that elect a leader: the quickest, the slower ones, and then the longer tails.
+
+    ``trials`` are those of downtime_phases.py, and ``spread_ms`` is that of ``decide_downtime``.
+    """
+    by_protocol = split_by(trials, "protocol")
+    medians = {name: phases_at(own, 0.5) for name, own in by_protocol.items()}
+    usual = {name: phases for name, phases in medians.items() if phases is not None}
+    if not usual:
+        return []
+    times = {name: by_protocol[name]["downtime_ms"].tolist() for name in usual}
+    quickest = decide_downtime(times, spread_ms=spread_ms).winners or tuple(usual)
+    best = min(quickest, key=lambda name: usual[name].sum())
+
+    sentences = [*_longest_phases({name: usual[name] for name in quickest}, event)]
+    for name in usual:
+        if name not in quickest:
+            lost = _losses(usual[name] - usual[best], trials_near(by_protocol[name], 0.5), event)
+            sentences.append(f"Against {display_name(best)}, {display_name(name)} loses {lost}.")
+
+    for name, tail in longer_tails(times).items():
+        own = by_protocol[name]
+        long = own.loc[phases_of(own[own["downtime_ms"] > tail.long_ms]).index]
+        if name in quickest and len(long):
+            lost = _losses(phases_of(long).median() - usual[name], long, event)
+            how_often = f"{len(long)} of {len(own)} {'crashes' if event == 'crash' else 'trials'}"
+            sentences.append(f"In {how_often}, {display_name(name)} loses another {lost}.")
+    return sentences
+
+
+def _longest_phases(usual: Mapping[str, Series], event: str) -> Iterator[str]:
+    for phase, words in _words(event).items():
+        names = [name for name, phases in usual.items() if phases.idxmax() == phase]
+        if names:
+            time = span_of([usual[name][phase] for name in names])
+            yield f"{with_verb(names, 'spends', 'spend')} {time} on {words}."
+
+
+def _losses(lost_ms: Series, trials: Frame, event: str) -> str:
+    """Name the phases in which ``trials`` lose most of their time."""
+    words = _words(event)
+    rounds = trials["election_rounds"].fillna(1)
+    if rounds.gt(1).mean() >= _MAIN_SHARE:
+        words["election"] = "a second election" if rounds.median() == 2 else "repeated elections"
+
+    ordered = lost_ms.clip(lower=0).sort_values(ascending=False)
+    named = ordered[ordered.cumsum() - ordered < _MAIN_SHARE * ordered.sum()]
+    return joined(f"{outage_text(ms)} on {words[str(phase)]}" for phase, ms in named.items())
+
+
+def _words(event: str) -> dict[str, str]:
+    words = (f"detecting the {event}", "the election", "the new leader's first commit", "reaching the clients")
+    return dict(zip(PHASES, words, strict=True))

@@ -1,0 +1,95 @@
+"""What a median downtime hides: trials that do not end in a recovery, and keys that only some crashes stop.
+
+``trials`` are the rows ``ALL`` of one fault, from ``failover`` or a study. Earlier releases lack the columns.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from typing import Final
+
+from consensus_bench.report.common.formatting import display_name, plural
+from consensus_bench.report.common.impact import median_trial, outage_text
+from consensus_bench.report.common.page import latency_cell
+from consensus_bench.report.frames import Frame, split_by
+from consensus_bench.report.winners.decision import Reason
+
+_COLUMNS: Final = [
+    "protocol", "end_state", "served_ops", "offered_ops", "before_ms", "after_ms", "key_stall_ms", "other_sites_ms",
+]  # fmt: skip
+
+
+def misleading_medians(trials: Frame) -> dict[str, Reason]:
+    """Return the protocols that their median downtime must not rank."""
+    by_protocol = _by_protocol(trials)
+    any_recovers = any(own["end_state"].eq("recovered").mean() > 0.5 for own in by_protocol.values())
+    reasons: dict[str, Reason] = {}
+    for name, own in by_protocol.items():
+        if own["end_state"].eq("backlogged").any():
+            reasons[name] = "backlogged"
+        elif any_recovers and own["end_state"].eq("slower").mean() > 0.5:
+            reasons[name] = "stays slower"
+        elif _has_two_downtimes(own):
+            reasons[name] = "stops at times"
+    return reasons
+
+
+def ending_sentences(trials: Frame) -> list[str]:
+    """Say how often trials did not end in a recovery. A verdict starts with this."""
+    return [f"{display_name(name)} {text}." for name, own in _by_protocol(trials).items() for text in _endings(own)]
+
+
+def _endings(trials: Frame) -> Iterator[str]:
+    for state, rows in split_by(trials.dropna(subset="end_state"), "end_state").items():
+        how_often = f"in {len(rows)} of {plural(len(trials), 'trial')}"
+        is_always = len(rows) == len(trials)
+        if state == "backlogged":
+            served, offered = (median_trial(rows[name]) for name in ("served_ops", "offered_ops"))
+            yield f"did not catch up {how_often}; it then served {served:,.0f} of {offered:,.0f} ops/s"
+        elif state == "slower":
+            yield _slowdown(rows) + ("" if is_always else f", {how_often}")
+        elif state == "unsettled":
+            yield f"had not settled {how_often}; raise --duration"
+        elif state == "down" and not is_always:  # otherwise "does not recover" says it, with the cause
+            yield f"was still down at the end {how_often}"
+
+
+def _slowdown(trials: Frame) -> str:
+    if not trials["after_ms"].count():
+        return "stays slower than before the fault"
+    return f"stays at {latency_cell(trials['after_ms'].mean())}, up from {latency_cell(trials['before_ms'].mean())}"
+
+
+def stall_sentences(trials: Frame, opening: str = "") -> list[str]:
+    """Say how often a key stopped, and for how long, if only some trials stop one."""
+    sentences = []
+    for name, own in _by_protocol(trials).items():
+        stalled, others = _by_stall(own)
+        if len(stalled):
+            time = outage_text(median_trial(stalled["key_stall_ms"]))
+            text = f"{opening}{display_name(name)} stopped a key in {len(stalled)} of {len(own)} trials, for {time}"
+            if _has_two_downtimes(own):
+                usual_ms = median_trial(others["other_sites_ms"])
+                text += f"; the others had {f'a gap of {outage_text(usual_ms)}' if usual_ms else 'no downtime'}"
+            sentences.append(f"{text}.")
+    return sentences
+
+
+def _by_stall(trials: Frame) -> tuple[Frame, Frame]:
+    """Return the trials in which a key stopped, and the others. There are none unless the others fared much better."""
+    stalled = trials[trials["key_stall_ms"].between(0, math.inf, "neither")]
+    others = trials[trials["key_stall_ms"].eq(0)]
+    if median_trial(stalled["key_stall_ms"]) > 1.5 * median_trial(others["other_sites_ms"]):
+        return stalled, others
+    return stalled[:0], others[:0]
+
+
+def _has_two_downtimes(trials: Frame) -> bool:
+    """Whether the key that stops at times has so much of the load that whole sites stop with it."""
+    stalled, _ = _by_stall(trials)
+    return median_trial(stalled["other_sites_ms"]) > median_trial(stalled["key_stall_ms"]) / 2
+
+
+def _by_protocol(trials: Frame) -> dict[str, Frame]:
+    return split_by(trials.reindex(columns=_COLUMNS), "protocol")

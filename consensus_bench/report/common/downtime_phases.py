@@ -1,0 +1,81 @@
+"""Divides outages into phases, and draws them.
+
+``trials`` has a row per trial, with the protocol, the ``downtime_ms`` of its worst site and its ``Milestones``.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from typing import Any, Final
+
+from consensus_bench.experiments.metrics.intervals import quantile
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.impact import TRIALS_FOR_P95, outage_text
+from consensus_bench.report.frames import Frame, Series, split_by
+
+PHASES: Final = ("detection", "election", "first commit", "reaching the clients")
+BY_PHASE: Final = "Downtime by phase. An election takes longer if a split vote makes the replicas time out again."
+_ENDS: Final = ["detect_ms", "last_leader_ms", "elect_ms", "downtime_ms"]
+_UNDIVIDED: Final = "not divided"
+_COLOURS: Final = dict(zip((*PHASES, _UNDIVIDED), ("#c9d1d8", "#E69F00", "#333333", "#CC79A7", "#8fa6b8"), strict=True))
+_NEAR: Final = 0.1
+"""The phases at a quantile are those of the trials whose downtime is within this share of it."""
+
+
+def phases_of(trials: Frame) -> Frame:
+    """Return the length of each phase in the trials whose outage an election ended. A much later one is unrelated."""
+    ends = trials.reindex(columns=_ENDS).astype(float).dropna(subset=_ENDS[1:])
+    ends = ends[ends["downtime_ms"].between(ends["last_leader_ms"] / 2, math.inf, "neither")]
+    detect_ms = ends["detect_ms"].where(ends["detect_ms"] <= ends["last_leader_ms"], 0)  # a transfer needs none
+    ends = ends.assign(detect_ms=detect_ms).clip(upper=ends["downtime_ms"], axis=0).set_axis([*PHASES], axis=1)
+    return ends - ends.shift(axis=1, fill_value=0)
+
+
+def trials_near(trials: Frame, share: float) -> Frame:
+    """Return those of one protocol's trials that stand for a quantile of its downtime."""
+    ms = quantile(sorted(trials["downtime_ms"]), share)
+    return trials[trials["downtime_ms"].between((1 - _NEAR) * ms, (1 + _NEAR) * ms)]
+
+
+def phases_at(trials: Frame, share: float) -> Series | None:
+    """Divide a quantile of one protocol's downtime. Returns None unless elections ended most such outages."""
+    near = trials_near(trials, share)
+    phases = phases_of(near)
+    if 2 * len(phases) <= len(near):
+        return None
+    return phases.mean() / float(phases.mean().sum()) * quantile(sorted(trials["downtime_ms"]), share)
+
+
+def downtime_by_phase(axes: Any, trials: Frame, protocols: Sequence[str], measure: str = "downtime") -> None:
+    """Draw each protocol's median downtime as a stacked bar and, with enough trials, its p95 below it."""
+    by_protocol = split_by(trials, "protocol")
+    labels = {}
+    y = 0.0
+    for name in filter(by_protocol.__contains__, protocols):
+        own = by_protocol[name]
+        shares = {display_name(name): 0.5} | ({"p95": 0.95} if len(own) >= TRIALS_FOR_P95 else {})
+        for label, share in shares.items():
+            _draw_bar(axes, y, own, share)
+            labels[y] = label
+            y += 1
+        y += 0.5
+
+    axes.set_yticks([*labels], [*labels.values()])
+    axes.grid(axis="y", visible=False)
+    longest_s = max(axes.dataLim.xmax, 0) or 1
+    axes.set(xlim=(0, 1.2 * longest_s), ylim=(max(y, 1) - 0.75, -0.75), xlabel=f"median {measure}, s")
+    if "p95" in labels.values():
+        axes.set_xlabel(f"{measure}, median and p95, s")
+
+
+def _draw_bar(axes: Any, y: float, trials: Frame, share: float) -> None:
+    total_ms = quantile(sorted(trials["downtime_ms"]), share)
+    left_s = 0.0
+    if 0 < total_ms < math.inf:
+        phases = phases_at(trials, share)
+        for phase, ms in {_UNDIVIDED: total_ms}.items() if phases is None else phases.items():
+            right_s = left_s + ms / 1000
+            axes.hlines(y, left_s, right_s, color=_COLOURS[str(phase)], lw=11, capstyle="butt", label=phase)
+            left_s = right_s
+    axes.annotate(outage_text(total_ms), (left_s, y), (4, 0), textcoords="offset points", va="center")
