@@ -232,10 +232,12 @@ def _gaps(table: Table, window: Window, fault_ns: int) -> _Gaps:
 
     begin, end = trial_gaps(table, window, fault_ns)
     length = (end - begin)[end > fault_ns]
+    # A site that has only become slower may have its longest gap last by chance.
+    stands_out = length.max(initial=0) > min(DELAYED_NS, 2 * length[:-1].max(initial=0))
     return _Gaps(
         int(length.max(initial=0)) / NS_PER_MS,
         int((np.minimum(end, fault_ns) - begin).max(initial=0)) / NS_PER_MS,
-        _ends_in_outage(begin, end, fault_ns) and bool(end[-1] == window.end_ns),
+        _ends_in_outage(begin, end, fault_ns) and bool(stands_out and end[-1] == window.end_ns),
     )
 
 
