@@ -12,6 +12,7 @@ SATURATES: Final = "even before the fault, the load saturates"
 
 
 def waited_for_timeout(trials: Frame, column: str) -> Series:
-    """For each row, whether a client timeout rather than the election ended the downtime in ``column``."""
+    """For each row, whether a client timeout ended the downtime in ``column``, and not an election or a repair."""
     late_ms = trials[column] - trials["elect_ms"]
-    return (trials["retried"] > 0) & late_ms.between(RESUMED_WITHIN_MS, math.inf, inclusive="left")
+    could_retry = trials.reindex(columns=["until_healed"])["until_healed"].ne(1)
+    return could_retry & (trials["retried"] > 0) & late_ms.between(RESUMED_WITHIN_MS, math.inf, inclusive="left")
