@@ -41,7 +41,7 @@ from consensus_bench.experiments.study.grid import Point, format_point, setups
 from consensus_bench.experiments.study.lower_bound import below_bound_cell
 from consensus_bench.experiments.throughput import settings as throughput
 from consensus_bench.experiments.throughput.run import searches
-from consensus_bench.experiments.throughput.tables import Maximum, all_up_to_date, capacity_range, maximum
+from consensus_bench.experiments.throughput.tables import CAUSE, Maximum, all_up_to_date, capacity_range, cause, maximum
 from consensus_bench.experiments.throughput.tasks import PILOT_RATE, Findings, Search
 from consensus_bench.experiments.upgrades.scenarios import recorded_options
 from consensus_bench.inputs.notices import warn_once
@@ -54,6 +54,7 @@ ELECTIONS: Final = "elections"
 TOLERATED_COLUMN: Final = "tolerated_failures"
 ELECTION_COLUMNS: Final = ("protocol", "seed", "elections", "without_leader", *election_tables.TIMES)
 SEARCH_COLUMNS: Final = ("protocol", "seed", *Maximum._fields)
+_EVIDENCE_COLUMNS: Final = ("low_ops", "high_ops", "all_up_to_date", "local_reads")
 SAMPLE_OPERATIONS: Final = 1000
 """The approximate number of operations simulated to estimate a run's speed."""
 ELECTION: Final = 12
@@ -270,7 +271,7 @@ class CapacitySearch(msgspec.Struct, frozen=True):
         tolerated = self.search.entry.tolerates(len(self.search.setup.sites))
         local_reads = self.search.setup.workload.reads > 0 and self.search.option("reads", "") == "local"
         evidence = (*capacity_range(findings), all_up_to_date([findings]), int(local_reads))
-        return [(self.protocol, self.seed, *found, tolerated, *evidence)], checks
+        return [(self.protocol, self.seed, *found, tolerated, *evidence, *cause(findings))], checks
 
     def shortened(self) -> Work:
         full = self.search.settings(min(PILOT_RATE, self.search.unbatched_leader_ops))
@@ -341,7 +342,7 @@ def columns(kind: str) -> tuple[str, ...]:
     of_other_kinds = {
         ELECTIONS: ELECTION_COLUMNS,
         failover.KIND: (*FAILOVER, TOLERATED_COLUMN, SPREAD_COLUMN),
-        throughput.KIND: (*SEARCH_COLUMNS, TOLERATED_COLUMN, "low_ops", "high_ops", "all_up_to_date", "local_reads"),
+        throughput.KIND: (*SEARCH_COLUMNS, TOLERATED_COLUMN, *_EVIDENCE_COLUMNS, *CAUSE),
     }
     return of_other_kinds.get(kind, (*SUMMARY, TOLERATED_COLUMN, "leader_changes", BELOW_BOUND_COLUMN))
 

@@ -32,12 +32,12 @@ class Maximum(NamedTuple):
     saturation_ops: float
 
 
-CAUSE: Final = (*Cost.__struct_fields__, "successor", "unserved_sites", "unserved_cause", "keep_up_ops")
+CAUSE: Final = (*Cost.__struct_fields__, "successor", "unserved_sites", "unserved_cause")
 SITE_SEPARATOR: Final = "|"
 THROUGHPUT: Final = ("protocol", *Maximum._fields, "all_up_to_date")
 CAPACITY: Final = (
     "protocol", "seed", "variant", *Maximum._fields, "slowdown", "probes", "all_up_to_date", "as_configured", "route",
-    "batch_size", "batch_ms", "window", "thrifty", "low_ops", "high_ops", *CAUSE,
+    "batch_size", "batch_ms", "window", "thrifty", "low_ops", "high_ops", *CAUSE, "keep_up_ops",
 )  # fmt: skip
 PROBES: Final = ("protocol", "seed", "variant", "slowdown", "offered_ops", "throughput_ops", "utilisation", "saturated")
 LAG: Final = ("protocol", "seed", "variant", "site", "offered_ops", "falls_behind", "cpu", "groups_led")
@@ -116,6 +116,7 @@ def _searches(findings: Iterable[Findings]) -> Iterator[Row]:
                 *_configuration(each),
                 *capacity_range(each),
                 *cause(each),
+                each.keep_up_ops,
             )
 
 
@@ -124,14 +125,13 @@ def cause(findings: Findings) -> Row:
     assert findings.capacity is not None
     setup = findings.search.setup
     successor = None if findings.successor is None else setup.sites[findings.successor]
-    keep_up_ops = None if findings.keep_up_ops is None else round(findings.keep_up_ops, 1)
 
     unserved = reason = None
     survey = findings.survey
     if survey and survey.numbers.service.unserved:
         unserved = SITE_SEPARATOR.join(setup.client_sites[site] for site in survey.numbers.service.unserved)
         reason = survey.numbers.diagnosis.cause
-    return (*astuple(cost(findings.search, findings.capacity)), successor, unserved, reason, keep_up_ops)
+    return (*astuple(cost(findings.search, findings.capacity)), successor, unserved, reason)
 
 
 def _configuration(findings: Findings) -> Row:

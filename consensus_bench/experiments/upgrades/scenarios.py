@@ -193,7 +193,8 @@ def _recorded(label: str, protocol: type[Replica], defaults: OptionTables) -> di
     if label in defaults:
         return inherited(protocol, BEFORE_ADDED_OPTIONS) | dict(defaults[label])
     presets = {key.removeprefix(_PRESET): table for key, table in former_presets(defaults).items()}
-    return inherited(protocol, presets) | inherited(protocol, defaults)
+    of_ancestors = inherited(protocol, presets) | inherited(protocol, defaults)
+    return {name: value for name, value in of_ancestors.items() if name not in options_under_load(protocol.name)}
 
 
 def _unset(table: Mapping[str, Any], label: str, options: OptionTables) -> dict[str, Any]:

@@ -47,7 +47,7 @@ def printed_maxima(run: ComparisonFolder, *, best: bool = False) -> dict[str, Ex
 def explained_maxima(searches: Frame, protocols: Sequence[str]) -> dict[str, ExplainedMaximum]:
     """Return the maximum of each protocol's highest variant in ``searches``, which has a row per seed."""
     columns = ["protocol", "max_throughput_ops", "low_ops", "high_ops", "all_up_to_date", "batch_size", *CAUSE]
-    rows = searches.reindex(columns=[*columns, "bottleneck", "bottleneck_resource", "bottleneck_site"])
+    rows = searches.reindex(columns=[*columns, "keep_up_ops", "bottleneck", "bottleneck_resource", "bottleneck_site"])
     rows = rows.assign(variant=searches.get("variant", "")).dropna(subset=["max_throughput_ops", "bottleneck_resource"])
 
     found = {}

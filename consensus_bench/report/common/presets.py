@@ -34,7 +34,8 @@ def _left_to_preset(manifest: Manifest, protocols: Collection[str]) -> Iterator[
     tables = [manifest.settings.get("vary", {}), *manifest.settings.get("points", ())]
     varied = {key.rpartition(".")[2] for table in tables for key in table}
     for label, preset in system_presets(manifest).items():
-        given = {*options.get("*", ()), *options.get(label, ()), *varied}
+        recorded = manifest.settings.get("defaults", {}).get(label, ())
+        given = {*options.get("*", ()), *options.get(label, ()), *recorded, *varied}
         for name, value in options_under_load(preset).items():
             if label in protocols and name not in given:
                 yield label, f"{name}={value}"

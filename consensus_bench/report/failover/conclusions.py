@@ -33,6 +33,7 @@ from consensus_bench.report.common.impact import (
     worst_per_trial,
 )
 from consensus_bench.report.common.page import Table
+from consensus_bench.report.common.presets import saturated_without
 from consensus_bench.report.common.trials import SATURATES, waited_for_timeout
 from consensus_bench.report.common.verdicts import (
     MISSED,
@@ -314,7 +315,9 @@ def verdict_notes(run: FailoverResults, concluded: Collection[str] = ()) -> list
         notes += not_recovering({name: causes[name] for name in causes if name in down - stated}, some + where)
         unused = {*trials["protocol"][trials["cause"].notna()]} - down  # no surviving site uses the lost groups
         notes += [f"Under {display_name(name)}{where}, {causes[name]}." for name in causes if name in unused]
-    return notes
+
+    is_saturated = run.trials["overloaded"].eq(True) | run.trials["end_state"].eq("backlogged")
+    return [*notes, *saturated_without(run.recorded, {*run.trials.loc[is_saturated, "protocol"]})]
 
 
 def _client_timeout(run: FailoverResults, fault: str) -> str:

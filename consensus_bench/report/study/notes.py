@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from typing import Final
 
 from consensus_bench.report.answers.answer import ONE_SEED, names_of
 from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.common.presets import saturated_without, searched_with
 from consensus_bench.report.common.trials import SATURATES
 from consensus_bench.report.common.verdicts import MISSED, not_ranked, responds_early
 from consensus_bench.report.study.ranking import conditions
@@ -50,6 +52,11 @@ def evidence_notes(study: StudyValues) -> Iterator[str]:
         yield "This folder is from an earlier release, so its ranking ignores the uncertainty of the fitted costs."
     if study.kind == "failover" and "other_sites_ms" not in rows:
         yield "This folder is from an earlier release, so its downtime includes the client timeout at a crashed site."
+
+    if study.kind == "throughput" and "at_leader" in rows:
+        yield from searched_with(study.recorded, study.protocols)
+    if study.kind == "study" and "injected_faults" not in rows:
+        yield from saturated_without(study.recorded, {*rows.loc[rows["p50_ms"] == math.inf, "protocol"]})
 
     if "all_up_to_date" in rows and rows["all_up_to_date"].eq(0).any():
         lagging = rows[rows["all_up_to_date"].eq(0)]
