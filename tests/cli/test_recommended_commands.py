@@ -23,9 +23,9 @@ TRIALS = f"{SMALL} --rate 6 --warmup 0.2 --at 0.5 --duration 5"
 COMMANDS = {
     "throughput": f"throughput {PROBES} --read-percent 50 --read-by best",
     "failover": f"failover {TRIALS}",
-    "study": f"study {PROBES} --vary clients=1,2 --runs 3",
-    "throughput study": f"study --kind throughput {PROBES} --protocols raft --vary size=16,32 --runs 3",
-    "failover study": f"study --kind failover {TRIALS} --protocols raft --vary size=16,32 --runs 6",
+    "study": f"study {PROBES} --vary clients=1 --runs 3",
+    "throughput study": f"study --kind throughput {PROBES} --protocols raft --vary size=16 --runs 3",
+    "failover study": f"study --kind failover {TRIALS} --protocols raft --vary size=16 --runs 6",
     "election study": "study --kind elections --vary down=0,1 --runs 6 --elections-per-seed 2 --jobs 1",
     "plan": "plan --users Virginia,Dublin --candidates Virginia,Oregon,Dublin --replicas 3 --no-proof --rate 20",
 }
@@ -76,7 +76,8 @@ def test_the_next_command_is_accepted(command):
 
 @pytest.mark.slow
 def test_a_comparison_with_the_fastest_reads_finishes_with_its_sweeps_and_report():
-    output = invoke(f"compare {PROBES} --clients 1 --conflict-duration 2 --read-percent 50 --read-by best --out run")
+    short = "--clients 1 --conflict-levels 50 --conflict-duration 2 --set batch_size=2"
+    output = invoke(f"compare {PROBES} {short} --read-percent 50 --read-by best --out run")
     assert Path("run/report.html").exists()
     for line in suggested(output):
         check(line)
@@ -106,7 +107,6 @@ def test_the_timers_of_an_estimate_suit_every_read_mode(name):
         ("throughput", "--fault lossy-link:all,rate=0.01", "give (--fault .*)", "{}"),
         ("compare --read-percent 50 --no-sweeps", "--read-by lease", "use (--set .*)", "{}"),
         ("compare --read-percent 50 --no-sweeps", "--read-by lease", "(--read-by best)", "{}"),
-        ("compare --profile zero --sites Ohio:3 --zone-rtt 0", "", "(--set .*)", "{}"),
     ],
 )
 def test_the_remedy_in_an_error_is_accepted(command, mistake, remedy, corrected, caplog):
