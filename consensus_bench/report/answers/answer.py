@@ -27,6 +27,12 @@ def names_of(protocols: Iterable[str]) -> str:
     return joined(map(display_name, protocols))
 
 
+def whose(protocols: Iterable[str]) -> str:
+    """List protocols as owners, as in "Raft's" or "EPaxos'"."""
+    names = names_of(protocols)
+    return f"{names}'" if names.endswith("s") else f"{names}'s"
+
+
 def with_verb(protocols: Sequence[str], singular: str, plural: str) -> str:
     """List protocols as the subject of a verb."""
     return f"{names_of(protocols)} {singular if len(protocols) == 1 else plural}"
@@ -38,6 +44,6 @@ def without_ranking(decision: Decision, subject: str, values: Mapping[str, float
         return f"The {subject} was not measured."
     statement = f"{subject} is {under_each({name: cell(value) for name, value in values.items()})}."
     if len(values) == 1:
-        return f"Under {names_of(values)}, the {statement}"
+        return f"{whose(values)} {statement}"
     is_comparable = not any(reason in INCOMPARABLE for reason in decision.left_out.values())
     return f"{'Not ranked' if is_comparable else 'Not comparable'}: the {statement}"

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import math
 
-from consensus_bench.report.answers.answer import names_of, with_verb, without_ranking
+from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.report.answers.answer import names_of, whose, with_verb, without_ranking
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.page import latency_cell
 from consensus_bench.report.winners.decision import Decision
@@ -12,18 +13,23 @@ from consensus_bench.report.winners.latency import deciding_statistic, tail_name
 
 
 def latency_verdict(decision: Decision, where: str = "") -> str:
-    """Say who is faster. ``where`` is a phrase such as "with few conflicts"."""
+    """Say who is faster. ``where`` is a phrase such as "when few writes conflict"."""
     suffix = f" {where}" if where else ""
     winners = decision.winners
     if "availability" in decision.leaders:
-        return f"Highest availability: {names_of(winners)}." if winners else "No protocol leads in availability."
+        if not winners:
+            return "No protocol leads in availability."
+        return f"{with_verb(winners, 'has', 'have')} the highest availability (responses within 1 s)."
     if decision.kind == "not ranked":
         return without_ranking(decision, f"mean latency{suffix}", decision.values["mean"], latency_cell)
     if decision.kind == "trade-off":
-        opening = f"{where[0].upper()}{where[1:]}, " if where else ""
-        return opening + _trade_off(decision)
+        return _opening(where) + _trade_off(decision)
+    if decision.kind == "tie":
+        means = sorted(decision.values["mean"][name] for name in decision.ranked)
+        ends = dict.fromkeys(map(rounded, (means[0], means[-1])))
+        return f"{names_of(decision.ranked)} tie{suffix}, at a mean of {' to '.join(ends)} ms."
     if not winners:
-        return f"No protocol has a clear lead in latency{suffix}."
+        return f"No protocol is clearly faster{suffix}."
 
     claim = f"{with_verb(winners, 'is', 'are')} faster{suffix}"
     lead = _lead(decision)
@@ -31,12 +37,30 @@ def latency_verdict(decision: Decision, where: str = "") -> str:
     return f"{claim}: {owner} {deciding_statistic(decision)} is {lead} lower." if lead else f"{claim}."
 
 
-def shared_verdict(decisions: Mapping[str, Decision]) -> str:
-    """Word the same outcome under some workloads, given by their phrases, in one sentence."""
-    first, *_ = decisions.values()
-    if first.winners:
-        return f"{with_verb(first.winners, 'is', 'are')} faster {joined(_with_leads(decisions))}."
-    return latency_verdict(first, joined(decisions, "and" if first.kind == "trade-off" else "or"))
+def latency_exception(usual: Decision, decision: Decision, where: str) -> str:
+    """Word a ``decision`` that differs from the ``usual`` one. If the usual winners fall behind, say how far."""
+    former = usual.winners
+    ahead = [name for name, leaders in decision.leaders.items() if leaders and {*former} <= {*leaders}]
+    behind = [name for name, leaders in decision.leaders.items() if leaders and {*former}.isdisjoint(leaders)]
+    if not former or not behind:
+        return latency_verdict(decision, where)
+
+    statistic = behind[0]
+    leaders = decision.leaders[statistic]
+    ms = decision.values[statistic]
+    ours_ms = min(ms.get(name, math.inf) for name in former)
+    theirs_ms = max(ms[name] for name in leaders)
+    if math.isinf(ours_ms) or not theirs_ms or len(former) > 1:
+        return latency_verdict(decision, where)
+
+    than = "" if {*former, *leaders} == {*ms} else f" than that of {names_of(leaders)}"
+    still = f", but its {joined(ahead)} is still lower" if ahead else ""
+    excess = f"{100 * (ours_ms / theirs_ms - 1):,.0f} % higher"
+    return f"{_opening(where)}{whose(former)} {statistic} is {excess}{than}{still}."
+
+
+def _opening(where: str) -> str:
+    return f"{where[0].upper()}{where[1:]}, " if where else ""
 
 
 def _trade_off(decision: Decision) -> str:
@@ -55,14 +79,3 @@ def _lead(decision: Decision) -> str:
     statistic = deciding_statistic(decision)
     lead = decision.margins[statistic]
     return f"{100 * lead:.0f} %" if lead < 1 and decision.leaders[statistic] == decision.winners else ""
-
-
-def _with_leads(decisions: Mapping[str, Decision]) -> Iterator[str]:
-    """Yield each phrase with its lead. The statistic is named unless it is that of the previous phrase."""
-    previous = ""
-    for phrase, decision in decisions.items():
-        statistic = deciding_statistic(decision)
-        lead = _lead(decision)
-        by = "" if statistic == previous else f"{statistic} by "
-        yield f"{phrase} ({by}{lead})" if lead else phrase
-        previous = statistic if lead else ""

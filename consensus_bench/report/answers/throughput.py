@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 
-from consensus_bench.report.answers.answer import with_verb, without_ranking
+from consensus_bench.report.answers.answer import names_of, whose, with_verb, without_ranking
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import MISSING
 from consensus_bench.report.winners.decision import Decision
@@ -30,13 +30,13 @@ def maximum_verdict(
         is_open = math.inf in decision.values["high"].values()
         return without_ranking(decision, "highest load served" if is_open else "maximum throughput", ops, rate)
     if decision.kind == "depends on options":
-        return "Throughput has no winner: the order depends on the options."
+        return "No clear winner: the order depends on the options."
     if decision.kind == "uncertain":
-        return f"Throughput has no winner{options}: {_doubt(decision, rate)}."
+        return f"No clear winner{options}: {_doubt(decision, rate)}."
     if decision.kind == "tie":
         rates = sorted(ops[name] for name in decision.ranked)
         ends = dict.fromkeys((rate(rates[0]), rate(rates[-1])))
-        return f"Throughput is a tie, at {' to '.join(ends)}{options}."
+        return f"{names_of(decision.ranked)} tie, at {' to '.join(ends)}{options}."
     return _win(decision, has_reads)
 
 
@@ -70,5 +70,5 @@ def _doubt(decision: Decision, rate: Callable[[float], str]) -> str:
     if math.isinf(high[name]):
         return f"no load saturated {display_name(name)}"
     if any(low[name] < ops[other] < high[name] for other in decision.ranked if other != name):
-        return f"that of {display_name(name)} could be anywhere from {rate(low[name])} to {rate(high[name])}"
+        return f"{whose([name])} {rate(ops[name])} could be {rate(low[name])} to {rate(high[name])}"
     return "the lead is within the model's uncertainty"

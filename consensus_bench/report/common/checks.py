@@ -63,6 +63,12 @@ def tally(run: ComparisonFolder) -> str:
     return f"{checks}, {', '.join(not_passed) or 'all passed'}" if len(run.checks) else "No run finished"
 
 
+def safety_sentence(run: ComparisonFolder) -> str:
+    """Say that all checks passed, or else count them."""
+    has_passed = len(run.checks) and not _count(run, "violated") and not _count(run, "not decided")
+    return "All safety checks passed." if has_passed else f"Safety: {tally(run)}."
+
+
 def verification(run: ComparisonFolder) -> Section:
     """Build the Verification section, with the verdict for each property and protocol."""
     section = Section("checks", "Verification", result=f"{tally(run)}.")

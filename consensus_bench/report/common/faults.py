@@ -141,12 +141,9 @@ def without_target(run: ComparisonFolder) -> list[str]:
 
 
 def effects(run: ComparisonFolder) -> list[str]:
-    """Summarize which faults had an effect, and the outcomes of admin commands."""
+    """Summarize which faults had no effect, and the outcomes of admin commands."""
     notable = outcomes(with_cities(run.faults, Places(run.recorded)))
-    not_injected = without_target(run)
-    if len(run.faults) and not not_injected and (run.faults["outcome"] == TOOK_EFFECT).all():
-        notable.insert(0, "every fault had an effect under every protocol")
-    return notable + not_injected
+    return notable + without_target(run)
 
 
 def kind_descriptions(faults: Frame, manifest: AnyManifest) -> list[str]:

@@ -9,6 +9,7 @@ from typing import Final, Literal, NamedTuple, TypeAlias
 from consensus_bench.experiments.comparison.causes import ALL_OPERATIONS, GIVEN, Split
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.report.answers.answer import names_of, whose, with_verb
 from consensus_bench.report.common.estimates import TIE
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.page import latency_cell
@@ -33,6 +34,8 @@ _AGREEMENT: Final = 0.02
 """A split describes the scorecard's value if its total is within this fraction of it."""
 _ONE_SIDED: Final = 0.2
 """Only reads, or only writes, show a gap if that of the other kind is less than this fraction of theirs."""
+_NOTABLE: Final = 0.1
+"""A part is named if it has this share of the whole."""
 _BUSY: Final = 0.7
 _QUEUE_FACTORS: Final = {"mean": 5, "p90": 12, "p99": 25}
 """How many times the mean wait of an M/M/1 queue a busy resource can explain. An operation uses it several times."""
@@ -121,10 +124,79 @@ def cause_sentences(
         losers = [name for name in run.protocols if name in {gap.loser.protocol for gap in group}]
         if closest.parts == ("conflicts_ms",):
             sentences += _on_conflicts(run, row, closest, losers, is_brief=is_trade_off)
+        elif _is_saved_trip(closest) and not is_trade_off:
+            rivals = f"Against {names_of(losers)}, " if len(groups) > 1 else ""
+            sentences.append(rivals + _on_saved_trip(closest))
         else:
             where = f" in the {statistic.name}" if is_trade_off else ""
             sentences.append(_on_costs(run, closest, losers, where))
     return sentences
+
+
+def _is_saved_trip(gap: _Gap) -> bool:
+    """Whether the winner, with the same replica sites, leads by having no trip to a leader."""
+    if gap.parts != ("distance_ms",) or gap.winner.detour_ms or gap.winner.workload == "best_sites":
+        return False
+    return gap.loser.detour_ms >= _EXPLAINED * gap.ms("distance_ms")
+
+
+def _on_saved_trip(gap: _Gap) -> str:
+    trip_ms = gap.loser.detour_ms
+    saving = f"{display_name(gap.winner.protocol)} saves the {latency_cell(trip_ms)} trip to a leader"
+    quorum_ms = trip_ms - gap.ms("distance_ms")
+    if quorum_ms < _NOTABLE * trip_ms:
+        return f"{saving}."
+    return f"{saving}, but its quorums take {latency_cell(quorum_ms)} longer."
+
+
+def main_parts(run: ComparisonFolder, row: Latency) -> list[str]:
+    """Say what the mean latency consists of. Protocols whose parts are about the same share a sentence."""
+    groups: list[list[Split]] = []
+    for split in filter(None, (split_of(run, row, row.mean, name) for name in run.protocols)):
+        group = next((group for group in groups if _has_same_parts(group[0], split)), None)
+        if group is None:
+            groups.append([split])
+        else:
+            group.append(split)
+
+    sentences = []
+    for group in groups:
+        names = [split.protocol for split in group]
+        subject = with_verb(names, "spends", "spend")
+        if len(names) == len(run.protocols) > 1:
+            subject = "Each spends"
+        costs = [f"{latency_cell(ms)} on {part}" for part, ms in _notable_parts(run, group[0]).items()]
+        if costs:
+            sentences.append(f"{subject} {joined(costs)}.")
+    return sentences
+
+
+def _has_same_parts(one: Split, other: Split) -> bool:
+    return all(abs(_Gap(one, other).ms(part)) <= _AGREEMENT * one.total_ms for part in (*PARTS, "detour_ms"))
+
+
+def _notable_parts(run: ComparisonFolder, split: Split) -> dict[str, float]:
+    recorded = run.recorded
+    network = "reaching a quorum"
+    if recorded.workload.reads or not {*recorded.client_sites} <= {*recorded.sites}:
+        network = "other network delays" if split.detour_ms > _NOTABLE * split.total_ms else "network delays"
+    parts = {
+        "the trip to the leader": split.detour_ms,
+        network: split.distance_ms - split.detour_ms,
+        "conflicts": split.conflicts_ms + split.own_conflicts_ms,
+        "processing and waiting": split.other_ms,
+    }
+    return {part: ms for part, ms in parts.items() if ms > _NOTABLE * split.total_ms}
+
+
+def with_write_rate(run: ComparisonFolder, row: Latency) -> str:
+    """Return the phrase of ``row``. For a busier hot key, add its write rate where conflicts cost the most."""
+    splits = [*filter(None, (split_of(run, row, row.mean, name) for name in run.protocols))]
+    if not splits or not _names_hot_key(run, row):
+        return row.phrase
+    rate = write_rate(max(splits, key=lambda split: split.conflicts_ms))
+    unit = " writes/s" if run.recorded.workload.reads else "/s"
+    return f"{row.phrase} ({rate}{unit})" if rate else row.phrase
 
 
 def _is_alike(run: ComparisonFolder, first: _Gap, other: _Gap) -> bool:
@@ -135,41 +207,31 @@ def _is_alike(run: ComparisonFolder, first: _Gap, other: _Gap) -> bool:
     return has_same_reasons and has_same_costs and math.isclose(first.loser.total_ms, other.loser.total_ms, rel_tol=TIE)
 
 
-def _pay(losers: Sequence[str]) -> str:
-    return f"{joined(map(display_name, losers))} {'pays' if len(losers) == 1 else 'pay'}"
-
-
-def _whose(losers: Sequence[str]) -> str:
-    names = joined(map(display_name, losers))
-    return f"{names}'" if names.endswith("s") else f"{names}'s"
-
-
 def _on_costs(run: ComparisonFolder, gap: _Gap, losers: Sequence[str], where: str) -> str:
     owner = "its" if len(losers) == 1 else "their"
     costs = [f"{latency_cell(gap.ms(part))}{where} {_reason(run, gap, part, owner)}" for part in gap.parts]
-    return f"{_pay(losers)} {joined(costs)}."
+    return f"{with_verb(losers, 'loses', 'lose')} {joined(costs)}."
 
 
 def _reason(run: ComparisonFolder, gap: _Gap, part: Part, owner: str = "its") -> str:
-    """Say what the loser pays for in one part."""
+    """Say on what the loser spends more time in one part."""
     loser = gap.loser
     if part == "conflicts_ms":
-        return f"for conflicts ({write_rate(loser)} writes/s to one key)"
+        return f"on conflicts ({write_rate(loser)} writes/s to one key)"
     if part == "own_conflicts_ms":
-        return f"for {owner} clients' conflicts with their own writes"
+        return f"on {owner} clients' conflicts with their own writes"
 
     kind = _affected_kind(run, gap, part)
     if part == "distance_ms":
         is_detour = gap.ms("detour_ms") >= _EXPLAINED * gap.ms(part)
         if is_detour:
-            return f"for the {kind}s' detour to {owner} leader" if kind else f"for the detour to {owner} leader"
-        return f"for the {kind}s' longer network path" if kind else "for a longer network path"
+            return f"on the {kind}s' trip to the leader" if kind else "on the trip to the leader"
+        return f"on the {kind}s' longer network path" if kind else "on a longer network path"
 
     if _is_queueing(gap):
-        return f"to queue for {_RESOURCES[loser.busiest_resource]} ({100 * min(1, loser.utilisation):.0f} % busy)"
+        return f"queueing for {_RESOURCES[loser.busiest_resource]} ({100 * min(1, loser.utilisation):.0f} % busy)"
     # The time for fsyncs and timers is not measured separately, so this names no cause.
-    waits = f"the {kind}s' waits" if kind else "waits"
-    return f"for {waits} beyond the network minimum"
+    return f"on the {kind}s' processing and waiting" if kind else "on processing and waiting"
 
 
 def _affected_kind(run: ComparisonFolder, gap: _Gap, part: Part) -> str:
@@ -227,11 +289,11 @@ def _on_conflicts(
     is_named = _names_hot_key(run, row)
     if is_brief or is_named:
         subject = "That key" if is_named else key.capitalize()
-        without = f"{_whose(losers)} {loser.statistic} is {latency_cell(_calm_ms(loser))}"
+        without = f"{whose(losers)} {loser.statistic} is {latency_cell(_calm_ms(loser))}"
         yield f"{subject} gets {rate} writes/s; without conflicts, {without}."
         return
 
-    yield f"{_pay(losers)} for conflicts: {key} gets {rate} writes/s."
+    yield f"Conflicts slow down {names_of(losers)}: {key} gets {rate} writes/s."
     statistics = [each for each in (row.mean, row.tail) if each.name]
     splits = filter(None, (split_of(run, row, each, loser.protocol) for each in statistics))
     values = joined(f"a {each.statistic} of {latency_cell(_calm_ms(each))}" for each in splits)

@@ -2,34 +2,39 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from typing import Final, Literal, NamedTuple
 
+from msgspec.structs import replace
+
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
-from consensus_bench.report.answers.answer import ONE_SEED, Answer, with_verb
+from consensus_bench.report.answers.answer import ONE_SEED, Answer, names_of, with_verb
 from consensus_bench.report.answers.bottlenecks import operation_name, short_causes
-from consensus_bench.report.answers.downtime import downtime_verdict
-from consensus_bench.report.answers.latency import latency_verdict, shared_verdict
+from consensus_bench.report.answers.downtime import downtime_verdict, span_of
+from consensus_bench.report.answers.latency import latency_exception, latency_verdict
 from consensus_bench.report.answers.throughput import maximum_verdict
+from consensus_bench.report.common.caveats import OUTAGE_MS
+from consensus_bench.report.common.formatting import under_each
 from consensus_bench.report.common.groups import has_several_groups
 from consensus_bench.report.common.maxima import printed_maxima
 from consensus_bench.report.common.verdicts import weaker, with_tolerance
 from consensus_bench.report.compare.best import latency_leaders, throughput_decision, throughput_leaders
-from consensus_bench.report.compare.capacity import has_estimates
-from consensus_bench.report.compare.causes import cause_sentences
+from consensus_bench.report.compare.causes import cause_sentences, main_parts, with_write_rate
 from consensus_bench.report.compare.lead_limits import standings
 from consensus_bench.report.compare.recovery import crash_causes, downtime_decision
-from consensus_bench.report.compare.rows import Topic, scorecard_column, throughput_cell
+from consensus_bench.report.compare.rows import Topic, score_rows, scorecard_column, throughput_cell
 from consensus_bench.report.compare.stale_reads import is_comparable
-from consensus_bench.report.compare.verdicts import without_too_fast, without_unranked
+from consensus_bench.report.compare.verdicts import without_too_fast
 from consensus_bench.report.compare.workloads import Latency, decided_workloads
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
-from consensus_bench.report.winners.decision import Decision
+from consensus_bench.report.winners.decision import ESTIMATE_ERROR, Decision
 from consensus_bench.report.winners.latency import deciding_statistic, tail_name
+from consensus_bench.report.winners.throughput import decide_throughput
 
-_MOST: Final = 3
+_MOST_EXCEPTIONS: Final = 3
 
 
 class _Conclusion(NamedTuple):
@@ -61,47 +66,43 @@ def seed_notes(run: ComparisonFolder) -> list[str]:
 
 @remembered
 def conclusions(run: ComparisonFolder) -> list[_Conclusion]:
-    """Return the first few of: the leads in latency, the other leads, and the ties. A single protocol has none.
-
-    A lead in throughput is never left out. Where a lead ends is stated only if the user chose the levels of a
-    sweep, which then replaces the other workloads.
-    """
-    if len(run.protocols) < 2 or not len(run.summary):
+    """Return the verdict on each metric that was measured. That on latency is followed by its exceptions."""
+    if not len(run.summary):
         return []
-    ranked = without_unranked(run)
-    first = _latency(ranked) if len(ranked.summary) else []
-    limits = [] if has_estimates(run) else limits_of_lead(run)
-    others = sorted([*throughput_verdict(run), *_failover(run)], key=lambda each: not each.winners)
     less_tolerant = weaker(run.recorded.tolerates)
     return [
         each._replace(text=with_tolerance(each.text, [name for name in each.winners if name in less_tolerant]))
-        for index, each in enumerate([*first, *limits, *others])
-        if index < _MOST or (each.topic == "throughput" and each.winners)
+        for each in (*_latency(run), *throughput_verdict(run), *_sweep_peak(run), *_failover(run))
     ]
 
 
 def _latency(run: ComparisonFolder) -> list[_Conclusion]:
-    """Write a sentence for each outcome, and that on ties last unless it covers the scenario's workload.
-
-    Reads and writes are named only if their outcome differs from that of their mix.
-    """
-    workloads = decided_workloads(run)
-    _, own = workloads[0]
+    """Judge the scenario's workload, and then those with another outcome. Its reads and writes, and ties, come last."""
+    (row, own), *others = decided_workloads(run)
     if "availability" in own.leaders:
-        return [_Conclusion("availability", latency_verdict(own), own.winners)]
+        return [_Conclusion("availability", latency_verdict(own), own.winners, _longest_outage(run))]
 
-    by_claim: dict[_Claim, list[tuple[Latency, Decision]]] = {}
-    for row, decision in sorted(workloads, key=lambda each: each[0].key in OPERATION_KINDS):
-        claim = _claim(decision)
-        repeats_the_mix = row.key in OPERATION_KINDS and claim == _claim(own)
-        if claim and not repeats_the_mix:
-            by_claim.setdefault(claim, []).append((row, decision))
+    differing = [(other, decision) for other, decision in others if _claim(decision) not in (None, _claim(own))]
+    differing.sort(key=lambda each: (_claim(each[1]) == _Claim(), each[0].key in OPERATION_KINDS))
+    exceptions = [
+        _Conclusion("latency", latency_exception(own, decision, with_write_rate(run, other)), decision.winners)
+        for other, decision in differing[:_MOST_EXCEPTIONS]
+    ]
 
-    found = []
-    for claim in sorted(by_claim, key=lambda claim: claim == _Claim() and claim != _claim(own)):
-        text = shared_verdict({row.phrase: decision for row, decision in by_claim[claim]})
-        found.append(_Conclusion("latency", text, claim.winners, latency_causes(run, *by_claim[claim][0])))
-    return found
+    may_depend_on_workload = differing or (own.tiers and run.recorded.leaderless)
+    verdict = latency_verdict(own, row.phrase if may_depend_on_workload else "")
+    causes = latency_causes(run, row, own) or tuple(main_parts(run, row))
+    return [_Conclusion("latency", verdict, own.winners, causes), *exceptions]
+
+
+def _longest_outage(run: ComparisonFolder) -> tuple[str, ...]:
+    """Explain a difference in availability by an outage of all sites, if there was one."""
+    for row in score_rows(run):
+        if row.key == "silence_ms":
+            gaps = {name: ms for name, ms in row.values.items() if OUTAGE_MS <= ms < math.inf}
+            if gaps:
+                return (f"Under {names_of(gaps)}, no client gets a response for {span_of(gaps.values())}.",)
+    return ()
 
 
 class _Claim(NamedTuple):
@@ -153,13 +154,33 @@ def limits_of_lead(run: ComparisonFolder) -> list[_Conclusion]:
 
 def throughput_verdict(run: ComparisonFolder) -> Iterator[_Conclusion]:
     decision = throughput_decision(run)
-    if decision.tiers:
-        causes = throughput_causes(run) if decision.winners else ()
-        yield _Conclusion("throughput", _maximum_verdict(run), decision.winners, tuple(causes))
+    if decision.values["maximum"]:
+        yield _Conclusion("throughput", _maximum_verdict(run), decision.winners, tuple(throughput_causes(run)))
 
 
 def _maximum_verdict(run: ComparisonFolder) -> str:
-    return maximum_verdict(throughput_decision(run), throughput_cell, has_reads=run.recorded.workload.reads > 0)
+    """If the best options give no winner, say why a lead with the scenario's options does not count."""
+    decision = throughput_decision(run)
+    maxima = {name: each.capacity for name, each in printed_maxima(run).items()}
+    given = decide_throughput(maxima, error=ESTIMATE_ERROR, left_out=decision.left_out)
+
+    if decision.kind == "depends on options" and given.winners:
+        return f"No clear winner: {with_verb(given.winners, 'leads', 'lead')} only until all are tuned."
+    if (decision.kind, given.kind) in (("depends on options", "uncertain"), ("tie", "tie")):
+        decision = given
+    elif decision.kind == "not ranked" and maxima:  # the values of the first row, which the causes explain
+        decision = replace(decision, values=given.values)
+    return maximum_verdict(decision, throughput_cell, has_reads=run.recorded.workload.reads > 0)
+
+
+def _sweep_peak(run: ComparisonFolder) -> Iterator[_Conclusion]:
+    """Judge the loads that the user chose, which replace the estimates."""
+    for row in score_rows(run):
+        if row.key == "peak_ops" and row.best:
+            yield _Conclusion("throughput", f"{names_of([row.best])} has the highest peak in the sweep.", (row.best,))
+        elif row.key == "peak_ops":
+            opening = "No clear winner: the" if len(run.protocols) > 1 else "The"
+            yield _Conclusion("throughput", f"{opening} peak is {under_each(row.cells)}.")
 
 
 def throughput_causes(run: ComparisonFolder) -> list[str]:
@@ -170,9 +191,7 @@ def throughput_causes(run: ComparisonFolder) -> list[str]:
 
 def _failover(run: ComparisonFolder) -> Iterator[_Conclusion]:
     for answer in _crash_answers(run):
-        decision = answer.decision
-        if len(decision.values["median"].keys() - decision.left_out) > 1:
-            yield _Conclusion("failover", answer.text, decision.winners, tuple(crash_causes(run)))
+        yield _Conclusion("failover", answer.text, answer.decision.winners, tuple(crash_causes(run)))
 
 
 def _crash_answers(run: ComparisonFolder) -> list[Answer]:

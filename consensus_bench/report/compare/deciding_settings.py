@@ -1,4 +1,4 @@
-"""The lines of a comparison's setup that decide its verdicts on latency: the load, and how reads are served."""
+"""The lines of a comparison's setup that decide its verdicts on latency: the load, the voters and the read modes."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from typing import Final
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.formatting import under_each
+from consensus_bench.report.common.groups import has_several_groups
+from consensus_bench.report.common.members import CHANGE_MEMBERS
 from consensus_bench.report.compare.causes import given_split
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.load import ComparisonFolder
@@ -27,7 +29,7 @@ def load_lines(run: ComparisonFolder) -> list[str]:
     if not len(run.summary):
         return []
     workload = run.recorded.workload
-    achieved = "" if workload.rate else _span(overall(run)["throughput_ops"])
+    achieved = achieved_load(run)
 
     hot = ""
     if workload.keys == "conflict" and workload.conflict and workload.reads < 1:
@@ -39,6 +41,20 @@ def load_lines(run: ComparisonFolder) -> list[str]:
     if achieved:
         return [f"Achieved load: {achieved} ops/s."]
     return [f"The hot key gets {hot} writes/s."] if hot else []
+
+
+def achieved_load(run: ComparisonFolder) -> str:
+    """Format the range of the protocols' operations per second in a closed loop, or return "" for an open one."""
+    return "" if run.recorded.workload.rate else _span(overall(run)["throughput_ops"])
+
+
+def voter_lines(manifest: Manifest) -> list[str]:
+    """Point out an even number of voters, which is usually a list of the users' regions."""
+    voters = len(manifest.sites) - len(manifest.sites_with("learners"))
+    has_change = any(fault.get("kind") == CHANGE_MEMBERS for fault in manifest.scenario.faults)
+    if voters % 2 or has_change or has_several_groups(manifest):
+        return []
+    return [f"{voters} voters tolerate no more failures than {voters - 1}; put user regions in --client-sites."]
 
 
 def _span(rates: Iterable[float]) -> str:

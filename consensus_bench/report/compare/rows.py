@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, Literal, NamedTuple, TypeAlias
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
@@ -18,8 +18,9 @@ from consensus_bench.report.common.page import MISSING, Table, latency_cell, num
 from consensus_bench.report.common.verdicts import TOLERATED, notable_tolerance
 from consensus_bench.report.compare.best import SIMILAR, highest, leading_in_latency, lowest, throughput_leaders
 from consensus_bench.report.compare.capacity import has_estimates, limited_by_key
+from consensus_bench.report.compare.deciding_settings import achieved_load
 from consensus_bench.report.compare.recovery import first_to_recover, has_recoveries
-from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP, tail_for
+from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of, latency_name, overall, sites_of
 from consensus_bench.report.compare.too_fast import too_fast
@@ -33,9 +34,8 @@ from consensus_bench.report.winners.decision import ESTIMATE_ERROR
 Topic: TypeAlias = Literal["availability", "latency", "throughput", "failover", "tolerance"]
 _GAP_RESOLUTION_MS: Final = 100
 _ALIKE: Final = 0.01
-_DOWNTIME: Final = "Downtime after a crash"
-_MAXIMUM: Final = "Max throughput (estimate)"
-_BATCHED: Final = "  with batching (estimate)"
+_UNBATCHED: Final = "  without batching"
+_BATCHED: Final = "  with batching"
 
 
 class ScoreRow(NamedTuple):
@@ -59,16 +59,23 @@ class ScoreRow(NamedTuple):
 
 
 class _RepeatingRow(ScoreRow):
-    """A row that is among the scores but is not printed, because another one has the same content."""
+    """A row that is among the scores but is not printed, because others say enough."""
 
     __slots__ = ()
 
 
 @remembered
 def score_rows(run: ComparisonFolder) -> list[ScoreRow]:
-    """Return the rows of everything that the run measured. The first row of a topic is its headline."""
+    """Return the rows of everything that the run measured."""
     rows = [*_availability(run), *_leader_changes(run), *_latency(run)] if len(run.summary) else []
-    return [*rows, *_throughput(run), *_failover(run), *_tolerance(run)]
+    rows += _headed("estimated maximum" if has_estimates(run) else "load sweep", _throughput(run))
+    outage = "longest wait" if has_several_groups(run.recorded) else "downtime"
+    rows += _headed(f"{outage} after a crash", _failover(run))
+    return [*rows, *_tolerance(run)]
+
+
+def _headed(heading: str, rows: Iterable[ScoreRow]) -> list[ScoreRow]:
+    return [row if index else row._replace(heading=heading) for index, row in enumerate(rows)]
 
 
 def row_table(protocols: Sequence[str], rows: Sequence[ScoreRow]) -> Table:
@@ -79,7 +86,7 @@ def row_table(protocols: Sequence[str], rows: Sequence[ScoreRow]) -> Table:
         if isinstance(row, _RepeatingRow):
             continue
         if row.heading:
-            lines.append([row.heading, *([""] * len(protocols))])
+            lines.append([f"{row.topic.capitalize()}: {row.heading}", *([""] * len(protocols))])
         if row.pair:
             lines.pop()
         label, cells = row.pair or (row.label, row.cells)
@@ -220,38 +227,45 @@ def _leader_changes(run: ComparisonFolder) -> Iterator[ScoreRow]:
 
 
 def _latency(run: ComparisonFolder) -> Iterator[ScoreRow]:
-    """Yield the percentiles and the means. With reads, the medians at the client replace the commit latency."""
-    if run.recorded.workload.reads:
-        yield from _medians(run)
-        yield from _staleness(run)
-    else:
-        yield from _percentiles(run, "commit", "Commit latency")
-    yield from _workloads(run)
+    """Yield the means and tails. The medians are only among the scores, because they would be taken for means."""
+    own, *_ = by_workload(run)
+    heading = f"mean / {own.tail.name}" if own.tail.name else "mean"
+    if load := achieved_load(run):
+        heading += f", at {load} ops/s"
+
+    yield from (_RepeatingRow(*row) for row in _medians(run))
+    yield from _headed(heading, [*_commit_latency(run, own), *_workloads(run), *_staleness(run)])
 
 
-def _medians(run: ComparisonFolder) -> Iterator[ScoreRow]:
-    """Yield the median of each kind of operation, on one line. The rows of the workloads have their tails."""
-    if not kinds_of(run):
-        kind = "Read" if run.recorded.workload.reads == 1 else "Execution"
-        yield _percentile(run, "execute", "p50", f"{kind} latency")
+def _medians(run: ComparisonFolder) -> list[ScoreRow]:
+    if not run.recorded.workload.reads:
+        return [_statistic(run, "commit", "p50", "Commit latency, p50")]
+    return [_statistic(part, "execute", "p50", f"{latency_name(part)}, p50") for part in kinds_of(run) or [run]]
+
+
+def _commit_latency(run: ComparisonFolder, own: Latency) -> Iterator[ScoreRow]:
+    if run.recorded.workload.reads:  # a read need not be committed
         return
-    reads, writes = (_percentile(part, "execute", "p50", latency_name(part)) for part in kinds_of(run))
-    yield reads
-    yield _paired("Read / write latency, p50", reads, writes, rounded)
+    label = f"  commit latency, {own.label}"
+    mean = _statistic(run, "commit", "mean", label)
+    yield mean
+    if own.tail.name:
+        yield _paired(label, mean, _statistic(run, "commit", own.tail.name, label), rounded)
 
 
 def _workloads(run: ComparisonFolder) -> Iterator[ScoreRow]:
     """Yield the mean and the tail of each workload. A label names the tail only if the heading names another."""
     workloads = by_workload(run)
     usual = workloads[0].tail.name
-    heading = f"Latency at the client, mean / {usual}" if usual else "Mean latency at the client"
     kinds = [each for each in workloads if each.key in OPERATION_KINDS]
     are_kinds_alike = all(_is_alike(each, workloads[0]) for each in kinds)
     for key, name, _, mean, tail in workloads:
         row_type = _RepeatingRow if are_kinds_alike and key in OPERATION_KINDS else ScoreRow
-        label = f"  {name}" if tail.name == usual else f"  {name}, {tail.name or 'mean'}"
+        label = f"  response time, {name}" if key == workloads[0].key else f"    {name}"
+        if tail.name != usual:
+            label += f" ({tail.name or 'mean'})"
         row = row_type(*_with_latencies(run, f"{key}_mean_ms", label, mean.ms, mean.leaders))
-        yield row._replace(heading=heading) if key == workloads[0].key else row
+        yield row
         if tail.name:
             tail_row = _with_latencies(run, f"{key}_{tail.name}_ms", label, tail.ms, tail.leaders)
             yield row_type(*_paired(label, row, tail_row, rounded))
@@ -265,22 +279,14 @@ def _is_alike(kind: Latency, mix: Latency) -> bool:
     return all(math.isclose(own[name], whole[name], rel_tol=_ALIKE) for own, whole in pairs for name in own.index)
 
 
-def _percentiles(run: ComparisonFolder, metric: str, label: str) -> Iterator[ScoreRow]:
-    """Yield the median, and the highest percentile for which there are enough operations."""
-    median = _percentile(run, metric, "p50", label)
-    yield median
-    if name := tail_for(overall(run)["count"].min()):
-        yield _paired(f"{label}, p50 / {name}", median, _percentile(run, metric, name, label), rounded)
-
-
-def _percentile(run: ComparisonFolder, metric: str, name: str, label: str) -> ScoreRow:
+def _statistic(run: ComparisonFolder, metric: str, name: str, label: str) -> ScoreRow:
     """A lead in commit latency counts only if the clients see it, so the leaders must also lead in execution."""
     column = f"{name}_ms"
     values = {each: overall(run, each)[column] for each in (metric, "execute")}
     leaders = [leading_in_latency(run, ms, each, column) for each, ms in values.items()]
     is_seen = is_comparable(run) and leaders[0] == leaders[-1]
     key = f"{run.operation_kind or metric}_{column}"
-    return _with_latencies(run, key, f"{label}, {name}", values[metric], leaders[0] if is_seen else None)
+    return _with_latencies(run, key, label, values[metric], leaders[0] if is_seen else None)
 
 
 def _with_latencies(run: ComparisonFolder, key: str, label: str, values: Series, leaders: list[str] | None) -> ScoreRow:
@@ -304,7 +310,7 @@ def _throughput(run: ComparisonFolder) -> Iterator[ScoreRow]:
         yield from _sweep_peak(run)
         return
     if scorecard_column(run, "max_throughput_best_ops").isna().all():  # an earlier method tried no other options
-        yield _estimate(run, "max_throughput_ops", _MAXIMUM, _unsaturated(run, "bottleneck"))
+        yield _estimate(run, "max_throughput_ops", _UNBATCHED, _unsaturated(run, "bottleneck"))
         yield _estimate(run, "max_throughput_batched_ops", _BATCHED, _unsaturated(run, "bottleneck_batched"))
         return
 
@@ -312,14 +318,16 @@ def _throughput(run: ComparisonFolder) -> Iterator[ScoreRow]:
     searches = run.capacity
     unsaturated = searches[searches["bottleneck"] == NOT_SATURATED]
     configured = unsaturated[unsaturated["as_configured"] == 1]
-    configured_row = _estimate(run, "max_throughput_configured_ops", _MAXIMUM, [*configured["protocol"]])
+    batched = searches[searches["batch_size"] > 1]
+    is_unbatched = searches.loc[searches["as_configured"] == 1, "batch_size"].eq(1).all()
+    label = _UNBATCHED if is_unbatched else "  as configured"
+    configured_row = _estimate(run, "max_throughput_configured_ops", label, [*configured["protocol"]])
     configured_leaders = leaders if verdict == "lead" else None
     configured_row = _with_key_limits(configured_row, searches[searches["as_configured"] == 1])
     yield _led_by(configured_row, configured_leaders)
 
-    batched = searches[searches["batch_size"] > 1]
     if len(batched) and not searches["as_configured"].all():
-        label = "  with the best options (estimate)" if batched["as_configured"].any() else _BATCHED
+        label = _BATCHED if is_unbatched else "  with the best options"
         ops = scorecard_column(run, "max_throughput_best_ops")
         ops = ops.where(ops.index.isin(batched["protocol"]))
         best_row = _with_rates("max_throughput_best_ops", label, ops, [*unsaturated["protocol"]])
@@ -337,6 +345,8 @@ def _has_changed(before: ScoreRow, after: ScoreRow) -> bool:
     changed = [name for name, cell in after.cells.items() if cell != before.cells.get(name)]
     if after.topic != "throughput":
         return bool(changed)
+    if before.leaders != after.leaders:
+        return True
     return not all(math.isclose(before.values[name], after.values[name], rel_tol=ESTIMATE_ERROR) for name in changed)
 
 
@@ -363,7 +373,7 @@ def _sweep_peak(run: ComparisonFolder) -> Iterator[ScoreRow]:
     if len(run.load):
         ops = run.load.groupby("protocol")["throughput_ops"].max().reindex(run.protocols)
         unsaturated = [name for name in run.protocols if not peak(run, name).saturated]
-        row = _with_rates("peak_ops", "Peak throughput in the sweep", ops, unsaturated)
+        row = _with_rates("peak_ops", "  peak throughput", ops, unsaturated)
         yield row._replace(best=highest(ops.drop(too_fast(run)), SIMILAR, unsaturated) if is_comparable(run) else None)
 
 
@@ -389,28 +399,26 @@ def _failover(run: ComparisonFolder) -> Iterator[ScoreRow]:
             rows.append(_led_by(row, first_to_recover(run, key)))
         elif key == FAILOVER_TAIL and ms.notna().any():
             median_row = rows[-1]  # the tail's label follows the median's
-            rows.append(_paired("  other sites, p50 / p95", median_row, row, downtime))
+            rows.append(_paired("  surviving sites, median / p95", median_row, row, downtime))
         elif ms.notna().any() or not rows:
             rows.append(row)
-
-    for row in rows:
-        yield row._replace(heading=_DOWNTIME) if row.key == other_sites else row
+    yield from rows
 
 
 def _failover_labels(run: ComparisonFolder) -> dict[str, str]:
     """Return the label of each scorecard column that describes this run's crash trials."""
     other_sites, crashed_site, contended = RECOVERIES
     if has_several_groups(run.recorded):
-        return dict(zip(WAITS, ("Longest wait after a crash, p50", "  on the hot key"), strict=True))
+        return dict(zip(WAITS, ("  median", "  writes to the hot key, median"), strict=True))
     if not has_recoveries(run):
-        return {"failover_ms": f"{_DOWNTIME}, p50", "failover_worst_site_ms": "  at the worst-hit site"}
+        return {"failover_ms": "  all sites at once, median", "failover_worst_site_ms": "  worst-hit site, median"}
     if scorecard_column(run, other_sites).isna().all():
-        return {crashed_site: f"{_DOWNTIME}, p50"}
+        return {crashed_site: "  median"}
 
-    operation = "op" if run.recorded.workload.reads else "write"
+    operations = "requests" if run.recorded.workload.reads else "writes"
     return {
-        other_sites: "  other sites, p50",
-        FAILOVER_TAIL: "  other sites, p95",
-        contended: "  other sites, hot key, p50",
-        crashed_site: f"  crashed site, interrupted {operation}, p50",
+        other_sites: "  surviving sites, median",
+        FAILOVER_TAIL: "  surviving sites, p95",
+        contended: "  writes to the hot key, median",
+        crashed_site: f"  interrupted {operations}, median",
     }

@@ -15,14 +15,15 @@ from consensus_bench.report.common.conditions import conditions, run_lines
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.common.lag import falling_behind
 from consensus_bench.report.common.members import member_lines
-from consensus_bench.report.common.page import Section, Table, latency_cell
+from consensus_bench.report.common.page import Section, Table
 from consensus_bench.report.common.roles import leadership_lines, role_lines
 from consensus_bench.report.common.verdicts import MISSED, not_ranked, not_recovering
 from consensus_bench.report.compare.best import SIMILAR as SIMILAR
 from consensus_bench.report.compare.capacity import preset_notes
 from consensus_bench.report.compare.causes import own_conflict_notes
-from consensus_bench.report.compare.conclusions import conclusions, seed_notes
-from consensus_bench.report.compare.deciding_settings import load_lines, read_lines
+from consensus_bench.report.compare.conclusions import seed_notes
+from consensus_bench.report.compare.deciding_settings import read_lines, voter_lines
+from consensus_bench.report.compare.findings import findings
 from consensus_bench.report.compare.rows import degraded as degraded
 from consensus_bench.report.compare.rows import outage_causes, row_table, score_rows, scorecard_column
 from consensus_bench.report.compare.stale_reads import stale_note
@@ -44,13 +45,14 @@ def summary(run: ComparisonFolder) -> Section:
     ]
     if len(run.faults):
         figures.insert(0, ("timeline", "Throughput over time. Shaded: injected faults."))
-    return brief(run).section(figures)
+    explained = [(each.headline, " ".join([*each.causes, *each.exceptions])) for each in findings(run).values()]
+    return msgspec.structs.replace(brief(run).section(figures), text=[], explained=explained)
 
 
 def brief(run: ComparisonFolder) -> Brief:
     """Return the short answer of a comparison."""
     table = msgspec.structs.replace(scorecard(run), caption="")  # the setup has the same conditions
-    return Brief(setup_text(run), table, [each.text for each in conclusions(run)], warnings(run))
+    return Brief(setup_text(run), table, [each.headline for each in findings(run).values()], warnings(run))
 
 
 def setup_text(run: ComparisonFolder) -> str:
@@ -59,9 +61,10 @@ def setup_text(run: ComparisonFolder) -> str:
 
 
 def setup_lines(run: ComparisonFolder) -> list[str]:
-    """Return what was simulated; the members and their roles; the read modes; and the achieved load."""
+    """Return what was simulated; the members and their roles; and the read modes."""
     recorded = run.recorded
-    return [*run_lines(recorded), *member_lines(run), *role_lines(recorded), *read_lines(recorded), *load_lines(run)]
+    members = [*member_lines(run), *role_lines(recorded), *voter_lines(recorded)]
+    return [*run_lines(recorded), *members, *read_lines(recorded)]
 
 
 def scorecard(run: ComparisonFolder) -> Table:
@@ -82,16 +85,13 @@ def warnings(run: ComparisonFolder) -> list[str]:
 
 def sentences(run: ComparisonFolder) -> list[str]:
     """Return the problems of a run and then its conclusions. A note on stale reads is never left out."""
-    text = [*_problems(run), *(each.text for each in conclusions(run))]
+    text = [*_problems(run), *(each.headline for each in findings(run).values())]
     return [*text[:MAX_SENTENCES], *(stale_note(run) if len(run.summary) else [])]
 
 
 def first_paragraph(run: ComparisonFolder) -> str:
-    """Join ``sentences`` into one paragraph. A single protocol has no conclusions, so its mean latency is stated."""
-    text = sentences(run)
-    if len(run.protocols) == 1 and len(run.summary) and math.isfinite(ms := overall(run)["sites_mean_ms"].iloc[0]):
-        text.append(f"Mean latency: {display_name(run.protocols[0])} {latency_cell(ms)}.")
-    return " ".join(text)
+    """Join ``sentences`` into one paragraph."""
+    return " ".join(sentences(run))
 
 
 def _problems(run: ComparisonFolder) -> list[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, Scenario
 from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY, infinite_labels
-from consensus_bench.report.common.checks import tally
+from consensus_bench.report.common.checks import safety_sentence
 from consensus_bench.report.common.faults import effects
 from consensus_bench.report.common.formatting import Places, display_name, percent
 from consensus_bench.report.common.page import (
@@ -23,14 +23,16 @@ from consensus_bench.report.common.page import (
     print_lines,
     print_section,
     print_table,
-    table_grid,
     text_width,
 )
 from consensus_bench.report.common.roles import counting_notes
+from consensus_bench.report.compare.blocks import Blocks
 from consensus_bench.report.compare.capacity import estimates_table, has_estimates
-from consensus_bench.report.compare.conclusions import conclusions, limits_of_lead
+from consensus_bench.report.compare.conclusions import limits_of_lead
+from consensus_bench.report.compare.deciding_settings import load_lines
+from consensus_bench.report.compare.findings import findings
 from consensus_bench.report.compare.recovery import recovery_notes, recovery_rows
-from consensus_bench.report.compare.rows import ScoreRow, corrected_rows, row_table, score_rows
+from consensus_bench.report.compare.rows import ScoreRow, corrected_rows, score_rows
 from consensus_bench.report.compare.scorecard import setup_lines, warnings
 from consensus_bench.report.compare.significance import milliseconds, speedup_summaries
 from consensus_bench.report.compare.stale_reads import labelled, staleness_rows
@@ -55,52 +57,48 @@ if TYPE_CHECKING:
 BAR: Final = 44
 MIN_BAR: Final = 20
 EIGHTHS: Final = " ▏▎▍▌▋▊▉█"
-_WITH_CAUSES: Final = 2
-"""The terminal gives the causes of this many conclusions, and the report those of all."""
 
 
 @remembering()
 def print_summary(folder: str | Path, console: Console) -> None:
-    """Print the setup, the table and the conclusions of the run in ``folder``."""
+    """Print the setup, the scorecard and the warnings of the run in ``folder``."""
     run = load(folder)
     print_conclusions(run, console, print_scores(run, console))
 
 
 def print_scores(run: ComparisonFolder, console: Console) -> list[ScoreRow]:
-    """Print the setup and the table, which do not need the sweeps. Returns the table's rows."""
+    """Print the setup and each metric's block, which do not need the sweeps. Returns their rows."""
     rows = score_rows(run)
     print_paragraphs(setup_lines(run), console)
-    if rows:
-        print_table(row_table(run.protocols, rows), console)
+    console.print(Blocks(run.protocols, rows, findings(run)), soft_wrap=True)
     return rows
 
 
+@remembering()
 def scorecard_preview(run: ComparisonFolder) -> RenderableType:
     """Render the setup and the rows that an unfinished run has measured."""
     from rich.console import Group
     from rich.text import Text
 
     rows = [row for row in score_rows(run) if not all(map(math.isnan, row.values.values()))]
-    return Group(*map(Text, setup_lines(run)), Text(), table_grid(row_table(run.protocols, rows)), Text())
+    return Group(*map(Text, setup_lines(run)), Text(), Blocks(run.protocols, rows, findings(run)))
 
 
+@remembering()
 def print_conclusions(run: ComparisonFolder, console: Console, printed: Sequence[ScoreRow]) -> None:
-    """Print what follows the table. A load sweep can overturn a ``printed`` estimate, which is then corrected."""
-    if corrected := [row._replace(pair=None) for row in corrected_rows(run, printed)]:
-        print_table(replace(row_table(run.protocols, corrected), caption="Corrected by the load sweep:"), console)
+    """Print what follows the blocks. A load sweep can overturn a ``printed`` estimate, which is then corrected."""
+    if corrected := {row.topic for row in corrected_rows(run, printed)}:
+        rows = [row for row in score_rows(run) if row.topic in corrected]
+        print_lines(["Corrected by the load sweep:"], console)
+        console.print(Blocks(run.protocols, rows, findings(run)), soft_wrap=True)
+
+    has_chosen_levels = len(run.summary) and not has_estimates(run)
+    limits = [each.text for each in limits_of_lead(run)] if has_chosen_levels else []
     notes = [*warnings(run), *effects(run), *warm_up_warning(run)] if len(run.summary) else warnings(run)
-    print_paragraphs([*notes, *_verdicts(run)], console)
+    print_paragraphs([*limits, *notes], console)
     for section in live_sections(run.folder, run.recorded):
         print_section(section, console)
-    print_lines([f"Safety: {tally(run)}"], console)
-
-
-def _verdicts(run: ComparisonFolder) -> Iterator[str]:
-    """Yield the conclusions, with the causes of the first few indented below them."""
-    for index, conclusion in enumerate(conclusions(run)):
-        yield conclusion.text
-        if index < _WITH_CAUSES or conclusion.topic == "throughput":
-            yield from (f"  {cause}" for cause in conclusion.causes)
+    print_lines([safety_sentence(run)], console)
 
 
 @remembering()
@@ -114,8 +112,8 @@ def print_details(folder: str | Path, console: Console) -> None:
         console.print(bar_chart(part, text_width(console)), markup=False, highlight=False)
         console.print()
     print_table(_at_offered_load(run), console)
-    limits = [each.text for each in limits_of_lead(run) if each not in conclusions(run)]
-    print_paragraphs([*counting_notes(run.recorded), *speedup_summaries(run), *limits], console)
+    limits = [each.text for each in limits_of_lead(run)] if has_estimates(run) else []
+    print_paragraphs([*load_lines(run), *counting_notes(run.recorded), *speedup_summaries(run), *limits], console)
     for table in choices_tables(run):
         print_table(table, console)
     if has_estimates(run) and len(run.capacity):

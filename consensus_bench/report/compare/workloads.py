@@ -59,24 +59,22 @@ def decided_workloads(run: ComparisonFolder) -> list[tuple[Latency, Decision]]:
     label = _mix(run)
     phrase = "overall" if 0 < workload.reads < 1 else f"for {_mix(run)}"
     if workload.keys == "conflict":
-        label = _with_hot_key(run, workload.conflict)
-        phrase = phrase if workload.reads else _conflicts(workload.conflict)
+        label = f"{workload.conflict:g} % on a hot key"
+        phrase = phrase if workload.reads else _conflicts(run, workload.conflict)
     found = [_own(run, label, phrase)]
-    found += [_own(part, f"  its {part.operation_kind}s", f"for {part.operation_kind}s") for part in kinds_of(run)]
+    found += [_own(part, f"  {part.operation_kind}s", f"for {part.operation_kind}s") for part in kinds_of(run)]
     return [*found, *_others(run)] if len(run.workloads) else found
 
 
-def _conflicts(percent: float) -> str:
-    return "with few conflicts" if 0 < percent <= _FEW_CONFLICTS_PERCENT else f"with {percent:g} % on the hot key"
+def _conflicts(run: ComparisonFolder, percent: float) -> str:
+    if percent <= _FEW_CONFLICTS_PERCENT:
+        return f"when {'few' if percent else 'no'} writes conflict"
+    return f"when {percent:g} % of {'requests' if run.recorded.workload.reads else 'writes'} go to one hot key"
 
 
 def _mix(run: ComparisonFolder) -> str:
     reads = run.recorded.workload.reads
     return {0.0: "writes", 1.0: "reads"}.get(reads) or f"{100 * reads:.3g} % reads"
-
-
-def _with_hot_key(run: ComparisonFolder, percent: float) -> str:
-    return f"{_mix(run)}, {percent:g} % on the hot key"
 
 
 def _own(run: ComparisonFolder, label: str, phrase: str) -> tuple[Latency, Decision]:
@@ -121,7 +119,7 @@ def _mean_and_tail(run: ComparisonFolder, decision: Decision) -> tuple[Statistic
 
 def _hot_key_wording(run: ComparisonFolder, rows: Frame) -> _Wording:
     percent = rows["conflict_percent"].iloc[0]
-    return _Wording(_with_hot_key(run, percent), _conflicts(percent))
+    return _Wording(f"{percent:g} % on the hot key", _conflicts(run, percent))
 
 
 def _reads_wording(run: ComparisonFolder, rows: Frame) -> _Wording:
@@ -135,8 +133,8 @@ def _reads_wording(run: ComparisonFolder, rows: Frame) -> _Wording:
 
 def _sites_wording(run: ComparisonFolder, _rows: Frame) -> _Wording:
     km = run.recorded.scenario.min_distance_km
-    sites = f"best sites {km:,g} km apart" if km else "replicas at best sites"
-    return _Wording(f"{_mix(run)}, {sites}", "at the best sites")
+    label = f"optimal placement, {km:,g} km apart" if km else "optimal replica placement"
+    return _Wording(label, "with optimal placement")
 
 
 _WORDINGS: Final[dict[str, Callable[[ComparisonFolder, Frame], _Wording]]] = {
@@ -166,4 +164,6 @@ def choices_tables(run: ComparisonFolder) -> list[Table]:
         leader = f"; leader in {row['leader']}" if row["leader"] else ""
         rows.append([labels[row["workload"]], row["protocol"], choice + leader])
     columns = ["workload", "protocol", "read mode or sites"]
-    return [Table("", columns, rows, texts=3, grouped=True, collapsed="Read modes and best sites")] if rows else []
+    return (
+        [Table("", columns, rows, texts=3, grouped=True, collapsed="Read modes and placement")] if rows else []
+    )
