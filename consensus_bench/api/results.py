@@ -31,6 +31,7 @@ from consensus_bench.report.failover.sections import write_failover_report
 from consensus_bench.report.latencies import WithLatencies
 from consensus_bench.report.player.stored import read_scenes
 from consensus_bench.report.readers import ComparisonRun, FailoverRun, read_comparison, verdict_notes
+from consensus_bench.report.samples import WithDowntimes, WithThroughputs
 from consensus_bench.report.study.sections import StudyReport, write_study_report
 from consensus_bench.report.throughput import Throughput, write_throughput_report
 
@@ -60,6 +61,11 @@ class BenchmarkResult(RunOutcome, Analysis, frozen=True, dict=True):
     def manifest(self) -> dict[str, Any]:
         """The contents of ``manifest.json``."""
         return self.run.manifest
+
+    @property
+    def winners(self) -> list[dict[str, Any]]:
+        """Each verdict as data: its ``metric``, ``where`` it applies, its ``kind``, ``winners`` and ``values``."""
+        return self.run.winners
 
     @property
     def exit_status(self) -> int:
@@ -95,6 +101,8 @@ class BenchmarkResult(RunOutcome, Analysis, frozen=True, dict=True):
         }
         if warnings := [*manifest.warnings, *verdict_notes(self.folder)]:
             data["warnings"] = warnings
+        with suppress(ConfigError):  # a copy of a folder may lack the tables that only the verdicts need
+            data["winners"] = self.winners
         for name in self._json_tables:
             rows = (row for row in read_csv(self.folder / f"{name}.csv") if row.get("seed", ALL) == ALL)
             data[name] = [{key: _json_value(text) for key, text in row.items()} for row in rows]
@@ -136,8 +144,8 @@ def _json_value(text: str) -> str | int | float | None:
     return text or None
 
 
-class Comparison(BenchmarkResult, ComparisonTables, WithLatencies, frozen=True):
-    """The result of ``compare``. Start with ``scores``, ``latencies()`` and ``plot``; the other tables have details."""
+class Comparison(BenchmarkResult, ComparisonTables, WithLatencies, WithThroughputs, WithDowntimes, frozen=True):
+    """The result of ``compare``. Start with ``scores``, ``latencies()``, ``throughputs()`` and ``downtimes()``."""
 
     _json_tables = ("scorecard", "summary")
 
@@ -166,7 +174,7 @@ class Comparison(BenchmarkResult, ComparisonTables, WithLatencies, frozen=True):
         return write_report_of(self.run)
 
 
-class ThroughputResult(BenchmarkResult, ThroughputTables, frozen=True):
+class ThroughputResult(BenchmarkResult, ThroughputTables, WithThroughputs, frozen=True):
     """The result of ``throughput``."""
 
     _json_tables = ("throughput",)
@@ -188,8 +196,8 @@ class ThroughputResult(BenchmarkResult, ThroughputTables, frozen=True):
         return write_throughput_report(self.folder)
 
 
-class FailoverResult(BenchmarkResult, FailoverTables, WithLatencies, frozen=True):
-    """The result of ``failover``. Start with ``scores``, ``latencies()`` and ``plot``."""
+class FailoverResult(BenchmarkResult, FailoverTables, WithLatencies, WithDowntimes, frozen=True):
+    """The result of ``failover``. Start with ``scores``, ``downtimes()``, ``latencies()`` and ``plot``."""
 
     _json_tables = ("summary",)
 
@@ -246,7 +254,7 @@ class ElectionsResult(BenchmarkResult, frozen=True, metaclass=WithElectionTimes)
 election_runs.ElectionsResult.register(ElectionsResult)
 
 
-class StudyResult(BenchmarkResult, frozen=True):
+class StudyResult(BenchmarkResult, WithThroughputs, WithDowntimes, frozen=True):
     """The result of ``study``. ``scores`` has its values, and ``plot()`` draws them against the varied setting."""
 
     @cached_property

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from consensus_bench.report.common.folder import Analysis
 from consensus_bench.report.latencies import WithLatencies
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.samples import WithDowntimes, WithThroughputs
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -39,7 +40,7 @@ class ThroughputTables:
     protocols = _names("The protocols' labels.")
     client_sites = _names("The sites that have clients.")
     throughput = _table(
-        "A row per protocol, with the maximum that ``throughput`` measured. It is empty in a comparison."
+        "A row per protocol, with the maximum that ``throughput`` measured. A comparison has ``throughputs()``."
     )
     capacity = _table("A row per search for the maximum throughput.")
     probes = _table("A row per run of those searches.")
@@ -92,12 +93,13 @@ class FailoverTables:
     injected = _table("The injected faults with their actual targets and times.")
 
 
-class AnyRun(ComparisonTables, FailoverTables, Analysis, WithLatencies):
+class AnyRun(ComparisonTables, FailoverTables, Analysis, WithLatencies, WithThroughputs, WithDowntimes):
     """The static type of a folder whose kind is not stated. It has the tables of every kind, so that a type checker
     rejects only names that no run has."""
 
     folder: Path
     manifest: dict[str, Any]
+    winners: list[dict[str, Any]]
     faults: Any
     results: DataFrame
     runs: DataFrame

@@ -16,6 +16,7 @@ from consensus_bench.report.common.impact import overview_rows
 from consensus_bench.report.common.page import Section
 from consensus_bench.report.common.style import RC, literal_text
 from consensus_bench.report.compare import scorecard
+from consensus_bench.report.compare.conclusions import answers
 from consensus_bench.report.compare.figures import RunWithFigures
 from consensus_bench.report.compare.rows import score_rows
 from consensus_bench.report.compare.scorecard import summary
@@ -25,6 +26,7 @@ from consensus_bench.report.failover.timeline import timeline_of
 from consensus_bench.report.frames import Frame, protocol_table
 from consensus_bench.report.latencies import WithLatencies
 from consensus_bench.report.load import load
+from consensus_bench.report.samples import WithDowntimes, WithThroughputs, crash_times, fault_times, printed_searches
 from consensus_bench.report.study.sections import StudyReport
 
 if TYPE_CHECKING:
@@ -38,18 +40,28 @@ _FAILOVER_FIGURES: Final = {
 }
 
 
-class ComparisonRun(RunWithFigures, WithLatencies):
+class ComparisonRun(RunWithFigures, WithLatencies, WithThroughputs, WithDowntimes):
     """The folder of a comparison. Each table is a data frame that is read on first use."""
 
     def summary_section(self) -> Section:
         """Return the scorecard section of the report."""
         return summary(self)
 
+    @property
+    def winners(self) -> list[dict[str, Any]]:
+        return [answer.as_data() for answer in answers(self)]
+
+    def search_rows(self) -> Frame:
+        return printed_searches(self.capacity)
+
+    def trial_rows(self) -> Frame:
+        return crash_times(self.scorecard_samples)
+
     def _scores(self) -> Frame:
         return protocol_table({row.key: row.values for row in score_rows(self)}, self.protocols)
 
 
-class FailoverRun(FailoverReport, WithLatencies):
+class FailoverRun(FailoverReport, WithLatencies, WithDowntimes):
     """The folder of a failover experiment. Each table is a data frame that is read on first use."""
 
     def figure(self, name: str = "timeline", fault: str | None = None) -> Figure:
@@ -86,6 +98,17 @@ class FailoverRun(FailoverReport, WithLatencies):
 
         title, times = next(iter(charts.downtimes(self, fault).items()))
         return {"timeline": timeline, "outage": lambda axes: charts.cdf(axes, self, title, times, "does not recover")}
+
+    @property
+    def winners(self) -> list[dict[str, Any]]:
+        return [answer.as_data() for answer in conclusions.answers(self)]
+
+    def trial_rows(self) -> Frame:
+        import pandas as pd
+
+        trials = {fault: conclusions.compared_trials(self, fault) for fault in self.faults}
+        times = [fault_times(rows, self.surviving_sites(fault)) for fault, rows in trials.items()]
+        return pd.concat(times) if times else pd.DataFrame()
 
     def measured_operations(self) -> tuple[Frame, bool]:
         import pandas as pd

@@ -6,7 +6,7 @@ import math
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.by_kind import prefixed
@@ -48,6 +48,7 @@ from consensus_bench.report.compare.stale_reads import stale_note, stale_protoco
 from consensus_bench.report.compare.summary import kinds_of, load_sweep
 from consensus_bench.report.compare.write import draw_panels
 from consensus_bench.report.frames import Frame, Row, Series, protocol_table, records
+from consensus_bench.report.samples import WithThroughputs, printed_searches
 from consensus_bench.report.winners.throughput import decide_throughput
 
 if TYPE_CHECKING:
@@ -62,7 +63,7 @@ ESTIMATED: Final = (
 )
 
 
-class Throughput(RunWithFigures):
+class Throughput(RunWithFigures, WithThroughputs):
     """A finished search for the maximum throughput.
 
     Its data frames are ``throughput``, ``capacity``, ``probes``, ``lag``, ``load`` and ``checks``.
@@ -76,6 +77,13 @@ class Throughput(RunWithFigures):
     def summary_section(self) -> Section:
         """Build the summary, with each protocol's maximum throughput and bottleneck."""
         return _brief(self).section()
+
+    @property
+    def winners(self) -> list[dict[str, Any]]:
+        return [answer.as_data() for answer in answers(self)]
+
+    def search_rows(self) -> Frame:
+        return printed_searches(self.capacity)
 
     def _scores(self) -> Frame:
         return protocol_table({row.key: row.values for row in _rows(self)}, self.protocols)

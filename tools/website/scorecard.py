@@ -9,11 +9,10 @@ from itertools import takewhile
 from lxml.html import HtmlComment, HtmlElement, fragment_fromstring
 
 from consensus_bench.report import ComparisonFolder
-from consensus_bench.report.common.checks import tally
 from consensus_bench.report.common.page import Table
-from consensus_bench.report.compare.conclusions import conclusions
+from consensus_bench.report.compare.findings import findings
 from consensus_bench.report.compare.rows import row_table, score_rows
-from consensus_bench.report.compare.scorecard import setup_lines, warnings
+from consensus_bench.report.compare.scorecard import closing_line, setup_lines, warnings
 from consensus_bench.report.memo import remembering
 
 
@@ -21,14 +20,14 @@ from consensus_bench.report.memo import remembering
 def scorecard_html(run: ComparisonFolder) -> str:
     """Return the setup, the table, and the conclusions with their causes."""
     notes = [f"<li>{escape(text)}</li>" for text in warnings(run)]
-    notes += [
-        f"<li><strong>{escape(each.text)}</strong> {escape(' '.join(each.causes))}</li>" for each in conclusions(run)
-    ]
+    for each in findings(run).values():
+        details = " ".join([*each.causes, *each.exceptions])
+        notes.append(f"<li><strong>{escape(each.headline)}</strong> {escape(details)}</li>")
     parts = [
         f'<p class="setup">{escape(" ".join(setup_lines(run)))}</p>',
         table_html(row_table(run.protocols, score_rows(run))),
         f"<ul>{''.join(notes)}</ul>",
-        f'<p class="setup">Safety: {escape(tally(run))}. A bold value has a clear lead.</p>',
+        f'<p class="setup">{escape(closing_line(run))} A bold value has a clear lead.</p>',
     ]
     return f'<div class="scorecard">{"".join(parts)}</div>'
 

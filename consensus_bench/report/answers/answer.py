@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, Literal
 
@@ -10,7 +11,7 @@ import msgspec
 from consensus_bench.report.common.formatting import display_name, joined, under_each
 from consensus_bench.report.winners.decision import INCOMPARABLE, Decision
 
-ONE_SEED: Final = "The verdict on latency rests on one seed, too few to rank the tail; add --runs 3."
+ONE_SEED: Final = "The latency verdict rests on one seed, too few to rank the tail; add --runs 3."
 
 
 class Answer(msgspec.Struct, frozen=True):
@@ -20,6 +21,16 @@ class Answer(msgspec.Struct, frozen=True):
     decision: Decision
     text: str
     where: dict[str, Any] = {}
+
+    def as_data(self) -> dict[str, Any]:
+        """Return the answer and its decision as one object for JSON."""
+        decision = self.decision
+        data = {"metric": self.metric, "where": self.where, "winners": decision.winners, "text": self.text}
+        encoded = msgspec.json.encode(data | msgspec.structs.asdict(decision), enc_hook=lambda number: number.item())
+        plain: dict[str, Any] = msgspec.json.decode(encoded)
+        for statistic, values in decision.values.items():  # JSON has no infinity
+            plain["values"][statistic] |= {name: "unbounded" for name, value in values.items() if math.isinf(value)}
+        return plain
 
 
 def names_of(protocols: Iterable[str]) -> str:

@@ -70,5 +70,5 @@ def _doubt(decision: Decision, rate: Callable[[float], str]) -> str:
     if math.isinf(high[name]):
         return f"no load saturated {display_name(name)}"
     if any(low[name] < ops[other] < high[name] for other in decision.ranked if other != name):
-        return f"{whose([name])} {rate(ops[name])} could be {rate(low[name])} to {rate(high[name])}"
+        return f"{whose([name])} {rate(ops[name])} is uncertain ({rate(low[name])} to {rate(high[name])})"
     return "the lead is within the model's uncertainty"

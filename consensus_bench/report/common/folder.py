@@ -24,7 +24,7 @@ _COMPLETED: Final = {
     "scores", "latencies", "plot", "figure", "write_report", "folder", "manifest", "ok", "violations", "limits",
     "protocols", "summary", "results", "by_kind", "breakdown", "load", "conflict", "capacity", "costs", "resources",
     "timeline", "metrics", "checks", "faults", "trials", "runs", "values", "best", "deployments", "scenario",
-    "failures",
+    "failures", "throughputs", "downtimes", "winners",
 }  # fmt: skip
 """The members that tab completion offers."""
 
@@ -82,6 +82,11 @@ class Folder(Analysis):
     def recorded(self) -> Manifest:
         """The manifest as typed values."""
         return Manifest.of(self.manifest)
+
+    @property
+    def winners(self) -> list[dict[str, Any]]:
+        """Each verdict as data, as in ``--json``. It is empty if the command ranks no protocols."""
+        return []
 
     def summary_section(self) -> Section:
         """Build the first section of the report, which summarizes the results."""

@@ -124,7 +124,7 @@ def cause_sentences(
         losers = [name for name in run.protocols if name in {gap.loser.protocol for gap in group}]
         if closest.parts == ("conflicts_ms",):
             sentences += _on_conflicts(run, row, closest, losers, is_brief=is_trade_off)
-        elif _is_saved_trip(closest) and not is_trade_off:
+        elif _is_saved_trip(closest) and (statistic is row.mean or not is_trade_off):
             rivals = f"Against {names_of(losers)}, " if len(groups) > 1 else ""
             sentences.append(rivals + _on_saved_trip(closest))
         else:
@@ -225,7 +225,7 @@ def _reason(run: ComparisonFolder, gap: _Gap, part: Part, owner: str = "its") ->
     if part == "distance_ms":
         is_detour = gap.ms("detour_ms") >= _EXPLAINED * gap.ms(part)
         if is_detour:
-            return f"on the {kind}s' trip to the leader" if kind else "on the trip to the leader"
+            return f"on the {kind}s' longer path via the leader" if kind else "on the longer path via the leader"
         return f"on the {kind}s' longer network path" if kind else "on a longer network path"
 
     if _is_queueing(gap):

@@ -46,6 +46,7 @@ class _Conclusion(NamedTuple):
     causes: tuple[str, ...] = ()
 
 
+@remembered
 def answers(run: ComparisonFolder) -> list[Answer]:
     """Return the verdict on each metric that was measured. Latency has one per workload, the scenario's first."""
     found = []
@@ -54,7 +55,7 @@ def answers(run: ComparisonFolder) -> list[Answer]:
 
     decision = throughput_decision(run)
     if decision.values["maximum"]:
-        found.append(Answer("throughput", decision, _maximum_verdict(run)))
+        found.append(Answer("throughput", decision, _maximum_verdict(run), {"options": "best"}))
     return [*found, *_crash_answers(run)]
 
 

@@ -19,6 +19,7 @@ from consensus_bench.report.common.verdicts import TOLERATED, notable_tolerance
 from consensus_bench.report.compare.best import SIMILAR, highest, leading_in_latency, lowest, throughput_leaders
 from consensus_bench.report.compare.capacity import has_estimates, limited_by_key
 from consensus_bench.report.compare.deciding_settings import achieved_load
+from consensus_bench.report.compare.noise import noisy_ranges
 from consensus_bench.report.compare.recovery import first_to_recover, has_recoveries
 from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
@@ -250,7 +251,8 @@ def _commit_latency(run: ComparisonFolder, own: Latency) -> Iterator[ScoreRow]:
     mean = _statistic(run, "commit", "mean", label)
     yield mean
     if own.tail.name:
-        yield _paired(label, mean, _statistic(run, "commit", own.tail.name, label), rounded)
+        tail = _statistic(run, "commit", own.tail.name, label)
+        yield _paired(label, mean, _with_noise(run, tail, "commit", own.tail.name), rounded)
 
 
 def _workloads(run: ComparisonFolder) -> Iterator[ScoreRow]:
@@ -268,7 +270,12 @@ def _workloads(run: ComparisonFolder) -> Iterator[ScoreRow]:
         yield row
         if tail.name:
             tail_row = _with_latencies(run, f"{key}_{tail.name}_ms", label, tail.ms, tail.leaders)
-            yield row_type(*_paired(label, row, tail_row, rounded))
+            yield row_type(*_paired(label, row, _with_noise(run, tail_row, key, tail.name), rounded))
+
+
+def _with_noise(run: ComparisonFolder, row: ScoreRow, workload: str, tail: str) -> ScoreRow:
+    """Mark the percentiles whose seeds disagree widely."""
+    return row._replace(cells=row.cells | {name: f"~{row.cells[name]}" for name in noisy_ranges(run, workload, tail)})
 
 
 def _is_alike(kind: Latency, mix: Latency) -> bool:

@@ -10,7 +10,7 @@ import msgspec
 
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import TOO_SHORT, coordinated_omission, too_short_for
-from consensus_bench.report.common.checks import alerts, safety
+from consensus_bench.report.common.checks import alerts, safety, safety_sentence
 from consensus_bench.report.common.conditions import conditions, run_lines
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.common.lag import falling_behind
@@ -24,12 +24,14 @@ from consensus_bench.report.compare.causes import own_conflict_notes
 from consensus_bench.report.compare.conclusions import seed_notes
 from consensus_bench.report.compare.deciding_settings import read_lines, voter_lines
 from consensus_bench.report.compare.findings import findings
+from consensus_bench.report.compare.noise import noisy_ranges
 from consensus_bench.report.compare.rows import degraded as degraded
 from consensus_bench.report.compare.rows import outage_causes, row_table, score_rows, scorecard_column
 from consensus_bench.report.compare.stale_reads import stale_note
 from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.compare.too_fast import too_fast_notes
 from consensus_bench.report.compare.verdicts import spared
+from consensus_bench.report.compare.workloads import by_workload
 from consensus_bench.report.frames import indexed_rows
 from consensus_bench.report.load import ComparisonFolder
 
@@ -81,6 +83,15 @@ def warnings(run: ComparisonFolder) -> list[str]:
     omission = coordinated_omission(run.recorded.settings, injected=len(run.faults) > 0)
     on_results = [*_problems(run), *stale_note(run), *own_conflict_notes(run), *seed_notes(run)]
     return [*on_results, *preset_notes(run), *falling_behind(run), *leadership_lines(run.recorded), *omission]
+
+
+def closing_line(run: ComparisonFolder) -> str:
+    """Give the result of the safety checks, and explain the mark of a noisy percentile if a row has one."""
+    tails = {row.key: row.tail.name for row in by_workload(run)} if len(run.summary) else {}
+    if tails and not run.recorded.workload.reads:
+        tails["commit"] = tails["execute"]
+    is_noisy = any(noisy_ranges(run, key, tail) for key, tail in tails.items())
+    return safety_sentence(run) + (" A latency with ~ varies widely between seeds." if is_noisy else "")
 
 
 def sentences(run: ComparisonFolder) -> list[str]:

@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, Scenario
 from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY, infinite_labels
-from consensus_bench.report.common.checks import safety_sentence
 from consensus_bench.report.common.faults import effects
 from consensus_bench.report.common.formatting import Places, display_name, percent
 from consensus_bench.report.common.page import (
@@ -33,7 +32,7 @@ from consensus_bench.report.compare.deciding_settings import load_lines
 from consensus_bench.report.compare.findings import findings
 from consensus_bench.report.compare.recovery import recovery_notes, recovery_rows
 from consensus_bench.report.compare.rows import ScoreRow, corrected_rows, score_rows
-from consensus_bench.report.compare.scorecard import setup_lines, warnings
+from consensus_bench.report.compare.scorecard import closing_line, setup_lines, warnings
 from consensus_bench.report.compare.significance import milliseconds, speedup_summaries
 from consensus_bench.report.compare.stale_reads import labelled, staleness_rows
 from consensus_bench.report.compare.summary import (
@@ -98,7 +97,7 @@ def print_conclusions(run: ComparisonFolder, console: Console, printed: Sequence
     print_paragraphs([*limits, *notes], console)
     for section in live_sections(run.folder, run.recorded):
         print_section(section, console)
-    print_lines([safety_sentence(run)], console)
+    print_lines([closing_line(run)], console)
 
 
 @remembering()

@@ -164,6 +164,4 @@ def choices_tables(run: ComparisonFolder) -> list[Table]:
         leader = f"; leader in {row['leader']}" if row["leader"] else ""
         rows.append([labels[row["workload"]], row["protocol"], choice + leader])
     columns = ["workload", "protocol", "read mode or sites"]
-    return (
-        [Table("", columns, rows, texts=3, grouped=True, collapsed="Read modes and placement")] if rows else []
-    )
+    return [Table("", columns, rows, texts=3, grouped=True, collapsed="Read modes and placement")] if rows else []

@@ -1,0 +1,139 @@
+"""The searches and trials behind the printed throughput and downtime, in the same columns after every command."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, Final
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
+from consensus_bench.report.common.impact import outage_measure, site_groups, worst_per_trial
+from consensus_bench.report.frames import Frame
+
+if TYPE_CHECKING:
+    from pandas import DataFrame
+
+_SEARCH: Final = {
+    "options": object,
+    "seed": int,
+    "max_throughput_ops": float,
+    "low_ops": float,
+    "high_ops": float,
+    "bottleneck": object,
+}
+_TRIAL: Final = {
+    "fault": object,
+    "seed": int,
+    "downtime_ms": float,
+    "fault_site_ms": float,
+    "hot_key_ms": float,
+    "longest_wait_ms": float,
+}
+
+
+class WithThroughputs:
+    """A run that has ``search_rows``, or the result that has such a ``run``."""
+
+    __slots__ = ()
+
+    def throughputs(self) -> DataFrame:
+        """Return a row per search, with its ``max_throughput_ops``, between ``low_ops`` and ``high_ops``.
+
+        The printed values are the means by ``protocol`` and ``options``. These are "configured" or, for a comparison's
+        row "with batching", "best". A study adds its varied settings.
+        """
+        run: Any = getattr(self, "run", self)
+        return _tidy(run, run.search_rows(), _SEARCH, "throughput")
+
+
+class WithDowntimes:
+    """A run that has ``trial_rows``, or the result that has such a ``run``."""
+
+    __slots__ = ()
+
+    def downtimes(self) -> DataFrame:
+        """Return a row per ``protocol``, ``fault`` and ``seed``, with ``downtime_ms`` at the worst surviving site.
+
+        The printed values are nearest-rank quantiles: ``numpy.nanquantile`` with ``method="inverted_cdf"``. A time is
+        infinite without a recovery, and NaN if that seed did not measure it. ``fault_site_ms`` is the time at the site
+        that lost its replica, and ``hot_key_ms`` that of a comparison's writes to the hot key. Protocols with several
+        groups are compared by ``longest_wait_ms``. A study adds its varied settings.
+        """
+        run: Any = getattr(self, "run", self)
+        return _tidy(run, run.trial_rows(), _TRIAL, "failover")
+
+
+def _tidy(run: Any, rows: Frame, types: dict[str, type], command: str) -> Frame:
+    import pandas as pd
+
+    if not len(rows):
+        raise ConfigError(f"{run.folder}: did not measure {command}; run `{command}`, or `compare` with default sweeps")
+    varied = [name for name in getattr(run, "varied", ()) if name not in types]
+    rows = rows.reindex(columns=[*varied, "protocol", *types]).astype(types)
+    rows["protocol"] = pd.Categorical(rows["protocol"], run.protocols).remove_unused_categories()
+    return rows.sort_values(["protocol", "seed"], ignore_index=True).rename_axis(columns=None)
+
+
+def printed_searches(searches: Frame) -> Frame:
+    """Select the rows of ``capacity.csv`` with the scenario's options and, if others were tried, with the best ones."""
+    import pandas as pd
+
+    if not len(searches):
+        return searches
+    is_configured = searches["variant"].ne("batched")  # the first releases tried only that other variant
+    if "as_configured" in searches:
+        is_configured = searches["as_configured"].eq(1)
+    configured = searches[is_configured].assign(options="configured")
+    if is_configured.all():
+        return configured
+
+    variants = searches.groupby(["protocol", "variant"], as_index=False, sort=False)[["max_throughput_ops"]].mean()
+    best = variants.sort_values("max_throughput_ops", ascending=False, kind="stable").drop_duplicates("protocol")
+    return pd.concat([configured, searches.merge(best[["protocol", "variant"]]).assign(options="best")])
+
+
+def crash_times(samples: Frame) -> Frame:
+    """Put the crash trials of each seed in ``scorecard_samples.csv`` side by side."""
+    other_sites, crashed_site, contended = RECOVERIES
+    wait, contended_wait = WAITS
+    samples = samples.reindex(columns=["protocol", "seed", "metric", "value"])
+    trials = samples[samples["metric"].isin([*RECOVERIES, *WAITS])]
+    times = trials.pivot(index=["protocol", "seed"], columns="metric", values="value")
+    return times.assign(
+        fault="crash:leader",
+        downtime_ms=times.get(other_sites if other_sites in times else crashed_site),
+        fault_site_ms=times.get(crashed_site),
+        hot_key_ms=times.get(contended_wait if wait in times else contended),
+        longest_wait_ms=times.get(wait),
+    ).reset_index()
+
+
+def study_times(results: Frame, trial: list[str]) -> Frame:
+    """Reduce the results of a failover study to a row per value of the columns ``trial``."""
+    measure, _ = outage_measure(results)
+    at_fault = results["lost_replica"].eq(1) & results["site"].ne("ALL") & results["given_up"].eq(0)
+    times = results[trial].assign(
+        downtime_ms=results["other_sites_ms"],
+        fault_site_ms=results[measure].where(at_fault),
+        longest_wait_ms=results["other_sites_wait_ms"],
+    )
+    return times.groupby(trial, as_index=False, sort=False, dropna=False).max()
+
+
+def fault_times(trials: Frame, sites: Sequence[str]) -> Frame:
+    """Reduce one fault's rows by trial and site to a row per trial. ``sites`` are those whose clients survive."""
+    import pandas as pd
+
+    def worst(rows: Frame, column: str) -> Any:
+        return worst_per_trial(rows, column).set_index(["protocol", "fault", "seed"])[column]
+
+    groups = [*site_groups(trials, sites).values()]
+    if not groups:
+        return pd.DataFrame()
+    surviving, *at_fault = groups
+    times = {"downtime_ms": worst(surviving, "downtime_ms")}
+    if "longest_wait_ms" in surviving:
+        times["longest_wait_ms"] = worst(surviving, "longest_wait_ms")
+    for rows in at_fault:
+        times["fault_site_ms"] = worst(rows, outage_measure(trials)[0])
+    return pd.DataFrame(times).reset_index()
