@@ -40,6 +40,16 @@ def ending_sentences(trials: Frame) -> list[str]:
     return [f"{display_name(name)} {text}." for name, own in _by_protocol(trials).items() for text in _endings(own)]
 
 
+def unusual_endings(trials: Frame) -> dict[str, str]:
+    """Count each protocol's trials that respond again but have not recovered, as in "4 of 5 backlogged"."""
+    found = {}
+    for name, own in _by_protocol(trials).items():
+        counts = own["end_state"].value_counts().drop(["recovered", "down"], errors="ignore")
+        if len(counts):
+            found[name] = ", ".join(f"{count} of {len(own)} {state}" for state, count in counts.items())
+    return found
+
+
 def _endings(trials: Frame) -> Iterator[str]:
     for state, rows in split_by(trials.dropna(subset="end_state"), "end_state").items():
         how_often = f"in {len(rows)} of {plural(len(trials), 'trial')}"

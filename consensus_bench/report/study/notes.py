@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from consensus_bench.report.answers.answer import ONE_SEED, names_of
+from consensus_bench.report.answers.endings import ending_sentences, stall_sentences
 from consensus_bench.report.common.formatting import plural
 from consensus_bench.report.common.presets import saturated_without, searched_with
 from consensus_bench.report.common.trials import SATURATES
@@ -38,8 +39,28 @@ def unranked_notes(study: StudyValues) -> Iterator[str]:
             yield f"The protocols are not comparable{where}: {_UNLIKE[reason]} only under {names_of(names)}."
         elif reason in _REASONS:
             yield from not_ranked(names, _REASONS[reason], where)
-        else:
+        elif reason == "responds early":  # ``trial_notes`` explain the others
             yield from (responds_early(name, where) for name in names)
+
+
+def trial_notes(study: StudyValues) -> Iterator[str]:
+    """For each protocol, describe the first combination whose median hides something. A backlog goes first."""
+    for name in study.protocols:
+        trials = {point: rows[rows["protocol"] == name] for point, rows in study.whole_trials.items()}
+        backlogged = [point for point, rows in trials.items() if rows["end_state"].eq("backlogged").any()]
+        for point in sorted(backlogged) or trials:
+            sentences = [*ending_sentences(trials[point]), *stall_sentences(trials[point])]
+            if sentences:
+                yield f"With {conditions(study.keys, point).removeprefix(', ')}, {' '.join(sentences)}"
+                break
+
+
+def tail_notes(study: StudyValues) -> Iterator[str]:
+    """Say which protocols tie in their median downtime, but have a longer tail."""
+    for name in study.protocols:
+        count = sum(name in each.values.get("long outages", ()) for each in study.decisions.values())
+        if count:
+            yield f"{names_of([name])} has more long outages in {plural(count, 'tie')}."
 
 
 def evidence_notes(study: StudyValues) -> Iterator[str]:

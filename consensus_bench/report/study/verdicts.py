@@ -7,6 +7,7 @@ from typing import Final, Literal, NamedTuple
 
 from consensus_bench.report.answers.answer import Answer
 from consensus_bench.report.answers.downtime import downtime_verdict
+from consensus_bench.report.answers.endings import ending_sentences, stall_sentences
 from consensus_bench.report.answers.latency import latency_verdict
 from consensus_bench.report.answers.throughput import maximum_verdict
 from consensus_bench.report.common.estimates import TIE
@@ -48,7 +49,10 @@ def answers(study: StudyValues) -> list[Answer]:
         where = dict(zip(study.keys, values, strict=True))
         if study.kind == "failover":
             is_wait = study.headline.column.endswith("wait_ms")
-            found.append(Answer("failover", decision, downtime_verdict(decision, "the fault", is_wait=is_wait), where))
+            trials = study.whole_trials.get(point, study.results[:0])
+            order = downtime_verdict(decision, "the fault", is_wait=is_wait)
+            text = " ".join([*ending_sentences(trials), order, *stall_sentences(trials)])
+            found.append(Answer("failover", decision, text, where))
         elif study.kind == "throughput":
             found.append(Answer("throughput", decision, maximum_verdict(decision), where))
         else:

@@ -1,0 +1,30 @@
+"""A comparison's crash trials have a light load, and get more probes only while a tail is undecided."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+
+from consensus_bench.experiments.comparison.crash_trials import CrashTrials
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, CrashTrial, crash_runs
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import make_scenario
+
+
+@pytest.mark.parametrize(("long_outages", "added"), [(1, {}), (4, {"raft": 38, "multi-paxos": 38}), (8, {})])
+def test_only_an_undecided_tail_gets_more_probes(long_outages, added, monkeypatch) -> None:
+    times = {"multi-paxos": [1800] * 75, "raft": [3400] * long_outages + [1800] * (75 - long_outages), "epaxos": [0]}
+    finished = [CrashTrial(name, 1, RECOVERIES[0], ms, ms) for name, own in times.items() for ms in own]
+    monkeypatch.setattr(CrashTrials, "finished", lambda _: finished)
+    trials = CrashTrials(prepare(make_scenario({})), None)
+    assert Counter(run.protocol for run in trials.add_probes()) == added
+    assert len({run.key for run in trials.runs}) == len(trials.runs)
+
+
+def test_large_values_and_slow_machines_do_not_overload_the_trials() -> None:
+    given = {"protocols": ["raft"], "seeds": 1, "workload": {"size": 1_000_000}, "profile": {"receive_us": 5000}}
+    workloads = [run.settings.workload for run in crash_runs(prepare(make_scenario(given)))]
+    assert {each.size for each in workloads} == {1024}
+    assert max(each.rate for each in workloads) == pytest.approx(10, rel=0.1)  # a quarter of 40 writes/s
+    assert all(each.think_ms > 700 for each in workloads if not each.rate)

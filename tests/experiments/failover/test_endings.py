@@ -1,0 +1,95 @@
+"""How a trial ends, and which responses end an outage."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+import numpy as np
+import pytest
+
+from consensus_bench.experiments.failover.downtime import TrialEvents, with_downtimes
+from consensus_bench.experiments.failover.phases import milestones
+from consensus_bench.experiments.metrics.end_state import end_state
+from consensus_bench.experiments.metrics.latency import Window
+from consensus_bench.experiments.metrics.outage import Outage, outage
+from consensus_bench.simulation.operations import COLUMNS, NEVER
+
+MS = 1_000_000
+WINDOW = Window(0, 20_000 * MS)
+FAULT = 4000 * MS
+
+
+def table(times_ms: list[tuple[int, int]], retried: tuple[int, ...] = ()) -> Any:
+    """Writes from their arrival and response times. ``retried`` lists arrival times."""
+    due, response = MS * np.array(times_ms).T
+    values = dict.fromkeys(("committed_ns", "executed_ns", "answered_ns"), response)
+    values |= {"due_ns": due, "kind": 1, "given_up_ns": NEVER, "attempts": 1 + np.isin(due // MS, retried)}
+    rows = np.zeros((len(due), len(COLUMNS)), dtype=np.int64)
+    for name, value in values.items():
+        rows[:, COLUMNS.index(name)] = value
+    return rows
+
+
+def steady(latency_ms: int, start_ms: int, end_ms: int) -> list[tuple[int, int]]:
+    return [(at, at + latency_ms) for at in range(start_ms, end_ms, latency_ms)]
+
+
+def measured(rows: Any, elected_ms: int | None = None) -> Outage:
+    elections = [] if elected_ms is None else [elected_ms * MS]
+    events = TrialEvents(WINDOW, FAULT, [FAULT, *elections], [range(FAULT, at) for at in elections])
+    return with_downtimes(outage(rows, WINDOW, FAULT), rows, events)
+
+
+@pytest.mark.parametrize(
+    ("latency_ms", "open_loop", "expected"),
+    [
+        (lambda _: 450, True, "recovered"),
+        (lambda _: 550, True, "slower"),
+        (lambda at: at // 5, True, "backlogged"),
+        (lambda at: at // 5, False, "slower"),
+        (lambda at: 5000 - at // 5, True, "unsettled"),
+    ],
+)
+def test_the_trend_of_a_high_latency_decides_the_state(latency_ms: Callable, open_loop: bool, expected: str) -> None:
+    rows = table(steady(100, 0, 4000) + [(at, at + latency_ms(at)) for at in range(4000, 20_000, 50)])
+    assert end_state(rows, Window(0, FAULT), Window(FAULT, WINDOW.end_ns), 100, open_loop=open_loop) == expected
+
+
+def test_the_response_to_an_old_retry_splits_the_gap_but_not_the_downtime() -> None:
+    rows = table([*steady(100, 0, 4000), (3950, 5000), (4000, 5900), *steady(100, 5900, 20_000)], retried=(3950,))
+    found = measured(rows, elected_ms=5800)
+    assert (found.unavailable_ms, found.downtime_ms, found.write_downtime_ms) == (1000, 1900, 1900)
+
+
+def test_an_old_retry_after_the_failover_ends_the_downtime() -> None:
+    rows = table([*steady(100, 0, 3900), (3900, 7000), *steady(100, 7000, 20_000)], retried=(3900,))
+    assert measured(rows, elected_ms=5800).downtime_ms == 3100
+
+
+def test_ending_a_slowdown_does_not_turn_its_gaps_into_downtime() -> None:
+    before = steady(10, 0, 4000)
+    stays = measured(table(before + steady(200, 4000, 20_000)))
+    recovers = measured(table(before + steady(200, 4000, 8000) + steady(10, 8000, 20_000)), elected_ms=8000)
+    assert (stays.unavailable_ms, stays.downtime_ms) == (recovers.unavailable_ms, recovers.downtime_ms) == (200, 0)
+
+
+def test_a_slower_site_whose_last_gap_is_the_longest_is_not_down() -> None:
+    found = measured(table([*steady(100, 0, 4000), *steady(430, 4000, 19_480), (19_480, 20_010)]))
+    assert not found.ongoing
+
+
+@pytest.mark.parametrize(
+    ("suspicions_ms", "rounds"),
+    [
+        ([(5100, 2), (5150, 1)], 1),
+        ([(5100, 2), (5150, 3), (6400, 1)], 2),
+        ([(5100, 1), (6400, 2)], 1),  # the winner's first campaign was only slow
+        ([(5000, 0), (6400, 1)], 1),  # the old leader stepped down
+    ],
+)
+def test_a_second_round_needs_a_second_timeout(suspicions_ms: list[tuple[int, int]], rounds: int) -> None:
+    suspicions = [(ms * MS, replica) for ms, replica in suspicions_ms]
+    rows = table([(3900, 6700), (4100, 6800)], retried=(3900,))
+    found = milestones(suspicions, [(0, 0), (6600 * MS, 1)], rows, range(FAULT, WINDOW.end_ns), 1000)
+    assert (found.election_rounds, found.last_leader_ms, found.elect_ms) == (rounds, 2600, 2800)

@@ -1,0 +1,124 @@
+"""A verdict on failover names the phase that costs the time, and what its median hides."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pandas as pd
+import pytest
+
+import consensus_bench
+from consensus_bench.experiments.failover.tables import MEASUREMENTS, OF_WRITES
+from consensus_bench.experiments.runs.limits import Limit
+from consensus_bench.experiments.runs.limits import verdicts as limit_verdicts
+from consensus_bench.report.answers.downtime import downtime_verdict
+from consensus_bench.report.answers.downtime_causes import downtime_causes
+from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
+from consensus_bench.report.common.downtime_phases import phases_at
+from consensus_bench.report.failover.conclusions import answers, fault_causes
+from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.study import verdicts
+from consensus_bench.report.study.values import StudyValues
+from consensus_bench.report.winners.downtime import decide_downtime
+
+SITES = ["us-east-1", "us-west-2", "eu-west-1"]
+TIE_BREAK = f"{Path(__file__).parents[3]}/docs/examples/tie_break.py:TieBreakRaft"
+
+
+def crashes(protocol: str, count: int, later_ms: int = 0, rounds: int = 1) -> pd.DataFrame:
+    ends = {"last_leader_ms": 1500 + later_ms, "elect_ms": 1600 + later_ms, "downtime_ms": 1800 + later_ms}
+    return pd.DataFrame({"protocol": protocol, "detect_ms": 1200, "election_rounds": rounds, **ends}, range(count))
+
+
+def run(folder: Path, **settings: Any) -> FailoverResults:
+    return FailoverResults(consensus_bench.failover(**{"sites": SITES, **settings}, jobs=1, out=folder).folder)
+
+
+@pytest.mark.parametrize(("rounds", "cause"), [(1, "the election"), (2, "a second election")])
+def test_a_longer_tail_has_a_second_election_only_if_one_was_counted(rounds: int, cause: str) -> None:
+    parts = [crashes("multi-paxos", 75), crashes("raft", 67), crashes("raft", 8, 1600, rounds)]
+    trials = pd.concat(parts, ignore_index=True)
+    usual, tail = downtime_causes(trials, 1000)
+    assert "1.2 s" in usual
+    assert all(part in tail for part in ("8 of 75", "Raft", "1.6 s", cause))
+
+    decision = decide_downtime(trials.groupby("protocol")["downtime_ms"].agg(list).to_dict(), spread_ms=1000)
+    assert decision.values["long outages"] == {"raft": 8 / 75}
+    assert "Raft has more long outages" in downtime_verdict(decision)
+
+
+def test_the_phases_add_up_to_the_quantile() -> None:
+    trials = pd.concat([crashes("raft", 9), crashes("raft", 1, 1600)], ignore_index=True)
+    assert [*phases_at(trials, 0.5)] == pytest.approx([1200, 300, 100, 200])
+    assert [*phases_at(trials, 0.95)] == pytest.approx([1200, 1900, 100, 200])
+    assert phases_at(trials.assign(downtime_ms=0), 0.5) is None
+
+
+@pytest.mark.parametrize(("downtime_ms", "left_out"), [(2100, {"epaxos": "stops at times"}), (0, {})])
+def test_a_key_that_stops_at_times_is_reported_and_matters_if_sites_stop_too(downtime_ms, left_out) -> None:
+    times = {"key_stall_ms": [0, 0, 0, 2200], "other_sites_ms": [0, 0, 0, downtime_ms]}
+    trials = pd.DataFrame({"protocol": "epaxos", **times})
+    assert misleading_medians(trials) == left_out
+    assert "1 of 4 trials, for 2.2 s" in stall_sentences(trials)[0]
+
+
+def test_a_protocol_that_stays_slow_is_not_ranked_against_one_that_recovers() -> None:
+    ends = {"end_state": ["recovered", "slower"], "before_ms": 3.0, "after_ms": [2.2, 203.0]}
+    trials = pd.DataFrame({"protocol": ["raft", "mencius"], **ends})
+    assert misleading_medians(trials) == {"mencius": "stays slower"}
+    assert ending_sentences(trials) == ["Mencius stays at 203 ms, up from 3.0 ms."]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("slow", "fixed", "settings", "phase"),
+    [
+        ("raft", TIE_BREAK, {"election_timeout": (1000, 1150), "client_timeout": 500}, "election"),
+        ("raft-etcd", "raft-etcd", {"options": {"fixed": {"resubmit_requests": True}}}, "reaching the clients"),
+    ],
+    ids=["split votes", "dropped requests"],
+)
+def test_acting_on_the_named_phase_removes_most_of_the_gap(tmp_path, slow, fixed, settings, phase) -> None:
+    protocols = ["multi-paxos", slow, f"fixed={fixed}"]
+    found = run(tmp_path, protocols=protocols, clients=1, runs=12, settle=0.1, **settings)
+    ms = answers(found)[0].decision.values["median"]
+    assert phase in fault_causes(found, "crash-leader")[-1]
+    assert ms[slow] - ms["fixed"] > 2 / 3 * (ms[slow] - ms["multi-paxos"]) > 300
+
+
+@pytest.mark.slow
+def test_a_partition_is_not_blamed_on_the_client_timeout(tmp_path) -> None:
+    fault = "partition:leader|*"
+    found = run(tmp_path, protocols=["raft"], leader=SITES[0], clients=1, runs=1, faults=[fault], restart_after=5)
+    assert [*found.failover.query("until_healed == 1")["site"]] == SITES[:1]
+    assert answers(found)[0].decision.left_out == {}
+    assert "Virginia is down until the partition ends" in fault_causes(found, fault)[0]
+
+
+@pytest.mark.slow
+def test_trials_continue_until_a_hot_key_has_stopped_several_times(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("consensus_bench.experiments.failover.key_stalls._FEWEST_STALLS", 2)
+    found = run(tmp_path, protocols=["epaxos"], conflict=100, rate=10, client_timeout=500, settle=0.5)
+    stalls_ms = found.failover.query("site == 'ALL'")["key_stall_ms"]
+    assert len(stalls_ms) >= 30
+    assert stalls_ms.gt(1000).sum() >= 2
+    assert answers(found)[0].decision.left_out == {"epaxos": "stops at times"}
+
+
+@pytest.mark.slow
+def test_a_cluster_that_does_not_catch_up_has_no_recovery_in_any_command(tmp_path) -> None:
+    """The next leader's quorum is farther away, so its TCP window carries less than the load."""
+    given = {"protocols": ["raft"], "sites": SITES, "size": 1_000_000, "runs": 1, "duration": 14, "at": 2}
+    found = run(tmp_path / "run", **given, rate=36)
+    assert {*found.trials["end_state"]} == {"backlogged"}
+    assert not found.trials[["recovered_ms", "after_ms"]].count().any()
+    assert found.trials["served_ops"].max() < 32
+    assert answers(found)[0].text.startswith("Raft did not catch up in 1 of 1 trial")
+
+    limits = [Limit("", name, 60_000) for name in ("downtime_ms", "other_sites_ms", "write_unavailable_ms")]
+    assert {each.verdict for each in limit_verdicts(found.folder, limits, [MEASUREMENTS, OF_WRITES])} == {"exceeded"}
+
+    study = consensus_bench.study(kind="failover", vary={"rate": [5, 36]}, **given, jobs=1, out=tmp_path / "study")
+    left_out = [each.decision.left_out for each in verdicts.answers(StudyValues(study.folder))]
+    assert left_out == [{}, {"raft": "backlogged"}]
