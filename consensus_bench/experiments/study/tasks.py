@@ -216,7 +216,8 @@ class FaultTrial(msgspec.Struct, frozen=True):
 
     def hashed(self) -> tuple[str, Any]:
         settings = _portable(self.trial.settings, self.protocol)
-        return self.trial.settings.protocol, (settings, self.trial.fault, self.trial.settle_s)
+        covered = (settings, self.trial.fault, self.trial.settle_s)
+        return self.trial.settings.protocol, (*covered, "writes") if self.trial.only_writes else covered
 
     def do(self, stop: Callable[[], bool]) -> tuple[Rows, Sequence[Check]]:
         result, _ = run_trial(self.trial, stop)

@@ -11,7 +11,7 @@ import msgspec
 from consensus_bench.report.common.formatting import display_name, joined, under_each
 from consensus_bench.report.winners.decision import INCOMPARABLE, Decision
 
-ONE_SEED: Final = "The latency verdict rests on one seed, too few to rank the tail; add --runs 3."
+ONE_SEED: Final = "The latency verdict rests on one seed, too few to rank the tail."
 
 
 class Answer(msgspec.Struct, frozen=True):

@@ -95,9 +95,13 @@ def standing_of(run: ComparisonFolder) -> Standing:
     """Return what keeps protocols from leading in the latency of the main runs."""
     shares = overall(run)["in_time_share"].dropna()
     reasons: dict[str, Reason] = dict.fromkeys(spared(run), "missed by a fault")
+    rows = run.summary
+    runs = rows[(rows["site"] == "ALL") & (rows["metric"] == "execute") & (rows["seed"] != "ALL")].set_index("seed")
+    by_seed = {name: own["in_time_share"].dropna().to_dict() for name, own in split_by(runs, "protocol").items()}
     return Standing(
         left_out=reasons | left_out_of(run),
         availability={str(name): float(share) for name, share in shares.items()},
+        availability_by_seed=by_seed,
         growing=growing(run),
         waiting=left_waiting(run),
     )

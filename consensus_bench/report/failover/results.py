@@ -72,10 +72,8 @@ class FailoverResults:
             kept.append(trials[trials["site"].isin(self.surviving_sites(fault))])
         rows = pd.concat(kept)
 
-        downtimes = with_downtime(rows)["downtime_ms"]
-        if mixed_kinds(rows):
-            reads_locally = rows["protocol"].isin(with_local_reads(self.recorded, self.protocols))
-            downtimes = downtimes.mask(reads_locally, with_downtime(of_writes(rows))["downtime_ms"])
+        only_writes = mixed_kinds(rows) and with_local_reads(self.recorded, self.protocols)
+        downtimes = with_downtime(of_writes(rows) if only_writes else rows)["downtime_ms"]
         sites = rows[_ROW_KEYS].assign(other_sites_ms=downtimes, other_sites_wait_ms=rows["longest_wait_ms"])
         return pd.concat([sites, sites.assign(site=ALL).groupby(_ROW_KEYS, as_index=False).max()])
 

@@ -9,7 +9,7 @@ from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 
-from consensus_bench.experiments.metrics.intervals import difference
+from consensus_bench.experiments.metrics.intervals import difference, interval
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.winners.decision import (
     TIE,
@@ -57,6 +57,7 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
 
     left_out: Mapping[str, Reason] = {}
     availability: Mapping[str, float] = {}
+    availability_by_seed: Mapping[str, Mapping[Any, float]] = {}
     growing: Collection[str] = ()
     """The protocols whose median latency grows with the run."""
     waiting: Collection[str] = ()
@@ -83,7 +84,8 @@ def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) 
     tiers: Tiers = ()
     if standing.less_available():
         tiers = availability_tiers(standing)
-        kind = "win" if tiers else "not ranked"
+        if tiers:
+            kind = "win" if leaders_in(tiers) else "uncertain"
         values["availability"] = {**standing.availability}
         orders["availability"] = tiers
         leaders["availability"] = leaders_in(tiers)
@@ -126,11 +128,21 @@ def _by_mean_and_tail(
 def availability_tiers(standing: Standing) -> Tiers:
     """Separate the most available protocols from the rest. There is no order if the latency of all of them grows."""
     rivals = rivals_among(standing.availability, standing.left_out)
-    behind = standing.less_available()
+    behind = [name for name in rivals if any(_is_more_available(standing, other, name) for other in rivals)]
     first = tuple(name for name in rivals if name not in behind and name not in standing.growing)
     if not first:
         return ()
     return (first, tuple(name for name in rivals if name not in first)) if behind else (tuple(rivals),)
+
+
+def _is_more_available(standing: Standing, protocol: str, other: str) -> bool:
+    """Whether a lead exceeds ``MAX_AVAILABILITY_GAP``, and does so with every seed or is significant."""
+    if standing.availability[other] >= standing.availability[protocol] - MAX_AVAILABILITY_GAP:
+        return False
+    ours = standing.availability_by_seed.get(protocol, {})
+    theirs = standing.availability_by_seed.get(other, {})
+    leads = [ours[seed] - theirs[seed] for seed in ours if seed in theirs]
+    return all(lead > MAX_AVAILABILITY_GAP for lead in leads) or interval(leads).low > 0
 
 
 def latency_tiers(statistic: Latencies, standing: Standing) -> Tiers:

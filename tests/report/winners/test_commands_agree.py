@@ -95,3 +95,13 @@ def test_failover(tmp_path: Path) -> None:
 def test_only_a_new_study_shortens_its_trials(settings, timing) -> None:
     study = identity_of(without_version({"kind": "failover", "vary": {"size": [16]}} | settings))
     assert (study.get("at"), study.get("settle")) == timing
+
+
+@pytest.mark.slow
+def test_local_reads_of_one_protocol_make_only_writes_count_for_all(tmp_path: Path) -> None:
+    given = {"protocols": ["raft", "multi-paxos"], "options": {"raft": {"reads": "local"}}, "read_percent": 70}
+    consensus_bench.failover(**SHARED | given, rate=60, runs=1, out=tmp_path)
+    run = FailoverResults(tmp_path)
+    [answer] = failover.answers(run)
+    stored = run.failover.query("site == 'ALL'").set_index("protocol")["other_sites_ms"]
+    assert stored.to_dict() == pytest.approx(answer.decision.values["median"])

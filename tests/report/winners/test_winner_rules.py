@@ -116,3 +116,10 @@ def test_a_protocol_that_is_left_out_does_not_win(reason: str, winners) -> None:
 
 def test_a_process_need_not_transfer_the_leadership_of_a_leaderless_protocol() -> None:
     assert missed({"raft": ["crash", "hand-over"], "epaxos": ["crash"], "other": ["hand-over"]}) == {"other"}
+
+
+@pytest.mark.parametrize(("shares", "kind"), [((0.9, 0.95), "win"), ((0.85, 1.0), "uncertain")])
+def test_one_bad_seed_is_no_lead_in_availability(shares, kind: str) -> None:
+    by_seed = {"a": {0: 1.0, 1: 1.0}, "b": dict(enumerate(shares))}
+    samples = {name: [(100, 200)] * 2 for name in by_seed}
+    assert by_latency(samples, availability={"a": 1.0, "b": 0.925}, availability_by_seed=by_seed).kind == kind
