@@ -33,12 +33,15 @@ def injected_faults(log: Iterable[Injected], settings: Settings) -> list[str]:
     return sorted({each.line if each.line in listed else each.kind for each in injected})
 
 
-def missed(injected: Mapping[str, Collection[str]]) -> set[str]:
+def missed(injected: Mapping[str, Collection[str]], *, are_listed: bool = False) -> set[str]:
     """Return the protocols that lack a fault of another. ``injected`` has the faults of one seed, by protocol.
 
-    A leadership transfer by a user's process does not count: a protocol without a leader needs none.
+    A leadership transfer by a user's process does not count: a protocol without a leader needs none. Such a fault
+    appears as its bare kind, unless all faults ``are_listed`` in the scenario.
     """
-    anywhere = set[str]().union(*injected.values()) - {"hand-over"}
+    anywhere = set[str]().union(*injected.values())
+    if not are_listed:
+        anywhere.discard("hand-over")
     return {protocol for protocol, own in injected.items() if anywhere.difference(own)}
 
 

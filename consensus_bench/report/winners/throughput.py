@@ -20,9 +20,8 @@ from consensus_bench.report.winners.decision import (
     separate_tiers,
 )
 
-BEST_OPTIONS: Final = "best options"
 ANY_OPTIONS: Final = "any options"
-"""These two are among a decision's ``leaders`` only if several choices of options were searched."""
+"""This is among a decision's ``leaders`` only if several choices of options were searched."""
 
 
 class Capacity(msgspec.Struct, frozen=True):
@@ -66,7 +65,7 @@ def decide_throughput(
     leaders = {"maximum": winners}
     if other_options:
         always_lead = all(leaders_in(_tiers(choice, error)) == winners for choice in choices)
-        leaders |= {BEST_OPTIONS: winners, ANY_OPTIONS: winners if always_lead else ()}
+        leaders[ANY_OPTIONS] = winners if always_lead else ()
 
     return Decision(
         kind="win" if winners else _why_no_winner(choices, error),
