@@ -33,7 +33,7 @@ def injected_faults(log: Iterable[Injected], settings: Settings) -> list[str]:
     return sorted({each.line if each.line in listed else each.kind for each in injected})
 
 
-def missed(injected: Mapping[str, Collection[str]], *, are_listed: bool = False) -> set[str]:
+def missed(injected: Mapping[str, Collection[str]], *, are_listed: bool = True) -> set[str]:
     """Return the protocols that lack a fault of another. ``injected`` has the faults of one seed, by protocol.
 
     A leadership transfer by a user's process does not count: a protocol without a leader needs none. Such a fault

@@ -92,7 +92,7 @@ def _latency(run: ComparisonFolder) -> list[_Conclusion]:
 
     may_depend_on_workload = differing or (own.tiers and run.recorded.leaderless)
     verdict = latency_verdict(own, row.phrase if may_depend_on_workload else "")
-    causes = latency_causes(run, row, own) or tuple(main_parts(run, row))
+    causes = _latency_causes(run, row, own) or tuple(main_parts(run, row))
     return [_Conclusion("latency", verdict, own.winners, causes), *exceptions]
 
 
@@ -124,7 +124,7 @@ def _claim(decision: Decision) -> _Claim | None:
     return _Claim(decision.winners)
 
 
-def latency_causes(run: ComparisonFolder, row: Latency, decision: Decision) -> tuple[str, ...]:
+def _latency_causes(run: ComparisonFolder, row: Latency, decision: Decision) -> tuple[str, ...]:
     """Explain the lead that the verdict on ``row`` states, or each side of a trade-off."""
     claim = _claim(decision) or _Claim()
     if claim.winners:

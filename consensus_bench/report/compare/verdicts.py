@@ -31,7 +31,7 @@ def spared(run: ComparisonFolder) -> list[str]:
     injected = rows.groupby(["seed", "protocol"])["fault"].agg(set)
     found = set[str]()
     for seed, runs in split_by(run.summary, "seed").items():
-        found |= missed({name: injected.get((seed, name), ()) for name in runs["protocol"].unique()})
+        found |= missed({name: injected.get((seed, name), ()) for name in runs["protocol"].unique()}, are_listed=False)
     return [name for name in run.protocols if name in found]
 
 

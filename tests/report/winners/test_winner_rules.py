@@ -115,7 +115,9 @@ def test_a_protocol_that_is_left_out_does_not_win(reason: str, winners) -> None:
 
 
 def test_a_process_need_not_transfer_the_leadership_of_a_leaderless_protocol() -> None:
-    assert missed({"raft": ["crash", "hand-over"], "epaxos": ["crash"], "other": ["hand-over"]}) == {"other"}
+    assert missed({"raft": ["crash", "hand-over"], "epaxos": ["crash"], "other": ["hand-over"]}, are_listed=False) == {
+        "other"
+    }
 
 
 @pytest.mark.parametrize(("shares", "kind"), [((0.9, 0.95), "win"), ((0.85, 1.0), "uncertain")])
