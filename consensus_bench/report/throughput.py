@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from msgspec.structs import replace
+
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.metrics.latency import rounded
@@ -18,7 +20,7 @@ from consensus_bench.report.answers.throughput import maximum_verdict, searched_
 from consensus_bench.report.common.brief import Brief, print_brief
 from consensus_bench.report.common.capacities import capacities, unlike
 from consensus_bench.report.common.caveats import NOT_SATURATED
-from consensus_bench.report.common.checks import alerts, tally, verification
+from consensus_bench.report.common.checks import alerts, safety_sentence, tally, verification
 from consensus_bench.report.common.estimates import TIE
 from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.common.groups import machine_tables
@@ -39,8 +41,9 @@ from consensus_bench.report.common.settings import settings
 from consensus_bench.report.common.verdicts import TOLERATED, notable_tolerance, weaker, with_tolerance
 from consensus_bench.report.common.write import write_run_report
 from consensus_bench.report.compare.capacity import OPEN_LOOP, load_table, preset_notes
-from consensus_bench.report.compare.figures import FIGURES, RunWithFigures
-from consensus_bench.report.compare.opening import LOAD_CAPTION, card_table, row_table
+from consensus_bench.report.compare.figures import RunWithFigures
+from consensus_bench.report.compare.main_charts import range_caption
+from consensus_bench.report.compare.opening import LOAD_CAPTION, row_table
 from consensus_bench.report.compare.rows import ScoreRow, Topic
 from consensus_bench.report.compare.scorecard import setup_lines
 from consensus_bench.report.compare.significance import MIN_SAMPLES
@@ -48,6 +51,7 @@ from consensus_bench.report.compare.stale_reads import stale_note, stale_protoco
 from consensus_bench.report.compare.summary import kinds_of, load_sweep
 from consensus_bench.report.compare.write import draw_panels
 from consensus_bench.report.frames import Frame, Row, Series, protocol_table, records
+from consensus_bench.report.memo import remembering
 from consensus_bench.report.samples import WithThroughputs, printed_searches
 from consensus_bench.report.winners.throughput import decide_throughput
 
@@ -183,16 +187,18 @@ def causes(run: Throughput) -> list[str]:
 
 
 def _opening(run: Throughput) -> Section:
-    section = _brief(run).opening()
-    for title, rows, figure, caption in (
-        ("Maximum", _maxima(run), "throughput", "The highest load at which no backlog grows."),
-        ("Latency", _latencies(run), "latency_by_load", LOAD_CAPTION),
-        ("CPU", _cpu_times(run), "cpu", "CPU time at the maximum."),
-    ):
-        if shown := [*rows]:
-            section.cards.append(Card(title, card_table(run.protocols, shown), figure, caption))
-        elif FIGURES[figure][1](run):
-            section.figures.append((figure, caption))
+    brief = _brief(run)
+    [answer] = answers(run)
+    card = Card(
+        "Throughput",
+        figure="throughput",
+        caption=f"The highest load at which no backlog grows. {range_caption(run)}".strip(),
+        verdict=" ".join(_ranking(run)) or answer.text,
+        cause=" ".join(causes(run)),
+        beside=(("latency_by_load", LOAD_CAPTION), ("cpu", "CPU time at the maximum.")),
+    )
+    section = replace(brief.opening(), result="", text=[], cards=[card], headline=[brief.table])
+    section.setup.append(safety_sentence(run))
     return section
 
 
@@ -227,6 +233,7 @@ def _machines(run: Throughput) -> list[Table]:
     return machine_tables(run.recorded, run.lag, "Each machine at the highest sustained load.")
 
 
+@remembering()
 def write_throughput_report(folder: Path, out: Path | None = None) -> Path:
     """Write ``report.html``, ``report.md`` and ``figures/``, and return the HTML's path."""
     run = Throughput(folder)

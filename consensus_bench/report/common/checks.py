@@ -86,6 +86,7 @@ def verification(run: ComparisonFolder) -> Section:
         checked = f"{int(group['checked'].sum()):,}"
         details.append([protocol, label, str(worst["detail"]), str(len(group)), checked])
 
+    section.notes = ["Throughput searches and crash trials stop with operations in flight, so these need not complete."]
     section.tables = [_verdict_table(run, verdicts), _detail_table(run, details)]
     return section
 
@@ -106,8 +107,8 @@ def _detail_table(run: ComparisonFolder, rows: list[list[str]]) -> Table:
     columns = ["protocol", "property", "detail", "runs", "items checked"]
     caption = (
         "The detail describes the first run with the worst verdict. Items (commits, executions or operations) are "
-        "summed over all runs. Throughput searches and crash trials stop with operations in flight, so the "
-        "completion of operations is not checked in them."
+        "summed over all runs."
     )
     collapsed = "" if _count(run, "violated") else "What was checked"
-    return Table(caption, columns, rows, texts=3, grouped=True, collapsed=collapsed)
+    data_file = "checks.json" if run.checks["verdict"].eq("holds").all() else ""
+    return Table(caption, columns, rows, texts=3, grouped=True, collapsed=collapsed, data_file=data_file)

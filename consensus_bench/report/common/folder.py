@@ -13,6 +13,7 @@ from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.limits import limit_sections
 from consensus_bench.report.common.page import WIDTH, Section, print_section, section_html
 from consensus_bench.report.common.style import PANEL, RC, legend_above, literal_text, svg
+from consensus_bench.report.memo import remembering
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -45,12 +46,14 @@ class Analysis:
         """The printed table as numbers: a row per thing compared, and a column per measure, named with its unit."""
         return self._scores()
 
+    @remembering()
     def plot(self, name: str = "", ax: Axes | None = None, **options: str) -> Axes:
         """Draw one chart on ``ax``, by default new axes, in the current Matplotlib style. Returns the axes.
 
-        A comparison has "distribution" (the CDF), "tail", "latency_by_site", "load", "conflict" and more, and takes
-        ``kind="read"`` or "write". A failover run has "timeline" and "outage", and takes ``fault``. For a
-        study, ``name`` is a varied setting, and ``y`` a column of ``scores``. An unknown name lists the known ones.
+        A comparison has its report's first charts, "latency", "throughput" and "failover", as well as "distribution"
+        (the CDF), "load", "conflict" and more. It takes ``kind="read"`` or "write". A failover run has "timeline" and
+        "outage", and takes ``fault``. For a study, ``name`` is a varied setting, and ``y`` a column of ``scores``.
+        An unknown name lists the known ones.
         """
         import matplotlib.pyplot as plt
 

@@ -9,7 +9,7 @@ from typing import Final
 from urllib.parse import quote
 
 from consensus_bench.report.common.origin import UNKNOWN_ORIGIN, Origin
-from consensus_bench.report.common.page import Section, Table
+from consensus_bench.report.common.page import Card, Section, Table
 
 _INLINE: Final = re.compile(r"[\\`*\[\]|~$]|&(?=#?\w+;)|(?<![^\W_])_|_(?![^\W_])")
 """Matches inline markup. An underscore inside a word is not markup."""
@@ -26,21 +26,42 @@ def page_markdown(title: str, parts: Sequence[Section], origin: Origin = UNKNOWN
     """Render a page that links to the PNG files in ``figures/``."""
     lines = [f"# {escaped(title)}", ""]
     for part in parts:
-        lines += [f"## {escaped(part.title)}", ""]
-        lines += _paragraphs([*part.warnings, *filter(None, chain(*part.results))])
-        for table in part.headline:
-            lines += table_markdown(table)
-        lines += _paragraphs([*part.text, *part.setup])
-        for card in part.cards:
-            lines += [f"### {escaped(card.title)}", "", *(table_markdown(card.table) if card.table.rows else ())]
-            lines += _image(card.figure, card.caption) if card.figure else []
-        for table in part.tables:
-            lines += table_markdown(table)
-        for name, caption in (*part.figures, *part.stills):
-            lines += _image(name, caption)
-        if part.notes:
-            lines += ["<details><summary>Notes</summary>", "", *_paragraphs(part.notes), "</details>", ""]
+        lines += _section(part, "##")
     return "\n".join(lines) + origin_markdown(origin)
+
+
+def _section(part: Section, level: str) -> list[str]:
+    heading = [f"{level} {escaped(part.title)}", ""]
+    lines = _paragraphs(part.warnings)
+    if part.cards:
+        lines += [*_paragraphs([" ".join(part.setup)]), *chain(*map(_card, part.cards)), *heading]
+    else:
+        lines = [*heading, *lines]
+
+    lines += _paragraphs([*chain(*part.results)])
+    for table in part.headline:
+        lines += table_markdown(table)
+    lines += _paragraphs(part.text if part.cards else [*part.text, *part.setup])
+    for table in part.tables:
+        lines += table_markdown(table)
+    for name, caption in (*part.figures, *part.stills):
+        lines += _image(name, caption)
+    if part.notes:
+        lines += ["<details><summary>Notes</summary>", "", *_paragraphs(part.notes), "</details>", ""]
+    for subsection in part.subsections:
+        lines += _section(subsection, f"{level}#")
+    return lines
+
+
+def _card(card: Card) -> list[str]:
+    """A caption is also a paragraph, because it has results."""
+    heading = ": ".join(filter(None, (card.title, card.verdict)))
+    lines = [f"### {escaped(heading)}", "", *_paragraphs([card.cause, card.exceptions])]
+    if card.table.rows:
+        lines += table_markdown(card.table)
+    for name, caption in card.figures:
+        lines += [*_image(name, card.title), *_paragraphs([caption])]
+    return lines
 
 
 def origin_markdown(origin: Origin) -> str:
@@ -53,7 +74,7 @@ def _image(name: str, caption: str) -> list[str]:
 
 
 def _paragraphs(texts: Sequence[str]) -> list[str]:
-    return [line for text in texts for line in (_BLOCK.sub(r"\g<0>\\", escaped(text)), "")]
+    return [line for text in texts if text for line in (_BLOCK.sub(r"\g<0>\\", escaped(text)), "")]
 
 
 def table_markdown(table: Table) -> list[str]:

@@ -12,6 +12,7 @@ from consensus_bench.experiments.throughput.tables import CAUSE, SITE_SEPARATOR
 from consensus_bench.report.common.capacities import capacities
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.memo import remembered
 from consensus_bench.report.winners.throughput import Capacity
 
 
@@ -34,6 +35,7 @@ class ExplainedMaximum(msgspec.Struct, frozen=True, kw_only=True):
     unserved_cause: str = ""
 
 
+@remembered
 def printed_maxima(run: ComparisonFolder, *, best: bool = False) -> dict[str, ExplainedMaximum]:
     """Return the maxima of ``throughput`` or ``compare``, with the scenario's options or the ``best`` ones."""
     searches = run.capacity if len(run.capacity) else run.throughput

@@ -34,7 +34,7 @@ class Table(msgspec.Struct, frozen=True):
     In HTML, a ``grouped`` table shows its first column as subheadings. The tables with one ``collapsed`` label are
     hidden behind it until clicked. ``best`` lists the cells to set in bold, each as its row, its column and 0. Only a
     table that gives another number there has its cells read as several values, such as "140 / 295", which it counts.
-    So has a table with ``pairs``.
+    So has a table with ``pairs``. A comparison's report omits a long table that has a ``data_file``, and names that.
     """
 
     caption: str
@@ -46,6 +46,7 @@ class Table(msgspec.Struct, frozen=True):
     footnote: str = ""
     best: frozenset[tuple[int, int, int]] = frozenset()
     pairs: bool = False
+    data_file: str = ""
 
     def marked(self, row: int, column: int, cell: str) -> list[tuple[str, bool]]:
         """Split ``cell``, which is at that position, into pieces of text, each with whether it is a best value."""
@@ -66,13 +67,25 @@ class Table(msgspec.Struct, frozen=True):
 
 
 class Card(msgspec.Struct, frozen=True):
-    """A few numbers and the figure that explains them. The title links to the section ``key``, if the page has it."""
+    """A column of a report's first screen: a ``verdict``, its ``cause`` and a figure, with room for others ``beside``.
+
+    The title links to the section ``key``, if the page has it. ``exceptions`` to the verdict follow the figure.
+    """
 
     title: str
-    table: Table
+    table: Table = Table("", [], [])
     figure: str = ""
     caption: str = ""
     key: str = ""
+    verdict: str = ""
+    cause: str = ""
+    exceptions: str = ""
+    beside: tuple[tuple[str, str], ...] = ()
+
+    @property
+    def figures(self) -> list[tuple[str, str]]:
+        """The name and the caption of each figure."""
+        return [(name, caption) for name, caption in ((self.figure, self.caption), *self.beside) if name]
 
 
 class Section(msgspec.Struct):
@@ -81,9 +94,9 @@ class Section(msgspec.Struct):
     ``figures`` holds (name, caption) pairs. ``headline`` tables precede the text, and ``notes`` are collapsed.
     ``warnings`` come first, and stand out. A figure of ``NARROW_INCHES`` or more takes the page's full width.
 
-    ``result`` is the sentence that opens the section. In a page's first section it is the main conclusion, and the
-    ``text``, the ``setup`` and the ``cards`` follow it. ``commands`` are shell commands that the ``result`` introduces.
-    ``explained`` has its sentences, each with its cause or "", and is shown instead.
+    ``result`` is the sentence that opens the section, and ``commands`` are shell commands that it introduces.
+    ``explained`` has its sentences, each with its cause or "", and is shown instead. ``cards`` precede it, below the
+    ``setup``. ``subsections`` are collapsed, and follow the figures.
 
     ``player`` is the HTML of a step-through player, which leads the section and needs ``script``. The figures
     ``stills`` stand in for it in Markdown and without JavaScript. A ``collapsed`` section shows only its title.
@@ -106,6 +119,7 @@ class Section(msgspec.Struct):
     collapsed: bool = False
     commands: list[str] = []
     explained: list[tuple[str, str]] = []
+    subsections: list[Section] = []
 
     @property
     def results(self) -> list[tuple[str, str]]:
@@ -116,8 +130,14 @@ class Section(msgspec.Struct):
 
     @property
     def figure_names(self) -> list[str]:
-        """The names of the figures in the cards and below them."""
-        return [*(card.figure for card in self.cards if card.figure), *(name for name, _ in self.figures)]
+        """The names of the figures in the cards, below them and in the subsections."""
+        figures = chain(*(card.figures for card in self.cards), *(part.figures for part in self.with_subsections))
+        return [name for name, _ in figures]
+
+    @property
+    def with_subsections(self) -> list[Section]:
+        """This section and its subsections."""
+        return [self, *self.subsections]
 
 
 def collapsed(table: Table, label: str) -> Table:

@@ -25,6 +25,8 @@ from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.topology.matrix import split_zone
 
 _HASH_DIGITS: Final = 16
+_FEW_OPTIONS: Final = 8
+_TIMERS: Final = ("heartbeat_ms", "election_timeout_ms", "retry_ms")
 KEYS: Final = {
     "conflict": "one hot key for {conflict:g} % of operations, otherwise one key per client",
     "uniform": "uniform over {records:,} keys",
@@ -83,11 +85,21 @@ def _rows(manifest: Manifest) -> list[list[str]]:
     if not is_search:
         rows.append(["sweeps", _sweeps(scenario)])
 
-    for protocol, options in manifest.options.items():
-        rows.append([f"options of {display_name(protocol)}", _key_values(options)])
+    for protocol in manifest.options:
+        rows.append([f"options of {display_name(protocol)}", _options(manifest, protocol)])
     rows.append(["code", f"version {code.version}, sha256 {code.sha256[:_HASH_DIGITS]}"])
     rows.append(["versions", _key_values(manifest.versions)])
     return rows
+
+
+def _options(manifest: Manifest, protocol: str) -> str:
+    """Of many options, list the timers and those that the scenario sets."""
+    options = manifest.options[protocol]
+    if len(options) <= _FEW_OPTIONS:
+        return _key_values(options)
+    given = {name for each in manifest.settings.get("options", {}).values() for name in each}
+    shown = {name: value for name, value in options.items() if name in given or name in _TIMERS}
+    return ", ".join(filter(None, [_key_values(shown), "others in manifest.json"]))
 
 
 def preamble(manifest: AnyManifest) -> list[str]:

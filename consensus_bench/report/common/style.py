@@ -145,6 +145,7 @@ def save(figure: Figure, folder: Path, name: str, dpi: int = 150) -> str:
     with literal_text({key: RC[key] for key in ("svg.hashsalt", "svg.fonttype")}):
         engine = figure.get_layout_engine()
         if engine:  # lay out once; otherwise each savefig call draws twice
+            figure.set_dpi(dpi)  # the PNG then reuses the measurements of the texts
             engine.execute(figure)
             figure.set_layout_engine(None)
         figure.savefig(folder / f"{name}.png", dpi=dpi, metadata={"Software": None})

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 from typing import Protocol
 
@@ -17,7 +18,7 @@ from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.limits import limit_sections
 from consensus_bench.report.common.markdown import page_markdown
 from consensus_bench.report.common.origin import UNKNOWN_ORIGIN, Origin
-from consensus_bench.report.common.page import Section, page_html
+from consensus_bench.report.common.page import Card, Section, page_html
 
 
 class _FinishedRun(Protocol):
@@ -86,11 +87,16 @@ def write_page(
     folder: Path, title: str, parts: list[Section], drawn: dict[str, str], origin: Origin = UNKNOWN_ORIGIN
 ) -> Path:
     """Write ``report.html`` and ``report.md``, and return the former's path. ``drawn`` maps figure names to SVG."""
-    for part in parts:
+    for part in chain(*(section.with_subsections for section in parts)):
         part.figures = [(name, caption) for name, caption in part.figures if name in drawn]
-        part.cards = [card if card.figure in drawn else msgspec.structs.replace(card, figure="") for card in part.cards]
+        part.cards = [_with_drawn_figures(card, drawn) for card in part.cards]
         part.stills = [(name, caption) for name, caption in part.stills if name in drawn]
     html = folder / "report.html"
     html.write_text(page_html(title, parts, drawn, origin), encoding="utf-8")
     (folder / "report.md").write_text(page_markdown(title, parts, origin), encoding="utf-8")
     return html
+
+
+def _with_drawn_figures(card: Card, drawn: dict[str, str]) -> Card:
+    beside = tuple((name, caption) for name, caption in card.beside if name in drawn)
+    return msgspec.structs.replace(card, figure=card.figure if card.figure in drawn else "", beside=beside)

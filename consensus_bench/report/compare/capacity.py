@@ -121,9 +121,10 @@ def sensitivity(run: ComparisonFolder) -> list[str]:
 
 def throughput_section(run: ComparisonFolder) -> Section:
     """Build the Throughput section of a comparison."""
-    section = Section("load", "Throughput", collapsed=True)
+    section = Section("load", "Throughput")
     cpu = "CPU time at the maximum." if system_presets(run.recorded) else "CPU time without batching."
     section.figures = [("searches", "Maximum throughput by options."), ("cpu", cpu)]
+    section.figures.append(("latency_by_load", "Latency by load."))
     if has_estimates(run) and len(run.capacity):
         section.tables.append(collapsed(estimates_table(run), "Options and bottlenecks"))
         section.notes.append(
@@ -151,7 +152,7 @@ def estimates_table(run: ComparisonFolder) -> Table:
         options = _options(search, has_route=search["protocol"] not in run.recorded.counts_replies)
         rows.append([search["protocol"], options, places.named(bottleneck(search["bottleneck"])), ops, *cpu])
     columns = ["protocol", "options", "bottleneck", "max ops/s", "CPU µs/op, all replicas", "CPU µs/op, busiest"]
-    return Table("Estimated maximum throughput.", columns, rows, texts=3, grouped=True)
+    return Table("Estimated maximum throughput.", columns, rows, texts=3, grouped=True, data_file="capacity.csv")
 
 
 def _options(search: Row, *, has_route: bool) -> str:
@@ -181,4 +182,4 @@ def load_table(run: ComparisonFolder) -> Table:
     if not system_presets(run.recorded):
         caption += " Batching is off unless batch_size is set."
     label = f"{latency_name(run)} by offered load" if run.operation_kind else ""
-    return Table(caption, columns, rows, grouped=True, collapsed=label)
+    return Table(caption, columns, rows, grouped=True, collapsed=label, data_file="load.csv")

@@ -15,11 +15,11 @@ from consensus_bench.report.compare.workloads import by_workload
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 
-_COLOURS: Final[dict[Part, str]] = {
+PART_COLOURS: Final[dict[Part, str]] = {
     "distance_ms": "#c9d1d8",
-    "conflicts_ms": "#E69F00",
+    "conflicts_ms": "#333333",
     "own_conflicts_ms": "#CC79A7",
-    "other_ms": "#333333",
+    "other_ms": "#E9C98A",
 }
 _NOTE: Final = (
     "Each statistic is evaluated three times. Distance: on each operation's network minimum. Other waits: what the "
@@ -71,7 +71,7 @@ def draw_causes(axes: Any, run: ComparisonFolder, tail: bool = False) -> None:
     left = [0.0] * len(bars)
     for part in _shown_parts(bars):
         right = [start + max(0, getattr(bar.split, part)) for start, bar in zip(left, bars, strict=True)]
-        axes.hlines(ys, left, right, color=_COLOURS[part], lw=9, capstyle="butt", label=PARTS[part])
+        axes.hlines(ys, left, right, color=PART_COLOURS[part], lw=9, capstyle="butt", label=PARTS[part])
         left = right
 
     beside = {"textcoords": "offset points", "va": "center", "fontsize": "small"}
@@ -100,7 +100,10 @@ def _figures(run: ComparisonFolder) -> list[tuple[str, str]]:
 
 
 def cause_cards(run: ComparisonFolder) -> list[Card]:
-    """Return the charts as cards, for a first screen that has room for them."""
+    """Retired: use ``causes_section``.
+
+    Return the charts as cards.
+    """
     titles = {"causes": "Causes of the mean", "causes_tail": "Causes of the tail"}
     return [Card(titles[name], Table("", [], []), name, caption, "causes") for name, caption in _figures(run)]
 
@@ -121,4 +124,4 @@ def _table(bars: list[_Bar]) -> Table:
         rows.append([workload, split.protocol, *cells, write_rate(split)])
     columns = ["workload", "protocol", statistics, *(PARTS[part] for part in parts), "writes/s to the hottest key"]
     caption = f"Parts of the {statistics} latency, ms."
-    return Table(caption, columns, rows, texts=2, grouped=True, collapsed="Parts by workload")
+    return Table(caption, columns, rows, texts=2, grouped=True, collapsed="Parts by workload", data_file="causes.csv")

@@ -14,10 +14,12 @@ from consensus_bench.report.common.caveats import FULL_AVAILABILITY, infinite_la
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.faults import FAULT
 from consensus_bench.report.common.formatting import Places, display_name
+from consensus_bench.report.common.row_chart import draw_rows
 from consensus_bench.report.common.style import BOUND, NOT_MEASURED, mark_omitted, why_omitted
 from consensus_bench.report.compare.distributions import distribution as distribution
 from consensus_bench.report.compare.distributions import downtime, legend_name, trial_times
 from consensus_bench.report.compare.latency import CAUSES, UNATTRIBUTED, breakdown_at, conflict_levels
+from consensus_bench.report.compare.main_charts import throughput_groups
 from consensus_bench.report.compare.rows import score_rows, short_count
 from consensus_bench.report.compare.significance import MIN_SAMPLES, tail_for
 from consensus_bench.report.compare.stale_reads import labelled
@@ -32,7 +34,7 @@ from consensus_bench.report.compare.summary import (
 from consensus_bench.report.frames import Frame, Row, Series, records, split_by
 from consensus_bench.report.load import ComparisonFolder
 
-CAUSE_COLOURS: Final = ("#c9d1d8", "#333333", "#E69F00", "#CC79A7")
+CAUSE_COLOURS: Final = ("#c9d1d8", "#E9C98A", "#333333", "#CC79A7")
 _MAX_REPLICAS: Final = 5
 _ROW_HEIGHT: Final = 0.84
 """The share of a site's row that its protocols fill."""
@@ -173,19 +175,8 @@ def _mark_missing_breakdowns(axes: Any, run: ComparisonFolder, name: str, drawn:
 
 
 def maximum(axes: Any, run: ComparisonFolder) -> None:
-    """Draw each protocol's maximum throughput as a bar."""
-    ops = run.by_protocol(run.throughput)["max_throughput_ops"]
-    looks = Looks(run.protocols)
-    for y, (protocol, value) in enumerate(zip(run.protocols, ops, strict=True)):
-        if math.isfinite(value):
-            bars = axes.barh(y, value, 0.6, color=looks.colour(protocol))
-            axes.bar_label(bars, fmt="{:,.0f}", padding=3)
-        else:
-            mark_omitted(axes, y, why_omitted(value))
-    axes.set_yticks(range(len(ops)), [textwrap.fill(labelled(run, name), 14) for name in ops.index])
-    axes.set_ylim(len(ops) - 0.5, -0.5)
-    axes.set_xmargin(0.25)
-    axes.grid(axis="y", visible=False)
+    """Draw each protocol's maximum throughput as a bar, with its range."""
+    draw_rows(axes, throughput_groups(run), "throughput, ops/s")
     _throughput_axis(axes)
 
 
@@ -335,7 +326,7 @@ def crash(axes: Any, run: ComparisonFolder) -> None:
         downtime(axes, run, WAITS[0])
         return
     if len(trials := trial_times(run, other_sites)):
-        _availability(axes, run, trials, "other sites")
+        _availability(axes, run, trials, "surviving sites")
     elif len(trials := trial_times(run, crashed_site)):
         _availability(axes, run, trials, "the crashed site")
     else:  # an earlier method, whose downtime is that of all sites

@@ -13,6 +13,7 @@ from consensus_bench.report.compare.stale_reads import labelled
 from consensus_bench.report.compare.summary import availability_label, latency_name, overall
 from consensus_bench.report.frames import Frame, indexed_rows, split_by
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.memo import remembered
 from consensus_bench.simulation.workload import HOT_KEY
 
 _MIN_CONTENDED: Final = 20
@@ -26,11 +27,18 @@ def legend_name(run: ComparisonFolder, protocol: str) -> str:
     return display_name(protocol) if run.operation_kind else labelled(run, protocol)
 
 
-def _survival(run: ComparisonFolder, protocol: str, operations: Frame) -> tuple[Any, Any]:
-    """Return sorted latencies in ms and the share above each, with each site weighted as in the scorecard."""
+@remembered
+def _survival(run: ComparisonFolder, protocol: str, contended: bool | None) -> tuple[Any, Any]:
+    """Return sorted latencies in ms and the share above each, with each site weighted as in the scorecard.
+
+    ``contended`` selects the hot key, the other keys or, if it is None, all.
+    """
     import numpy as np
 
-    by_site = run.survival_by_site(operations[operations["protocol"] == protocol])
+    is_selected = run.operations["protocol"] == protocol
+    if contended is not None:
+        is_selected &= run.operations["key"].eq(HOT_KEY) == contended
+    by_site = run.survival_by_site(run.operations[is_selected])
     curves = {site: (ms, shares) for site, (ms, shares) in by_site.items() if len(ms) and run.shares[site] > 0}
     if not curves:
         return [], []
@@ -39,13 +47,13 @@ def _survival(run: ComparisonFolder, protocol: str, operations: Frame) -> tuple[
     return values, np.average(above, axis=0, weights=[run.shares[site] for site in curves])
 
 
-def _draw_latencies(axes: Any, run: ComparisonFolder, operations: Frame, tail: bool = False) -> None:
+def _draw_latencies(axes: Any, run: ComparisonFolder, contended: bool | None, tail: bool = False) -> None:
     import numpy as np
 
     totals = indexed_rows(overall(run))
     looks = Looks(run.protocols)
     for protocol in run.protocols:
-        values, slower_shares = _survival(run, protocol, operations)
+        values, slower_shares = _survival(run, protocol, contended)
         if not len(values):
             continue
 
@@ -82,7 +90,7 @@ def distribution(axes: Any, run: ComparisonFolder, tail: bool = False) -> None:
 
     The CDF stays below 100 % if the run was too short to measure the latency of some operations.
     """
-    _draw_latencies(axes, run, run.operations, tail)
+    _draw_latencies(axes, run, None, tail)
 
 
 def has_two_kinds_of_key(run: ComparisonFolder) -> bool:
@@ -98,15 +106,15 @@ def has_two_kinds_of_key(run: ComparisonFolder) -> bool:
 
 def by_key(axes: Any, run: ComparisonFolder, contended: bool) -> None:
     """Draw the latency CDF of the operations on the hot key, or of the others, on the same scale."""
-    _draw_latencies(axes, run, run.operations[run.operations["key"].eq(HOT_KEY) == contended])
+    _draw_latencies(axes, run, contended)
     measured = run.operations.query("measured")
     axes.set_xlim(0, 1.04 * (measured["answered_ns"] - measured["due_ns"]).fillna(0).max() / 1e6 or 1)
-    axes.set_title("Hot key" if contended else "Private keys", loc="left", fontsize="medium")
+    axes.set_title("Hot key" if contended else "Other keys", loc="left", fontsize="medium")
 
 
 def contended_median_ms(run: ComparisonFolder, protocol: str) -> float:
     """Return the median latency on the hot key, which is infinite if most operations did not complete."""
-    values, slower = _survival(run, protocol, run.operations[run.operations["key"].eq(HOT_KEY)])
+    values, slower = _survival(run, protocol, True)
     return next((float(ms) for ms, share in zip(values, slower, strict=True) if share <= 0.5), math.inf)
 
 

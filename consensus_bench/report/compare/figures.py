@@ -17,8 +17,9 @@ from consensus_bench.report.common.downtime_phases import downtime_by_phase
 from consensus_bench.report.common.faults import lanes, shade, with_cities
 from consensus_bench.report.common.folder import Charts, Folder
 from consensus_bench.report.common.formatting import Places, display_name, joined
+from consensus_bench.report.common.row_chart import ROW_PANEL, RowGroup, chart_inches
 from consensus_bench.report.common.style import NARROW_INCHES, PANEL, RC, legend_above, literal_text
-from consensus_bench.report.compare import charts, distributions
+from consensus_bench.report.compare import charts, distributions, main_charts
 from consensus_bench.report.compare.causes_section import chart_lines, draw_causes, has_causes
 from consensus_bench.report.compare.latency import breakdown_at
 from consensus_bench.report.compare.metrics import metrics_figure
@@ -27,6 +28,7 @@ from consensus_bench.report.compare.recovery import headline_crashes
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.memo import remembering
 from consensus_bench.topology.matrix import Topology
 
 if TYPE_CHECKING:
@@ -53,6 +55,18 @@ class Chart(NamedTuple):
     beside: str = ""
     bar_inches: float = 0.0
     table: str = ""
+
+
+_ROWS: Final[dict[str, Callable[[ComparisonFolder], list[RowGroup]]]] = {
+    "latency": main_charts.latency_groups,
+    "throughput": main_charts.throughput_groups,
+    "failover": main_charts.failover_groups,
+}
+"""The charts whose rows set their height."""
+
+
+def _has_rows(name: str) -> Callable[[ComparisonFolder], bool]:
+    return lambda run: bool(_ROWS[name](run))
 
 
 def _has(table: str) -> Callable[[ComparisonFolder], bool]:
@@ -104,7 +118,9 @@ CHARTS: Final = {
     "downtime_contended": _downtime("failover_contended_ms"),
     "longest_wait": _downtime("failover_longest_wait_ms"),
     "conflict_p99": Chart(partial(charts.conflict, name="p99"), _has("conflict"), table="conflict"),
-    "throughput": Chart(charts.maximum, _has("throughput")),
+    "latency": Chart(main_charts.draw_latency, _has("summary")),
+    "throughput": Chart(charts.maximum, _has_rows("throughput")),
+    "failover": Chart(main_charts.draw_failover, _has_rows("failover")),
     "load": Chart(partial(charts.load, name="p50"), _has("load"), "load_p99", table="load"),
     "load_p99": Chart(partial(charts.load, name="p99"), _has("load"), table="load"),
     "crash": Chart(charts.crash, _has("crash_timeline")),
@@ -137,6 +153,8 @@ def _figure(name: str, run: ComparisonFolder, alone: bool = False) -> Figure:
     first = CHARTS[name]
     shown = _drawings(first, run) + (_drawings(CHARTS[first.beside], run) if first.beside and not alone else [])
     height = max(HEIGHT, 1.1 + first.bar_inches * _bars(run, name))
+    if name in _ROWS:
+        height = chart_inches(_ROWS[name](run))
     columns = 2 if len(shown) > 3 else len(shown)
     if _width() < NARROW_INCHES:
         columns = 1
@@ -216,7 +234,7 @@ def panel(run: ComparisonFolder, name: str) -> Figure:
     """Draw the figure ``name`` at the size used in reports."""
     if name == "world":
         return world(run)
-    with literal_text(RC | PANEL):
+    with literal_text(RC | (ROW_PANEL if name in _ROWS else PANEL)):
         return _figure(name, run, alone=name not in _PAIRS) if name in CHARTS else FIGURES[name][0](run)
 
 
@@ -228,7 +246,9 @@ class RunWithFigures(ComparisonFolder, Folder):
             raise ConfigError(f"kind = {kind!r}: expected 'read' or 'write', in a run that has both")
         run = self.by_kind[kind] if kind else self
         known = CHARTS | {"timeline": Chart(charts.timeline, _has("timeline"))}
-        names = (name for name in ("distribution", "throughput", *known) if known[name].has_data(run))
+        default = "throughput" if len(run.throughput) else "distribution"
+        with remembering():
+            names = [name for name in (default, *known) if known[name].has_data(run)]
         return {name: partial(known[name].draw, run=run) for name in names}
 
     def figure(self, name: str, width: float = 10.0, font_size: float = 10.0) -> Figure:

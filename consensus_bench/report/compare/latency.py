@@ -12,9 +12,9 @@ from consensus_bench.experiments.metrics.availability import SITE_METRICS
 from consensus_bench.experiments.metrics.definition import is_open_gap
 from consensus_bench.experiments.runs.tables import COUNTING_FLOOR
 from consensus_bench.report.common.caveats import infinite_labels
-from consensus_bench.report.common.formatting import Places, percent, under_each
+from consensus_bench.report.common.formatting import Places, percent
 from consensus_bench.report.common.members import membership_changes
-from consensus_bench.report.common.page import Section, Table, collapsed, latency_cell, number
+from consensus_bench.report.common.page import Section, Table, collapsed, number
 from consensus_bench.report.common.roles import counting_notes
 from consensus_bench.report.compare.significance import MIN_SAMPLES, differences, percentile
 from consensus_bench.report.compare.stale_reads import labelled, staleness_tables
@@ -28,6 +28,7 @@ from consensus_bench.report.compare.summary import (
 )
 from consensus_bench.report.frames import Frame, Row, indexed_rows, records, split_by
 from consensus_bench.report.load import ComparisonFolder, bounds_of_each_operation
+from consensus_bench.report.memo import remembered
 
 CAUSES: Final = {
     "network_ms": "network minimum",
@@ -37,10 +38,11 @@ CAUSES: Final = {
 }
 UNATTRIBUTED: Final = {"unattributed_ms": "not attributed"}
 """Replaces queueing where that remainder also holds downtime, conflicts or an unknown propagation delay."""
+BY_SITE: Final = ("latency_by_site", "Latency at each client site.")
 NOTES: Final = (
-    "Execution latency: from an operation's arrival until the client has its result. Commit latency omits the time "
-    "between commit and execution. Over all sites, each site counts by its share of the clients. A percentile is blank "
-    "if there are too few samples, and 'unbounded' if it grows with the length of the run.",
+    "Response time, or execution latency: from an operation's arrival until the client has its result. "
+    "Commit latency omits the time between commit and execution. Each site counts by its share of the clients. "
+    "A percentile is blank if there are too few samples, and 'unbounded' if it grows with the length of the run.",
     "Closed form: the propagation delay of a lone command on the protocol's fastest path. Network minimum: the same, "
     "but at most the measured latency. Lower bound: the smallest propagation delay possible for any protocol that "
     "must reach a majority. Local and lease reads need no majority.",
@@ -55,16 +57,16 @@ def latency_section(run: ComparisonFolder) -> Section:
     significance = differences(run)
     runs_by_kind = kinds_of(run)
     parts = runs_by_kind or [run]  # reads and writes apart, if the run has both
-    ranges = [_site_range(part) for part in parts]
 
-    section = Section("sites", "Latency", result=" ".join(filter(None, ranges)), collapsed=True)
-    section.figures = [
+    section = Section("sites", "Latency", figures=[BY_SITE])
+    figures = [
         ("distribution", "CDF and CCDF over all sites."),
         ("breakdown", "Median latency at each site, by phase."),
         ("breakdown_p99", "Tail latency at each site, by phase."),
     ]
+    section.subsections = [Section("distribution", "Distribution and phases", figures=figures)]
 
-    section.tables = [collapsed(table, "By site") for table in (_all_sites(run), _by_site(run))]
+    section.tables = [collapsed(table, "Percentiles") for table in (_all_sites(run), _by_site(run))]
     for part in runs_by_kind:
         heading = f"{part.operation_kind.capitalize()}s"
         section.tables.append(collapsed(_of_kind(part), heading))
@@ -90,33 +92,18 @@ def _notes(run: ComparisonFolder) -> list[str]:
     return [latency, f"{minima} {floors}", causes, *counting_notes(run.recorded)]
 
 
-def _site_range(run: ComparisonFolder) -> str:
-    """Give each protocol's medians at its fastest and its slowest site."""
-    sites = sites_of(run).dropna(subset="p50_ms")
-    city = Places(run.recorded).city
-    labels = infinite_labels(run)
-    ranges = {}
-    for protocol, rows in split_by(run.in_order(sites), "protocol").items():
-        fastest_first = [*records(rows.sort_values("p50_ms", kind="stable"))]
-        fastest = fastest_first[0]
-        slowest = fastest_first[-1]
-        # The key is the text, so two ends that read the same become one.
-        ends = {latency_cell(row["p50_ms"], labels[protocol]): city(row["site"]) for row in (slowest, fastest)}
-        places = [f"{text} in {site}" for text, site in reversed(ends.items())]
-        ranges[protocol] = " to ".join(places if len(ends) > 1 else ends)
-    return f"Median {latency_name(run).lower()} by site: {under_each(ranges)}." if ranges else ""
-
-
 def has_commits(run: ComparisonFolder) -> bool:
     """Whether the operations are all writes. A read need not be committed, so it has no commit latency."""
     return run.operation_kind == "write" or not run.recorded.workload.reads
 
 
+@remembered
 def conflict_levels(run: ComparisonFolder) -> Frame:
     """Return ``conflict_sweeps`` with the latencies of the main runs where a level is only a shorter one of those.
 
     That is the scenario's own conflict rate, and every rate for a protocol that ignores keys. The scorecard's other
-    rate gets its mean and, from enough operations, its p99.
+    rate gets its mean and, from enough operations, its p99. The original execution order has no longer runs, so it is
+    left out at these two rates: a difference would only be one between the samples.
     """
     sweeps = conflict_sweeps(run).reset_index(drop=True)
     recorded = run.recorded
@@ -125,9 +112,11 @@ def conflict_levels(run: ComparisonFolder) -> Frame:
         return sweeps
 
     _copy_main_runs(run, sweeps)
+    longer = [recorded.workload.conflict]
     if not run.operation_kind:
         _copy_hot_key_runs(run, sweeps)
-    return sweeps
+        longer += [row["conflict_percent"] for row in records(run.workloads) if row["workload"] == "hot_key"]
+    return sweeps[sweeps["protocol"].isin(run.protocols) | ~sweeps["conflict_percent"].isin(longer)]
 
 
 def _copy_main_runs(run: ComparisonFolder, sweeps: Frame) -> None:
@@ -155,6 +144,7 @@ def _copy_hot_key_runs(run: ComparisonFolder, sweeps: Frame) -> None:
             sweeps.loc[is_same, ["count", "p99_ms"]] = [row["count"], row["sites_p99_ms"]]
 
 
+@remembered
 def breakdown_at(run: ComparisonFolder, name: str) -> Frame:
     """The rows of the breakdown for "p50" or "p99" that have enough samples.
 
@@ -206,7 +196,9 @@ def _breakdowns(run: ComparisonFolder) -> list[Table]:
             f"Breakdown of {name} {latency_name(run).lower()}, ms. Slow ops: the share of operations on the slow path."
         )
         if rows:
-            tables.append(Table(caption, columns, rows, 2, grouped=True, collapsed="By phase"))
+            tables.append(
+                Table(caption, columns, rows, 2, grouped=True, collapsed="By phase", data_file="operations.parquet")
+            )
     return tables
 
 
@@ -224,7 +216,7 @@ def _of_kind(run: ComparisonFolder) -> Table:
             latencies = [percentile(r, name, labels[protocol]) for name in names]
             rows.append([where, labelled(run, protocol), number(r["count"], 0), *latencies])
     columns = ["site", "protocol", f"{run.operation_kind}s", *names.values()]
-    return Table(f"{latency_name(run)} by site.", columns, rows, texts=2, grouped=True)
+    return Table(f"{latency_name(run)} by site.", columns, rows, texts=2, grouped=True, data_file="summary.csv")
 
 
 def _by_site(run: ComparisonFolder) -> Table:
@@ -245,7 +237,7 @@ def _by_site(run: ComparisonFolder) -> Table:
                 [places.both(site), protocol, *_site_metrics(r), *latencies, *least, number(r["throughput_ops"])]
             )
     columns = ["site", "protocol", *_headings(), "mean ms", "p50 ms", "p99 ms", *minima.values(), "ops/s"]
-    return Table("Execution latency by site.", columns, rows, texts=2, grouped=True)
+    return Table("Execution latency by site.", columns, rows, texts=2, grouped=True, data_file="summary.csv")
 
 
 def _all_sites(run: ComparisonFolder) -> Table:

@@ -6,6 +6,8 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, Literal
 
+from msgspec.structs import replace
+
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.report.common.checks import verification
 from consensus_bench.report.common.downtime_phases import BY_PHASE
@@ -20,14 +22,13 @@ from consensus_bench.report.common.settings import settings
 from consensus_bench.report.compare.best import latency_leaders
 from consensus_bench.report.compare.capacity import RESOURCES, throughput_section
 from consensus_bench.report.compare.causes_section import causes_section, has_causes
-from consensus_bench.report.compare.conclusions import sweep_sentences, throughput_verdict
+from consensus_bench.report.compare.conclusions import sweep_sentences
 from consensus_bench.report.compare.distributions import contended_median_ms, has_two_kinds_of_key, trial_times
 from consensus_bench.report.compare.latency import conflict_levels, has_commits, latency_section
 from consensus_bench.report.compare.metrics import metrics_section
 from consensus_bench.report.compare.opening import TIMELINES, opening
 from consensus_bench.report.compare.over_time import before_and_after
-from consensus_bench.report.compare.recovery import crash_causes, has_recoveries, longer_tails, recovery_notes
-from consensus_bench.report.compare.rows import score_rows
+from consensus_bench.report.compare.recovery import has_recoveries, recovery_notes
 from consensus_bench.report.compare.significance import MIN_SAMPLES, percentile
 from consensus_bench.report.compare.step_by_step import step_by_step
 from consensus_bench.report.compare.summary import kinds_of, with_kind
@@ -37,10 +38,17 @@ from consensus_bench.report.live import live_sections
 from consensus_bench.report.load import ComparisonFolder
 
 _CONFLICTS: Final = (
-    "The conflict rate is the share of operations on one hot key. For the rest, each closed-loop client uses its "
-    "own key. Without a leader, a conflict may cost a second round trip (the slow path) or a wait for other commands. "
-    "Where the scorecard has a longer measurement of a rate, it replaces that of conflict.csv."
+    "Without a leader, a conflict may cost a second round trip (the slow path) or a wait for other commands. "
+    "The scorecard's longer runs replace the same rates of conflict.csv."
 )
+_TRIALS: Final = {
+    RECOVERIES[0]: "at the surviving sites",
+    RECOVERIES[1]: "of interrupted operations",
+    RECOVERIES[2]: "on the hot key",
+    WAITS[0]: "without conflicts",
+    WAITS[1]: "on the hot key",
+}
+_MOST_ROWS: Final = 10
 _SAMPLES_BY_KEY: Final = {"p50": 20, "p90": 100, "p99": MIN_SAMPLES["p99_ms"]}
 _OWN_ORDER: Final = (
     "The default order of dependencies is this project's own; no published measurement validates it. The original one "
@@ -54,31 +62,62 @@ def sections(run: ComparisonFolder) -> list[Section]:
     Runs that failed a check are excluded from the results.
     """
     has_results = len(run.summary) > 0
+    has_throughput = len(run.load) > 0 or len(run.capacity) > 0
     is_shown = {
         opening: True,
-        causes_section: has_causes(run),
         step_by_step: has_results,
         metrics_section: len(run.metrics) > 0,
         _over_time: has_results and bool(len(run.faults) or run.recorded.scenario.faults or len(run.leader_changes)),
-        _conflict: len(run.conflict) > 0,
-        latency_section: has_results,
-        _keys: has_two_kinds_of_key(run),
-        _throughput: len(run.load) > 0 or len(run.capacity) > 0,
+        _latency: has_results,
+        _conflict: len(run.conflict) > 0 and not has_results,
+        _throughput: has_throughput,
         _failover: len(run.crash) > 0,
-        _resources: has_results,
+        _resources: has_results and not has_throughput,
         verification: True,
         settings: True,
     }
     scorecard, *others = (build(run) for build in is_shown if is_shown[build])
 
     for section in others:
-        # A figure that the scorecard shows is not repeated.
-        section.figures = [(name, caption) for name, caption in section.figures if name not in scorecard.figure_names]
+        # A figure of the first screen is not repeated.
+        for part in section.with_subsections:
+            part.figures = [(name, caption) for name, caption in part.figures if name not in scorecard.figure_names]
         is_passed_check = section.key == "checks" and not run.recorded.violations
-        has_only_tables_left = section.key == "causes" and not section.figures
-        if section.key == "settings" or is_passed_check or has_only_tables_left:
+        if section.key == "settings" or is_passed_check:
             section.collapsed = True
+        _omit_long_tables(section)
     return [*live_sections(run.folder, run.recorded), scorecard, *others]
+
+
+def _omit_long_tables(section: Section) -> None:
+    files = []
+    for part in section.with_subsections:
+        long = [table for table in part.tables if table.data_file and len(table.rows) > _MOST_ROWS]
+        part.tables = [table for table in part.tables if table not in long]
+        files += [table.data_file for table in long]
+    if files:
+        section.notes.append(f"Full data: {joined(dict.fromkeys(files))}.")
+
+
+def _as_subsection(section: Section) -> Section:
+    """A subsection is collapsed, so its tables and notes need no second click."""
+    tables = [replace(table, collapsed="") for table in section.tables]
+    return replace(section, tables=tables, text=[*section.text, *section.notes], notes=[])
+
+
+def _latency(run: ComparisonFolder) -> Section:
+    """The charts by conflict rate are visible or, without that sweep, those of the causes."""
+    section = latency_section(run)
+    is_shown = {_conflict: len(run.conflict) > 0, causes_section: has_causes(run), _keys: has_two_kinds_of_key(run)}
+    section.subsections[:0] = [_as_subsection(build(run)) for build in is_shown if is_shown[build]]
+    section.text = _standing(run, "conflict")
+
+    first = section.subsections[0]
+    section.figures += first.figures
+    first.figures = []
+    if not (first.tables or first.text):
+        section.subsections.remove(first)
+    return section
 
 
 def _over_time(run: ComparisonFolder) -> Section:
@@ -114,10 +153,7 @@ def _elections(run: ComparisonFolder) -> str:
 
 def _throughput(run: ComparisonFolder) -> Section:
     section = throughput_section(run)
-    maxima = [row for row in score_rows(run) if row.topic == "throughput"]
-    sentences = [each.text for each in throughput_verdict(run)]
-    sentences += [f"{row.label.strip().capitalize()}: {under_each(row.cells)}." for row in maxima]
-    section.result = " ".join(sentences)
+    section.subsections = [_as_subsection(_resources(run))] if len(run.summary) else []
     section.text = _standing(run, "load")
     return section
 
@@ -129,50 +165,28 @@ def _standing(run: ComparisonFolder, sweep: Literal["conflict", "load"]) -> list
     return [f"Against {rivals}, {' '.join(sentences)}"]
 
 
-def _outages(run: ComparisonFolder) -> Iterator[tuple[str, str, str]]:
-    """Yield the name of each kind of trial, and the protocols' medians and numbers of trials."""
-    names = dict(
-        zip(
-            RECOVERIES,
-            ("on private keys", "for an operation that the crash interrupted", "on the hot key"),
-            strict=True,
-        )
-    )
-    names |= dict(zip(WAITS, ("on private keys", "on the hot key"), strict=True))
-    for row in score_rows(run):
-        if row.key in names and len(trials := trial_times(run, row.key)):
+def _trial_counts(run: ComparisonFolder) -> Iterator[str]:
+    for column, where in _TRIALS.items():
+        trials = trial_times(run, column)
+        if len(trials):
             counts = {name: str((trials["protocol"] == name).sum()) for name in run.protocols}
-            yield names[row.key], under_each(row.cells), under_each(counts)
+            yield f"Trials {where}: {under_each(counts)}."
 
 
 def _failover(run: ComparisonFolder) -> Section:
-    section = Section("failover", "Failover", collapsed=True)
-    has_groups = has_several_groups(run.recorded)
-    outages = [*_outages(run)]
-
-    measure = "longest wait" if has_groups else "downtime"
-    sentences = [f"Median {measure} {where}: {times}." for where, times, _ in outages]
-    if has_recoveries(run) and len(run.scorecard_samples):
-        tails = longer_tails(run)
-        if tails:
-            slow, quick = tails[0]
-            sentences.append(f"{display_name(slow)} has more long outages than {display_name(quick)}.")
-    section.result = " ".join(sentences)
-
-    notes = recovery_notes(run)
-    setup = [f"{', '.join(notes).capitalize()}."] if notes else []
-    setup += [f"Trials {where}: {counts}." for where, _, counts in outages]
-    section.text = [" ".join(each) for each in (crash_causes(run), setup) if each]
-
+    section = Section("failover", "Failover")
     section.figures = [
         ("downtime_by_phase", BY_PHASE),
-        ("downtime_contended", "Writes to the hot key, at the worst of the other sites."),
+        ("crash", "Recovery from a crash."),
+        ("downtime_contended", "Writes to the hot key, at the worst surviving site."),
     ]
-    section.tables.append(collapsed(_crashes_by_site(run), "By site"))
+    section.tables.append(replace(_crashes_by_site(run), collapsed="By site", data_file="crash.csv"))
 
-    definition = LONGEST_WAIT if has_groups else DOWNTIME
+    timeouts = recovery_notes(run)
+    setup = [f"{', '.join(timeouts).capitalize()}."] if timeouts else []
+    definition = LONGEST_WAIT if has_several_groups(run.recorded) else DOWNTIME
     section.notes += [
-        definition,
+        " ".join([definition, *setup, *_trial_counts(run)]),
         "In a leaderless protocol, the replica at the site of --leader crashes. The command "
         "'consensus-bench failover' runs other faults.",
     ]
@@ -195,7 +209,7 @@ def _crashes_by_site(run: ComparisonFolder) -> Table:
 
 
 def _conflict(run: ComparisonFolder) -> Section:
-    section = Section("conflict", "Conflicts", notes=[_CONFLICTS], result=" ".join(_standing(run, "conflict")))
+    section = Section("conflict", "Conflicts", notes=[_CONFLICTS])
     section.figures = [
         ("conflict", "Mean latency by conflict rate."),
         ("conflict_p99", "Tail latency by conflict rate."),
@@ -214,20 +228,20 @@ def _keys(run: ComparisonFolder) -> Section:
         section.tables.append(by_key)
     else:
         medians = {protocol: latency_cell(contended_median_ms(run, protocol)) for protocol in run.protocols}
-        section.result = f"Median latency on the hot key: {under_each(medians)}."
+        section.text = [f"Median latency on the hot key: {under_each(medians)}."]
     return section
 
 
 def _by_key(run: ComparisonFolder) -> Table:
-    """Tabulate the percentiles on private keys and on the hot key for which every protocol has enough samples."""
+    """Tabulate the percentiles on the hot key and on the others for which every protocol has enough samples."""
     rows = []
-    for keys, label in (("private", "Private keys"), ("contended", "Hot key")):
+    for keys, label in (("private", "Other keys"), ("contended", "Hot key")):
         if f"{keys}_count" in run.scorecard:
             card = run.by_protocol(run.scorecard)
             for name, least in _SAMPLES_BY_KEY.items():
                 if card[f"{keys}_count"].min() >= least:
                     rows.append([f"{label}, {name}", *map(latency_cell, card[f"{keys}_{name}_ms"])])
-    return Table("", ["Latency at the client", *map(display_name, run.protocols)], rows)
+    return Table("", ["Response time", *map(display_name, run.protocols)], rows)
 
 
 def _conflict_table(run: ComparisonFolder) -> Table:
@@ -285,9 +299,6 @@ def _add_costs(section: Section, run: ComparisonFolder) -> None:
     columns = ["protocol", "messages sent", "bytes sent", "fsyncs", "messages in and out, busiest replica"]
     section.tables.append(Table("Per committed command; means over seeds.", columns, rows, collapsed="Costs"))
 
-    busiest = {str(name): f"{count:.1f}" for name, count in costs["leader_messages_per_commit"].dropna().items()}
-    if busiest:
-        section.result = f"Messages per command at the busiest replica: {under_each(busiest)}."
     section.figures.append(("messages", "Replication, responses and heartbeats."))
     section.notes.append(
         "Messages, bytes and fsyncs are summed over all replicas, including client responses and heartbeats."
@@ -302,7 +313,8 @@ def _add_utilization(section: Section, run: ComparisonFolder) -> None:
         rows.append([protocol, Places(run.recorded).city(site), *cells])
     caption = "Utilization while measuring latency."
     columns = ["protocol", "replica", *RESOURCES.values()]
-    section.tables.append(Table(caption, columns, rows, texts=2, grouped=True, collapsed="Utilization by replica"))
+    table = Table(caption, columns, rows, texts=2, grouped=True, data_file="resources.csv")
+    section.tables.append(collapsed(table, "Utilization by replica"))
 
     section.tables += machine_tables(run.recorded, run.resources, "Groups led at the end of a latency run.")
     section.figures.append(("utilization", "CPU utilization while measuring latency."))

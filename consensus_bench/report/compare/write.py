@@ -5,11 +5,12 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import Final
 
 from consensus_bench.contract.output import REPORT, check_output, writing
 from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.report.common.formatting import percent
+from consensus_bench.report.common.formatting import display_name, joined, percent, plural
 from consensus_bench.report.common.origin import Origin
 from consensus_bench.report.common.page import Section, Table, number
 from consensus_bench.report.common.style import drawing, save
@@ -24,6 +25,8 @@ from consensus_bench.report.compare.summary import overall
 from consensus_bench.report.frames import indexed_rows
 from consensus_bench.report.load import ComparisonFolder, load
 from consensus_bench.report.memo import remembering
+
+_TITLE_CHARACTERS: Final = 50
 
 
 def write_report(folder: str | Path, *, await_scenes: Callable[[], object] | None = None) -> Path:
@@ -52,12 +55,16 @@ def write_report_of(
             add_late_scenes(parts, run)
         return drawn | draw_critical_path(run, figures)
 
-    return write_run_report(run, f"Consensus protocols compared{_title_suffix(run)}", parts, draw, out)
+    return write_run_report(run, _title(run), parts, draw, out)
 
 
-def _title_suffix(run: ComparisonFolder) -> str:
-    """Return the title's suffix, which is empty for a run with the default name."""
-    return "" if run.name == Scenario().name else f": {run.name}"
+def _title(run: ComparisonFolder) -> str:
+    """Name the protocols if they fit, and the run unless it has the default name."""
+    protocols = joined(map(display_name, run.protocols))
+    if len(protocols) > _TITLE_CHARACTERS:
+        protocols = plural(len(run.protocols), "consensus protocol")
+    title = f"{protocols} {'compared' if len(run.protocols) > 1 else 'benchmarked'}"
+    return title if run.name == Scenario().name else f"{title}: {run.name}"
 
 
 def write_comparison(folders: Sequence[str | Path], out: str | Path) -> Path:

@@ -11,7 +11,8 @@ from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.downtime_phases import downtime_by_phase
 from consensus_bench.report.common.faults import FAULT, lanes, with_cities
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.impact import mixed_kinds, outage_measure, site_groups, worst_per_trial
+from consensus_bench.report.common.impact import median_trial, mixed_kinds, outage_measure, site_groups, worst_per_trial
+from consensus_bench.report.common.row_chart import ChartRow, RowGroup, chart_inches, draw_rows, trials_row
 from consensus_bench.report.common.style import legend_above
 from consensus_bench.report.failover.conclusions import compared_trials, headline_trials
 from consensus_bench.report.failover.results import FailoverResults
@@ -20,6 +21,36 @@ from consensus_bench.report.frames import Frame, Series, records
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
+
+
+def trial_groups(run: FailoverResults, fault: str) -> list[RowGroup]:
+    """Return each trial's downtime as a dot, for each group of sites."""
+    trials = compared_trials(run, fault)
+    measure, _ = outage_measure(trials)
+    looks = Looks(run.protocols)
+    groups = []
+    for where, at_sites in site_groups(trials, run.surviving_sites(fault)).items():
+        worst = worst_per_trial(at_sites, measure)
+        rows = []
+        for name in run.protocols:
+            times = worst.loc[worst["protocol"] == name, measure]
+            if len(times):
+                rows.append(trials_row(display_name(name), looks.colour(name), median_trial(times), [*times]))
+            else:
+                rows.append(ChartRow(display_name(name), remark=run.without_trials(name)))
+        groups.append(RowGroup(f"At {where}", ("median", "p95"), rows))
+    return groups
+
+
+def draw_trials(run: FailoverResults, groups: list[RowGroup]) -> Figure:
+    """Draw the ``trial_groups`` of a fault."""
+    import matplotlib.pyplot as plt
+
+    figure, axes = plt.subplots(layout="constrained")
+    figure.set_figheight(chart_inches(groups))
+    _, measure = outage_measure(run.trials)
+    draw_rows(axes, groups, f"{measure.lower()}, s")
+    return figure
 
 
 def draw_outage(run: FailoverResults, fault: str) -> Figure:

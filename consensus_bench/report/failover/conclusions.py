@@ -48,6 +48,7 @@ from consensus_bench.report.common.verdicts import (
 from consensus_bench.report.failover.fault_names import describe_fault
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, split_by
+from consensus_bench.report.memo import remembered
 from consensus_bench.report.winners.decision import Decision, Reason
 from consensus_bench.report.winners.downtime import decide_downtime
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
@@ -61,15 +62,14 @@ def brief_of(run: FailoverResults) -> Brief:
     """Return what the terminal shows by default."""
     faults = run.faults  # first, so that a folder without tables is reported as such
     sites, load, *disturbances = run_lines(run.recorded)
+    concluded = concluded_faults(run)
     if len(faults) == 1:
-        [fault] = concluded = faults
+        [fault] = faults
         disturbances.insert(0, f"{fault_title(run, fault)}.")
         table = fault_table(run, fault)
-        conclusions = [fault_conclusion(run, fault), *fault_causes(run, fault), _client_timeout(run, fault)]
+        conclusions = [fault_conclusion(run, fault), *fault_causes(run, fault), client_timeout_cause(run, fault)]
     else:
         table = _table_of_faults(run)
-        worst = sorted(run.faults, key=lambda fault: -max(_medians(run, fault).values(), default=0))
-        concluded = [fault for fault in worst if fault in worst[:2] or ending_sentences(_whole_trials(run, fault))]
         conclusions = [fault_conclusion(run, fault, f"With {fault}, ") for fault in concluded]
     if not run.recorded.violations:
         conclusions.append(safety_verdict(run))
@@ -80,12 +80,19 @@ def brief_of(run: FailoverResults) -> Brief:
     )
 
 
+def concluded_faults(run: FailoverResults) -> list[str]:
+    """Return the two worst faults, and any other from which some trials did not recover."""
+    worst = sorted(run.faults, key=lambda fault: -max(_medians(run, fault).values(), default=0))
+    return [fault for fault in worst if fault in worst[:2] or ending_sentences(_whole_trials(run, fault))]
+
+
 def fault_title(run: FailoverResults, fault: str, protocol: str = "") -> str:
     """Describe ``fault`` in words, for one protocol or for all."""
     has_leader = run.recorded.has_leader and protocol not in run.recorded.leaderless
     return run.places.with_cities(describe_fault(fault, run.recorded.sites, has_leader))
 
 
+@remembered
 def compared_trials(run: FailoverResults, fault: str) -> Frame:
     """Return the trials of ``fault``. Local reads need no quorum, so with them only writes end an outage."""
     trials = of_writes(run.trials_of(fault)) if _has_local_reads(run) else run.trials_of(fault)
@@ -137,6 +144,7 @@ def _table_of_faults(run: FailoverResults) -> Table:
     return Table("", [heading, *map(display_name, run.protocols)], [*rows, *_tolerance_rows(run, run.protocols)])
 
 
+@remembered
 def headline_trials(run: FailoverResults, fault: str) -> Frame:
     """Return the row of each trial's worst site in the main group of sites."""
     trials = compared_trials(run, fault)
@@ -165,6 +173,7 @@ def answers(run: FailoverResults) -> list[Answer]:
     return [Answer("failover", _decision(run, fault), text, {"fault": fault}) for fault, text in texts.items()]
 
 
+@remembered
 def _decision(run: FailoverResults, fault: str) -> Decision:
     left_out: dict[str, Reason] = dict.fromkeys(_elections_before_timeouts(run, fault), "client timeout")
     return decide_downtime(
@@ -174,6 +183,7 @@ def _decision(run: FailoverResults, fault: str) -> Decision:
     )
 
 
+@remembered
 def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str:
     """Give the verdict: the trials that did not recover, the order, and the keys that stopped only at times."""
     whole = _whole_trials(run, fault)
@@ -183,6 +193,7 @@ def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str
     return " ".join(filter(None, sentences))
 
 
+@remembered
 def fault_causes(run: FailoverResults, fault: str) -> list[str]:
     """Say in short sentences what the downtime is spent on."""
     trials = headline_trials(run, fault)
@@ -320,7 +331,8 @@ def verdict_notes(run: FailoverResults, concluded: Collection[str] = ()) -> list
     return [*notes, *saturated_without(run.recorded, {*run.trials.loc[is_saturated, "protocol"]})]
 
 
-def _client_timeout(run: FailoverResults, fault: str) -> str:
+@remembered
+def client_timeout_cause(run: FailoverResults, fault: str) -> str:
     """Say whose outage the client timeout ends, if that of the faulty replica's clients is among them."""
     timeout_ms = run.recorded.scenario.client_timeout_ms
     groups = [*site_groups(compared_trials(run, fault), run.surviving_sites(fault)).values()]

@@ -19,16 +19,27 @@ from consensus_bench.report.common.faults import kind_descriptions, outcomes
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.impact import DOWNTIME
-from consensus_bench.report.common.page import Section, Table, collapsed, print_section, print_table
+from consensus_bench.report.common.page import Card, Section, Table, collapsed, print_section, print_table
 from consensus_bench.report.common.roles import leader_notes, new_leader_tables, role_lines
+from consensus_bench.report.common.row_chart import ROW_PANEL
 from consensus_bench.report.common.scenario_rows import scenario_rows
 from consensus_bench.report.common.settings import preamble
 from consensus_bench.report.common.style import PANEL, drawing, save
 from consensus_bench.report.common.variants import variants
 from consensus_bench.report.common.write import write_run_report
-from consensus_bench.report.failover.charts import draw_downtime_by_phase, draw_outage, draw_phases, draw_timeline
+from consensus_bench.report.failover.charts import (
+    draw_downtime_by_phase,
+    draw_outage,
+    draw_phases,
+    draw_timeline,
+    draw_trials,
+    trial_groups,
+)
 from consensus_bench.report.failover.conclusions import (
     brief_of,
+    client_timeout_cause,
+    concluded_faults,
+    fault_causes,
     fault_conclusion,
     fault_table,
     fault_title,
@@ -46,6 +57,7 @@ from consensus_bench.report.failover.tables import (
     sites_table,
 )
 from consensus_bench.report.live import live_sections
+from consensus_bench.report.memo import remembering
 from consensus_bench.report.player.page import player, player_script
 from consensus_bench.report.player.stored import read_scenes
 
@@ -73,13 +85,12 @@ class FailoverReport(FailoverResults, Folder):
         return summary(self)
 
 
+@remembering()
 def write_failover_report(folder: Path, out: Path | None = None) -> Path:
     """Write ``report.html``, ``report.md`` and ``figures/``, and return the HTML's path."""
     run = FailoverResults(folder)
-    first = summary(run)
+    first = _opening(run)
     details = [_fault(run, fault) for fault in run.faults]
-    first.result, *first.text = first.text or [""]
-    first.setup += failover_best_case(run.recorded)
 
     def draw_all(stage: Path) -> dict[str, str]:
         drawn = {}
@@ -89,11 +100,43 @@ def write_failover_report(folder: Path, out: Path | None = None) -> Path:
                 is_timeline = draw is draw_timeline
                 with drawing(_WIDE if is_timeline else PANEL):
                     drawn[name] = save(draw(run, fault), stage / "figures", name)
-                (first if is_timeline and len(details) == 1 else section).figures.append((name, caption))
+                if name not in first.figure_names:
+                    (first if is_timeline and len(details) == 1 else section).figures.append((name, caption))
+
+        for card in first.cards:
+            groups = trial_groups(run, card.key)
+            if groups:
+                with drawing(ROW_PANEL):
+                    drawn[card.figure] = save(draw_trials(run, groups), stage / "figures", card.figure)
         return drawn
 
     sections = [*live_sections(folder, run.recorded), first, *_player(run), *details, _checks(run), _settings(run)]
     return write_run_report(run, _title(run), sections, draw_all, out)
+
+
+def _opening(run: FailoverResults) -> Section:
+    """Give a card to each fault on which the terminal concludes."""
+    brief = brief_of(run)
+    section = replace(brief.opening(), result="", text=[], headline=[brief.table])
+    section.cards = [_card(run, fault) for fault in concluded_faults(run)]
+    if not run.recorded.violations:  # otherwise it is a warning
+        section.setup.append(safety_verdict(run))
+    section.setup += failover_best_case(run.recorded)
+    return section
+
+
+def _card(run: FailoverResults, fault: str) -> Card:
+    position = run.faults.index(fault) + 1
+    is_alone = len(run.faults) == 1
+    return Card(
+        "Downtime" if is_alone else fault_title(run, fault),
+        figure=f"failover-{position}",
+        caption="Each dot is one trial.",
+        key=fault,
+        verdict=fault_conclusion(run, fault),
+        cause=" ".join([*fault_causes(run, fault), client_timeout_cause(run, fault)]).strip(),
+        beside=((f"downtime_by_phase-{position}", BY_PHASE),) if is_alone else (),
+    )
 
 
 def _title(run: FailoverResults) -> str:
@@ -167,7 +210,7 @@ def _fault(run: FailoverResults, fault: str) -> Section:
         delayed_table(run, outages[outages["site"] == ALL]),
     ]
     title = "Downtime" if is_alone else fault_title(run, fault)
-    result = fault_conclusion(run, fault)
+    result = "" if is_alone else fault_conclusion(run, fault)
     return Section(fault, title, _outcomes(run, fault), tables, notes=_notes(run, fault), result=result)
 
 
