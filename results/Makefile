@@ -166,7 +166,7 @@ quepaxa: $(STAMP) ## QuePaxa's leader timeouts
 	$(BIN)/consensus-bench reproduce quepaxa
 
 throughput: $(STAMP) ## Maximum throughput
-	$(BIN)/consensus-bench reproduce epaxos-throughput scalable-but-wasteful frankenpaxos etcd-performance
+	$(BIN)/consensus-bench reproduce epaxos-throughput scalable-but-wasteful frankenpaxos etcd-performance logcabin
 
 conflicts: $(STAMP) ## EPaxos' fast path by conflict rate
 	$(BIN)/consensus-bench reproduce fantoch-conflicts

@@ -13,7 +13,7 @@ from tools.results.pages import RESULTS
         ([0.02, -0.4, 0.1], "median 10 %, worst 40 % (3 values)"),
         ([-0.05, 0.05], "median 5 %, worst 5 % (2 values)"),
         ([0.001, -0.002, 0.03], "median under 1 %, worst 3 % (3 values)"),
-        ([0.1, None], "median 10 %, worst 10 % (2 values, 1 without a result)"),
+        ([0.1, None], "10 % (2 values, 1 without a result)"),
         ([None], "1 value, 1 without a result"),
         ([], "not validated"),
     ],
@@ -36,10 +36,14 @@ def test_a_protocol_pools_each_prediction_of_a_real_system():
     latency = of_epaxos.query("experiment in ('authors-code', 'epaxos-latency')")
     assert sorted(pooled["EPaxos", "Latency"]) == pytest.approx(sorted(latency["error"]), abs=1e-4)
 
-    etcd = values[values["experiment"].str.startswith("etcd") & values["quantity"].str.endswith("throughput_ops")]
-    assert sorted(pooled["Raft", "Throughput"]) == pytest.approx(sorted(etcd["error"]), abs=1e-4)
+    raft = values[values["experiment"].str.match("etcd|logcabin") & values["quantity"].str.endswith("throughput_ops")]
+    assert sorted(pooled["Raft", "Throughput"]) == pytest.approx(sorted(raft["error"]), abs=1e-4)
 
-    assert [protocol for protocol, column in pooled if column == "Failover"] == ["Raft"]
+    for protocol, worst in (("Multi-Paxos", "Replicant"), ("EPaxos", "frankenpaxos")):  # the README names them
+        own = values[values["experiment"].eq("independent-failover") & values["quantity"].str.startswith(protocol)]
+        assert sorted(pooled[protocol, "Failover"]) == pytest.approx(sorted(own["error"]), abs=1e-4)
+        assert worst in own.loc[own["error"].abs().idxmax(), "quantity"]
+    assert ("Mencius", "Failover") not in pooled
 
 
 @pytest.mark.slow

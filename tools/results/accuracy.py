@@ -24,7 +24,8 @@ _PUBLISHED: Final = {
     "frankenpaxos": ("frankenpaxos",),
     "Scalable but Wasteful": ("scalable-but-wasteful",),
     "YugabyteDB": ("yugabyte-regions",),
-    "LogCabin": ("raft-elections-lan",),
+    "LogCabin": ("raft-elections-lan", "logcabin"),
+    "The Atlas paper's Atlas": ("atlas",),
 }
 """The experiments of ``reproduce`` that measured each system."""
 _AUTHORS: Final = {
@@ -37,6 +38,13 @@ _AUTHORS: Final = {
     "SwiftPaxos, 2": ("SwiftPaxos, simulated by SwiftRaft", "Yes"),
 }
 """The system and the blindness of the cases of the experiment authors-code, by the start of their names."""
+_INDEPENDENT: Final = {
+    "Multi-Paxos, Summerset": "[Summerset's Multi-Paxos](#independent-failover-code)",
+    "Multi-Paxos, Replicant": "Replicant's Multi-Paxos",
+    "EPaxos, Summerset": "Summerset's EPaxos",
+    "EPaxos, frankenpaxos": "frankenpaxos' EPaxos",
+}
+"""The system of the cases of the experiment independent-failover, by the start of their names."""
 _CATEGORIES: Final = {"Latency": ("wan", "lan"), "Failover": ("failover",), "Throughput": ("throughput",)}
 """The keys of ``MEASURED`` that each column counts."""
 _PROTOCOLS: Final = {
@@ -153,9 +161,17 @@ def _authors_code() -> Iterator[Sequence[str]]:
         yield [system, "In virtual time", blind, "; ".join(cells), "", ""]
 
 
+def _independent_failover() -> Iterator[Sequence[str]]:
+    measured = Reproduction(RESULTS / "reproduce").of("independent-failover")
+    for start, system in _INDEPENDENT.items():
+        errors = error_cell(value.deviation for value in measured if value.case.startswith(start))
+        yield [system, "In virtual time", "Yes", "", f"p50: {errors}", ""]
+
+
 def table_by_system() -> str:
     """Return the table of docs/validation.md, with a row for each comparison."""
-    rows = [_hashicorp(blind=True), _hashicorp(blind=False), _etcd(), _etcd_stalls(), *_authors_code(), *_published()]
+    rows = [_hashicorp(blind=True), _hashicorp(blind=False), _etcd(), _etcd_stalls()]
+    rows += [*_authors_code(), *_independent_failover(), *_published()]
     return table(("System", "Measured", "Blind", *_CATEGORIES), rows, texts=3)
 
 
@@ -214,6 +230,8 @@ def summary_cell(errors: Sequence[float | None]) -> str:
     if not sizes:
         return count
     typical = "under 1" if median(sizes) < 1 else f"{median(sizes):.0f}"
+    if len(sizes) == 1:
+        return f"{typical} % ({count})"
     return f"median {typical} %, worst {max(sizes):.0f} % ({count})"
 
 
@@ -228,8 +246,8 @@ def table_by_protocol() -> str:
 
     medians = published_latency_medians()
     note = (
-        "Most latencies were measured in virtual time, without jitter or CPU cost. Against published measurements "
-        f"alone,\nthe median errors are {100 * min(medians.values()):.0f} to {100 * max(medians.values()):.0f} %, "
-        f"and Raft's is {100 * medians['Raft']:.0f} %."
+        "Most latencies were measured in virtual time; against published ones alone, the median errors are "
+        f"{100 * min(medians.values()):.0f} to {100 * max(medians.values()):.0f} %\n"
+        f"(Raft: {100 * medians['Raft']:.0f} %)."
     )
     return f"{pooled}\n\n{note}"
