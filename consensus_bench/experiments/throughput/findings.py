@@ -347,6 +347,8 @@ class Findings:
 
     def _confirmed(self, run: Run, slowdown: float = 1.0) -> Probe:
         """Execute ``run``. If it is inconclusive, repeat it for longer, unless that would dilute its faults."""
+        if self.survey:
+            run = SteadyState(self.search, self.survey).lengthened(run)
         probe = self._execute(run, slowdown)
         settings = run.settings
         if not probe.inconclusive or (settings.faults and not self.search.has_lasting_fault):

@@ -25,7 +25,7 @@ _LIGHT_SITE_RATE: Final = 4.0
 _LIGHT_SHARE: Final = 0.05
 """The light load is this many ops/s per client site, but at most this share of a healthy leader's capacity."""
 _SURVEY_OPERATIONS: Final = 400
-_RAMP_LATENCIES: Final = 2
+_RAMP_LATENCIES: Final = 3
 _MEASURED_LATENCIES: Final = 5
 """The shortest ramp-up and measurement, in multiples of the p95 latency under the light load."""
 
@@ -44,12 +44,19 @@ class SteadyState(msgspec.Struct, frozen=True):
         settings = replace(settings, duration_s=settings.warmup_s + _SURVEY_OPERATIONS / rate, drain_s=self._moving_s)
         return Run(f"survey-{search.probe_key(0)}", "capacity", search.entry.label, search.seed, rate, settings, 0)
 
-    def settled(self, run: Run) -> Run:
-        """Return ``run`` with the faults, and with the time to settle before its load."""
+    def lengthened(self, run: Run) -> Run:
+        """Give ``run`` a warm-up and a measurement that suit the latency under the faults."""
         settings = run.settings
         latency_s = self._latency_s
-        ramp_s = max(settings.warmup_s / 2, _RAMP_LATENCIES * latency_s)
+        warmup_s = max(settings.warmup_s, 2 * _RAMP_LATENCIES * latency_s)
         measured_s = max(settings.duration_s - settings.warmup_s, min(_MEASURED_LATENCIES * latency_s, MAX_SECONDS))
+        return replace(run, settings=replace(settings, warmup_s=warmup_s, duration_s=warmup_s + measured_s))
+
+    def settled(self, run: Run) -> Run:
+        """Return ``run`` with the faults, and with the time to settle before its load."""
+        settings = self.lengthened(run).settings
+        ramp_s = settings.warmup_s / 2
+        measured_s = settings.duration_s - settings.warmup_s
 
         warmup_s = 2 * max(self._electing_s, self._moving_s + ramp_s)  # clients start halfway through the warm-up
         settings = replace(

@@ -6,15 +6,10 @@ import math
 from collections.abc import Callable
 
 from consensus_bench.report.answers.answer import names_of, whose, with_verb, without_ranking
+from consensus_bench.report.common.capacities import searched_rate as searched_rate
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.page import MISSING
 from consensus_bench.report.winners.decision import Decision
 from consensus_bench.report.winners.throughput import ANY_OPTIONS
-
-
-def searched_rate(ops: float) -> str:
-    """Format a rate to three digits, which is the resolution of a search."""
-    return MISSING if math.isnan(ops) else f"{float(f'{ops:.3g}'):,.9g}/s"
 
 
 def maximum_verdict(

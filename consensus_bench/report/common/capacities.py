@@ -6,9 +6,15 @@ import math
 from collections.abc import Collection, Sequence
 
 from consensus_bench.report.common.caveats import NOT_SATURATED
+from consensus_bench.report.common.page import MISSING
 from consensus_bench.report.frames import Frame, indexed_rows
 from consensus_bench.report.winners.decision import Reason
 from consensus_bench.report.winners.throughput import Capacity
+
+
+def searched_rate(ops: float) -> str:
+    """Format a rate to three digits, which is the resolution of a search."""
+    return MISSING if math.isnan(ops) else f"{float(f'{ops:.3g}'):,.9g}/s"
 
 
 def capacities(searches: Frame, protocols: Sequence[str], rough: Collection[str] = ()) -> dict[str, Capacity]:

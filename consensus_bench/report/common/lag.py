@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from consensus_bench.report.answers.throughput import searched_rate
+from consensus_bench.report.common.capacities import searched_rate
 from consensus_bench.report.common.formatting import Places, display_name, joined, under_each
 from consensus_bench.report.common.maxima import printed_maxima
 from consensus_bench.report.frames import records
