@@ -19,20 +19,30 @@
 
 # %%
 import matplotlib.pyplot as plt
+import numpy as np
 
 import consensus_bench
 
 cluster = {"protocols": ["raft", "epaxos"], "sites": ["Virginia", "Oregon", "Frankfurt", "Mumbai", "Tokyo"]}
-settings = {**cluster, "clients": 5, "runs": 3, "duration": 10, "no_sweeps": True}
+settings = {**cluster, "clients": 5, "runs": 3, "duration": 10}
 result = consensus_bench.compare(**settings)
 result
 
 # %% [markdown]
-# `scores` has the same table as numbers. Without `no_sweeps`, it also has maximum throughput and downtime.
+# `scores` has the same table as numbers. `winners` has the verdicts, and `plot` draws each metric.
 # `consensus_bench.load(folder)` opens a run of the command line in the same way.
 
 # %%
-result.scores.round(1)
+result.scores.round(1).T
+
+# %%
+[(each["metric"], each["where"], each["kind"], each["winners"]) for each in result.winners]
+
+# %%
+figure, panels = plt.subplots(1, 3, figsize=(13, 3.5), layout="constrained")
+for metric, axes in zip(["latency", "throughput", "failover"], panels, strict=True):
+    result.plot(metric, ax=axes)
+plt.show()
 
 # %% [markdown]
 # ## The latency distribution
@@ -67,6 +77,26 @@ by_site.plot.barh(figsize=(7, 3.5), xlabel="median latency, ms", ylabel="").inve
 plt.show()
 
 # %% [markdown]
+# ## Throughput
+#
+# `throughputs()` has a row per search, with your options and with the best ones, which include batching. The range
+# from `low_ops` to `high_ops` covers the uncertainty of EPaxos' CPU cost.
+
+# %%
+searches = result.throughputs()
+searches.groupby(["options", "protocol"], observed=True)[["max_throughput_ops", "low_ops", "high_ops"]].mean().round()
+
+# %% [markdown]
+# ## Downtime
+#
+# `downtimes()` has a row per seed of the crash trials. The scorecard's quantiles are nearest-rank, whereas pandas would
+# interpolate between two trials.
+
+# %%
+times = result.downtimes().groupby("protocol", observed=True)[["downtime_ms", "hot_key_ms", "fault_site_ms"]]
+times.agg(lambda ms: np.nanquantile(ms, 0.5, method="inverted_cdf")).round()
+
+# %% [markdown]
 # ## A sweep: how many conflicts can EPaxos afford?
 #
 # Commands on the hot key conflict, and wait for each other under EPaxos. `study` varies any setting. The error bars are
@@ -90,7 +120,7 @@ plt.show()
 
 # %%
 crash = consensus_bench.failover(**cluster, clients=2, runs=5, at=4, duration=14)
-crash.scores.round().T
+crash.downtimes().round()
 
 # %%
 crash.plot("timeline", ax=plt.subplots(figsize=(8, 3))[1])
@@ -102,7 +132,7 @@ plt.show()
 # What do slower disks cost? `diff` pairs the runs by seed, and lists the measures that changed significantly.
 
 # %%
-slow_disks = consensus_bench.compare(**settings, profile={"fsync_ms": 10})
+slow_disks = consensus_bench.compare(**settings, no_sweeps=True, profile={"fsync_ms": 10})
 change = consensus_bench.diff(result, slow_disks)
 change.scores.query("measure in ['execute_mean_ms', 'execute_p99_ms']").round(2)
 

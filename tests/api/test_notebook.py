@@ -28,11 +28,14 @@ LESSON = [PASSES, ("chosen: nothing", False), DIAGRAM, FAILS, PASSES, FAILS, FAI
 SMALL_CLUSTER = """
 import consensus_bench
 def smaller(run):
-    return lambda *vary, **settings: run(*vary, **settings | {"clients": 1, "runs": 1, "jobs": 1})
+    def small_run(*vary, profile={}, **settings):
+        small = {"clients": 1, "runs": 1, "jobs": 1, "profile": profile | {"receive_us": 2000}}
+        return run(*vary, **settings | small)
+    return small_run
 for name in ("compare", "study", "failover"):
     setattr(consensus_bench, name, smaller(getattr(consensus_bench, name)))
 """
-"""A first cell that gives the analysis one seed, and one client per site."""
+"""A first cell that gives the analysis one seed, one client per site, and a CPU that is quick to saturate."""
 
 
 @pytest.fixture(scope="module")
@@ -68,7 +71,7 @@ def test_the_analysis_needs_no_stored_results(wheel: Path, tmp_path: Path) -> No
     notebook.cells.insert(0, nbformat.v4.new_code_cell(SMALL_CLUSTER))
     outputs = execute(notebook, wheel, tmp_path)
     assert (tmp_path / "latency.pdf").is_file() and not any(output.get("name") == "stderr" for output in outputs)
-    assert sum("image/png" in output.get("data", {}) for output in outputs) == 6
+    assert sum("image/png" in output.get("data", {}) for output in outputs) == 7
 
 
 @pytest.mark.slow

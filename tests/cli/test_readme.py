@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shlex
+from functools import partial
 from pathlib import Path
 
 import click
@@ -12,6 +13,7 @@ import pytest
 from blank_figures import skip_rendering
 from released import invoke
 
+import consensus_bench
 from consensus_bench.cli import group
 from consensus_bench.experiments.runs import runner
 from tools.results import readme
@@ -72,12 +74,14 @@ def test_a_command_of_the_readme_works(line: str, monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.slow
-def test_the_python_example_runs_as_it_stands(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_python_example_runs_on_a_small_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_rendering(monkeypatch)
     monkeypatch.chdir(tmp_path)
+    small = {"protocols": ["raft"], "runs": 1, "clients": 1, "duration": 2, "jobs": 1, "profile": {"receive_us": 2000}}
+    monkeypatch.setattr(consensus_bench, "compare", partial(consensus_bench.compare, **small))
     [code], names = re.findall(r"(?s)```python\n(.*?)```", TEXT), {}
     exec(code, names)
-    assert set(names["result"].latencies().protocol) == {"multi-paxos", "raft", "epaxos"}
+    assert {each["metric"] for each in names["result"].winners} == {"latency", "throughput", "failover"}
 
 
 def test_the_readme_has_commands() -> None:

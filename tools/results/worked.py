@@ -17,7 +17,7 @@ from tools.results.worked_runs import COMMANDS, EXAMPLES, FOLDER
 _SHOWN: Final = {
     "kubernetes-etcd": ("in the flags", "Election timeout for", "fsyncs took over", "Writes stop", "silent server"),
     "two-data-centres": ("Place the replicas", "in the configuration", "Writes stop", "silent server", "no witnesses"),
-    "leaderless": ("Latency at the client", "is faster overall"),
+    "leaderless": ("is faster overall", "with batching", "after a crash"),
 }
 """A phrase of each paragraph of the output that the page shows."""
 
@@ -26,7 +26,8 @@ def excerpt(page: str, output: str) -> str:
     """Return the paragraphs of ``output`` that the page shows."""
     paragraphs = output.split("\n\n")
     shown = [each for each in paragraphs if any(phrase in each for phrase in _SHOWN[page])]
-    _require(len(shown) == len(_SHOWN[page]), f"the output of {page} has the paragraphs that its page shows")
+    counts = {sum(phrase in each for each in paragraphs) for phrase in _SHOWN[page]}
+    _require(counts == {1}, f"the output of {page} has the paragraphs that its page shows")
     return "\n\n".join(shown)
 
 

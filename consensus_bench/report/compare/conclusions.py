@@ -70,10 +70,11 @@ def conclusions(run: ComparisonFolder) -> list[_Conclusion]:
     """Return the verdict on each metric that was measured. That on latency is followed by its exceptions."""
     if not len(run.summary):
         return []
+    throughput = [*throughput_verdict(run)] or [*_sweep_peak(run)]
     less_tolerant = weaker(run.recorded.tolerates)
     return [
         each._replace(text=with_tolerance(each.text, [name for name in each.winners if name in less_tolerant]))
-        for each in (*_latency(run), *throughput_verdict(run), *_sweep_peak(run), *_failover(run))
+        for each in (*_latency(run), *throughput, *_failover(run))
     ]
 
 
@@ -167,10 +168,12 @@ def _maximum_verdict(run: ComparisonFolder) -> str:
 
     if decision.kind == "depends on options" and given.winners:
         return f"No clear winner: {with_verb(given.winners, 'leads', 'lead')} only until all are tuned."
-    if (decision.kind, given.kind) in (("depends on options", "uncertain"), ("tie", "tie")):
-        decision = given
-    elif decision.kind == "not ranked" and maxima:  # the values of the first row, which the causes explain
-        decision = replace(decision, values=given.values)
+    if decision.kind == "depends on options" and given.kind == "uncertain":
+        return maximum_verdict(given, throughput_cell)
+    if decision.kind in ("tie", "not ranked") and maxima.keys() == decision.values["maximum"].keys():
+        # Give the first row's values, which the causes explain.
+        text = maximum_verdict(replace(decision, values=given.values, leaders={}), throughput_cell)
+        return text if given.values == decision.values else f"{text.removesuffix('.')} before tuning."
     return maximum_verdict(decision, throughput_cell, has_reads=run.recorded.workload.reads > 0)
 
 

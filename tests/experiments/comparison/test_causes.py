@@ -77,7 +77,7 @@ def test_removing_the_named_cause_closes_two_thirds_of_the_gap(tmp_path, part):
     row = by_workload(run)[0]
     [gap] = gaps(run, row, row.mean, verdict.winners)
     assert gap.parts == (part,)
-    assert {"distance_ms": "detour", "conflicts_ms": "conflicts", "other_ms": "CPU"}[part] in verdict.causes[0]
+    assert {"distance_ms": "leader", "conflicts_ms": "Conflicts", "other_ms": "CPU"}[part] in verdict.causes[0]
 
     after = overall(compared(tmp_path / "after", protocols=PAIR, **settings | remedy))["mean_ms"]
     assert after[gap.loser.protocol] - after[gap.winner.protocol] < gap.ms("total_ms") / 3

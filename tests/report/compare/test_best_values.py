@@ -21,9 +21,9 @@ from consensus_bench.report.compare.scorecard import scorecard
 
 
 def best_of(folder: Path) -> dict[int, str]:
-    """The protocols with the best median (0) and the best p99 (1)."""
+    """The protocols with the best mean (0) and the best p99 (1)."""
     card = scorecard(load(folder))
-    return {part: card.columns[at] for row, at, part in card.best if card.rows[row][0].startswith("Commit")}
+    return {part: card.columns[at] for row, at, part in card.best if card.rows[row][0].startswith("  commit")}
 
 
 @pytest.mark.parametrize(
@@ -45,13 +45,13 @@ def test_the_highest_does_not_beat_a_lower_bound_or_nothing() -> None:
     [
         slow_if(True, "count = count", {0: "Raft", 1: "Raft"}),
         slow_if(True, "count = 99", {0: "Raft"}),
-        slow_if(True, "p50_ms = 100 + 0.9 * second", {1: "Raft"}),
+        slow_if(True, "mean_ms = 100 + 0.9 * second", {1: "Raft"}),
         ("p99_ms = 100 - 50 * second", {0: "Raft", 1: "EPaxos"}),
-        slow_if(True, "p50_ms = 100 + second * (10 + 30 * first_seed)", {1: "Raft"}),
+        slow_if(True, "mean_ms = 100 + second * (10 + 30 * first_seed)", {1: "Raft"}),
         slow_if(True, "in_time_share = 0.5 + 0.5 * second", {}),
     ],
 )
-def test_each_percentile_has_its_own_best(change: str, expected: dict[int, str], tmp_path: Path) -> None:
+def test_each_statistic_has_its_own_best(change: str, expected: dict[int, str], tmp_path: Path) -> None:
     path = run_folder.write(tmp_path) / "summary.csv"
     table = pd.read_csv(path, dtype={"seed": str})
     table = table.assign(second=1 * table["protocol"].eq("epaxos"), first_seed=1 * table["seed"].eq("1"))
@@ -62,7 +62,7 @@ def test_each_percentile_has_its_own_best(change: str, expected: dict[int, str],
 def test_a_commit_latency_that_clients_do_not_see_is_not_best(tmp_path: Path) -> None:
     path = run_folder.write(tmp_path) / "summary.csv"
     table = pd.read_csv(path, dtype={"seed": str})
-    table.loc[table["metric"].eq("execute") & table["protocol"].eq("raft"), "p50_ms"] = 500
+    table.loc[table["metric"].eq("execute") & table["protocol"].eq("raft"), "mean_ms"] = 500
     table.to_csv(path, index=False)
     assert best_of(tmp_path) == {1: "Raft"}
 

@@ -14,13 +14,13 @@ from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report import load
 from consensus_bench.report.common.conditions import conditions
 from consensus_bench.report.common.page import print_lines
-from consensus_bench.report.compare.causes import cause_sentences
+from consensus_bench.report.compare.causes import cause_sentences, main_parts
 from consensus_bench.report.compare.causes_section import causes_section, draw_causes
 from consensus_bench.report.compare.conclusions import conclusions
 from consensus_bench.report.compare.deciding_settings import load_lines, read_lines
 from consensus_bench.report.compare.opening import opening
 from consensus_bench.report.compare.summary import overall
-from consensus_bench.report.compare.workloads import Latency, Statistic
+from consensus_bench.report.compare.workloads import Latency, Statistic, by_workload
 
 BUSY = {"utilisation": 0.9, "throughput_ops": 1000}
 
@@ -51,19 +51,19 @@ def explained(run, *splits, measured=None):
 @pytest.mark.parametrize(
     ("loser", "words", "numbers"),
     [
-        (split("b", 130, detour_ms=50), ["detour"], ["30"]),
+        (split("b", 130, detour_ms=50), ["trip", "longer"], ["50", "20"]),
         (split("b", 130, detour_ms=10), ["longer"], ["30"]),
-        (split("b", 100, other=20), ["beyond"], ["20"]),
-        (split("b", 100, other=20, **BUSY), ["CPU"], ["20", "90"]),
-        (split("b", 100, other=60, **BUSY), ["beyond"], ["60"]),  # no such queue is that long
+        (split("b", 100, other=20), ["processing"], ["20"]),
+        (split("b", 100, other=20, **BUSY), ["cpu"], ["20", "90"]),
+        (split("b", 100, other=60, **BUSY), ["processing"], ["60"]),  # no such queue is that long
         (split("b", 80, 70), ["conflicts", "conflicts", "win"], ["33", "80"]),
         (split("b", 110, 70), ["conflicts", "conflicts"], ["33", "110"]),
         (split("b", 125, 30), ["conflicts", "longer"], ["30", "33", "25"]),
     ],
 )
 def test_the_largest_parts_of_the_gap_are_named(run, loser, words, numbers):
-    text = " ".join(explained(run, split("a", 100), loser))
-    assert (re.findall(r"detour|longer|beyond|CPU|conflicts|win", text), re.findall(r"\d+", text)) == (words, numbers)
+    text = " ".join(explained(run, split("a", 100), loser)).lower()
+    assert (re.findall(r"trip|longer|processing|cpu|conflicts|win", text), re.findall(r"\d+", text)) == (words, numbers)
 
 
 def test_a_resource_that_is_as_busy_under_the_winner_is_no_cause(run):
@@ -100,6 +100,11 @@ def test_the_report_opens_with_the_verdict_and_its_cause(with_causes):
     verdict, cause = first.results[0]
     assert (verdict, re.findall(r"\d+", cause)) == (conclusions(with_causes)[0].text, ["33", "62"])
     assert "causes" in first.figure_names
+
+
+def test_a_latency_without_a_lead_is_explained_by_its_large_parts(with_causes):
+    found = main_parts(with_causes, by_workload(with_causes)[0])
+    assert [re.findall(r"\d+", text) for text in found] == [["70"], ["60", "30"]]
 
 
 def test_the_chart_and_the_table_have_the_parts(with_causes):

@@ -20,6 +20,7 @@ from consensus_bench.report import load, print_summary
 from consensus_bench.report.common.conditions import conditions
 from consensus_bench.report.compare.best import latency_leaders, throughput_leaders
 from consensus_bench.report.compare.conclusions import conclusions, throughput_verdict
+from consensus_bench.report.compare.findings import findings
 from consensus_bench.report.compare.lead_limits import LeadLimits, brackets, lead_limits
 from consensus_bench.report.compare.opening import TIMELINES, opening
 from consensus_bench.report.compare.recovery import first_to_recover, longer_tails
@@ -38,6 +39,10 @@ USUAL = [1500 + 10 * trial for trial in range(60)]
 def run(tmp_path: Path) -> ComparisonFolder:
     """Raft has a mean latency of 71 ms, and EPaxos of 91 ms."""
     return load(run_folder.write(tmp_path))
+
+
+def on_latency(run: ComparisonFolder) -> list[Any]:
+    return [each for each in conclusions(run) if each.topic == "latency"]
 
 
 def with_searches(
@@ -80,7 +85,7 @@ def test_a_lead_in_latency_must_survive_the_seeds(run: ComparisonFolder) -> None
         90,
         130,
     ]
-    assert latency_leaders(run) == [] and [each.winners for each in conclusions(run)] == [()]
+    assert latency_leaders(run) == [] and [each.winners for each in on_latency(run)] == [()]
 
 
 def test_a_second_seed_does_not_remove_a_large_lead(run: ComparisonFolder) -> None:
@@ -135,6 +140,7 @@ def test_the_tail_is_the_highest_percentile_with_enough_samples(
     run.summary["count"] = count
     assert [row.key for row in score_rows(run) if row.topic == "latency"] == [
         "commit_p50_ms",
+        "commit_mean_ms",
         *tails,
         "execute_mean_ms",
         *(key.replace("commit", "execute") for key in tails),
@@ -162,11 +168,11 @@ def test_a_lead_in_another_workload_must_exceed_a_tie(
     assert rows["best_sites_mean_ms"].leaders == leaders
 
 
-def test_workloads_with_the_same_leaders_share_a_sentence(run: ComparisonFolder) -> None:
+def test_only_workloads_with_another_outcome_get_a_sentence(run: ComparisonFolder) -> None:
     with_workloads(run, hot_key=(70, 71), best_reads=(70, 35), best_sites=(50, 100))
-    found = conclusions(run)
+    found = on_latency(run)
     assert [each.winners for each in found] == [("raft",), ("epaxos",), ()]
-    assert [re.findall(r"(\d+) %(?:\)| lower)", each.text) for each in found] == [["22", "50"], ["50"], []]
+    assert [re.findall(r"(\d+) % (?:higher|lower)", each.text) for each in found] == [["22"], ["100"], []]
 
 
 def with_tails(run: ComparisonFolder, count: int, **tails: tuple[float, list[float]]) -> ComparisonFolder:
@@ -191,7 +197,7 @@ def test_a_workload_is_decided_by_its_mean_and_its_tail(
     run: ComparisonFolder, means: tuple[float, float], epaxos_ms: list[float], winners: Any, named: list[str]
 ) -> None:
     run.summary["mean_ms"] = math.nan
-    [found] = conclusions(with_tails(with_workloads(run, best_sites=means), 1000, best_sites=(300, epaxos_ms)))
+    _, found = on_latency(with_tails(with_workloads(run, best_sites=means), 1000, best_sites=(300, epaxos_ms)))
     assert (found.winners, re.findall(r"Raft|EPaxos|\d+ %", found.text)) == (winners, named)
 
 
@@ -246,6 +252,14 @@ def test_every_grid_brackets_the_same_crossing(run: ComparisonFolder, levels: tu
     assert brackets(run, ["raft"])[3] == bracket
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("protocols", [["raft"], ["multi-paxos", "raft"], ["multi-paxos", "raft", "epaxos"]])
+def test_every_metric_has_a_verdict_also_alone_or_in_a_tie(protocols: list[str]) -> None:
+    found = findings(ComparisonFolder(REFERENCE, load(REFERENCE).manifest | {"protocols": protocols}))
+    assert [*found] == ["latency", "throughput", "failover"]
+    assert found["latency"].causes and found["throughput"].causes
+
+
 def test_rates_have_two_digits() -> None:
     assert [throughput_cell(ops) for ops in (43.3, 996, 7649, 1.23e6)] == ["43/s", "1k/s", "7.6k/s", "1,200k/s"]
 
@@ -288,7 +302,7 @@ def test_a_row_that_changes_after_it_was_printed_is_corrected(run: ComparisonFol
 def test_the_default_output_fits_a_terminal() -> None:
     print_summary(REFERENCE, Console(file=(out := StringIO()), width=80))
     lines = out.getvalue().splitlines()
-    assert len(lines) + len(["Report", "Next"]) <= 27 and max(map(len, lines)) <= 80
+    assert len(lines) + len(["Report", "Next"]) <= 32 and max(map(len, lines)) <= 80
 
 
 @pytest.mark.slow
@@ -298,7 +312,7 @@ def test_every_figure_of_the_report_is_protected_from_overwriting() -> None:
 
 
 def test_the_first_lines_give_the_load_the_value_size_and_the_election_timeout() -> None:
-    first, second, _ = setup_lines(load(REFERENCE))
+    first, second = setup_lines(load(REFERENCE))
     assert (first.split(":")[0], re.findall(r"\d+", first + second)) == ("Simulated", ["10", "16", "1", "2"])
 
 
@@ -327,7 +341,8 @@ def test_only_the_cell_that_the_hot_key_limits_is_marked() -> None:
     run = load(REFERENCE)
     is_batched = (run.capacity["protocol"] == "epaxos") & (run.capacity["batch_size"] > 1)
     run.capacity.loc[is_batched, "bottleneck"] = "hot key"
-    marked = [(row.key, name) for row in score_rows(run) for name, cell in row.cells.items() if cell.startswith("~")]
+    rows = [row for row in score_rows(run) if row.topic == "throughput"]
+    marked = [(row.key, name) for row in rows for name, cell in row.cells.items() if cell.startswith("~")]
     assert marked == [("max_throughput_best_ops", "epaxos")]
 
 

@@ -1,0 +1,36 @@
+"""The terminal's blocks keep every cell whole at any width, and the setup points out an even number of voters."""
+
+from io import StringIO
+
+import pytest
+import run_folder
+from rich.console import Console
+
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.compare.blocks import Blocks
+from consensus_bench.report.compare.deciding_settings import voter_lines
+from consensus_bench.report.compare.findings import Finding
+from consensus_bench.report.compare.rows import ScoreRow
+
+
+@pytest.mark.parametrize("count", [1, 3, 5])
+def test_the_columns_of_all_blocks_line_up_within_the_terminal(count):
+    names = [f"[b]{number}" for number in range(count)]
+    cells = {"latency": "172 / 295 ms", "throughput": "14k/s"}
+    label = "  response time, 2 % on a hot key"
+    rows = [ScoreRow(topic, topic, label, "", {}, dict.fromkeys(names, cell)) for topic, cell in cells.items()]
+    console = Console(file=StringIO(), width=80, height=24, force_terminal=True, color_system=None)
+    console.print(Blocks(names, rows, {"latency": Finding("latency", "word " * 40)}), soft_wrap=True)
+
+    lines = console.file.getvalue().splitlines()
+    whole = [line for line in lines if any(line.count(text) == count for text in ("[b]", *cells.values()))]
+    assert (len(whole), len({*map(len, whole)})) == (4, 1)
+    assert max(map(len, lines)) <= 80
+
+
+@pytest.mark.parametrize(("sites", "learners", "notes"), [(3, 0, 0), (4, 0, 1), (4, 1, 0), (5, 1, 1)])
+def test_only_an_even_number_of_voters_gets_a_note(sites, learners, notes):
+    names = [*"abcde"][:sites]
+    roles = {"learners": {"sites": names[:learners], "missing": {}}}
+    manifest = Manifest.of(run_folder.manifest(("raft",), 1) | {"sites": names, "roles": roles})
+    assert ["--client-sites" in line for line in voter_lines(manifest)] == [True] * notes

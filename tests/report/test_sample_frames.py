@@ -1,0 +1,83 @@
+"""Plain aggregates of ``throughputs()`` and ``downtimes()`` give the printed values, and ``winners`` is plain data."""
+
+import json
+import math
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+import pytest
+import run_folder
+
+import consensus_bench
+from consensus_bench.contract import ConfigError
+from consensus_bench.report.answers.answer import Answer
+from consensus_bench.report.winners.downtime import decide_downtime
+
+REFERENCE = Path(__file__).parents[2] / "results/reference"
+SMALL = {"protocols": ["raft"], "sites": ["Virginia", "Oregon", "Dublin"], "jobs": 1}
+
+
+@pytest.fixture(scope="module")
+def run():
+    return consensus_bench.load(REFERENCE)
+
+
+def nearest_rank(trials, column, share):
+    return trials.groupby("protocol", observed=True)[column].agg(np.nanquantile, share, method="inverted_cdf").to_dict()
+
+
+@pytest.mark.parametrize("options", ["configured", "best"])
+def test_the_searches_give_the_printed_maxima(run, options):
+    searches = run.throughputs().query("options == @options")
+    means = searches.groupby("protocol", observed=True).max_throughput_ops.mean()
+    printed = run.scorecard.set_index("protocol")[f"max_throughput_{options}_ops"]
+    assert {name: float(f"{ops:.2g}") for name, ops in means.items()} == printed.to_dict()
+
+
+@pytest.mark.parametrize(
+    ("column", "share", "key"),
+    [
+        ("downtime_ms", 0.5, "failover_other_sites_ms"),
+        ("downtime_ms", 0.95, "failover_other_sites_p95_ms"),
+        ("hot_key_ms", 0.5, "failover_contended_ms"),
+        ("fault_site_ms", 0.5, "failover_crashed_site_ms"),
+    ],
+)
+def test_the_trials_give_the_printed_downtimes(run, column, share, key):
+    printed = run.scorecard.set_index("protocol")[key].dropna().to_dict()
+    found = nearest_rank(run.downtimes(), column, share)
+    assert printed and {name: found[name] for name in printed} == pytest.approx(printed)
+
+
+@pytest.mark.slow
+def test_failover_and_its_study_have_the_columns_of_a_comparison(run, tmp_path):
+    settings = {**SMALL, "runs": 2, "at": 2, "duration": 9}
+    result = consensus_bench.failover(**settings, clients=1, out=tmp_path / "failover")
+    trials = result.downtimes()
+    assert trials.dtypes.astype(str).to_dict() == run.downtimes().dtypes.astype(str).to_dict()
+    for column, key in (("downtime_ms", "downtime_p50_ms"), ("fault_site_ms", "fault_site_downtime_p50_ms")):
+        assert nearest_rank(trials, column, 0.5) == {"raft": result.scores[key].item()}
+    assert result.to_dict()["winners"][0]["values"]["median"] == nearest_rank(trials, "downtime_ms", 0.5)
+
+    study = consensus_bench.study({"clients": [1]}, kind="failover", **settings, out=tmp_path / "study")
+    pd.testing.assert_frame_equal(study.downtimes().drop(columns="clients"), trials)
+
+
+@pytest.mark.parametrize("frame", ["throughputs", "downtimes"])
+def test_a_metric_that_was_not_measured_has_no_frame(frame, tmp_path):
+    with pytest.raises(ConfigError, match="did not measure"):
+        getattr(consensus_bench.load(run_folder.write(tmp_path)), frame)()
+
+
+@pytest.mark.slow
+def test_every_metric_has_its_winners(run):
+    found = {(each["metric"], *each["where"].values()): each["winners"] for each in run.winners}
+    keys = [("latency", "execute"), ("latency", "hot_key"), ("throughput", "best"), ("failover",)]
+    assert [found[key] for key in keys] == [["epaxos"], ["multi-paxos", "raft"], [], ["epaxos"]]
+
+
+def test_an_endless_outage_is_valid_json():
+    decision = decide_downtime({"a": [np.float64(5)] * 3, "b": [math.inf] * 3}, spread_ms=1000)
+    data = json.loads(json.dumps(Answer("failover", decision, "").as_data(), allow_nan=False))
+    assert (data["winners"], data["values"]["median"]) == (["a"], {"a": 5, "b": "unbounded"})
