@@ -155,6 +155,8 @@ class SimulatorContext(Context):
         "send_queues",
     )  # fmt: skip
 
+    # --- set-up, restarts and counters --------------------------------------------------------------------------------
+
     def __init__(self, machine: Hardware, clock: LocalClock | None = None) -> None:
         super().__init__()
         world = machine.world
@@ -323,7 +325,14 @@ class SimulatorContext(Context):
         """Return when the CPU and the disk will have finished the work so far."""
         return self._visible_ns()
 
-    # Inputs.
+    def load(self) -> Load | None:
+        now = self._now
+        held_ns = now - self._queued_requests[0].arrive_ns if self._queued_requests else 0
+        busy_until = max(self.cpu_free, self._nic_free, self._disk_free, now)
+        queued_ns = tuple([max(busy_until, link.drained_ns()) - now for link in self._links])
+        return Load(self._received, self._receive_ns, held_ns + self.cpu_free - now, queued_ns)
+
+    # --- messages from replicas ---------------------------------------------------------------------------------------
 
     def deliver(self, event: Delivery, admitted: bool = False) -> None:
         """Handle a message from a peer. ``admitted`` marks a forwarded request that has passed backpressure."""
@@ -362,6 +371,16 @@ class SimulatorContext(Context):
                 self.deliver_own(event)
             else:
                 self.deliver(event)
+
+    def enter(self, at_ns: int) -> None:
+        """Prepare the context for a handler that runs at ``at_ns``."""
+        self._now = at_ns
+        self.clock_ns = at_ns if self._clock is None else self._clock.read(at_ns)
+        if at_ns > self.cpu_free:
+            self.cpu_free = at_ns
+        self._writes = None
+
+    # --- client requests and their admission --------------------------------------------------------------------------
 
     def request(self, event: Delivery) -> None:
         """Handle a client request, subject to backpressure."""
@@ -477,15 +496,7 @@ class SimulatorContext(Context):
         if self._to_relay:
             self.relay()
 
-    def enter(self, at_ns: int) -> None:
-        """Prepare the context for a handler that runs at ``at_ns``."""
-        self._now = at_ns
-        self.clock_ns = at_ns if self._clock is None else self._clock.read(at_ns)
-        if at_ns > self.cpu_free:
-            self.cpu_free = at_ns
-        self._writes = None
-
-    # Effects.
+    # --- the disk -----------------------------------------------------------------------------------------------------
 
     def persist(self, key: Any, value: Any) -> None:
         record = self._writes
@@ -518,6 +529,10 @@ class SimulatorContext(Context):
         if self._writes:
             self._writes[-1] = (FORGET, key, None)
 
+    def _visible_ns(self) -> int:
+        """Return when the CPU reaches this point of the handler and all earlier writes are durable."""
+        return self.cpu_free if self.cpu_free > self._durable else self._durable
+
     def may_block(self, least_ns: int) -> bool:
         """Return whether ``block_on_sync`` could begin a block now."""
         return self._durable - self.cpu_free > least_ns and self.blocked_ns <= self._now
@@ -533,6 +548,8 @@ class SimulatorContext(Context):
         left_ns = min(max(0, self._now - self._frozen_ns), self._timers[name].high_ns)
         delay_ns = self.blocked_ns - self._now + left_ns
         self.machine.set_timer(name, delay_ns, delay_ns, self._now)
+
+    # --- sending: the CPU, the NIC and the links ----------------------------------------------------------------------
 
     def _size_of(self, message: Any) -> int:
         """Compute the size of a message whose type has no cached fixed size."""
@@ -694,6 +711,13 @@ class SimulatorContext(Context):
         self._sent += sent
         self._sent_bytes += sent * size
 
+    def _send_to_self(self, at_ns: int, message: Any) -> None:
+        """Send a message to this replica, bypassing the NIC and the network."""
+        event = Delivery(self._links[self._me].callback, self._incarnation, at_ns, at_ns, message)
+        self._env.push(at_ns, event)
+
+    # --- snapshot transfers -------------------------------------------------------------------------------------------
+
     def _stream(self, to: int, message: Any, size: int, durable_ns: int) -> bool:
         """Stream or drop a message with a snapshot, or return False if it is to be sent like any other."""
         if to == self._me:
@@ -724,27 +748,13 @@ class SimulatorContext(Context):
         self.message_ns += cost
         return self.cpu_free
 
-    def load(self) -> Load | None:
-        now = self._now
-        held_ns = now - self._queued_requests[0].arrive_ns if self._queued_requests else 0
-        busy_until = max(self.cpu_free, self._nic_free, self._disk_free, now)
-        queued_ns = tuple([max(busy_until, link.drained_ns()) - now for link in self._links])
-        return Load(self._received, self._receive_ns, held_ns + self.cpu_free - now, queued_ns)
-
     def snapshot_in_flight(self, to: int) -> bool:
         return self._transfers.in_flight(self._me, to)
 
     def cancel_snapshot(self, to: int) -> None:
         self._transfers.cancel(self._me, to)
 
-    def _send_to_self(self, at_ns: int, message: Any) -> None:
-        """Send a message to this replica, bypassing the NIC and the network."""
-        event = Delivery(self._links[self._me].callback, self._incarnation, at_ns, at_ns, message)
-        self._env.push(at_ns, event)
-
-    def _visible_ns(self) -> int:
-        """Return when the CPU reaches this point of the handler and all earlier writes are durable."""
-        return self.cpu_free if self.cpu_free > self._durable else self._durable
+    # --- commits and execution ----------------------------------------------------------------------------------------
 
     def commit(self, position: Any, command: Command, decision: Any = None) -> None:
         committed = self._committed  # a stored function is faster to call through a local
@@ -807,6 +817,8 @@ class SimulatorContext(Context):
             if result is not None:
                 self._results.add(command.client, command.sequence, result)
 
+    # --- responses, and results for other replicas to relay -----------------------------------------------------------
+
     def answer(self, command: Command) -> None:
         synced = True
         if command is self._applied:
@@ -840,18 +852,6 @@ class SimulatorContext(Context):
                 size += self._value_bytes
         at_ns = self._visible_ns()
         self._respond(command, result, at_ns, at_ns, size, self._me, True, message)
-
-    def read_local(self, command: Command) -> None:
-        stores = self._visible_stores
-        at_ns = self.cpu_free
-        check_permitted(stores is not None, self._me, command)
-        assert stores is not None
-        result = stores.read(self._me, command, self._env.now, at_ns)
-        size = RESPONSE_BYTES + self._value_bytes if result is not None or self._preloaded else RESPONSE_BYTES
-        if not self._relays or self._owes_response(command):
-            self._respond(command, result, at_ns, at_ns, size, self._me, False)
-        else:
-            self._relay_result(command, result, at_ns, at_ns, size, False)
 
     def _relay_result(
         self, command: Command, result: int | None, committed_ns: int, executed_ns: int, size: int, synced: bool
@@ -935,6 +935,8 @@ class SimulatorContext(Context):
                 event.leader = self._known_leader.of(self.machine.replica, presumed_leader, self._now)
         self._env.push(arrive, event)
 
+    # --- reads outside the log ----------------------------------------------------------------------------------------
+
     def read(self, command: Command) -> None:
         require_get(command)
         self._applied = command
@@ -949,6 +951,20 @@ class SimulatorContext(Context):
         if self._changed_ns is None:
             return not self._executes_only_chosen
         return max(self._installed_ns, self._changed_ns.get(key, 0)) > self.cpu_free
+
+    def read_local(self, command: Command) -> None:
+        stores = self._visible_stores
+        at_ns = self.cpu_free
+        check_permitted(stores is not None, self._me, command)
+        assert stores is not None
+        result = stores.read(self._me, command, self._env.now, at_ns)
+        size = RESPONSE_BYTES + self._value_bytes if result is not None or self._preloaded else RESPONSE_BYTES
+        if not self._relays or self._owes_response(command):
+            self._respond(command, result, at_ns, at_ns, size, self._me, False)
+        else:
+            self._relay_result(command, result, at_ns, at_ns, size, False)
+
+    # --- snapshots of the state machine -------------------------------------------------------------------------------
 
     def take_snapshot(self, position: int) -> None:
         self._send_to_self(self._visible_ns(), self.snapshot_at(position))
@@ -968,6 +984,8 @@ class SimulatorContext(Context):
         self._installed_ns = self._visible_ns()
         if self._visible_stores is not None:
             self._visible_stores.change(self._incarnation, snapshot, self._env.now, self._visible_ns())
+
+    # --- randomness, timers and notes ---------------------------------------------------------------------------------
 
     def draw(self, count: int) -> int | None:
         return int(self.machine.timer_stream.random() * count)
