@@ -34,7 +34,7 @@ class Message(msgspec.Struct, frozen=True, gc=False):
 
     The simulator charges CPU time for each byte, and for each entry of a field named ``deps``. A message that
     forwards client requests sets ``is_request: ClassVar[bool] = True`` so that an overloaded replica applies the same
-    backpressure to it as to direct client requests."""
+    backpressure to it as to direct client requests. A partition delays such a message instead of dropping it."""
 
 
 class Command(Message, frozen=True, gc=False):

@@ -74,6 +74,7 @@ class Clients:
             for number, site in enumerate(sites)
         ]
         self._is_up = {site: asyncio.Event() for site in sites}
+        self._held: list[tuple[int, int, Response]] = []  # with the site and the member of the cut link
         # Values for retried writes. They cannot collide with the workload's values, which start at 2**32.
         self._retry_values = count(1)
 
@@ -154,10 +155,23 @@ class Clients:
 
     def _deliver_response(self, site: int, member: int, response: Response) -> None:
         request = self._clients[response.client].pending.get(response.sequence)
-        if request and not self._cluster.downlinks[site, member].cuts:
-            request.client.fallbacks.responded(request.client.contacts[request.contact], request.command)
+        if request is None:
+            return
+        contacted = request.client.contacts[request.contact]
+        if not self._cluster.downlinks[site, member].cuts:
+            request.client.fallbacks.responded(contacted, request.command)
             self._record(request, response)
             request.done.set()
+        elif member != contacted:
+            self._held.append((site, member, response))
+
+    def resend_held(self) -> None:
+        """Deliver the results of forwarded requests whose link has healed, unless their sender has crashed."""
+        held = self._held
+        self._held = []
+        for site, member, response in held:
+            if member in self._cluster.serving:
+                self._deliver_response(site, member, response)
 
     def _on_timeout(self, request: _Request) -> None:
         client = request.client
@@ -168,6 +182,7 @@ class Clients:
         self._retry(request)
 
     def _reconnect(self, member: int) -> None:
+        self._held = [(site, sender, response) for site, sender, response in self._held if sender != member]
         for request in self.in_flight():
             if request.client.contacts[request.contact] == member:
                 self._retry(request)

@@ -150,6 +150,7 @@ class Injector:
             for link in affected:
                 link.cuts += change
             cluster.apply_cuts()
+            self._clients.resend_held()
 
         add_cuts(1)
         return chosen.text if affected else "", lambda: add_cuts(-1)

@@ -51,6 +51,8 @@ class Server:
         self._driver = Driver(replica, self._wal, journal, self._clock, rng, self._send)
         self._outgoing: dict[int, Connection] = {}
         self._blocked: frozenset[int] = frozenset()
+        self._held: dict[int, list[Message]] = {}
+        """The forwarded requests on each peer's open connection that wait for a partition to heal."""
         self._started = asyncio.Event()
         self._handshakes = self._polled_cpu_ns = 0
 
@@ -114,15 +116,33 @@ class Server:
     async def _serve_peer(self, source: int, connection: Connection) -> None:
         def deliver(message: Message) -> None:
             if source not in self._blocked:
-                self._counters.received += 1
-                self._driver.step(Deliver(source, message))
+                self._deliver(source, message)
+            elif getattr(message, "is_request", False):
+                held.append(message)
 
         await self._started.wait()
+        held: list[Message] = []
+        self._held[source] = held
         line = DelayLine(self._clock, self._config.incoming_delays[source], deliver)
         async for payload in connection:
             sent_ns, message = self._codec.decode(payload)
             line.put(message, sent_ns, len(payload))
             await until(lambda: line.has_room() and self._driver.has_room())
+        if self._held.get(source) is held:  # the peer has crashed, and has not connected again
+            del self._held[source]
+
+    def _deliver(self, source: int, message: Message) -> None:
+        self._counters.received += 1
+        self._driver.step(Deliver(source, message))
+
+    def _block(self, sources: frozenset[int]) -> None:
+        """Cut the links from exactly these peers, and deliver what the other links have held."""
+        self._blocked = sources
+        for source, held in self._held.items():
+            if source not in sources:
+                for message in held:
+                    self._deliver(source, message)
+                held.clear()
 
     async def _serve_coordinator(self, connection: Connection) -> None:
         self._outgoing[COORDINATOR] = connection
@@ -138,7 +158,7 @@ class Server:
                 case wire.Begin(epoch_ns):
                     self._begin(epoch_ns)
                 case wire.Block(sources):
-                    self._blocked = sources
+                    self._block(sources)
                 case wire.Poll() as poll:
                     self._poll(poll)
             await until(self._driver.has_room)

@@ -93,7 +93,7 @@ class Begin(Message, frozen=True):
 
 
 class Block(Message, frozen=True):
-    """Tells the replica to drop messages from exactly these peers."""
+    """Tells the replica to drop messages from exactly these peers, and to hold their forwarded requests."""
 
     sources: frozenset[int]
 

@@ -306,7 +306,7 @@ class Population:
             request = Request(command, number, due_ns, client.nearest, client.read_contact)
         else:
             request = Request(command, number, due_ns, client.contacts, client.contact)
-        if request.contact:
+        if request.contact or client.owner.fallbacks is not None:
             self._move_nearer(client, request)
         if client.owner.failed:
             self._avoid_failed(client, request)
@@ -323,13 +323,15 @@ class Population:
     def _fallbacks(self, client: Client) -> Fallbacks:
         if client.fallbacks is None:
             is_reachable = partial(self.world.reachable, client.site.index)
-            client.fallbacks = Fallbacks(is_reachable, self.world.client_timeout_ns)
+            owner = None if client.owner is client else self._fallbacks(client.owner)
+            client.fallbacks = Fallbacks(is_reachable, self.world.client_timeout_ns, owner)
         return client.fallbacks
 
     def _move_nearer(self, client: Client, request: Request) -> None:
-        """Direct a new request of a client that has failed over to a nearer replica, if there is one to return to."""
+        """Direct a new request of a client that has failed over to the nearest replica that it may use."""
         fallbacks = self._fallbacks(client)
-        nearest = fallbacks.nearest(request.contacts, request.contact)
+        current = fallbacks.skip_avoided(request.contacts, request.contact)
+        nearest = fallbacks.nearest(request.contacts, current)
         self._stay_at(client, request, nearest)
         request.contact = fallbacks.begin_trial(request.contacts, nearest, request.command, request.due_ns)
         request.is_trial = request.contact != nearest
@@ -423,6 +425,11 @@ class Population:
             for request in client.pending.values()
             if request.contacts[request.contact] == replica
         ]
+
+    def waits_elsewhere(self, command: Command, replica: int) -> bool:
+        """Return whether ``command`` is pending, and was last sent to another replica than ``replica``."""
+        request = self.session(command.client).pending.get(command.sequence)
+        return request is not None and request.contacts[request.contact] != replica
 
     def reconnect(self, replica: int) -> None:
         """Resend the requests pending at a restarted replica, as clients would on a new connection.

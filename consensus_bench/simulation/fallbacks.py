@@ -1,9 +1,16 @@
 """When a client that has failed over returns to a nearer replica. Simulated and live clients share this rule.
 
-A client returns to its first contact as soon as that is reachable. The other contacts are its *fallbacks*. One that
-is reachable and yet let a request time out may only have had no leader. It may also be cut off from its peers for good,
-and returning to it would then cost every request a timeout. So the client first sends it a single request, a *trial*.
-If the replica has lost a write, the trial is a write, because even a replica without peers may serve reads.
+A replica that is reachable and yet let a request time out may only have had no leader. It may also be cut off from its
+peers for good, and returning to it would then cost every request a timeout. So the client first sends it a single
+request, a *trial*. If the replica has lost a write, the trial is a write, because even a replica without peers may
+serve reads.
+
+The client's first contact needs a trial only once it is *bypassed*: another replica has responded in its place. Until
+then the whole cluster may be down, and no other replica is a better choice.
+
+With groups, each session of a client keeps its own suspects, because a machine may reach only some groups' leaders.
+But all sessions avoid a bypassed machine until it responds to one of them, and they share its trials. Otherwise a
+machine without peers would cost a timeout for every group.
 """
 
 from __future__ import annotations
@@ -20,10 +27,11 @@ _FIRST_PAUSE: Final = 4
 class _Suspect:
     """A replica that has let a request time out."""
 
-    __slots__ = ("has_lost_write", "pause_ns", "trial_ns")
+    __slots__ = ("has_lost_write", "is_bypassed", "pause_ns", "trial_ns")
 
     def __init__(self, pause_ns: int) -> None:
         self.has_lost_write = False
+        self.is_bypassed = False
         self.trial_ns = 0  # when its next trial is due
         self.pause_ns = pause_ns  # after that trial
 
@@ -33,15 +41,19 @@ class _Suspect:
 
 
 class Fallbacks:
-    """What one client has learned from its timeouts."""
+    """What one session has learned from its timeouts. The sessions of one client have the same ``owner``."""
 
-    __slots__ = ("_is_reachable", "_is_served", "_suspects", "_timeout_ns")
+    __slots__ = ("_avoided", "_is_reachable", "_is_served", "_suspects", "_timeout_ns")
 
-    def __init__(self, is_reachable: Callable[[int], bool], timeout_ns: int) -> None:
+    def __init__(self, is_reachable: Callable[[int], bool], timeout_ns: int, owner: Fallbacks | None = None) -> None:
         self._is_reachable = is_reachable
         self._timeout_ns = timeout_ns
         self._is_served = True  # whether a response has arrived since the last timeout; trials wait for one
         self._suspects: dict[int, _Suspect] = {}
+        self._avoided: dict[int, _Suspect] = {} if owner is None else owner._avoided  # bypassed by any session
+
+    def _suspect(self, replica: int) -> _Suspect | None:
+        return self._avoided.get(replica) or self._suspects.get(replica)
 
     def timed_out(self, replica: int, command: Command) -> None:
         """Note that ``replica`` has left ``command`` without a response."""
@@ -53,17 +65,31 @@ class Fallbacks:
     def responded(self, replica: int, command: Command) -> None:
         """Note the response to ``command``, which was last sent to ``replica``."""
         self._is_served = True
-        suspect = self._suspects.get(replica)
-        if suspect is not None and suspect.is_tested_by(command):
-            del self._suspects[replica]
+        for suspects in (self._suspects, self._avoided):
+            if replica in suspects and suspects[replica].is_tested_by(command):
+                del suspects[replica]
+
+        for other, suspect in self._suspects.items():
+            if not suspect.is_bypassed and suspect.is_tested_by(command):
+                suspect.is_bypassed = True
+                self._avoided.setdefault(other, suspect)
+
+    def skip_avoided(self, contacts: Sequence[int], current: int) -> int:
+        """Return the first index from ``current`` on, leaving out contacts that only other sessions have bypassed."""
+        for index in range(current, len(contacts)):
+            if contacts[index] in self._suspects or contacts[index] not in self._avoided:
+                return index
+        return current
 
     def nearest(self, contacts: Sequence[int], current: int) -> int:
         """Return the index of the first contact that the client can return to without a trial, or else ``current``."""
         for index in range(current):
             replica = contacts[index]
+            suspect = self._suspect(replica)
             if not self._is_reachable(replica):
                 self._suspects.pop(replica, None)  # that explains its timeouts
-            elif index == 0 or replica not in self._suspects:
+                self._avoided.pop(replica, None)
+            elif suspect is None or (index == 0 and not suspect.is_bypassed):
                 return index
         return current
 
@@ -71,8 +97,8 @@ class Fallbacks:
         """Return the index of the contact to try with ``command``, or else ``current``. Call ``nearest`` first."""
         if not self._is_served:
             return current
-        for index in range(1, current):
-            suspect = self._suspects.get(contacts[index])
+        for index in range(current):
+            suspect = self._suspect(contacts[index])
             if suspect is not None and now_ns >= suspect.trial_ns and suspect.is_tested_by(command):
                 suspect.trial_ns = now_ns + suspect.pause_ns
                 suspect.pause_ns *= 2

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from consensus_bench.contract import OPERATOR, Message, Replica
+from consensus_bench.contract import OPERATOR, Command, Message, Replica
 from consensus_bench.simulation.clients import ClientSite, Population
 from consensus_bench.simulation.clock import ProcessGenerator
 from consensus_bench.simulation.counting_clients import CountingPopulation, CountingSite
@@ -151,6 +151,10 @@ class FaultFreeWorld(WorldState):
 
     def reachable(self, site: int, replica: int) -> bool:
         return self.machines[replica].alive
+
+    def is_third_party(self, replica: int, command: Command) -> bool:
+        is_direct = self.settings.route == "direct" and not self.protocol.counts_replies
+        return is_direct and self.population.waits_elsewhere(command, replica)
 
     # Control.
 

@@ -165,6 +165,10 @@ class WorldState(ABC):
     def reachable(self, site: int, replica: int) -> bool:
         """Return the result of an instantaneous health check of ``replica`` from a client site."""
 
+    def is_third_party(self, replica: int, command: Command) -> bool:
+        """Return whether ``replica`` would respond to a client that waits at another one, as on the route "direct"."""
+        return False
+
     def note(self, replica: int, now_ns: int, fact: str, about: Message | None) -> None:
         """Record an event that a protocol reported through ``Context.note``, and notify the listeners."""
         self.facts[fact] += 1

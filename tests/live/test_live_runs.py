@@ -266,3 +266,12 @@ def test_delay_line_is_bounded_and_keeps_order_when_the_delay_falls():
         assert line.has_room()
 
     Tasks().run(main)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("cut", ["us-east-1a>us-east-1b", "us-east-1b>us-east-1a"])
+def test_a_short_partition_needs_no_retry(cut):
+    faults = [f"partition:{cut}@0.5+0.3"]
+    result, table = live_run("raft", faults=faults, duration=1.0, client_timeout_ms=10_000).measure()
+    assert set(verdicts(result).values()) == {"holds"}
+    assert set(column(table, "attempts")) == {1}

@@ -30,8 +30,24 @@ def after_timeouts(down, command=WRITE):
     return fallbacks
 
 
-def test_the_first_contact_needs_no_trial() -> None:
-    assert after_timeouts(set()).nearest(CONTACTS, 3) == 0
+def test_the_first_contact_needs_a_trial_only_once_another_has_responded() -> None:
+    fallbacks = after_timeouts(set())
+    assert fallbacks.nearest(CONTACTS, 3) == 0
+    fallbacks.responded(1, WRITE)
+    assert fallbacks.nearest(CONTACTS, 3) == 3
+    assert fallbacks.begin_trial(CONTACTS, 3, WRITE, 0) == 0
+
+
+def test_sessions_share_a_bypassed_machine_and_its_trials() -> None:
+    owner = Fallbacks(lambda _: True, 10)
+    first, second = (Fallbacks(lambda _: True, 10, owner) for _ in range(2))
+    first.timed_out(7, WRITE)
+    assert second.skip_avoided(CONTACTS, 0) == 0, "only the first session's group may be down"
+    first.responded(5, WRITE)
+    assert second.skip_avoided(CONTACTS, 0) == 1
+    assert [each.begin_trial(CONTACTS, 1, WRITE, 0) for each in (second, first)] == [0, 1]
+    second.responded(7, WRITE)
+    assert [each.nearest(CONTACTS, 1) for each in (second, first)] == [0, 1]
 
 
 def test_a_fallback_that_was_down_needs_no_trial() -> None:
@@ -109,6 +125,17 @@ def test_local_reads_do_not_lure_a_client_back_to_a_fallback_without_peers(rate:
     attempts, contacts = attempts_and_contacts("raft", ["crash:p0@1", "partition:p1|replicas@1"], **changes)
     assert contacts == {2}
     assert 1 <= len(attempts) - attempts.count(1) <= 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("cut", "rate"), [("p0>replicas", 0.0), ("replicas>p0", 20.0)])
+@pytest.mark.parametrize(("protocol", "options"), [("raft", {}), ("epaxos", {}), ("raft+groups", {"groups": 8})])
+def test_a_first_contact_without_peers_costs_only_its_trials(protocol, options, cut: str, rate: float) -> None:
+    workload = Workload(clients=1, conflict=0.0, think_ms=50.0, rate=rate)
+    changes = {"workload": workload, "duration_s": 10.0, "options": options}
+    attempts, contacts = attempts_and_contacts(protocol, [f"partition:{cut}@0.6"], **changes)
+    assert 0 not in contacts
+    assert 1 <= len(attempts) - attempts.count(1) <= 2 < len(attempts) / 10
 
 
 def test_live_clients_follow_the_same_rule(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -40,10 +40,20 @@ class Connection:
     """The TCP state between two processes, created once their link becomes lossy.
 
     ``enter`` is called to deliver each message, in order. The connection breaks, losing its buffered messages, if
-    either process crashes or a retransmission hits a partition.
+    either process crashes or a retransmission hits a partition. In the latter case, ``on_cut`` is called with each.
     """
 
-    __slots__ = ("_deliver", "_impairments", "_lost", "_receiver", "_sender", "_undelivered", "_world", "broken")
+    __slots__ = (
+        "_deliver",
+        "_impairments",
+        "_lost",
+        "_on_cut",
+        "_receiver",
+        "_sender",
+        "_undelivered",
+        "_world",
+        "broken",
+    )
 
     def __init__(
         self,
@@ -52,10 +62,12 @@ class Connection:
         sender: Incarnation,
         receiver: Incarnation | None,
         enter: Callable[[Any], None],
+        on_cut: Callable[[Any], None] | None = None,
     ) -> None:
         self._world = world
         self._impairments = impairments
         self._deliver = enter
+        self._on_cut = on_cut
         self._sender = sender
         self._receiver = receiver
         self._undelivered: deque[_Segment] = deque()
@@ -113,7 +125,12 @@ class Connection:
         now = self._world.env.now
         left_ns = now - self._impairments.one_way_ns()
         died = left_ns > self._sender.died_ns or (self._receiver is not None and now >= self._receiver.died_ns)
-        if died or self._impairments.is_cut():
+        if died:
+            self.close()
+        elif self._impairments.is_cut():
+            if self._on_cut is not None:
+                for segment in self._undelivered:
+                    self._on_cut(segment.event)
             self.close()
         if not self.broken:
             self._arrive(alarm.what)

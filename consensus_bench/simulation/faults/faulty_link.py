@@ -2,6 +2,9 @@
 
 Faults are applied when a message arrives, so the code that sends messages needs no fault checks. A fault therefore also
 affects messages that are in flight when it begins.
+
+A cut link drops the protocol's own messages, which the protocol repeats. Forwarded requests and their results rely on
+TCP instead, so the link holds them until it heals. Otherwise the shortest partition would cost a client timeout.
 """
 
 from __future__ import annotations
@@ -11,10 +14,12 @@ from typing import Any
 
 import msgspec
 
+from consensus_bench.simulation.events import Incarnation, Response
 from consensus_bench.simulation.faults.connection import Connection
 from consensus_bench.simulation.faults.impairments import Impairments
 from consensus_bench.simulation.faults.machine import FaultyMachine
 from consensus_bench.simulation.network import TICKS, Link
+from consensus_bench.simulation.routes import Relayed
 from consensus_bench.simulation.world_state import WorldState
 
 
@@ -68,6 +73,7 @@ class FaultyLink:
 
     __slots__ = (
         "_connection",
+        "_held",
         "_inner",
         "_link",
         "_original",
@@ -88,6 +94,7 @@ class FaultyLink:
         self._pause_queue = _DelayQueue(world, self._cross)
         self._transit_queue = _DelayQueue(world, self._receive)
         self._connection: Connection | None = None
+        self._held: list[tuple[Any, Incarnation | None]] = []  # each with the process that it was sent to
         self.origin = origin
         self.target = target
         name = f"{origin.site}/{origin.replica} to {target.site}/{target.replica}"
@@ -97,10 +104,33 @@ class FaultyLink:
         link.callback = self.arrive
 
     def note_cut(self) -> None:
-        """Update ``cut_times_ns`` after a change of the impairments."""
+        """Update ``cut_times_ns`` after a change of the impairments, and resend what a healed link has held."""
         was_cut = len(self.cut_times_ns) % 2 == 1
         if self.impairments.has_cut() != was_cut:
             self.cut_times_ns.append(self.world.env.now)
+            if was_cut:
+                self._resend_held()
+
+    def _survives_cut(self, event: Any) -> bool:
+        """Return whether ``event`` is a forwarded request or the result of one."""
+        if self.origin.machine is None:
+            return False
+        if isinstance(event, Response):
+            return self.world.is_third_party(event.sender.me, event.command)
+        return isinstance(event.message, Relayed) or bool(getattr(event.message, "is_request", False))
+
+    def _hold_or_drop(self, event: Any) -> None:
+        if self._survives_cut(event):
+            receiver = self.target.machine
+            self._held.append((event, None if receiver is None else receiver.incarnation))
+
+    def _resend_held(self) -> None:
+        """Let the held messages cross in order, unless a crash at either end has closed their connection."""
+        now = self.world.env.now
+        for event, receiver in self._held:
+            if now < event.sender.died_ns and (receiver is None or now < receiver.died_ns):
+                _postpone(self.world, event, now, self._cross)
+        self._held.clear()
 
     def set_latency(self, one_way_ns: int) -> None:
         """Change the link's base latency, scaling its jitter in proportion."""
@@ -120,6 +150,7 @@ class FaultyLink:
 
     def close(self) -> None:
         """Discard the messages that wait for a retransmission, at the end of a run."""
+        self._held.clear()
         if self._connection is not None:
             self._connection.close()
 
@@ -152,6 +183,8 @@ class FaultyLink:
         for impairment in impairments:
             if impairment.cut or (impairment.lose and impairments.happens(impairment.lose)):
                 impairments.count_hit(impairment)
+                if impairment.cut:
+                    self._hold_or_drop(event)
                 return
             if impairment.extra_delay_ns(impairments.base_ns):
                 impairments.count_hit(impairment)
@@ -185,7 +218,7 @@ class FaultyLink:
                     self.enter(event)
                 return
             connection = self._connection = Connection(
-                self.world, self.impairments, event.sender, incarnation, self.enter
+                self.world, self.impairments, event.sender, incarnation, self.enter, self._hold_or_drop
             )
         connection.receive(event)
 

@@ -97,6 +97,7 @@ class Injector:
         """By replica, the damaged keys that it found at its last restart, until it has repaired them."""
         self.client_sites = client_sites
         self.faulty_links: list[FaultyLink] = []
+        self._client_links: dict[tuple[int, int], list[FaultyLink]] = {}  # a cache, by client site and replica
         self._replace_links()
 
     def _replace_links(self) -> None:
@@ -129,12 +130,12 @@ class Injector:
 
     def reachable(self, site: int, replica: int) -> bool:
         """Return whether ``replica`` is unpaused and connected to a client site in both directions."""
-        ends = {End(self.client_sites[site]), End(self.sites[replica], self.machines[replica])}
-        cut = any(
-            faulty_link.impairments.is_cut()
-            for faulty_link in self.faulty_links
-            if {faulty_link.origin, faulty_link.target} == ends
-        )
+        if (site, replica) not in self._client_links:
+            ends = {End(self.client_sites[site]), End(self.sites[replica], self.machines[replica])}
+            self._client_links[site, replica] = [
+                link for link in self.faulty_links if {link.origin, link.target} == ends
+            ]
+        cut = any(link.impairments.is_cut() for link in self._client_links[site, replica])
         return not cut and not self.machines[replica].paused
 
     def start(self) -> None:
