@@ -13,13 +13,15 @@ can become leader during a lease, so the holder can serve reads from its state m
   candidate to which it has granted a lease since the restart, because a forgotten lease may belong to another leader
   with a higher ballot.
 - A new leader serves no read until it has executed all slots recovered in phase 1.
+- A lease that is shorter than the round trip to its grantors has expired when it is granted. The waiting reads then go
+  through the log, which needs no lease. The grants cannot vouch for them: they may be older than the reads.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, ClassVar, Final
 
-from consensus_bench.contract import Ballot, Command, Context, Message, State, ns
+from consensus_bench.contract import Ballot, Command, Context, Message, State
 from consensus_bench.protocols.common.forwarded_reads import ForwardedReads
 from consensus_bench.protocols.common.leadership import NEVER, NO_LEASE
 from consensus_bench.protocols.common.slots import FIRST_SLOT
@@ -70,7 +72,7 @@ class Leases(State):
     constants: ClassVar[tuple[str, ...]] = ("lease_ns", "promise_ns", "quorum")
 
     def __init__(self, size: int, phase1_quorum: int, options: MultiPaxosOptions) -> None:
-        self.promise_ns = ns(options.lease_ms) if options.reads == "lease" else 0
+        self.promise_ns = options.lease_duration_ns() if options.reads == "lease" else 0
         """Lease duration for the grantor, or 0 if leases are disabled."""
         self.lease_ns = int(self.promise_ns / (1 + options.clock_drift_bound))
         """Lease duration for the leader, shortened to allow for clock drift."""
@@ -191,7 +193,17 @@ class Leases(State):
             return  # no new round has a quorum
         self.round_sent_ns = {number: at for number, at in self.round_sent_ns.items() if number > granted_round}
         self.lease_end_ns = max(self.lease_end_ns, self.end_of_lease(ctx, sent_ns))
-        self.serve_waiting(paxos, ctx)
+        if ctx.clock_ns < self.lease_end_ns:
+            self.serve_waiting(paxos, ctx)
+        else:
+            self._submit_waiting(paxos, ctx)
+
+    def _submit_waiting(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
+        """Send the reads that wait for a lease through the log."""
+        reads = self.awaiting_lease
+        self.awaiting_lease = []
+        for command in reads:
+            paxos._submit(ctx, command)
 
     def end_of_lease(self, ctx: Context, sent_ns: int) -> int:
         """Return the expiry time of a lease requested at ``sent_ns``."""

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Literal
 
-from consensus_bench.contract import ConfigError
+from consensus_bench.contract import ConfigError, ns
 from consensus_bench.protocols.common.quorums import majority, require_intersection
 from consensus_bench.protocols.common.roles import validate_roles
-from consensus_bench.protocols.common.ticks import validate_ticks
+from consensus_bench.protocols.common.ticks import ticked_range, validate_ticks
 from consensus_bench.protocols.multi_paxos.core import CoreOptions
 
 
@@ -37,9 +37,9 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
     follower_reads: bool = False
     """With ``reads`` set to "index" or "lease", the contacted replica serves a read itself, once it has executed the
     log up to an index that it gets from the leader. Otherwise it forwards the read."""
-    lease_ms: float = 1000.0
-    """Lease duration on the grantor's clock. A replica makes no promise to another candidate for this long after
-    granting a lease or restarting."""
+    lease_ms: float = 0.0
+    """Lease duration on the grantor's clock; 0 means the minimum election timeout, as in Raft. A replica makes no
+    promise to another candidate for this long after granting a lease or restarting."""
     clock_drift_bound: float = 0.01
     """Maximum relative difference between clock rates that leases tolerate (0.01 is 1 %). Reads can be stale if it is
     exceeded, or if a clock steps forward or back."""
@@ -83,6 +83,15 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
     """With ``tick_timeouts``, first round the minimum election timeout down to whole heartbeat intervals, as etcd does.
     The maximum shrinks in proportion."""
 
+    def lease_duration_ns(self) -> int:
+        """Return ``lease_ms`` if it is set, and otherwise the shortest effective election timeout."""
+        if self.lease_ms:
+            return ns(self.lease_ms)
+        low_ms, high_ms = self.election_timeout_ms
+        if self.tick_timeouts:
+            return ticked_range((ns(low_ms), ns(high_ms)), ns(self.heartbeat_ms), self.whole_ticks)[0]
+        return ns(low_ms)
+
     def validate(self, size: int) -> None:
         """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""
         super().validate(size)
@@ -103,7 +112,7 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
         if self.window < self.batch_size:
             raise ConfigError(f"window = {self.window}: must hold at least one batch (batch_size = {self.batch_size})")
 
-        if self.reads == "lease" and self.lease_ms <= self.heartbeat_ms:
+        if self.reads == "lease" and self.lease_ms and self.lease_ms <= self.heartbeat_ms:
             raise ConfigError(f"lease_ms = {self.lease_ms}: must exceed heartbeat_ms = {self.heartbeat_ms}")
         if not 0 <= self.clock_drift_bound < 1:
             raise ConfigError(f"clock_drift_bound = {self.clock_drift_bound}: must be at least 0 and below 1")

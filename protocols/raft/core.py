@@ -511,7 +511,7 @@ class RaftCore(Replica):
         self.match_index[source] = index
         if index > self.commit_index:
             self._advance_commit_index(ctx)
-        if source not in self.replicating and source != self.me:
+        if source not in self.replicating and source != self.me and self.role == LEADER:  # a commit can remove it
             progress = self.progress[source]
             if progress.state == PROBE:
                 progress.next_index = index + 1  # the logs match up to this index

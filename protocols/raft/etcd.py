@@ -18,6 +18,8 @@ class EtcdOptions(RaftOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     sync_blocks_follower: bool = True
     periodic_quorum_check: bool = True
     transfer_on_step_down: bool = False
+    election_on_removal: bool = True
+    transfer_drops_writes: bool = True
     resubmit_requests: bool = False
     max_inflight: int = 512
     reads: Literal["log", "index", "lease", "local"] = "index"

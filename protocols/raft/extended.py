@@ -440,6 +440,10 @@ class ExtendedRaft(RaftCore):
             self._append(ctx, entries)
             start = end
 
+    def _leave(self, ctx: Context) -> None:
+        """Give up the leadership, now that this server's removal is committed."""
+        self.membership.leave(self, ctx)
+
     def _resume(self, ctx: Context) -> None:
         """Resume deferred work after a failed leadership transfer, or step down if this server has been removed."""
         if not self._may_campaign():

@@ -17,6 +17,7 @@ class _HashicorpOptions(RaftOptions, frozen=True, kw_only=True, forbid_unknown_f
     quorum_timeout_share: float = 0.5
     heartbeats_skip_disk: bool = True
     transfer_on_step_down: bool = False
+    election_on_removal: bool = True
     resubmit_requests: bool = False
     noop_first: bool = True
     max_inflight: int = 2

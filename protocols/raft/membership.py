@@ -8,8 +8,9 @@ previous one if that entry is truncated. The leader handles ``ChangeMembers`` in
 2. The leader appends the joint configuration C_old,new. Elections, commits and read confirmations then need majorities
    of both configurations, so neither can decide alone. A member of either can be leader.
 3. Once C_old,new is committed, the current leader appends C_new.
-4. Once C_new is committed, a leader that is not in it transfers leadership to a member. It has not counted itself
-   toward quorums since it appended C_new.
+4. Once C_new is committed, a leader that is not in it transfers leadership to a member, or with
+   ``election_on_removal`` just steps down, as in the paper. It has not counted itself toward quorums since it
+   appended C_new.
 
 Non-members are *learners*. They receive the log, so that a spare server can be added and a removed server learns of its
 removal, but they do not count toward quorums. A server can campaign if it belongs to the last configuration known to be
@@ -237,7 +238,7 @@ class Membership(State):
         if len(self.members) == 2:
             self.append(raft, ctx, self.members[1:])
         elif not self.includes(raft.me):
-            self.leave(raft, ctx)
+            raft._leave(ctx)
 
     def leave(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Transfer leadership from a removed leader to a member, preferring active, then up-to-date ones."""

@@ -73,6 +73,12 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     """A leader that fails the quorum check asks a follower to campaign at once, and so does one that is clearly slower
     than a follower would be. Otherwise the followers wait for their election timeouts and a slow leader stays, as in
     etcd."""
+    election_on_removal: bool = False
+    """A leader that a membership change removes steps down without a transfer, as in etcd and hashicorp/raft. The
+    members then wait for their election timeouts."""
+    transfer_drops_writes: bool = False
+    """During a leadership transfer, the leader drops the requests that need a log entry, as etcd does. Otherwise it
+    queues them for the next leader."""
     tick_timeouts: bool = False
     """Count election timeouts in heartbeat intervals, as etcd does. This shifts the range of timeouts down by up to one
     interval."""

@@ -157,6 +157,20 @@ class Raft(ExtendedRaft):
         if self.options.periodic_quorum_check:
             ctx.cancel_timer("quorum")
 
+    # --- planned leader changes: election_on_removal, transfer_drops_writes -------------------------------------------
+
+    def _leave(self, ctx: Context) -> None:
+        if self.options.election_on_removal:
+            self.become_follower(ctx)
+        else:
+            super()._leave(ctx)
+
+    def _enqueue(self, ctx: Context, command: Command) -> None:
+        if self.transfer.transferee is not None and self.options.transfer_drops_writes:
+            del self.pending[command.client, command.sequence]  # or a retry would count as a duplicate
+        else:
+            ExtendedRaft._enqueue(self, ctx, command)
+
     # --- requests: noop_first, resubmit_requests, one_read_batch ------------------------------------------------------
 
     def become_leader(self, ctx: Context) -> None:

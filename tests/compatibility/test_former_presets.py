@@ -196,3 +196,24 @@ def test_a_rerun_has_the_former_results_under_a_stalled_disk(tmp_path):
     assert runs["old"].summary.equals(runs["stated"].summary)
     assert not runs["old"].summary.equals(runs["new"].summary)
     assert set(differences(tmp_path / "old", tmp_path / "new")) == {f"options.ours+groups.{name}" for name in SINCE_6}
+
+
+@pytest.mark.parametrize("version", [3, 5, 7, 8])
+@pytest.mark.parametrize("entry", ["raft-etcd", "raft-hashicorp", "h=raft-hashicorp+groups"])
+def test_planned_leader_changes_are_lossless_before_version_8(tmp_path, entry, version):
+    options = options_in(written(tmp_path, entry, version))
+    assert options.election_on_removal == (version == 8)
+    assert options.transfer_drops_writes == (version == 8 and entry == "raft-etcd")
+
+
+@pytest.mark.parametrize("kind", ["compare", "failover", "study"])
+@pytest.mark.parametrize("reads", ["lease", "best", "log"])
+@pytest.mark.parametrize(("version", "lease_ms"), [(7, 1000), (8, 600)])
+def test_the_lease_follows_the_election_timeout_from_version_8(tmp_path, kind, reads, version, lease_ms):
+    given = {"*": {"reads": reads, "election_timeout_ms": [600, 900]}}
+    path = written(tmp_path, "multi-paxos", version, options=given, **KINDS[kind])
+    assert options_in(path).lease_duration_ns() == lease_ms * 1_000_000
+
+
+def test_a_study_of_read_modes_keeps_the_former_lease(tmp_path):
+    assert options_in(written(tmp_path, "multi-paxos", 7, vary={"multi-paxos.reads": ["lease"]})).lease_ms == 1000

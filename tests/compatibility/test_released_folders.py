@@ -10,6 +10,7 @@ import pytest
 from blank_figures import skip_rendering, skip_reports
 from checking_helpers import slow_except
 from interface import columns
+from msgspec.structs import replace
 from released import OLDEST_IS_FAST, RELEASES, SNAPSHOTS, files, invoke, unpack
 
 import consensus_bench
@@ -94,6 +95,8 @@ def test_saved_scenario_resolves_to_the_options_that_it_ran_with(release, kind, 
     setup = prepare(load_scenario(path)) if kind == "compare" else prepare_failover(read_toml(path))
     recorded = json.loads(files(release)[f"{kind}/manifest.json"])["options"]
     options = {entry.label: entry.all_options(3) for entry in setup.entries}
+    paxos = options["multi-paxos"]
+    options["multi-paxos"] = replace(paxos, lease_ms=paxos.lease_duration_ns() / 1e6)
     for label, former in recorded.items():
         assert json.loads(json.dumps({name: getattr(options[label], name) for name in former})) == former
         known = {*SNAPSHOTS[RELEASES[-1]]["options"][label], *former, *NEUTRAL_OPTIONS}

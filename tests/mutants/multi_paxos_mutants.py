@@ -642,6 +642,23 @@ class GrantsLeaseToDeposedLeader(Leases):
         ctx.send_unsynced(source, Extended(message.ballot, message.round))
 
 
+@with_part(
+    Mutant,
+    killed_by="tests/protocols/multi_paxos/test_multi_paxos_reads.py::test_an_expired_grant_vouches_for_no_read",
+    settings={"reads": "lease"},
+)
+class ReadsUnderExpiredGrant(Leases):
+    """Serves the waiting reads when a lease is granted, although it has already expired."""
+
+    __slots__ = ()
+
+    def _submit_waiting(self, paxos: MultiPaxos, ctx: Context) -> None:
+        for command in self.awaiting_lease:
+            ctx.read(command)
+            ctx.answer(command)
+        self.awaiting_lease = []
+
+
 class IgnoresClockDrift(Mutant):
     """Does not shorten its lease by the clock drift bound."""
 
@@ -1108,6 +1125,8 @@ MUTANTS = (
     CountsAbstentions, AddsVotesOfDifferentBallots, AdoptsValuesBelowTheLeader, RepairsFromDeposedLeader,
     ReadReplyOmitsUnreadableSlots,
 )  # fmt: skip
+
+UNSCORED = (ReadsUnderExpiredGrant,)
 
 # Traces and results of earlier releases refer to some mutants by a former name.
 FORMER_NAMES = json.loads(Path(__file__).with_name("former_names.json").read_bytes())["multi-paxos"]

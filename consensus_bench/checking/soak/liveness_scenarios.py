@@ -180,7 +180,7 @@ class _ScenarioBuilder:
         """Build a scenario for healthy_sites.py. Its load continues for ``periods`` minimum election timeouts."""
         low = float(round(self.period * self.rtt_ms))
         timing = {"election_timeout_ms": (low, 2 * low), "heartbeat_ms": low / 5, "retry_ms": 0.8 * low}
-        required = GUARDS | timing | {"resubmit_requests": True} | required
+        required = GUARDS | timing | {"resubmit_requests": True, "transfer_drops_writes": False} | required
         client_timeout_ms = max(12, 2 * periods) * low  # a retry must not help an operation to meet its limit
         return self.scenario([fault], workload, clients, periods * self.period, client_timeout_ms, **required)
 
@@ -315,7 +315,7 @@ def _bad_replica(builder: _ScenarioBuilder, draw_faults: _DrawFaults) -> Scenari
         faults = [Partition(target=f"replicas>{bad}", at=when["at"], duration=when["duration"])]
     clients = healthy + [bad] * random.choice((0, 1, 1))
     workload = Workload(rate=8.0 * len(clients), reads=random.choice((0.0, 0.5)), conflict=random.choice((0.0, 25.0)))
-    required = GUARDS | timers | {"resubmit_requests": True}
+    required = GUARDS | timers | {"resubmit_requests": True, "transfer_drops_writes": False}
     scenario = builder.scenario(faults, workload, clients, lasting, 2.5 * timeout_ms, **required)
     if scenario is None:
         return None

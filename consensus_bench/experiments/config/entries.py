@@ -33,7 +33,7 @@ from consensus_bench.experiments.config.roles import (
 )
 from consensus_bench.experiments.config.scenario import Scenario, type_hints
 from consensus_bench.experiments.config.shared_settings import DEFAULT_PROTOCOLS
-from consensus_bench.experiments.upgrades.releases import default_values, ignored_shared_values
+from consensus_bench.experiments.upgrades.releases import default_values, ignored_shared_values, is_needless_lease
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
 from consensus_bench.simulation.faults.nemesis import Nemesis
 from consensus_bench.simulation.groups.layout import GROUP_OPTIONS
@@ -275,7 +275,7 @@ def idle_options(scenario: Scenario, entries: Sequence[ProtocolEntry]) -> Iterat
         defaults = default_values(entry.protocol)
         values = defaults | entry.options
         for name, (other, required) in PREREQUISITES.items():
-            is_changed = values.get(name) != defaults.get(name)
+            is_changed = values.get(name) != defaults.get(name) and not is_needless_lease(name, values)
             if is_changed and values.get(other, required) != required:
                 sentence = f"{name} has no effect on {entry.label} unless {other}={as_text(required)}"
                 yield f"{entry.label}.{name}", sentence

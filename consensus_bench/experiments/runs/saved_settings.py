@@ -13,7 +13,13 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.toml import load_toml
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.upgrades.manifests import upgrade_manifest
-from consensus_bench.experiments.upgrades.releases import FIRST, FORMER_DEFAULTS, default_values, unrecorded_options
+from consensus_bench.experiments.upgrades.releases import (
+    FIRST,
+    FORMER_DEFAULTS,
+    FORMER_LEASE,
+    default_values,
+    unrecorded_options,
+)
 from consensus_bench.experiments.upgrades.scenarios import with_former_duration, with_former_trials
 from consensus_bench.inputs.workloads.sources import YCSB_VERSION_KEY
 from consensus_bench.inputs.workloads.trace_version_1 import FORMER_COLUMN_KEYS
@@ -83,7 +89,18 @@ def _options(folder: Path, manifest: Mapping[str, Any], release: str) -> dict[st
         defaults = implied.get(label, {})
         stated = recorded.get(label, {}) | common | given.get(label, {})
         found[label] = {**defaults, **unrecorded_options(defaults | stated), **stated}
+        _resolve_lease(found[label])
     return found
+
+
+def _resolve_lease(options: dict[str, Any]) -> None:
+    """Replace an unset ``lease_ms``, so that it equals a former default that gave the same lease or had no effect."""
+    if options.get("lease_ms") != 0:
+        return
+    if options.get("reads") not in ("lease", "best"):
+        options.update(FORMER_LEASE)
+    elif isinstance(options.get("election_timeout_ms"), list) and not options.get("tick_timeouts"):
+        options["lease_ms"] = options["election_timeout_ms"][0]
 
 
 def _flat(table: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:

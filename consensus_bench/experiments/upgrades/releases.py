@@ -22,25 +22,35 @@ OptionTables: TypeAlias = Mapping[str, Mapping[str, Any]]
 FIRST: Final = "e1476ae"
 SECOND: Final = "7157d31"
 
+FORMER_LEASE: Final = {"lease_ms": 1000.0}
+"""Up to scenario version 7, the lease of Multi-Paxos did not follow the election timeout."""
+_EARLY_PAXOS: Final = {"fast_retransmit": False, "window": 10_000, **FORMER_LEASE}
+
 FORMER_DEFAULTS: Final[dict[str, OptionTables]] = {
     FIRST: {
-        "multi-paxos": {"pre_vote": False, "check_quorum": False, "fast_retransmit": False, "window": 10_000},
+        "multi-paxos": {"pre_vote": False, "check_quorum": False, **_EARLY_PAXOS},
         "raft": {"window": 10_000},
         "epaxos": {"execution_order": "published", "last_votes": False},
     },
-    SECOND: {"multi-paxos": {"fast_retransmit": False, "window": 10_000}, "raft": {"window": 10_000}},
+    SECOND: {"multi-paxos": _EARLY_PAXOS, "raft": {"window": 10_000}},
 }
 """For each release, the option values that restore its behaviour."""
 
 _ETCD_SINCE_4: Final = ("follower_reads", "one_read_batch", "broadcast_commit", "whole_ticks")
 _ETCD_SINCE_6: Final = ("timeout_per_term", "sync_blocks_leader", "sync_blocks_follower")
-BEFORE_ADDED_OPTIONS: Final[OptionTables] = {"raft-etcd": dict.fromkeys((*_ETCD_SINCE_4, *_ETCD_SINCE_6), False)}
+_ETCD_SINCE_8: Final = ("election_on_removal", "transfer_drops_writes")
+BEFORE_ADDED_OPTIONS: Final[OptionTables] = {
+    "raft-etcd": dict.fromkeys((*_ETCD_SINCE_4, *_ETCD_SINCE_6, *_ETCD_SINCE_8), False),
+    "raft-hashicorp": {"election_on_removal": False},
+}
 """Options that were added, and enabled by default, after files began to record all options. A record that lacks one of
 them is older than the option, and implies the value given here."""
 IN_VERSIONS_4_AND_5: Final[OptionTables] = {
-    "raft-etcd": dict.fromkeys(_ETCD_SINCE_4, True) | dict.fromkeys(_ETCD_SINCE_6, False)
+    **BEFORE_ADDED_OPTIONS,
+    "raft-etcd": {**BEFORE_ADDED_OPTIONS["raft-etcd"], **dict.fromkeys(_ETCD_SINCE_4, True)},
 }
 """The values of those options in a scenario of version 4 or 5 that records no defaults."""
+_IN_VERSIONS_6_AND_7: Final[OptionTables] = {**BEFORE_ADDED_OPTIONS, "raft-etcd": dict.fromkeys(_ETCD_SINCE_8, False)}
 _OPTION_OF_RAFT: Final = "resubmit_requests"
 """Only Raft and the protocols derived from it have this option, in every release that has ``raft-etcd``."""
 
@@ -52,6 +62,22 @@ _FORMER_PROFILES: Final = {
     "m5-large": {"base": "t2-small", "backlog_ms": 0.0},
     "sosp13-large": {"base": "sosp13-large@1", "receive_us": 2.97, "send_us": 2.97, "execute_us": 7.1, **_ADDED_COSTS},
 }
+
+
+def implied_defaults(version: int) -> OptionTables:
+    """Return the former defaults that a scenario of ``version``, 7 at most, has unless it records its own."""
+    if version <= 3:
+        presets = BEFORE_ADDED_OPTIONS
+    elif version <= 5:
+        presets = IN_VERSIONS_4_AND_5
+    else:
+        presets = _IN_VERSIONS_6_AND_7
+    return {**presets, "multi-paxos": FORMER_LEASE}
+
+
+def is_needless_lease(name: str, values: Mapping[str, Any]) -> bool:
+    """Return whether option ``name`` is the former lease, and no read among the option ``values`` depends on it."""
+    return (name, values[name]) in FORMER_LEASE.items() and values.get("reads") not in ("lease", "best")
 
 
 def former_profile(name: Any) -> Any:

@@ -23,12 +23,13 @@ from consensus_bench.experiments.upgrades.releases import (
     BEFORE_ADDED_OPTIONS,
     FIRST,
     FORMER_DEFAULTS,
-    IN_VERSIONS_4_AND_5,
     SECOND,
     OptionTables,
     default_values,
     former_profile,
+    implied_defaults,
     inherited,
+    is_needless_lease,
 )
 from consensus_bench.inputs.workloads.trace_version_1 import FORMER_TIMELINE, VERSION_KEY
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
@@ -83,8 +84,7 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
         found = with_former_duration(found)
     if version <= 7:
         found = with_former_trials(found)
-    if version <= 5:
-        found = _with_former_presets(found, BEFORE_ADDED_OPTIONS if version <= 3 else IN_VERSIONS_4_AND_5)
+        found = _with_former_presets(found, implied_defaults(version))
     if version <= 2:
         found = _from_version_2(found)
     if version <= 3:
@@ -173,6 +173,9 @@ def recorded_options(protocols: Iterable[str], options: OptionTables, defaults: 
     for label, protocol in _labelled(protocols):
         current = _fixed_defaults(protocol)
         recorded = _unset(_recorded(label, protocol, defaults), label, options)
+        values = {**current, **recorded, **options.get("*", {}), **options.get(label, {})}
+        if values.get("election_timeout_ms") == current.get("election_timeout_ms"):  # else a comparison's reads differ
+            recorded = {name: value for name, value in recorded.items() if not is_needless_lease(name, values)}
         if changed := {name: value for name, value in recorded.items() if value != current.get(name)}:
             found[label] = {**changed, **options.get(label, {})}
     return found
@@ -334,5 +337,8 @@ def _differences(data: Mapping[str, Any], release: str, default_protocols: Itera
     for label, spec in map(split_entry, map(str, protocols) if isinstance(protocols, list) else default_protocols):
         for family, table in FORMER_DEFAULTS[release].items():
             if spec == family:
-                for name, value in _unset(table, label or spec, data.get("options", {})).items():
-                    yield f"{label or spec}.{name}={str(value).lower()}"
+                options = data.get("options", {})
+                values = {**table, **options.get("*", {}), **options.get(label or spec, {})}
+                for name, value in _unset(table, label or spec, options).items():
+                    if not is_needless_lease(name, values):
+                        yield f"{label or spec}.{name}={str(value).lower()}"

@@ -65,6 +65,30 @@ def test_a_lease_starts_at_its_request_and_is_shortened_by_the_drift_bound() -> 
     assert served(step(paxos, Request(GET), 900 * MS)) == [], "the lease ends at 100 + 1000 / 1.25 = 900 ms"
 
 
+@pytest.mark.parametrize(("given", "lease_ms"), [({}, 600), ({"tick_timeouts": True}, 500), ({"lease_ms": 700.0}, 700)])
+def test_the_lease_is_the_minimum_election_timeout_unless_set(given: dict[str, Any], lease_ms: int) -> None:
+    assert leader(election_timeout_ms=(600.0, 900.0), **given).leases.promise_ns == lease_ms * MS
+
+
+def test_reads_go_through_the_log_if_the_lease_expires_on_its_way() -> None:
+    paxos = leader()
+    step(paxos, Request(GET), 700 * MS)
+    effects = step(paxos, Deliver(1, Extended((1, 0), 1)), 800 * MS)
+    assert served(effects) == []
+    assert [accept.commands for _, accept in sent(effects, Accept)] == [(GET,)]
+
+
+@pytest.mark.slow
+def test_an_expired_grant_vouches_for_no_read() -> None:
+    """The grants reach p0 only after its successor has served writes."""
+    faults = ["slow-link:replicas>p0@2+7,delay=4s", "partition:p0>replicas@3+6"]
+    settings = {"options": {"reads": "lease", "check_quorum": False}, "duration_s": 9.0, "client_timeout_ms": 9000.0}
+    workload = Workload(rate=30.0, conflict=100.0, reads=0.7)
+    mutant = "multi_paxos_mutants:ReadsUnderExpiredGrant"
+    assert violations(loaded(mutant, faults, workload=workload, **settings)) == {"linearizability"}
+    assert violations(loaded("multi-paxos", faults, workload=workload, **settings)) == set()
+
+
 def test_heartbeats_renew_the_lease() -> None:
     paxos = leader()
     assert sent(step(paxos, Timer("heartbeat"), 500 * MS), Extend) == [((1, 2), Extend((1, 0), 2))]

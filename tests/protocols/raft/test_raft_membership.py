@@ -23,6 +23,7 @@ from consensus_bench.protocols.raft import Raft
 from consensus_bench.protocols.raft.core import Appended, AppendEntries
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot
 from consensus_bench.protocols.raft.transfer import TimeoutNow
+from consensus_bench.simulation.workload import Workload
 
 MS = 1_000_000
 
@@ -687,3 +688,47 @@ def test_random_schedules_with_membership_changes() -> None:
             faults = Faults(order=0.03, timer=0.04, crash=0.0, sync=0.2, partition=0.0, drop=0.0)
         total.add(Scheduler(protocol, make_options(protocol, settings, size), size, seed, faults=faults).run())
     assert total.notes["members_changed"] > 40
+
+
+# --- planned leader changes in the presets ----------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(("protocol", "waits"), [("raft", False), ("raft-etcd", True), ("raft-hashicorp", True)])
+def test_removing_the_leader_of_a_preset_needs_an_election(protocol: str, waits: bool) -> None:
+    removal = "change-members:leader@0.5,members=p1+p2+p3"
+    world = loaded(protocol, [removal], duration_s=1.5, workload=Workload(rate=20.0))
+    world.run()
+    elected_ns, successor = world.elections[1]
+    assert successor in (1, 2, 3)
+    assert (elected_ns > 1400 * MS) == waits
+
+
+def test_a_removed_leader_sends_no_entries_after_stepping_down() -> None:
+    cluster = Cluster(size=3, election_on_removal=True)
+    cluster.change_members(0, 1, 2)
+    while cluster.leaders():
+        if cluster.members(0) == ["12"]:
+            cluster.submit(0, A)  # an entry that follows the removal
+        before = cluster.world.in_flight[1:]
+        cluster._deliver_at(0)
+    assert cluster.world.in_flight == before
+
+    cluster.exchange()
+    cluster.elect(1)
+    assert (1, A) in cluster.responses
+
+
+@pytest.mark.parametrize("drops", [False, True])
+def test_a_write_that_a_transfer_dropped_can_be_retried(drops: bool) -> None:
+    cluster = Cluster(size=3, transfer_drops_writes=drops)
+    cluster.world.in_flight.append((OPERATOR, 0, HandOver(1)))
+    cluster._deliver_at(len(cluster.world.in_flight) - 1)
+    cluster.submit(0, A)
+    cluster.exchange(among=(0, 2))
+    cluster.fire(0, "transfer")
+    cluster.exchange()
+    assert ((0, A) not in cluster.responses) == drops
+
+    cluster.submit(0, A)
+    cluster.exchange()
+    assert (0, A) in cluster.responses
