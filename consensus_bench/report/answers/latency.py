@@ -18,7 +18,7 @@ def latency_verdict(decision: Decision, where: str = "") -> str:
     winners = decision.winners
     if "availability" in decision.leaders:
         if not winners:
-            return "No protocol leads in availability."
+            return "No clear winner: the most available protocol does not keep up."
         return f"{with_verb(winners, 'has', 'have')} the highest availability (responses within 1 s)."
     if decision.kind == "not ranked":
         return without_ranking(decision, f"mean latency{suffix}", decision.values["mean"], latency_cell)

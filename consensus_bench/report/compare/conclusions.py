@@ -91,7 +91,8 @@ def _latency(run: ComparisonFolder) -> list[_Conclusion]:
         for other, decision in differing[:_MOST_EXCEPTIONS]
     ]
 
-    may_depend_on_workload = differing or (own.tiers and run.recorded.leaderless)
+    has_reversal = any(other.key in ("hot_key", *OPERATION_KINDS) for other, _ in differing)
+    may_depend_on_workload = has_reversal or (own.tiers and run.recorded.leaderless)
     verdict = latency_verdict(own, row.phrase if may_depend_on_workload else "")
     causes = _latency_causes(run, row, own) or tuple(main_parts(run, row))
     return [_Conclusion("latency", verdict, own.winners, causes), *exceptions]
