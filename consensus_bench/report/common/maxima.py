@@ -50,7 +50,7 @@ def explained_maxima(searches: Frame, protocols: Sequence[str]) -> dict[str, Exp
     """Return the maximum of each protocol's highest variant in ``searches``, which has a row per seed."""
     columns = ["protocol", "max_throughput_ops", "low_ops", "high_ops", "all_up_to_date", "batch_size", *CAUSE]
     rows = searches.reindex(columns=[*columns, "keep_up_ops", "bottleneck", "bottleneck_resource", "bottleneck_site"])
-    rows = rows.assign(variant=searches.get("variant", "")).dropna(subset=["max_throughput_ops", "bottleneck_resource"])
+    rows = rows.assign(variant=searches.get("variant", "")).dropna(subset=["max_throughput_ops", "bottleneck"])
 
     found = {}
     for name in protocols:
@@ -68,7 +68,7 @@ def _over_seeds(name: str, seeds: Frame) -> ExplainedMaximum:
     unserved = [site for sites in _texts(seeds, "unserved_sites") for site in sites.split(SITE_SEPARATOR)]
     return ExplainedMaximum(
         capacity=capacities(seeds, [name], [name] if is_rough else [])[name],
-        resource=usual["bottleneck_resource"].iloc[0],
+        resource=next(iter(_texts(usual, "bottleneck_resource")), usual["bottleneck"].iloc[0]),
         site=next(iter(_texts(usual, "bottleneck_site")), None),
         cost=Cost(**{str(column): value for column, value in costs.items()}),
         batch_size=max(map(int, seeds["batch_size"].dropna()), default=None),

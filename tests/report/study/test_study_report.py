@@ -53,8 +53,8 @@ def test_throughput_by_two_keys(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     figure, caption = next(found.charts())
     assert figure.axes[0].lines[0].get_xydata().tolist() == [[3, 2985], [9, 985]]
     assert "size = 16" in caption
-    assert CliRunner().invoke(command, [str(tmp_path), "--details"]).output.count("CPU at <a>") == 3
-    assert (tmp_path / "report.html").read_text("utf-8").count("CPU at &lt;a&gt;") == 3
+    assert CliRunner().invoke(command, [str(tmp_path), "--details"]).output.count("CPU at <a>") == 3 + 1  # the cause
+    assert (tmp_path / "report.html").read_text("utf-8").count("CPU at &lt;a&gt;") == 3 + 1
 
 
 def test_latency_is_weighted_by_the_sites_shares(tmp_path: Path) -> None:
@@ -233,7 +233,7 @@ def test_the_report_of_a_throughput_search(tmp_path: Path) -> None:
         ["10,000/s", "20,000/s"], ["100 µs", "25 µs"], ["200 µs", "120 µs"],
     ]  # fmt: skip
     assert numbers(section.text[0]) == [2.0]
-    assert "CPU at a under Raft; network at b under EPaxos" in section.text[1]
+    assert "Raft: the CPU at a" in section.text[1] and "EPaxos: the network at b" in section.text[2]
     assert CliRunner().invoke(command, [str(tmp_path)], catch_exceptions=False).exit_code == 0
     assert (tmp_path / "report.html").read_text("utf-8").count("<svg") == 3
 
