@@ -39,12 +39,14 @@ COMPARE_FILES: Final = (
     *images("figures/latency_by_load", "figures/searches", "figures/cpu", "figures/keys", "figures/conflict_p99"),
     *images("figures/downtime", "figures/downtime_contended", "figures/longest_wait", "figures/latency_timeline"),
     *images("figures/messages", "figures/utilization", "figures/causes", "figures/causes_tail"),
+    *images("figures/latency", "figures/throughput", "figures/failover", "figures/downtime_by_phase"),
     "scenes.json",
 )  # fmt: skip
 PROCESS_FILES: Final = ("metrics.csv", *images("figures/metric-[0-9]", "figures/metric-[0-9][0-9]"))
 FAILOVER_FILES: Final = (
     *_SIMULATED, "failover.csv", "outages.csv", "timeline.csv", "scenes.json",
     *images("figures/outage-[0-9]", "figures/timeline-[0-9]", "figures/phases-[0-9]"),
+    *images("figures/failover-[0-9]", "figures/downtime_by_phase-[0-9]"),
 )  # fmt: skip
 STUDY_FILES: Final = (
     *REPORT, "combinations.csv", *images("figures/study-[0-9]", "figures/study-1[0-9]", "figures/winner-[12]"),

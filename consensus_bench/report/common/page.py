@@ -6,6 +6,7 @@ import math
 import re
 import textwrap
 from collections.abc import Iterable
+from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
@@ -26,6 +27,7 @@ WIDTH: Final = 100
 MISSING: Final = "n/a"
 _FLAG: Final = re.compile(r"(?<![\w-])--[a-z][a-z-]{0,30}")
 """A command-line flag, which a browser would otherwise wrap after any of its hyphens."""
+_BEFORE_UNIT: Final = re.compile(r"(?<=\d) (?=%|[mµ]?s\b)")
 
 
 class Table(msgspec.Struct, frozen=True):
@@ -241,6 +243,7 @@ def load_template(name: str) -> Template:
         loader=PackageLoader("consensus_bench.report"), autoescape=True, trim_blocks=True, lstrip_blocks=True
     )
     environment.filters["whole_flags"] = whole_flags
+    environment.filters["whole_units"] = partial(_BEFORE_UNIT.sub, "\N{NO-BREAK SPACE}")
     environment.globals["origin_style"] = Markup(ORIGIN_STYLE)
     return environment.get_template(name)
 

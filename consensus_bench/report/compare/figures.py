@@ -167,6 +167,9 @@ def _figure(name: str, run: ComparisonFolder, alone: bool = False) -> Figure:
         if part.operation_kind:
             axes.set_title(_title(part), loc="left", fontsize="medium", fontweight="bold")
     legend_above(figure)
+    if name in _ROWS and figure.legends:  # below, so that the rows line up with those of the next chart
+        figure.legends[0].set_loc("outside lower center")
+        figure.set_figheight(height + 0.25)
     return figure
 
 

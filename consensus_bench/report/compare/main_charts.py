@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Any, Final
 
-from consensus_bench.experiments.comparison.causes import Split
+from consensus_bench.experiments.comparison.causes import GIVEN, Split
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.experiments.metrics.latency import rounded
@@ -27,6 +27,7 @@ from consensus_bench.report.compare.workloads import Latency, by_workload
 from consensus_bench.report.frames import indexed_rows
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
+from consensus_bench.report.winners.decision import TIE
 
 _NARROW_RANGE: Final = 0.02
 """A maximum whose range is below this share of it has no whisker."""
@@ -36,7 +37,7 @@ _OTHER_SITES, _CRASHED_SITE, _HOT_KEY = RECOVERIES
 _OUTAGES: Final = {
     _OTHER_SITES: "Surviving sites",
     _HOT_KEY: "Writes to the hot key",
-    _CRASHED_SITE: "Site of the crash",
+    _CRASHED_SITE: "Interrupted requests",
     WAITS[0]: "Slowest operation",
     WAITS[1]: "Writes to the hot key",
     "failover_ms": "All sites at once",
@@ -50,12 +51,16 @@ def _heading(label: str) -> str:
 
 
 def charted_workloads(run: ComparisonFolder) -> list[Latency]:
-    """Return the scenario's workload, and the other conflict rate or else its reads and its writes."""
+    """Return the scenario's workload, and the first other one that changes a mean, or else its reads and writes."""
     if not len(run.summary):
         return []
     own, *others = by_workload(run)
-    hot_key = [row for row in others if row.key == "hot_key"]
-    return [own, *(hot_key or [row for row in others if row.key in OPERATION_KINDS])]
+    kinds = [row for row in others if row.key in OPERATION_KINDS]
+    for row in others:
+        change = (row.mean.ms / own.mean.ms - 1).abs().max()
+        if row.key not in OPERATION_KINDS and change > TIE:
+            return [own, row]
+    return [own, *kinds]
 
 
 @remembered
@@ -86,7 +91,8 @@ def _latency_row(run: ComparisonFolder, workload: Latency, protocol: str, *, is_
 
 def _segments(run: ComparisonFolder, split: Split, colour: str) -> list[Segment]:
     """A read may need no quorum, and a remote client's path also leads to its nearest replica."""
-    is_quorum = not run.recorded.workload.reads and {*run.client_sites} <= {*run.recorded.sites}
+    has_only_writes = not run.recorded.workload.reads and split.workload in (GIVEN, "hot_key")
+    is_quorum = has_only_writes and {*run.client_sites} <= {*run.recorded.sites}
     minor_ms = split.other_ms if split.other_ms < _MINOR_WAITS * split.total_ms else 0
     parts = [
         Segment(split.distance_ms - split.detour_ms + minor_ms, colour, "quorum" if is_quorum else "network"),
@@ -99,7 +105,7 @@ def _segments(run: ComparisonFolder, split: Split, colour: str) -> list[Segment]
 
 def draw_latency(axes: Any, run: ComparisonFolder) -> None:
     """Draw ``latency_groups``."""
-    draw_rows(axes, latency_groups(run), "response time, ms")
+    draw_rows(axes, latency_groups(run), "mean response time, ms")
 
 
 @remembered
@@ -143,10 +149,11 @@ def range_caption(run: ComparisonFolder) -> str:
 
 @remembered
 def failover_groups(run: ComparisonFolder) -> list[RowGroup]:
-    """Return the trials behind the scorecard's first two downtimes as dots."""
+    """Return the trials behind the scorecard's first downtime, and the next that differs, as dots."""
     measured = [row for row in score_rows(run) if row.key in _OUTAGES and not all(map(math.isnan, row.values.values()))]
+    different = [row for row in measured if row.values != measured[0].values]
     groups = []
-    for row in measured[:2]:
+    for row in measured[:1] + different[:1]:
         trials = trial_times(run, row.key).reindex(columns=["protocol", "value"]).dropna()
         rows = []
         for name, median_ms in row.values.items():

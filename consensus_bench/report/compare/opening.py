@@ -20,7 +20,7 @@ from consensus_bench.report.compare.main_charts import charted_workloads, range_
 from consensus_bench.report.compare.noise import noisy_ranges
 from consensus_bench.report.compare.rows import ScoreRow, score_rows
 from consensus_bench.report.compare.rows import row_table as row_table
-from consensus_bench.report.compare.scorecard import setup_lines, warnings
+from consensus_bench.report.compare.scorecard import closing_line, setup_lines, warnings
 from consensus_bench.report.compare.workloads import choices_tables
 from consensus_bench.report.load import ComparisonFolder
 
@@ -44,7 +44,7 @@ def opening(run: ComparisonFolder) -> Section:
         section.setup.append(f"The model of {joined(_best_cases(run))} is a best case.")
     section.headline = [row_table(run.protocols, rows)] if rows else []
 
-    section.text = [*_model(run), *_terms(rows)]
+    section.text = [*_model(run), *_terms(rows), closing_line(run)]
     return section
 
 

@@ -63,7 +63,7 @@ def _title(run: ComparisonFolder) -> str:
     protocols = joined(map(display_name, run.protocols))
     if len(protocols) > _TITLE_CHARACTERS:
         protocols = plural(len(run.protocols), "consensus protocol")
-    title = f"{protocols} {'compared' if len(run.protocols) > 1 else 'benchmarked'}"
+    title = f"{protocols} compared" if len(run.protocols) > 1 else f"Benchmark of {protocols}"
     return title if run.name == Scenario().name else f"{title}: {run.name}"
 
 

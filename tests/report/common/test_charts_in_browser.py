@@ -34,7 +34,7 @@ def test_charts_show_values_and_toggle_series_and_names_stay_text(tmp_path):
     pages = [write_report(run_folder.write(tmp_path / "run")), page_with_markup(tmp_path)]
     shown = inspected(tmp_path, Path(__file__).with_name("use_charts.js"), pages)
     charts, [bar] = shown["report"]["charts"], shown["markup"]["charts"]
-    assert len(charts) >= 5 and charts[0]["switches"] == ["Raft", "EPaxos", "lower bound"]
+    assert len(charts) >= 5 and charts[1]["switches"] == ["Raft", "EPaxos", "lower bound"]
     assert (bar["switches"], bar["tips"][0].count(MARKUP), bar["tips"][0].split()[-1]) == ([MARKUP], 4, "42.5")
 
 

@@ -120,7 +120,7 @@ def test_latency_by_key_has_the_percentiles_with_enough_samples(tmp_path):
     card |= {f"{keys}_p{n}_ms": [n, 2 * n] for keys in ("private", "contended") for n in (50, 90, 99)}
     pd.DataFrame(card).to_csv(run_folder.write(tmp_path) / "scorecard.csv", index=False)
     rows = _keys(load(tmp_path)).tables[0].rows
-    assert [row[0] for row in rows] == ["Private keys, p50", "Private keys, p90", "Private keys, p99", "Hot key, p50"]
+    assert [row[0] for row in rows] == ["Other keys, p50", "Other keys, p90", "Other keys, p99", "Hot key, p50"]
     assert rows[-1][1:] == ["50 ms", "100 ms"]
 
 

@@ -57,7 +57,7 @@ def test_a_search_that_one_protocol_lacks_is_marked(run):
 def test_a_missing_maximum_is_marked_within_the_axes(run):
     run.throughput = pd.DataFrame({"protocol": ["raft"], "max_throughput_ops": [9000]})
     axes = drawn(charts.maximum, run)
-    assert (marks(axes), axes.get_ylim()) == ({"not measured": 1}, (1.5, -0.5))
+    assert (marks(axes), axes.get_ylim()) == ({"not measured": 2}, (2.6, -0.4))
 
 
 def test_a_site_without_operations_is_marked(run):

@@ -52,15 +52,7 @@ def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_section_order(written: Path) -> None:
     titles = re.findall("<h2>([^<]*)</h2>", (written / "report.html").read_text())
-    assert titles == [
-        "Step by step",
-        "Conflicts",
-        "Latency",
-        "Throughput",
-        "Resource use",
-        "Verification",
-        "Configuration",
-    ]
+    assert titles == ["Scorecard", "Step by step", "Latency", "Throughput", "Verification", "Configuration"]
 
 
 def test_the_report_matches_the_summary(written: Path) -> None:
@@ -135,7 +127,7 @@ def test_a_protocol_without_results_shows_na(tmp_path: Path) -> None:
     table = pd.read_csv(folder / "summary.csv", dtype={"seed": str})
     table[table["protocol"] != "raft"].to_csv(folder / "summary.csv", index=False)
     text = summary_text(folder)
-    assert [row[1] for row in scorecard(load(folder)).rows[:3:2]] == ["n/a", "n/a"]
+    assert [row[1] for row in scorecard(load(folder)).rows[1:3]] == ["n/a", "n/a"]
     assert "nan" not in text
 
 
@@ -276,7 +268,7 @@ def test_a_mean_over_sites_needs_every_site(tmp_path: Path, monkeypatch: pytest.
     assert pd.isna(overall(run).loc["raft", "sites_mean_ms"])
     assert overall(run).loc["epaxos", "sites_mean_ms"] > 0
     (table,) = opening(run).headline
-    [(number, (_, raft, epaxos))] = ((i, row) for i, row in enumerate(table.rows) if "writes" in row[0])
+    [(number, (_, raft, epaxos))] = ((i, row) for i, row in enumerate(table.rows) if "response time" in row[0])
     assert (raft, epaxos[-2:]) == ("n/a", "ms") and number not in {row for row, _, _ in table.best}
     assert "nan" not in write_report(folder).read_text(encoding="utf-8")
     out = StringIO()
@@ -328,7 +320,7 @@ def test_an_unsaturated_peak_is_a_lower_bound(tmp_path: Path) -> None:
     table.loc[~is_raft, "throughput_ops"] = table["offered_ops"]
     table.loc[is_raft, ["busiest_resource", "busiest_site"]] = "cpu", "us-east-1"
     table.to_csv(folder / "load.csv", index=False)
-    assert scorecard(load(folder)).rows[3][1:] == ["4k/s", "≥ 5k/s"]
+    assert scorecard(load(folder)).rows[4][1:] == ["4k/s", "≥ 5k/s"]
     busiest = {row[0]: row[-2:] for row in load_table(load(folder)).rows}
     assert busiest["raft"] == ["CPU at us-east-1", "100%"] and busiest["epaxos"][1] == "83%"
 

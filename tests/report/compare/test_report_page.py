@@ -31,12 +31,12 @@ def lines_of(run, name, number=0):
 
 
 @pytest.mark.slow
-def test_the_cards_have_the_rows_of_the_scorecard(tmp_path):
+def test_latency_takes_the_room_of_a_metric_that_was_not_measured(tmp_path):
     run = load(run_folder.write(tmp_path))
     cards = opening(run).cards
-    assert [(card.key, card.figure) for card in cards] == [("sites", "latency_by_site"), ("load", "latency_by_load")]
-    rows = [row for card in cards for row in card.table.rows]
-    assert rows == scorecard(run).rows[: len(rows)]
+    figures = {card.key: [name for name, _ in card.figures] for card in cards}
+    assert figures == {"sites": ["latency", "latency_by_site"], "load": ["throughput"]}
+    assert opening(run).headline[0].rows == scorecard(run).rows[:-1]
 
 
 @pytest.mark.slow
@@ -50,8 +50,9 @@ def test_a_card_of_many_protocols_has_a_row_for_each(tmp_path):
 @pytest.mark.slow
 def test_sections_hide_their_tables_and_do_not_repeat_the_scorecard(tmp_path):
     parts = sections(load(run_folder.write(tmp_path)))
-    assert [part.key for part in parts if not part.collapsed] == ["answer", "why", "conflict"]
-    assert not any(part.result and part.result in parts[0].result for part in parts[1:])
+    assert [part.key for part in parts if not part.collapsed] == ["answer", "why", "sites", "load"]
+    names = [name for part in parts for name in part.figure_names]
+    assert len(names) == len(set(names))
     assert all(table.collapsed and not table.footnote for part in parts for table in part.tables)
 
 
@@ -67,6 +68,15 @@ def test_distributions_weigh_sites_equally_and_separate_the_contended_key(tmp_pa
     assert lines_of(run, "keys", 0)["Raft"].tolist() == [[10, 0.5], [30, 1]]
     assert lines_of(run, "keys", 1)["Raft"].tolist() == [[80, 0.5], [100, 1]]
     assert contended_median_ms(run, "raft") == 80
+
+
+@pytest.mark.slow
+def test_a_long_table_is_left_to_its_data_file(tmp_path):
+    [latency] = (
+        part for part in sections(load(run_folder.write(tmp_path, protocols=(*"abcdef",)))) if part.key == "sites"
+    )
+    assert not any("site" in table.columns for table in latency.tables)
+    assert "summary.csv" in latency.notes[-1]
 
 
 def test_trials_that_never_recover_keep_the_downtime_curve_below_one(tmp_path):
@@ -117,7 +127,7 @@ def test_the_page_follows_a_membership_change(tmp_path):
     run = load(tmp_path)
     [members] = member_lines(run)
     assert members.endswith("Ohio, Northern Virginia and Montreal, then Frankfurt, Paris and London.")
-    assert members in " ".join(opening(run).text)
+    assert members in " ".join(opening(run).setup)
     assert (role_lines(run.recorded), lower_bounds(run), FIGURES["breakdown"][1](run)) == ([], {}, False)
     [faults] = (part for part in sections(run) if part.key == "faults")
     ms = {site: [float(cell.split()[0]) for cell in cells] for _, site, *cells in faults.tables[0].rows}
