@@ -8,14 +8,12 @@ is rerun, and only if all its code is part of this package: a folder may come fr
 from __future__ import annotations
 
 import json
-import re
 import shlex
 import shutil
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import chdir, contextmanager, suppress
 from functools import partial
-from importlib.metadata import entry_points
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
@@ -25,7 +23,7 @@ from consensus_bench.api.uncompiled import call_uncompiled
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import writing
 from consensus_bench.contract.phases import phase
-from consensus_bench.contract.registry import GROUP, GROUPED, split_entry
+from consensus_bench.experiments.config.foreign_code import foreign_code
 from consensus_bench.experiments.runs.checkpoints import MANIFEST, read_manifest
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.inputs.notices import warn_once
@@ -33,10 +31,6 @@ from consensus_bench.report.common.write import remove_report
 from consensus_bench.report.player.stored import DEFERRED_FILE, read_scenes, remove_scenes
 
 _KINDS_WITH_SCENES: Final = ("compare", "failover")
-_SHIPPED: Final = re.compile(
-    r"consensus_bench\.(protocols|examples|hosted\.libraries|checking\.attacks)(\.\w+)*(?<!\.py):\w+"
-)
-"""Matches the ``MODULE:NAME`` of this package's protocols and processes."""
 
 
 class _Inputs(NamedTuple):
@@ -121,20 +115,12 @@ def _require_shipped_code(folder: Path) -> None:
 
     recorded = _recorded(folder)
     kind = Failover if recorded.kind == "failover" else Scenario
-    settings = kind.stored(recorded.settings)  # a key has several spellings
-    registered = {point.name: point.value for point in entry_points(group=GROUP)}
-    protocols = [split_entry(entry)[1].removesuffix(GROUPED) for entry in _listed(settings.get("protocols", []))]
-
-    for spec in (*protocols, *_listed(settings.get("processes", []))):
-        if not _SHIPPED.fullmatch(registered.get(spec, spec)):
-            raise ConfigError(
-                f"they would run {spec!r}. If you trust that code, repeat the run's command without --no-report, "
-                f"or use `consensus-bench view {shlex.quote(str(folder))}`"
-            )
-
-
-def _listed(value: object) -> list[str]:
-    return [str(each) for each in value] if isinstance(value, list | tuple) else [str(value)]
+    foreign = foreign_code(kind.stored(recorded.settings))  # a key has several spellings
+    if foreign:
+        raise ConfigError(
+            f"they would run {foreign[0]!r}. If you trust that code, repeat the run's command without --no-report, "
+            f"or use `consensus-bench view {shlex.quote(str(folder))}`"
+        )
 
 
 def _find_inputs(folder: Path) -> _Inputs:

@@ -29,7 +29,8 @@ def call_uncompiled(function: Callable[[], R]) -> R:
     with TemporaryDirectory() as folder:
         file = Path(folder) / "call.pickle"
         file.write_bytes(pickle.dumps(function))
-        child = subprocess.run([sys.executable, "-m", __name__, file], env=environment, stderr=subprocess.PIPE)
+        command = [sys.executable, "-P", "-m", __name__, str(file)]  # the working directory may be someone else's
+        child = subprocess.run(command, env=environment, stderr=subprocess.PIPE)
 
         errors = child.stderr.decode(errors="replace")
         if child.returncode:

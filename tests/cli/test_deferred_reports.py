@@ -16,9 +16,13 @@ from blank_figures import skip_panels, skip_rendering
 from click.testing import CliRunner
 
 from consensus_bench.api.deferred_reports import _require_shipped_code, _working_in
+from consensus_bench.api.uncompiled import call_uncompiled
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import writing
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.experiments.study.former_keys import replanned
+from consensus_bench.report.common.presets import system_presets
 from consensus_bench.report.player.stored import read_scenes
 
 EXAMPLES = Path(__file__).parents[2] / "docs/examples"
@@ -226,6 +230,32 @@ def test_a_folder_cannot_replace_a_library_in_a_notebook(monkeypatch):
     with _working_in(Path("run")):
         assert find_spec("their_library") is None
     assert sys.path[0] == ""
+
+
+@pytest.mark.slow
+def test_the_working_directory_cannot_replace_a_library_under_the_compiled_engine(monkeypatch):
+    Path("pickle.py").write_text("open('imported', 'w')")
+    monkeypatch.setattr("consensus_bench.IS_COMPILED", True)
+    monkeypatch.setattr(sys, "path", [entry for entry in sys.path if Path(entry).is_absolute()])
+    assert call_uncompiled(int) == 0
+    assert not Path("imported").exists()
+
+
+@pytest.mark.parametrize(
+    "named",
+    [
+        {"protocols": ["theirs.py:Name"]},
+        {"protocol": "theirs.py:Name"},
+        {"vary": {"process": ["theirs.py:name"]}},
+        {"points": [{"processes": "theirs.py:name"}]},
+    ],
+)
+def test_reading_a_studys_manifest_imports_nothing(named):
+    Path("theirs.py").write_text("open('imported', 'w')")
+    manifest = {"kind": "study", "code": {"version": "0.3.0"}, "scenario": {"vary": {"clients": [1]}} | named}
+    assert replanned(manifest) is None
+    assert system_presets(Manifest.of(manifest)) == {}
+    assert not Path("imported").exists()
 
 
 def test_a_process_of_a_scenario_file_is_announced_first():

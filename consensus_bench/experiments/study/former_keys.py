@@ -15,12 +15,12 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.resolve import split_entry, topology_of
-from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.config.foreign_code import foreign_code
+from consensus_bench.experiments.config.resolve import topology_of
 from consensus_bench.experiments.study.spec import Study, prepare_study
 from consensus_bench.experiments.study.tasks import FaultTrial, Simulation, Work
 from consensus_bench.experiments.upgrades.manifests import upgrade_manifest
-from consensus_bench.experiments.upgrades.scenarios import with_former_duration
+from consensus_bench.experiments.upgrades.scenarios import setting_tables, with_former_duration
 from consensus_bench.simulation.network import Geography
 from consensus_bench.topology import Topology, load_topology
 
@@ -67,8 +67,7 @@ def replanned(manifest: Mapping[str, Any]) -> Study | None:
     """Plan the study of ``manifest`` with the keys of its release. Returns None if that would run a user's code."""
     release = _RELEASES.get(manifest.get("code", {}).get("version"))
     scenario, _ = upgrade_manifest(manifest)
-    specs = [split_entry(entry)[1] for entry in scenario.get("protocols", Scenario().protocols)]
-    if release is None or "processes" in str(scenario) or any(":" in spec or spec.startswith("lib-") for spec in specs):
+    if release is None or _names_code(scenario):
         return None
     try:
         study = prepare_study(with_former_duration(scenario))
@@ -79,6 +78,13 @@ def replanned(manifest: Mapping[str, Any]) -> Study | None:
     return msgspec.structs.replace(
         study, points=[(point, [former[key] for key in keys]) for point, keys in study.points]
     )
+
+
+def _names_code(scenario: Mapping[str, Any]) -> bool:
+    """Whether planning may import a user's code or start a host. These releases saved no other spelling of a key."""
+    keys = {key for table in setting_tables(scenario) for key in table}
+    has_host = "lib-" in str(scenario.get("protocols"))
+    return has_host or bool(keys & {"protocol", "process", "processes", "set"} or foreign_code(scenario))
 
 
 def _former_key(work: Work, release: _Release, load: Callable[..., Topology]) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from consensus_bench.contract.registry import split_entry, with_labels
+from consensus_bench.contract.registry import split_entry
 from consensus_bench.experiments.config.system_presets import imitates_system, options_under_load
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.formatting import display_name
@@ -12,7 +12,7 @@ from consensus_bench.report.common.formatting import display_name
 
 def system_presets(manifest: Manifest) -> dict[str, str]:
     """Return the names of the presets that imitate a system, by label."""
-    entries = map(split_entry, with_labels([*manifest.settings.get("protocols", ())]))
+    entries = map(split_entry, manifest.settings.get("protocols", ()))
     return {label or spec: spec for label, spec in entries if imitates_system(spec)}
 
 
