@@ -18,6 +18,7 @@ import msgspec
 
 from consensus_bench.contract.errors import ConfigError, readable_error
 from consensus_bench.experiments.config.fields import Config, Setting
+from consensus_bench.inputs.manual import OUTPUT_SETTINGS, with_installed_examples
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -72,6 +73,15 @@ def plain(value: Any) -> Any:
     return value.tolist() if hasattr(value, "tolist") else value
 
 
+def with_examples(value: Any) -> Any:
+    """Locate the manual's examples among ``plain`` settings. An output is never redirected to the installation."""
+    if isinstance(value, dict):
+        return {key: item if key in OUTPUT_SETTINGS else with_examples(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [with_examples(item) for item in value]
+    return with_installed_examples(value) if isinstance(value, str) else value
+
+
 def converted(kind: type[R], /, **fields: Any) -> R:
     """Build a struct from a user's arguments. Raises ``ConfigError`` if one has the wrong type."""
     try:
@@ -82,7 +92,7 @@ def converted(kind: type[R], /, **fields: Any) -> R:
 
 def configured(config: type[_C], keywords: Mapping[str, Any]) -> _C:
     """Return the validated settings of a function that takes no scenario file."""
-    return config.of(config.stored(plain(keywords), config.flag_of))
+    return config.of(config.stored(with_examples(plain(keywords)), config.flag_of))
 
 
 class Field(NamedTuple):

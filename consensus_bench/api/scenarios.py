@@ -7,7 +7,7 @@ from os import PathLike
 from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
-from consensus_bench.api.keywords import plain
+from consensus_bench.api.keywords import plain, with_examples
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.run import as_data
 from consensus_bench.experiments.config.fields import Config, Flags
@@ -57,7 +57,7 @@ class Source(NamedTuple):
             if foreign := [name for name in settings if name != "reads" and not kind.setting(name)]:
                 raise ConfigError(f"{StudyOptions.flag_of(foreign[0])}: does not apply to `{kind.command}` scenarios")
             return with_grouped_default(merged(self.data, kind.stored(settings, kind.flag_of)))
-        given = plain(settings)
+        given = with_examples(plain(settings))
         if given.get("options") is not None:
             given["options"] = options_by_protocol(given["options"])
         return with_grouped_default(merged(self.data, as_data(given, kind)))
@@ -88,7 +88,8 @@ def read_scenario(scenario: ScenarioLike) -> Source:
             "pass settings as keywords, such as protocols=[...]"
         )
     notes: list[str] = []
-    return Source(read_toml(Path(scenario), notes.append, _keys_of), f"scenario {scenario}", tuple(notes))
+    path = Path(with_examples(plain(scenario)))
+    return Source(read_toml(path, notes.append, _keys_of), f"scenario {scenario}", tuple(notes))
 
 
 def _keys_of(file: Mapping[str, Any]) -> type[Config]:

@@ -22,7 +22,7 @@ import click
 from consensus_bench import IS_COMPILED
 from consensus_bench.contract.errors import ConfigError, PropertyViolated, did_you_mean
 from consensus_bench.fast.loader import engine_name
-from consensus_bench.inputs.manual import manual_root, with_installed_examples
+from consensus_bench.inputs.manual import OUTPUT_SETTINGS, manual_root, with_installed_examples
 
 _GROUPS = {
     "Start here": {
@@ -61,7 +61,7 @@ _MOST_NEEDED = ("compare", "plan", "failover", "throughput", "study", "view", "b
 """The commands that ``-h`` lists."""
 CHECKING = (*_GROUPS["Checking"],)
 """The commands that check correctness. They always run uncompiled protocols."""
-_OUTPUT_FLAGS = ("--out", "--trace", "--calibrate")
+_OUTPUT_FLAGS = [f"--{name}" for name in OUTPUT_SETTINGS]
 EXIT_STATUSES = {
     0: "The command succeeded and found no violation. `liveness` also exits with 0 if it finds a livelock, and "
     "`break` if it finds the expected violation.",

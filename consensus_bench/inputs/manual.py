@@ -7,6 +7,7 @@ import re
 from pathlib import Path
 from typing import Final
 
+OUTPUT_SETTINGS: Final = ("out", "trace", "calibrate")
 _EXAMPLE: Final = re.compile(r"(?:^|(?<=[=,:]))(?:\./)?docs/examples/[\w.-]+")
 
 

@@ -15,6 +15,7 @@ from consensus_bench.cli import _with_examples, group
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol, is_hosted, make_options, protocol_names
 from consensus_bench.experiments.runs.probes import longer_timers
+from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.inputs.manual import manual_root
 
 SMALL = "--sites Virginia,Oregon,Dublin --runs 1 --jobs 1"
@@ -121,6 +122,16 @@ def test_the_manuals_examples_are_found_outside_a_clone():
     check("failover --protocols raft,mine=docs/examples/tie_break.py:TieBreakRaft --runs 1")
     host = "docs/examples/raft_host.py"
     assert [*_with_examples([f"exec:{host}"])] == [f"exec:{manual_root() / host}"]
+
+
+def test_the_python_api_finds_the_examples_too():
+    spec = "docs/examples/tie_break.py:TieBreakRaft"
+    pings = "docs/examples/pings.csv"
+    source = read_scenario(Path("docs/examples/map.toml"))
+    data = source.overridden({"protocols": [f"mine={spec}"], "topology": Path(pings), "out": pings})
+    assert [*data["protocols"]] == [f"mine={manual_root() / spec}"]
+    assert (data["topology"], data["out"]) == (str(manual_root() / pings), pings)
+    assert spec_of(spec) == str(manual_root() / spec)
 
 
 def test_own_files_and_outputs_are_not_replaced_by_examples():

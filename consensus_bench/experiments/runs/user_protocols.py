@@ -16,15 +16,16 @@ from typing import Final
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.registry import registered_name
 from consensus_bench.experiments.runs.checkpoints import RUNS
+from consensus_bench.inputs.manual import with_installed_examples
 
 CLASSES: Final = RUNS / "protocols"
 """The folder for classes that were extracted from a notebook or script."""
 
 
 def spec_of(protocol: object) -> str:
-    """The registered name or ``path/to/file.py:ClassName`` of ``protocol``. Strings are returned unchanged."""
+    """The registered name or ``path/to/file.py:ClassName`` of ``protocol``. A string is such a name already."""
     if isinstance(protocol, str):
-        return protocol
+        return with_installed_examples(protocol)
     if not (isinstance(protocol, type) and issubclass(protocol, Replica)):
         raise ConfigError(f"protocols: {protocol!r} is neither a name nor a subclass of Replica")
     name = protocol.__name__
