@@ -21,16 +21,16 @@ from consensus_bench.report.compare.capacity import has_estimates, limited_by_ke
 from consensus_bench.report.compare.deciding_settings import achieved_load
 from consensus_bench.report.compare.noise import noisy_ranges
 from consensus_bench.report.compare.recovery import first_to_recover, has_recoveries
-from consensus_bench.report.compare.significance import MAX_AVAILABILITY_GAP
 from consensus_bench.report.compare.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.summary import kinds_of, latency_name, overall, sites_of
 from consensus_bench.report.compare.too_fast import too_fast
-from consensus_bench.report.compare.verdicts import growing, unranked
+from consensus_bench.report.compare.verdicts import growing, standing_of, unranked
 from consensus_bench.report.compare.workloads import Latency, by_workload
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
-from consensus_bench.report.winners.decision import ESTIMATE_ERROR
+from consensus_bench.report.winners.decision import ESTIMATE_ERROR, leaders_in
+from consensus_bench.report.winners.latency import availability_tiers
 
 Topic: TypeAlias = Literal["availability", "latency", "throughput", "failover", "tolerance"]
 _GAP_RESOLUTION_MS: Final = 100
@@ -163,7 +163,8 @@ def _availability(run: ComparisonFolder) -> Iterator[ScoreRow]:
 
     table = overall(run)
     shares = table["in_time_share"]
-    best = leader(-shares, 0.0, MAX_AVAILABILITY_GAP)
+    most_available = leaders_in(availability_tiers(standing_of(run)))
+    best = most_available[0] if len(most_available) == 1 else None
     yield _row("in_time_share", "availability", "Responses within 1 s", "", shares, percent, best)
     for key, label, ms in _outages(run):
         row = _row(key, "availability", label, "ms", ms, outage_text, leader(ms, SIMILAR, _GAP_RESOLUTION_MS))

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 
-from consensus_bench.experiments.metrics.intervals import difference, interval
+from consensus_bench.experiments.metrics.intervals import interval
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.winners.decision import (
     TIE,
@@ -30,6 +30,9 @@ MIN_SAMPLES: Final = {"p99_ms": 1_000, "p999_ms": 10_000}
 """A percentile with fewer samples is left blank, because fewer than ten operations would lie above it."""
 MAX_AVAILABILITY_GAP: Final = 0.01
 """If two protocols' availabilities differ by more than this, neither is reported as faster."""
+_CLEAR_OF_NOISE: Final = 5
+"""A lead of this many times the range of a protocol's seeds needs no t-test. With two seeds, chance gives one in under
+1 % of the samples that fail that test."""
 
 
 class Latencies(msgspec.Struct, frozen=True):
@@ -136,13 +139,14 @@ def availability_tiers(standing: Standing) -> Tiers:
 
 
 def _is_more_available(standing: Standing, protocol: str, other: str) -> bool:
-    """Whether a lead exceeds ``MAX_AVAILABILITY_GAP``, and does so with every seed or is significant."""
+    """Whether a lead exceeds ``MAX_AVAILABILITY_GAP``, and is confirmed."""
     if standing.availability[other] >= standing.availability[protocol] - MAX_AVAILABILITY_GAP:
         return False
     ours = standing.availability_by_seed.get(protocol, {})
     theirs = standing.availability_by_seed.get(other, {})
-    leads = [ours[seed] - theirs[seed] for seed in ours if seed in theirs]
-    return all(lead > MAX_AVAILABILITY_GAP for lead in leads) or interval(leads).low > 0
+    pairs = [(theirs[seed], ours[seed]) for seed in ours if seed in theirs]
+    is_large = all(high - low > MAX_AVAILABILITY_GAP for low, high in pairs)
+    return not pairs or _is_confirmed(pairs, is_large=is_large)
 
 
 def latency_tiers(statistic: Latencies, standing: Standing) -> Tiers:
@@ -159,7 +163,7 @@ def latency_tiers(statistic: Latencies, standing: Standing) -> Tiers:
 
 
 def _is_faster(statistic: Latencies, protocol: str, other: str) -> bool:
-    """Whether a lead exceeds ``TIE`` and is significant. Except in a tail, ``SIMILAR`` with every seed suffices."""
+    """Whether a lead exceeds ``TIE`` and is confirmed. Only the t-test confirms one in a tail."""
     if statistic.ms[protocol] >= (1 - TIE) * statistic.ms[other]:
         return False
     if math.isinf(statistic.ms[other]):
@@ -167,12 +171,17 @@ def _is_faster(statistic: Latencies, protocol: str, other: str) -> bool:
 
     ours = statistic.by_seed[protocol]
     theirs = statistic.by_seed[other]
-    seeds = [seed for seed in ours if seed in theirs and math.isfinite(ours[seed] + theirs[seed])]
-    if not seeds:
-        return False
-    if not statistic.is_tail and all(theirs[seed] > (1 + SIMILAR) * ours[seed] for seed in seeds):
-        return True
-    return difference([theirs[seed] for seed in seeds], [ours[seed] for seed in seeds]).low > 0
+    pairs = [(ours[seed], theirs[seed]) for seed in ours if seed in theirs and math.isfinite(ours[seed] + theirs[seed])]
+    is_large = not statistic.is_tail and all(high > (1 + SIMILAR) * low for low, high in pairs)
+    return bool(pairs) and _is_confirmed(pairs, is_large=is_large)
+
+
+def _is_confirmed(pairs: Sequence[tuple[float, float]], *, is_large: bool) -> bool:
+    """Whether the second value of each seed is significantly higher, or a lead that ``is_large`` dwarfs the noise."""
+    lows, highs = zip(*pairs, strict=True)
+    leads = [high - low for low, high in pairs]
+    noise = max(max(lows) - min(lows), max(highs) - min(highs))
+    return (is_large and min(leads) > _CLEAR_OF_NOISE * noise) or interval(leads).low > 0
 
 
 def tail_for(count: float) -> str:

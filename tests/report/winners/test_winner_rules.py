@@ -68,7 +68,20 @@ def test_equal_samples_tie(rule, data) -> None:
     assert (decision.kind, decision.tiers) == ("tie", (("a", "b", "c"),))
 
 
+def by_noisy_latency(samples):
+    """As near saturation, the mean varies widely, and the tail with it."""
+    return by_latency({name: [(ms, 3 * ms) for ms in own] for name, own in samples.items()})
+
+
+def by_availability(samples):
+    shares = {name: fmean(own) for name, own in samples.items()}
+    by_seed = {name: dict(enumerate(own)) for name, own in samples.items()}
+    return by_latency({name: [(100, 200)] for name in samples}, availability=shares, availability_by_seed=by_seed)
+
+
 NOISE = {
+    by_noisy_latency: lambda random: random.lognormvariate(5, 0.3),
+    by_availability: lambda random: random.uniform(0.7, 0.9),
     by_latency: lambda random: (random.gauss(115, 2), random.uniform(169, 281)),
     by_throughput: lambda random: random.gauss(14_000, 400),
     by_downtime: lambda random: random.uniform(1300, 2300) + (1500 if random.random() < 0.1 else 0),
@@ -77,7 +90,7 @@ NOISE = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("rule", "seeds"), [(by_latency, 2), (by_throughput, 2), *((by_downtime, count) for count in (2, 3, 5, 10))]
+    ("rule", "seeds"), [*((rule, 2) for rule in NOISE), *((by_downtime, count) for count in (3, 5, 10))]
 )
 def test_a_protocol_rarely_beats_itself(rule, seeds: int) -> None:
     random = Random(1)
@@ -120,7 +133,9 @@ def test_a_process_need_not_transfer_the_leadership_of_a_leaderless_protocol() -
     }
 
 
-@pytest.mark.parametrize(("shares", "kind"), [((0.9, 0.95), "win"), ((0.85, 1.0), "uncertain")])
+@pytest.mark.parametrize(
+    ("shares", "kind"), [((0.919, 0.931), "win"), ((0.9, 0.95), "uncertain"), ((0.85, 1.0), "uncertain")]
+)
 def test_one_bad_seed_is_no_lead_in_availability(shares, kind: str) -> None:
     by_seed = {"a": {0: 1.0, 1: 1.0}, "b": dict(enumerate(shares))}
     samples = {name: [(100, 200)] * 2 for name in by_seed}
