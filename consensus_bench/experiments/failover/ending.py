@@ -7,11 +7,19 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from consensus_bench.experiments.metrics.end_state import STEADY_STATES, EndState, end_state, latency_trend
+from consensus_bench.experiments.metrics.end_state import (
+    SHORTEST_TREND_NS,
+    STEADY_STATES,
+    EndState,
+    end_state,
+    latency_trend,
+)
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, due_within, throughput
 from consensus_bench.experiments.metrics.outage import Outage
 from consensus_bench.experiments.runs.measure import window_of
 from consensus_bench.simulation.faults.effects import NO_EFFECT, Injected
+from consensus_bench.simulation.faults.kinds import Fault, Flapping
+from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.world import Settings
 
@@ -47,10 +55,15 @@ def ending_of(
     rows = table[np.isin(column(table, "site"), sites) & (column(table, "given_up_ns") == NEVER)]
 
     window = window_of(settings)
-    starts_ns = [each.start_ns for each in fault_log if each.outcome != NO_EFFECT and each.start_ns < window.end_ns]
+    cycles_ns = {fault_line(fault): _cycle_ns(fault, window.end_ns) for fault in settings.faults}
+    single = [each for each in fault_log if each.outcome != NO_EFFECT and not cycles_ns.get(each.line)]
+    starts_ns = [each.start_ns for each in single if each.start_ns < window.end_ns]
+    before = Window(window.start_ns, fault_ns)
     after = Window(max([fault_ns, *starts_ns]), window.end_ns)
+
+    cycle_ns = max(cycles_ns.values(), default=0)
     rate = settings.workload.rate
-    state = end_state(rows, Window(window.start_ns, fault_ns), after, longest_rtt_ms(settings), open_loop=rate > 0)
+    state = end_state(rows, before, after, longest_rtt_ms(settings), open_loop=rate > 0, cycle_ns=cycle_ns)
     if state != "backlogged":
         return Ending(state)
 
@@ -58,6 +71,15 @@ def ending_of(
     if len(rows) < len(table):  # the other sites offer only a part of the load
         rate = int(due_within(rows, second_half).sum()) / second_half.seconds
     return Ending(state, throughput(rows, second_half), rate)
+
+
+def _cycle_ns(fault: Fault, end_ns: int) -> int:
+    """Return the period of a fault that recurs until ``end_ns`` and leaves no time to settle, or else 0."""
+    if fault.every:
+        every_ns = fault.time_ns("every")
+        return every_ns if every_ns <= SHORTEST_TREND_NS and not fault.times else 0
+    has_ended = bool(fault.duration) and fault.time_ns("at") + fault.time_ns("duration") < end_ns
+    return fault.time_ns("period") if isinstance(fault, Flapping) and not has_ended else 0
 
 
 def longest_rtt_ms(settings: Settings) -> float:

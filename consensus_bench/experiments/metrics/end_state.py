@@ -17,23 +17,34 @@ STEADY_STATES: Final = ("recovered", "slower")
 _LEAST_CHANGE: Final = 0.1
 _LEAST_CHANGE_MS: Final = 20
 _STANDARD_ERRORS: Final = 3
-_SHORTEST_TREND_NS: Final = 3 * NS_PER_S
+SHORTEST_TREND_NS: Final = 3 * NS_PER_S
 
 
-def end_state(table: Table, before: Window, after: Window, rtt_ms: float, *, open_loop: bool) -> EndState:
+def end_state(
+    table: Table, before: Window, after: Window, rtt_ms: float, *, open_loop: bool, cycle_ns: int = 0
+) -> EndState:
     """Judge the operations of the sites that are not down. ``after`` begins with the last fault.
 
     The next leader or quorum may be far away, so a recovered cluster may take twice as long as ``before`` plus three
     times ``rtt_ms``, the longest round trip. Above that, the trend since the middle of ``after`` decides.
+
+    It compares single seconds, or whole cycles of a fault that recurs every ``cycle_ns``.
     """
-    last = _last_second(table, after.end_ns)
+    span_ns = cycle_ns * math.ceil(NS_PER_S / cycle_ns) if cycle_ns else NS_PER_S
+    middle_ns = (after.start_ns + after.end_ns) // 2
+    table = _without_lone_retries(table, Window(middle_ns, after.end_ns))
+    last = _latest(table, after.end_ns, span_ns)
+
     earlier = table[due_within(table, before) & (column(table, "answered_ns") < before.end_ns)]
-    if _mean_ms(last) <= 2 * _mean_ms(earlier[column(earlier, "answered_ns") != NEVER]) + 3 * rtt_ms:
+    limit_ms = 2 * _mean_ms(earlier[column(earlier, "answered_ns") != NEVER]) + 3 * rtt_ms
+    if _mean_ms(last) <= limit_ms:
         return "recovered"
-    if after.end_ns - after.start_ns < _SHORTEST_TREND_NS:
+    if cycle_ns and _catches_up(last, limit_ms):
+        return "slower"
+    if after.end_ns - after.start_ns < max(SHORTEST_TREND_NS, 2 * span_ns):
         return "unsettled"
 
-    trend = latency_trend(_last_second(table, (after.start_ns + after.end_ns) // 2), last)
+    trend = latency_trend(_latest(table, middle_ns, span_ns), last)
     if trend > 0 and open_loop:
         return "backlogged"
     return "unsettled" if trend < 0 or math.isinf(_mean_ms(last)) else "slower"
@@ -55,11 +66,35 @@ def latency_trend(earlier: Table, later: Table) -> int:
     return 1 if change_ms > 0 else -1
 
 
-def _last_second(table: Table, end_ns: int) -> Table:
-    """Return the operations that were issued in the second up to the last one before ``end_ns``."""
+def _without_lone_retries(table: Table, window: Window) -> Table:
+    """Leave out the only retry in ``window`` of a client that is otherwise served.
+
+    Such a client tries a nearer replica at growing intervals, and the last try may fall at the end of the trial.
+    """
+    import numpy as np
+
+    client = column(table, "client")
+    is_served = due_within(table, window) & (column(table, "answered_ns") != NEVER)
+    is_retried = is_served & (column(table, "attempts") > 1)
+    retrying, retries = np.unique(client[is_retried], return_counts=True)
+    lone = np.intersect1d(retrying[retries == 1], client[is_served & ~is_retried])
+    rows: Table = table[~(is_retried & np.isin(client, lone))]
+    return rows
+
+
+def _catches_up(cycle: Table, limit_ms: float) -> bool:
+    """Whether the latency is back within ``limit_ms`` for a quarter of the operations of a ``cycle``."""
+    import numpy as np
+
+    quarters = np.array_split(cycle[column(cycle, "due_ns").argsort()], 4)
+    return any(len(rows) and _mean_ms(rows) <= limit_ms for rows in quarters)
+
+
+def _latest(table: Table, end_ns: int, span_ns: int) -> Table:
+    """Return the operations that were issued in the ``span_ns`` up to the last one before ``end_ns``."""
     due_ns = column(table, "due_ns")
     last_ns = int(due_ns[due_ns < end_ns].max(initial=0))
-    rows: Table = table[due_within(table, Window(last_ns - NS_PER_S, end_ns))]
+    rows: Table = table[due_within(table, Window(last_ns - span_ns, end_ns))]
     return rows
 
 

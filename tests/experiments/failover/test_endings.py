@@ -7,13 +7,18 @@ from typing import Any
 
 import numpy as np
 import pytest
+from fault_worlds import loaded_settings
 
 from consensus_bench.experiments.failover.downtime import TrialEvents, with_downtimes
+from consensus_bench.experiments.failover.ending import ending_of
 from consensus_bench.experiments.failover.phases import milestones
 from consensus_bench.experiments.metrics.end_state import end_state
 from consensus_bench.experiments.metrics.latency import Window
 from consensus_bench.experiments.metrics.outage import Outage, outage
+from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
+from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.operations import COLUMNS, NEVER
+from consensus_bench.simulation.workload import Workload
 
 MS = 1_000_000
 WINDOW = Window(0, 20_000 * MS)
@@ -54,6 +59,24 @@ def measured(rows: Any, elected_ms: int | None = None) -> Outage:
 def test_the_trend_of_a_high_latency_decides_the_state(latency_ms: Callable, open_loop: bool, expected: str) -> None:
     rows = table(steady(100, 0, 4000) + [(at, at + latency_ms(at)) for at in range(4000, 20_000, 50)])
     assert end_state(rows, Window(0, FAULT), Window(FAULT, WINDOW.end_ns), 100, open_loop=open_loop) == expected
+
+
+@pytest.mark.parametrize(("retried", "expected"), [((19_500,), "recovered"), ((15_000, 19_500), "slower")])
+def test_one_try_of_a_nearer_replica_does_not_decide_the_state(retried: tuple[int, ...], expected: str) -> None:
+    rows = table([(at, at + (3000 if at in retried else 5)) for at in range(0, 20_000, 50)], retried)
+    assert end_state(rows, Window(0, FAULT), Window(FAULT, WINDOW.end_ns), 1, open_loop=True) == expected
+
+
+@pytest.mark.parametrize("duration_s", [18, 19, 20])
+@pytest.mark.parametrize("fault", ["flapping:p0|p1@4,period=3s", "partition:p0|p1@4+1.5,every=3s"])
+@pytest.mark.parametrize(("growth", "expected"), [(0, "slower"), (0.2, "backlogged")])
+def test_a_recurring_fault_is_judged_by_whole_cycles(fault: str, duration_s: int, growth: float, expected: str) -> None:
+    settings = loaded_settings("raft", [fault], duration_s=duration_s, workload=Workload(rate=20.0))
+    starts_ns = range(FAULT, WINDOW.end_ns, 3000 * MS) if "every" in fault else [FAULT]
+    log = [Injected(at, at, "", "", TOOK_EFFECT, fault_line(settings.faults[0])) for at in starts_ns]
+    waits_ms = {4000 + since: max(10, 1500 - since % 3000) + int(growth * since) for since in range(0, 16_000, 50)}
+    rows = table(steady(10, 0, 4000) + [(at, at + ms) for at, ms in waits_ms.items()])
+    assert ending_of(rows, [measured(rows)], settings, log, FAULT).state == expected
 
 
 def test_the_response_to_an_old_retry_splits_the_gap_but_not_the_downtime() -> None:
