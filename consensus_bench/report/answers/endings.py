@@ -60,7 +60,7 @@ def _endings(trials: Frame) -> Iterator[str]:
         elif state == "slower":
             yield _slowdown(rows) + ("" if is_always else f", {how_often}")
         elif state == "unsettled":
-            yield f"had not settled {how_often}; raise --duration"
+            yield f"had not settled {how_often}; raise --duration or --settle"
         elif state == "down" and not is_always:  # otherwise "does not recover" says it, with the cause
             yield f"was still down at the end {how_often}"
 
