@@ -89,6 +89,17 @@ def test_an_expired_grant_vouches_for_no_read() -> None:
     assert violations(loaded("multi-paxos", faults, workload=workload, **settings)) == set()
 
 
+def test_a_read_that_missed_its_lease_waits_behind_the_writes_and_is_proposed_once() -> None:
+    paxos = leader()
+    for command in (A, GET, GET):
+        step(paxos, Request(command), 700 * MS)
+    [(_, accept)] = sent(step(paxos, Deliver(1, Extended((1, 0), 1)), 800 * MS), Accept)
+    assert (accept.slot, accept.commands) == (paxos.slot_out + 1, (GET,))
+
+    step(paxos, Timer("heartbeat"), 810 * MS)
+    assert served(step(paxos, Deliver(1, Extended((1, 0), 2)), 820 * MS)) == []
+
+
 def test_heartbeats_renew_the_lease() -> None:
     paxos = leader()
     assert sent(step(paxos, Timer("heartbeat"), 500 * MS), Extend) == [((1, 2), Extend((1, 0), 2))]

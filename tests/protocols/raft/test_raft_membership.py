@@ -703,6 +703,23 @@ def test_removing_the_leader_of_a_preset_needs_an_election(protocol: str, waits:
     assert (elected_ns > 1400 * MS) == waits
 
 
+@pytest.mark.parametrize("snapshot_every", [0, 1])
+def test_a_removed_leader_that_restarts_leaves_the_members_a_leader(snapshot_every: int) -> None:
+    """Without a snapshot, it forgets that its removal is committed, so it may win and must step down again."""
+    cluster = Cluster(size=3, election_on_removal=True, snapshot_every=snapshot_every)
+    cluster.change_members(0, 1, 2)
+    cluster.exchange()
+    cluster.crash(0)
+    cluster.fire(0, "election")
+    cluster.exchange()
+    assert not cluster.leaders()
+
+    cluster.submit(0, A)
+    cluster.elect(1)
+    cluster.settle(1)
+    assert (1, A) in cluster.responses
+
+
 def test_a_removed_leader_sends_no_entries_after_stepping_down() -> None:
     cluster = Cluster(size=3, election_on_removal=True)
     cluster.change_members(0, 1, 2)
