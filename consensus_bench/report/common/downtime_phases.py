@@ -63,7 +63,7 @@ def downtime_by_phase(axes: Any, trials: Frame, protocols: Sequence[str], measur
 
     axes.set_yticks([*labels], [*labels.values()])
     axes.grid(axis="y", visible=False)
-    longest_s = max(axes.dataLim.xmax, 0) or 1
+    longest_s = max(axes.dataLim.x1, 0) or 1  # -inf without bars
     axes.set(xlim=(0, 1.2 * longest_s), ylim=(max(y, 1) - 0.75, -0.75), xlabel=f"median {measure}, s")
     if "p95" in labels.values():
         axes.set_xlabel(f"{measure}, median and p95, s")

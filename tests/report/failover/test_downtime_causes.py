@@ -7,6 +7,7 @@ from typing import Any
 
 import pandas as pd
 import pytest
+from matplotlib.figure import Figure
 
 import consensus_bench
 from consensus_bench.experiments.failover.tables import MEASUREMENTS, OF_WRITES
@@ -15,7 +16,7 @@ from consensus_bench.experiments.runs.limits import verdicts as limit_verdicts
 from consensus_bench.report.answers.downtime import downtime_verdict
 from consensus_bench.report.answers.downtime_causes import downtime_causes
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
-from consensus_bench.report.common.downtime_phases import phases_at
+from consensus_bench.report.common.downtime_phases import downtime_by_phase, phases_at
 from consensus_bench.report.failover.conclusions import answers, fault_causes
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.study import verdicts
@@ -122,3 +123,10 @@ def test_a_cluster_that_does_not_catch_up_has_no_recovery_in_any_command(tmp_pat
     study = consensus_bench.study(kind="failover", vary={"rate": [5, 36]}, **given, jobs=1, out=tmp_path / "study")
     left_out = [each.decision.left_out for each in verdicts.answers(StudyValues(study.folder))]
     assert left_out == [{}, {"raft": "backlogged"}]
+
+
+@pytest.mark.parametrize(("downtime_ms", "label"), [(0, "none"), (float("inf"), "does not recover")])
+def test_a_chart_without_bars_says_why(downtime_ms: float, label: str) -> None:
+    axes = Figure().subplots()
+    downtime_by_phase(axes, crashes("raft", 3).assign(downtime_ms=downtime_ms), ["raft"])
+    assert [text.get_text() for text in axes.texts] == [label]
