@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
@@ -72,18 +71,19 @@ def _table(protocols: Sequence[str], rows: Sequence[ScoreRow]) -> Table:
 def _sentences(metric: str, finding: Finding | None, width: int) -> Iterator[Text]:
     from rich.text import Text
 
-    first, *rest = filled(f"{metric.upper()}  {finding.verdict if finding else ''}", width).splitlines()
-    title = Text(first, "bold")
+    title = Text(_hanging(f"{metric.upper()}  {finding.verdict if finding else ''}", width), "bold")
     title.stylize("cyan", 0, len(metric))
     yield title
-    if rest:
-        yield Text(_indented(" ".join(rest), width), "bold")
     for sentence in (*finding.causes, *finding.exceptions) if finding else ():
-        yield Text(_indented(sentence, width))
+        yield Text(_hanging(_INDENT + sentence, width))
 
 
-def _indented(text: str, width: int) -> str:
-    return textwrap.indent(filled(text, width - len(_INDENT)), _INDENT)
+def _hanging(sentence: str, width: int) -> str:
+    """Wrap a sentence, and indent its later lines by more than the start of any sentence."""
+    first, *rest = filled(sentence, width).splitlines()
+    indent = 2 * _INDENT
+    later = filled(" ".join(rest), max(1, width - len(indent))).splitlines()
+    return "\n".join([first, *(indent + line for line in later)])
 
 
 def _lines(table: Table, label_width: int, widths: Sequence[int]) -> Iterator[Text]:

@@ -92,9 +92,9 @@ def _latency(run: ComparisonFolder) -> list[_Conclusion]:
     ]
 
     has_reversal = any(other.key in ("hot_key", *OPERATION_KINDS) for other, _ in differing)
-    may_depend_on_workload = has_reversal or (own.tiers and run.recorded.leaderless)
-    verdict = latency_verdict(own, row.phrase if may_depend_on_workload else "")
-    causes = _latency_causes(run, row, own) or tuple(main_parts(run, row))
+    is_leaderless_ahead = any(name in run.recorded.leaderless for name in own.winners or own.ranked)
+    verdict = latency_verdict(own, row.phrase if has_reversal or is_leaderless_ahead else "")
+    causes = _latency_causes(run, row, own) if own.kind in ("win", "trade-off") else tuple(main_parts(run, row))
     return [_Conclusion("latency", verdict, own.winners, causes), *exceptions]
 
 
@@ -158,7 +158,7 @@ def limits_of_lead(run: ComparisonFolder) -> list[_Conclusion]:
 def throughput_verdict(run: ComparisonFolder) -> Iterator[_Conclusion]:
     decision = throughput_decision(run)
     if decision.values["maximum"]:
-        yield _Conclusion("throughput", _maximum_verdict(run), decision.winners, tuple(throughput_causes(run)))
+        yield _Conclusion("throughput", _maximum_verdict(run), decision.winners, tuple(_throughput_causes(run)))
 
 
 def _maximum_verdict(run: ComparisonFolder) -> str:
@@ -168,7 +168,7 @@ def _maximum_verdict(run: ComparisonFolder) -> str:
     given = decide_throughput(maxima, error=ESTIMATE_ERROR, left_out=decision.left_out)
 
     if decision.kind == "depends on options" and given.winners:
-        return f"No clear winner: {with_verb(given.winners, 'leads', 'lead')} only until all are tuned."
+        return f"No clear winner: {with_verb(given.winners, 'leads', 'lead')} only before tuning."
     if decision.kind == "depends on options" and given.kind == "uncertain":
         return maximum_verdict(given, throughput_cell)
     if decision.kind in ("tie", "not ranked") and maxima.keys() == decision.values["maximum"].keys():
@@ -188,7 +188,7 @@ def _sweep_peak(run: ComparisonFolder) -> Iterator[_Conclusion]:
             yield _Conclusion("throughput", f"{opening} peak is {under_each(row.cells)}.")
 
 
-def throughput_causes(run: ComparisonFolder) -> list[str]:
+def _throughput_causes(run: ComparisonFolder) -> list[str]:
     """Explain the maxima with the scenario's options, or the best ones if only these give a winner."""
     maxima = printed_maxima(run, best=throughput_leaders(run).verdict == "best")
     return short_causes(maxima, operation_name(maxima, run.recorded.workload.reads))

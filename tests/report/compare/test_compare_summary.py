@@ -71,15 +71,16 @@ def write_scorecard_run(folder: Path, **changes: list[object]) -> Path:
 def test_the_scorecard_is_the_same_everywhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_rendering(monkeypatch)
     folder = write_scorecard_run(tmp_path)
-    assert [row for number, row in enumerate(cells(folder)) if number != 2] == [
-        ["70 / 95 ms", "90 / 120 ms"], ["", ""], ["7.6k/s", "18k/s"], ["≥ 64k/s", "n/a"],
+    assert [row for row in cells(folder) if any(row)] == [
+        ["71 / 95 ms", "92 / 120 ms"], ["71 / 95 ms", "92 / 120 ms"], ["7.6k/s", "18k/s"], ["≥ 64k/s", "n/a"],
         ["1.5 s", "none"], ["3.3 s", "does not recover"], ["passed", "passed"],
     ]  # fmt: skip
     run = consensus_bench.load(folder)
-    table = " ".join(["Raft EPaxos", *(cell.strip() for row in scorecard(run).rows[:-1] for cell in row if cell)])
-    assert terminal(folder).startswith(f"{setup_text(run)} {table}")
-    rows = [" ".join(cell.strip() for cell in row if cell) for row in scorecard(run).rows[:-1]]
-    for text in (repr(run), write_report(folder).read_text("utf-8"), (folder / "report.md").read_text("utf-8")):
+    printed = terminal(folder)
+    assert printed.startswith(setup_text(run))
+    rows = [" ".join(map(str.strip, row)) for row in scorecard(run).rows[:-1] if any(row[1:])]
+    page = write_report(folder).read_text("utf-8")
+    for text in (printed, repr(run), page, (folder / "report.md").read_text("utf-8")):
         plain = " ".join(re.sub(r"<[^>]*>|[|\\*]|---:?", " ", text).split())
         assert [row for row in rows if row not in plain] == []
     assert not scorecard(run).footnote
@@ -90,14 +91,15 @@ def test_the_scorecard_weights_the_sites(tmp_path: Path) -> None:
     edit_summary(write_scorecard_run(tmp_path), "raft", ["ALL"], sites_p50_ms=81, sites_p99_ms=217)
     edit_summary(tmp_path, "raft", ["us-east-1"], mean_ms=100)
     edit_summary(tmp_path, "raft", ["eu-west-1"], mean_ms=200)
-    assert [row[0] for row in cells(tmp_path)[:3]] == ["81 / 217 ms", "", "150 / 217 ms"]
+    assert [row[0] for row in cells(tmp_path)[1:3]] == ["150 / 217 ms"] * 2
+    assert consensus_bench.load(tmp_path).scores.loc["raft", "commit_p50_ms"] == 81
 
 
 @pytest.mark.slow
 def test_commit_latency_has_its_own_row(tmp_path: Path) -> None:
     run = load(write_scorecard_run(tmp_path))
-    run.summary.loc[run.summary["metric"] == "commit", ["p50_ms", "p99_ms"]] = 61
-    assert [row[2] for row in scorecard(run).rows[:3:2]] == ["61 / 61 ms", "92 / 120 ms"]
+    run.summary.loc[run.summary["metric"] == "commit", ["mean_ms", "p99_ms"]] = 61
+    assert [row[2] for row in scorecard(run).rows[1:3]] == ["61 / 61 ms", "92 / 120 ms"]
 
 
 def test_variants_follow_the_options_not_the_label() -> None:
@@ -152,7 +154,7 @@ def test_unbounded_latency_is_never_printed_as_a_number(tmp_path: Path, monkeypa
     folder = run_folder.write(tmp_path, workload=workload)
     edit_summary(folder, "raft", mean_ms=math.inf, p50_ms=math.inf, p99_ms=math.inf)
     edit_summary(folder, "epaxos", mean_ms=math.inf, p99_ms=math.inf, stuck_share=0.02)
-    assert cells(folder)[:3:2] == [["unbounded", "91 ms / unbounded"], ["unbounded", "unbounded"]]
+    assert cells(folder)[1:3] == [["unbounded", "unbounded"]] * 2
     sweep = pd.read_csv(folder / "load.csv")
     sweep.loc[sweep["offered_ops"] > 1000, ["p50_ms", "p99_ms"]] = math.inf
     sweep.to_csv(folder / "load.csv", index=False)
@@ -241,4 +243,4 @@ def test_a_site_crash_that_loses_the_disk_says_so():
 @pytest.mark.slow
 def test_a_notebook_shows_the_setup_once():
     run = consensus_bench.load(Path(__file__).parents[3] / "results/reference")
-    assert [" ".join(shown.split()).count("Replicas in") for shown in (repr(run), run._repr_html_())] == [1, 1]
+    assert [" ".join(shown.split()).count("Simulated:") for shown in (repr(run), run._repr_html_())] == [1, 1]

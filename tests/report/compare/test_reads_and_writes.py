@@ -69,7 +69,7 @@ def test_the_scorecard_prints_no_latency_twice(folder: Path, tmp_path: Path) -> 
         keys = [row.key for row in rows]
         assert len(set(keys)) == len(keys) and {"read_mean_ms", "write_p50_ms"} <= set(keys)
         labels = [label for label, *_ in row_table(load(each).protocols, rows).rows]
-        assert sum(label.startswith(("  60 %", "    its")) for label in labels) == count
+        assert sum(label.strip().startswith(("response time", "reads", "writes")) for label in labels) == count
 
 
 @pytest.mark.slow
