@@ -65,7 +65,7 @@ def chart_inches(groups: Sequence[RowGroup]) -> float:
     """Return the height of a figure for ``groups``."""
     lines = _lines(groups)
     name_lines = max(_wrapped(row.name).count("\n") + 1 for group in groups for row in group.rows)
-    row_inches = max(0.23, 0.16 * name_lines, min(0.4, 2.65 / len(lines)))
+    row_inches = max(0.245, 0.16 * name_lines, min(0.4, 2.65 / len(lines)))
     return 0.55 + row_inches * len(lines)
 
 

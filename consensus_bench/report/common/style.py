@@ -143,12 +143,13 @@ def save(figure: Figure, folder: Path, name: str, dpi: int = 150) -> str:
 
     folder.mkdir(parents=True, exist_ok=True)
     with literal_text({key: RC[key] for key in ("svg.hashsalt", "svg.fonttype")}):
+        figure.set_dpi(dpi)  # the layout and the PNG then share their measurements
         engine = figure.get_layout_engine()
         if engine:  # lay out once; otherwise each savefig call draws twice
-            figure.set_dpi(dpi)  # the PNG then reuses the measurements of the texts
             engine.execute(figure)
             figure.set_layout_engine(None)
-        figure.savefig(folder / f"{name}.png", dpi=dpi, metadata={"Software": None})
+        figure.savefig(folder / f"{name}.png", dpi=dpi, metadata={"Software": None}, pil_kwargs={"compress_level": 4})
+        _pin_axis_labels(figure)
         annotations = Annotations(figure)
         document = _svg_document(figure)
     warn_of_missing_glyphs(figure)
@@ -157,6 +158,14 @@ def save(figure: Figure, folder: Path, name: str, dpi: int = 150) -> str:
     (folder / f"{name}.svg").write_text(document, encoding="utf-8")
     element = document[document.index("<svg") :]
     return annotations.added_to(element)
+
+
+def _pin_axis_labels(figure: Figure) -> None:
+    """Keep the labels where they were last drawn. Placing them again would measure every tick."""
+    for axes in figure.axes:
+        for axis in (axes.xaxis, axes.yaxis):
+            pixels = axis.label.get_transform().transform(axis.label.get_position())
+            axis.set_label_coords(*axes.transAxes.inverted().transform(pixels))
 
 
 def svg(figure: Figure) -> str:

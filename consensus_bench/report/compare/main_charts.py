@@ -90,9 +90,12 @@ def _latency_row(run: ComparisonFolder, workload: Latency, protocol: str, *, is_
 
 
 def _segments(run: ComparisonFolder, split: Split, colour: str) -> list[Segment]:
-    """A read may need no quorum, and a remote client's path also leads to its nearest replica."""
-    has_only_writes = not run.recorded.workload.reads and split.workload in (GIVEN, "hot_key")
-    is_quorum = has_only_writes and {*run.client_sites} <= {*run.recorded.sites}
+    """A path is more than a quorum for a remote client or under Mencius, and may be less for a read."""
+    recorded = run.recorded
+    has_only_writes = not recorded.workload.reads and split.workload in (GIVEN, "hot_key")
+    awaits_quorum = recorded.leaders.get(split.protocol) or "execution_order" in recorded.options_of(split.protocol)
+    is_quorum = has_only_writes and awaits_quorum and {*run.client_sites} <= {*recorded.sites}
+
     minor_ms = split.other_ms if split.other_ms < _MINOR_WAITS * split.total_ms else 0
     parts = [
         Segment(split.distance_ms - split.detour_ms + minor_ms, colour, "quorum" if is_quorum else "network"),
@@ -136,6 +139,8 @@ def _maximum_rows(run: ComparisonFolder, ops: dict[str, float], cells: dict[str,
         if math.isfinite(value):
             bar = [Segment(value, Looks(run.protocols).colour(protocol))]
             rows.append(ChartRow(name, [cells[protocol]], bar, (low, high) if has_range else ()))
+        elif best and "batch_size" not in run.recorded.options_of(protocol):
+            rows.append(ChartRow(name, remark="not implemented"))
         else:
             rows.append(ChartRow(name, remark=why_omitted(value)))
     return rows

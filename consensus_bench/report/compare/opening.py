@@ -23,6 +23,7 @@ from consensus_bench.report.compare.rows import row_table as row_table
 from consensus_bench.report.compare.scorecard import closing_line, setup_lines, warnings
 from consensus_bench.report.compare.workloads import choices_tables
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.memo import remembering
 
 LOAD_CAPTION: Final = "Latency by load."
 _CARDS_IN_A_ROW: Final = 3
@@ -35,6 +36,7 @@ TIMELINES: Final = {
 """The captions of the figures over time."""
 
 
+@remembering()
 def opening(run: ComparisonFolder) -> Section:
     """Build the first section. A metric that the run did not measure has no card."""
     rows = score_rows(run)
@@ -44,7 +46,9 @@ def opening(run: ComparisonFolder) -> Section:
         section.setup.append(f"The model of {joined(_best_cases(run))} is a best case.")
     section.headline = [row_table(run.protocols, rows)] if rows else []
 
-    section.text = [*_model(run), *_terms(rows), closing_line(run)]
+    section.text = [*_model(run), *_terms(rows)]
+    if closing_line(run) not in section.setup:  # it also explains a mark
+        section.text.append(closing_line(run))
     return section
 
 

@@ -36,6 +36,7 @@ from consensus_bench.report.compare.verdicts import without_too_fast
 from consensus_bench.report.frames import indexed_rows, records
 from consensus_bench.report.live import live_sections
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.memo import remembering
 
 _CONFLICTS: Final = (
     "Without a leader, a conflict may cost a second round trip (the slow path) or a wait for other commands. "
@@ -56,6 +57,7 @@ _OWN_ORDER: Final = (
 )
 
 
+@remembering()
 def sections(run: ComparisonFolder) -> list[Section]:
     """Build the report of one comparison, without the sections for which it has no results.
 
