@@ -188,7 +188,8 @@ def _failover(run: ComparisonFolder) -> Section:
     setup = [f"{', '.join(timeouts).capitalize()}."] if timeouts else []
     definition = LONGEST_WAIT if has_several_groups(run.recorded) else DOWNTIME
     section.notes += [
-        " ".join([definition, *setup, *_trial_counts(run)]),
+        definition,
+        " ".join([*setup, *_trial_counts(run)]),
         "In a leaderless protocol, the replica at the site of --leader crashes. The command "
         "'consensus-bench failover' runs other faults.",
     ]

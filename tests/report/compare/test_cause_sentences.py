@@ -84,7 +84,7 @@ def test_protocols_that_lose_alike_share_a_sentence(run):
 @pytest.mark.slow
 def test_a_folder_without_the_table_has_no_causes(run):
     first = opening(run)
-    assert not any(each.causes for each in conclusions(run)) and first.results == [(first.result, "")]
+    assert not any(each.causes for each in conclusions(run)) and not first.cards[0].cause
 
 
 @pytest.fixture
@@ -97,9 +97,9 @@ def with_causes(run):
 @pytest.mark.slow
 def test_the_report_opens_with_the_verdict_and_its_cause(with_causes):
     first = opening(with_causes)
-    verdict, cause = first.results[0]
+    verdict, cause = first.cards[0].verdict, first.cards[0].cause
     assert (verdict, re.findall(r"\d+", cause)) == (conclusions(with_causes)[0].text, ["33", "62"])
-    assert "causes" in first.figure_names
+    assert "latency" in first.figure_names
 
 
 def test_a_latency_without_a_lead_is_explained_by_its_large_parts(with_causes):

@@ -229,17 +229,17 @@ def test_each_sweep_is_described_in_its_own_section() -> None:
     run = load(REFERENCE)
     results = {part.key: " ".join([part.result, *part.text]) for part in sections(run)}
     [verdict] = throughput_verdict(run)
-    assert not verdict.winners and results["load"].startswith(verdict.text)
-    assert re.findall(r"(lowest|highest)\D*(?:p99)? (up to|from) (\d+) %", results["conflict"]) == [
+    assert not verdict.winners and verdict.text not in results["load"]
+    assert re.findall(r"(lowest|highest)\D*(?:p99)? (up to|from) (\d+) %", results["sites"]) == [
         ("lowest", "up to", "10"), ("highest", "from", "50"), ("lowest", "up to", "2"), ("highest", "from", "10"),
     ]  # fmt: skip
-    assert "ops/s" in results["load"] and "ops/s" not in results["conflict"]
-    assert all(name in results[key] for key in ("conflict", "load", "failover") for name in ("Raft", "EPaxos"))
+    assert "ops/s" in results["load"] and "ops/s" not in results["sites"]
+    assert all(name in results[key] for key in ("sites", "load") for name in ("Raft", "EPaxos"))
 
 
 def test_the_report_gives_the_settings_of_the_crash_trials() -> None:
     [failover] = (part for part in sections(load(REFERENCE)) if part.key == "failover")
-    assert re.findall(r"\d+(?:\.\d+)?", failover.text[0]) == ["1", "2", "0.5", "75", "9", "75", "9", "9"]
+    assert re.findall(r"\d+(?:\.\d+)?", failover.notes[1]) == ["1", "2", "0.5", "75", "9", "9", "75", "9"]
 
 
 @pytest.mark.parametrize(
@@ -359,5 +359,5 @@ def test_the_setup_says_when_epaxos_is_the_best_case(
 
 
 def test_the_report_calls_its_failover_times_a_best_case() -> None:
-    [caveat] = [text for text in opening(load(REFERENCE)).setup if "best case" in text]
+    [caveat] = [card.caption for card in opening(load(REFERENCE)).cards if "best case" in card.caption]
     assert "EPaxos" in caveat
