@@ -54,7 +54,7 @@ _NEAR_MAXIMUM: Final = 0.9
 """The last probes of a full-scale search replace the levels above this one."""
 _IN_PROTOCOL: Final = (WINDOW, ONE_KEY)
 """The bottlenecks that do not depend on the speed of the machines."""
-_LAG_OPERATIONS: Final = 6000
+_LAG_OPERATIONS: Final = 3000
 """A slowly growing lag takes this many operations to stand out from the commands in flight."""
 _BEYOND_LIMIT: Final = 2.0
 """A variant that sustains this multiple of another's hidden limit is taken not to share it."""

@@ -24,6 +24,7 @@ ProbeAt: TypeAlias = Callable[[float], Probe]
 RESOLUTION: Final = 0.07
 """The search ends when a sustained and a saturated load differ by at most this fraction."""
 SLO_RESOLUTION: Final = 0.04
+_BISECTION_RESOLUTION: Final = 0.1
 MAX_PROBES: Final = 16
 MIN_RATE: Final = 1.0
 BUSY: Final = 0.9
@@ -133,7 +134,7 @@ def highest_passing(passes: Callable[[float], bool], failing: float) -> float:
     """Bisect for the highest load below ``failing`` that ``passes``. Return 0 if not even 1 % of it does."""
     low = 0.0
     high = failing
-    while high > max(low * (1 + RESOLUTION), failing / 100):
+    while high > max(low * (1 + _BISECTION_RESOLUTION), failing / 100):
         rate = math.sqrt(low * high) if low else high / 2
         if passes(rate):
             low = rate

@@ -16,7 +16,6 @@ from typing import Any, Final
 
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.registry import display_name, find_protocol, split_entry, with_labels
-from consensus_bench.experiments.config.system_presets import options_under_load
 from consensus_bench.experiments.upgrades.folders import manifest_beside
 from consensus_bench.experiments.upgrades.machines import recorded_profile, with_former_machines
 from consensus_bench.experiments.upgrades.releases import (
@@ -31,6 +30,7 @@ from consensus_bench.experiments.upgrades.releases import (
     inherited,
     is_needless_lease,
 )
+from consensus_bench.experiments.upgrades.system_presets import options_under_load
 from consensus_bench.inputs.workloads.trace_version_1 import FORMER_TIMELINE, VERSION_KEY
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, in_version_1
