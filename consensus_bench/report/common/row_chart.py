@@ -76,9 +76,10 @@ def draw_rows(axes: Any, groups: Sequence[RowGroup], label: str) -> None:
     ends = [end for row in rows.values() for end in (sum(part.length for part in row.bar), *row.whisker, *row.dots)]
     scale = 1.03 * max(ends) or 1
 
-    axes.set(xlim=(0, scale), ylim=(len(lines) - 0.4, -0.4), xlabel=label)
+    axes.set(xlim=(0, scale), ylim=(len(lines) - 0.4, -0.4), xlabel=label, axisbelow=True)
     axes.locator_params(axis="x", nbins=4, steps=[1, 2, 5, 10])
     axes.tick_params(length=0)
+    axes.grid(axis="x", visible=True)
     axes.grid(axis="y", visible=False)
     axes.spines[:].set_visible(False)
 

@@ -17,7 +17,7 @@ from consensus_bench.report.common.groups import has_several_groups
 from consensus_bench.report.common.maxima import printed_maxima
 from consensus_bench.report.common.row_chart import ChartRow, RowGroup, Segment, draw_rows, trials_row
 from consensus_bench.report.common.style import NOT_MEASURED, why_omitted
-from consensus_bench.report.compare.causes import split_of
+from consensus_bench.report.compare.causes import PARTS, split_of
 from consensus_bench.report.compare.causes_section import PART_COLOURS
 from consensus_bench.report.compare.distributions import trial_times
 from consensus_bench.report.compare.noise import noisy_ranges
@@ -55,6 +55,9 @@ def charted_workloads(run: ComparisonFolder) -> list[Latency]:
     if not len(run.summary):
         return []
     own, *others = by_workload(run)
+    if run.operation_kind:  # the other workloads mix reads and writes
+        return [own._replace(label=f"{run.operation_kind}s")]
+
     kinds = [row for row in others if row.key in OPERATION_KINDS]
     for row in others:
         change = (row.mean.ms / own.mean.ms - 1).abs().max()
@@ -100,7 +103,7 @@ def _segments(run: ComparisonFolder, split: Split, colour: str) -> list[Segment]
     parts = [
         Segment(split.distance_ms - split.detour_ms + minor_ms, colour, "quorum" if is_quorum else "network"),
         Segment(split.detour_ms, PART_COLOURS["distance_ms"], "trip to leader", "black"),
-        Segment(split.other_ms - minor_ms, PART_COLOURS["other_ms"], "other waits", "black"),
+        Segment(split.other_ms - minor_ms, PART_COLOURS["other_ms"], PARTS["other_ms"], "black"),
         Segment(split.conflicts_ms + split.own_conflicts_ms, PART_COLOURS["conflicts_ms"], "conflicts"),
     ]
     return [part for part in parts if part.length > 0]

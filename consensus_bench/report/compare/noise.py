@@ -27,6 +27,8 @@ def _by_seed(run: ComparisonFolder, key: str, column: str) -> dict[str, list[flo
     if key in ("commit", "execute"):
         latencies = latencies_of(run, overall(run, key)[column], key, column)
         return {name: [*seeds.values()] for name, seeds in latencies.by_seed.items()}
+    if key == run.operation_kind:
+        return _by_seed(run, "execute", column)
     if key in run.by_kind:
         return _by_seed(run.by_kind[key], "execute", column)
 

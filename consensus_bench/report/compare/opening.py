@@ -13,10 +13,11 @@ from consensus_bench.report.common.formatting import display_name, joined, plura
 from consensus_bench.report.common.groups import has_several_groups
 from consensus_bench.report.common.page import Card, Section, Table
 from consensus_bench.report.compare.capacity import has_estimates, has_key_limit
+from consensus_bench.report.compare.causes import PARTS
 from consensus_bench.report.compare.figures import FIGURES
 from consensus_bench.report.compare.findings import findings
 from consensus_bench.report.compare.latency import BY_SITE
-from consensus_bench.report.compare.main_charts import charted_workloads, range_caption
+from consensus_bench.report.compare.main_charts import charted_workloads, latency_groups, range_caption
 from consensus_bench.report.compare.noise import noisy_ranges
 from consensus_bench.report.compare.rows import ScoreRow, score_rows
 from consensus_bench.report.compare.rows import row_table as row_table
@@ -88,6 +89,9 @@ def _latency_notes(run: ComparisonFolder) -> Iterator[str]:
             yield f"Mean commit latency: {under_each(row.cells)}."
     if run.recorded.workload.keys == "conflict":
         yield "All clients share the hot key."
+    bars = [row.bar for group in latency_groups(run) for row in group.rows]
+    if any(part.name == PARTS["other_ms"] for bar in bars for part in bar):
+        yield "Other waits: disk, CPU, timers and queues."
 
     ranges = [ends for row in charted_workloads(run) for ends in noisy_ranges(run, row.key, row.tail.name).values()]
     if len(ranges) == 1:

@@ -78,6 +78,13 @@ def test_execution_orders_are_compared_only_on_equal_samples(reference):
     assert [*levels.query("protocol == 'epaxos'")["count"][rates]] == [*swept["count"][rates]]
 
 
+@pytest.mark.slow
+def test_the_chart_of_one_kind_of_operation_omits_the_other_workloads():
+    writes = consensus_bench.load(REFERENCE)
+    writes.operation_kind = "write"
+    assert [group.heading for group in latency_groups(writes)] == ["Writes"]
+
+
 def test_a_percentile_is_noisy_if_its_seeds_disagree_widely(tmp_path):
     run = consensus_bench.load(run_folder.write(tmp_path))
     p99s = {"protocol": ["raft", "raft", "epaxos", "epaxos"], "sites_p99_ms": [290, 300, 281, 170]}
