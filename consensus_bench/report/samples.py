@@ -67,7 +67,7 @@ def _tidy(run: Any, rows: Frame, types: dict[str, type], command: str) -> Frame:
     import pandas as pd
 
     if not len(rows):
-        raise ConfigError(f"{run.folder}: did not measure {command}; run `{command}`, or `compare` with default sweeps")
+        raise ConfigError(f"{run.folder}: stores no such samples; run `{command}`, or `compare` with default sweeps")
     varied = [name for name in getattr(run, "varied", ()) if name not in types]
     rows = rows.reindex(columns=[*varied, "protocol", *types]).astype(types)
     rows["protocol"] = pd.Categorical(rows["protocol"], run.protocols).remove_unused_categories()

@@ -66,7 +66,7 @@ def test_failover_and_its_study_have_the_columns_of_a_comparison(run, tmp_path):
 
 @pytest.mark.parametrize("frame", ["throughputs", "downtimes"])
 def test_a_metric_that_was_not_measured_has_no_frame(frame, tmp_path):
-    with pytest.raises(ConfigError, match="did not measure"):
+    with pytest.raises(ConfigError, match="no such samples"):
         getattr(consensus_bench.load(run_folder.write(tmp_path)), frame)()
 
 
