@@ -66,3 +66,13 @@ def test_the_latency_after_a_loss_is_that_of_the_remaining_replicas():
     deployment = placement.evaluate(("raft",), SITES, 0)
     state = steady_state(placement, deployment, lost=SITES[:1], leader=SITES[1], profile="zero", jitter="none")
     assert state.mean_ms("write", placement.demand.users) == pytest.approx(deployment.after_ms, abs=0.01)
+
+
+@pytest.mark.parametrize(("receive_us", "rate", "simulated"), [(10_000, 100_000, 200), (0, 450, 450)])
+def test_a_rate_far_beyond_the_capacity_is_not_simulated(monkeypatch, receive_us, rate, simulated):
+    monkeypatch.setattr("consensus_bench.experiments.placement.steady_state._PILOT_RATES", (200,))
+    placement = Placement(load_topology("aws-2025"), Demand(users={SITES[0]: 1.0}))
+    keys = {"profile": {"base": "zero", "receive_us": receive_us}, "warmup": 0.1, "duration": 1.1}
+    state = steady_state(placement, placement.evaluate(("raft",), SITES, 0), workload={"rate": rate}, **keys)
+    assert len(state.samples[SITES[0]][""].elapsed_ns) == pytest.approx(simulated, rel=0.2)
+    assert (state.is_overloaded, state.violated) == (simulated < rate, ())

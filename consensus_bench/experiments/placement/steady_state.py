@@ -54,6 +54,10 @@ _MARGIN: Final = 1.4
 _LONGEST_S: Final = 3600
 """A rate that gives a limit too few samples in this time is raised, to at most 14 operations per second and site."""
 _WARMUP_S: Final = 2.0
+_PILOT_RATES: Final = (2000, 10_000, 30_000)
+"""A backlog is slow to simulate. If one of these overloads a deployment, a rate over twice as high is not run."""
+_HIGH_RATE_DRAIN_S: Final = 2.0
+"""From the first of them on, a run waits no longer than this for its backlog."""
 _MIN_SAMPLES: Final = 30
 _MAX_OPERATIONS: Final = 50_000
 """Per client site. A limit that needs more is inconclusive."""
@@ -69,6 +73,11 @@ class _SteadyState(NamedTuple):
     sites: dict[str, dict[str, Latencies]]
     violated: tuple[str, ...]
     samples: dict[str, dict[str, LatencySamples]]
+
+    @property
+    def is_overloaded(self) -> bool:
+        """Whether the latency of every site and kind grows with the run."""
+        return all(each.p50_ms == each.mean_ms == math.inf for kinds in self.sites.values() for each in kinds.values())
 
     def p99_ms(self, kind: str, weights: Mapping[str, float]) -> float | None:
         """Return the p99 in which each client site has its weight, or None if there are too few samples."""
@@ -111,17 +120,26 @@ def steady_state(
     demand = placement.demand
     operations = _operations_needed(demand, limits)
     rate = max(changes.get("workload", {}).get("rate", DEFAULT_RATE), operations / _LONGEST_S)
-    measured_s = max(operations / rate, 1.0)
-    if with_tail:
-        measured_s = max(measured_s, _tail_seconds(demand, rate, changes.get("profile", {})))
-    load = merged({"warmup": _WARMUP_S, "duration": _WARMUP_S + measured_s, **changes}, {"workload": {"rate": rate}})
-
     first = msgspec.structs.replace(deployment, protocols=deployment.protocols[:1])
-    setup = prepare(make_scenario(merged(scenario_of(placement.topology, demand, first), load)))
-    settings = main_settings(setup, setup.entries[0], 1)
-    if lost:
-        settings = after_loss(settings, [deployment.replicas.index(site) for site in lost])
-    return _measured(settings, demand)
+    scenario = scenario_of(placement.topology, demand, first)
+
+    def measured_at(rate: float) -> _SteadyState:
+        measured_s = max(operations / rate, 1.0)
+        if with_tail:
+            measured_s = max(measured_s, _tail_seconds(demand, rate, changes.get("profile", {})))
+        keys = {"warmup": _WARMUP_S, "duration": _WARMUP_S + measured_s, **changes}
+        setup = prepare(make_scenario(merged(scenario, merged(keys, {"workload": {"rate": rate}}))))
+        settings = main_settings(setup, setup.entries[0], 1)
+        if lost:
+            settings = after_loss(settings, [deployment.replicas.index(site) for site in lost])
+        if rate >= _PILOT_RATES[0]:
+            settings = msgspec.structs.replace(settings, drain_s=_HIGH_RATE_DRAIN_S)
+        return _measured(settings, demand)
+
+    for pilot in (measured_at(lower) for lower in _PILOT_RATES if 2 * lower < rate):
+        if pilot.is_overloaded:
+            return pilot
+    return measured_at(rate)
 
 
 def _shares(demand: Demand) -> dict[str, float]:
