@@ -16,7 +16,6 @@ from consensus_bench.experiments.metrics.definition import RATE, TIME_UNTIL, Met
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.limits import metrics_of
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.experiments.study.store import read_results
 from consensus_bench.experiments.throughput import tables as throughput
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.elections import ElectionTimes
@@ -24,6 +23,7 @@ from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.load import ComparisonFolder, load, read_table
 from consensus_bench.report.readers import kind_of
+from consensus_bench.report.study.former_trials import study_results
 
 OF_KIND: Final[dict[str, dict[str, Metric]]] = {
     "compare": {**BY_SITE.metrics, "throughput_ops": RATE},
@@ -127,7 +127,7 @@ _READERS: Final[dict[str, Callable[[Path], Frame]]] = {
     "throughput": lambda folder: read_table(folder / "capacity.csv", ()),
     "failover": _failover,
     "elections": _elections,
-    "study": read_results,
+    "study": study_results,
 }
 """Reads the table with a row per seed, for each command whose runs can be compared."""
 

@@ -33,6 +33,7 @@ from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.formatting import display_name, joined, percent
 from consensus_bench.report.frames import Frame, Series, records
 from consensus_bench.report.study.curves import AVERAGED, Curves, Line, PlotSpec, Points, value_text
+from consensus_bench.report.study.former_trials import study_results
 from consensus_bench.topology import topology_names
 from consensus_bench.topology.readers.saved import FORMER_RULES
 
@@ -67,7 +68,7 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
     manifest = Manifest.of(read_manifest(path) or {})
     if manifest.kind != KIND:
         raise ConfigError(f"{folder}: holds no study; give the output folder of `consensus-bench study`")
-    frame = read_results(path)
+    frame = study_results(path)
     keys = varied_columns(frame)
     if "fault" in frame and "fault" not in keys:
         keys.append("fault")

@@ -1,0 +1,197 @@
+"""The values of a study's metrics, by run and by combination of settings."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN
+from consensus_bench.experiments.metrics.treatment import missed
+from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.study.tasks import TOLERATED_COLUMN
+from consensus_bench.report.common.caveats import (
+    NOT_SATURATED,
+    has_outage,
+)
+from consensus_bench.report.common.estimates import mean_by_share
+from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.verdicts import weaker
+from consensus_bench.report.frames import Frame, Series
+from consensus_bench.report.study.former_trials import study_results
+from consensus_bench.report.study.measures import AVAILABILITY, LEADER_CHANGES, Measure, measures_of
+from consensus_bench.report.study.metrics import is_trial_time, uses_medians
+from consensus_bench.report.study.query import TOO_FAST_SHARE, axes_among, short_runs, varied_columns
+from consensus_bench.report.study.ranking import (
+    Combination,
+)
+
+
+class StudyRuns(Folder):
+    """A study's folder. ``results`` is its table, and ``varied`` lists the varied settings.
+
+    ``keys`` are those that identify a combination: a duration that only follows the rate is not among them.
+    """
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__(folder, read_manifest(folder) or {})
+        self.results: Frame = study_results(folder)
+        rows = self.results
+        self.kind = self.recorded.scenario.kind or "study"
+        self.varied = varied_columns(rows)
+        if "fault" in rows and "fault" not in self.varied and rows["fault"].nunique() > 1:
+            self.varied.append("fault")
+        self.keys = axes_among(rows, self.varied)
+        self.protocols: list[str] = list(rows["protocol"].unique())
+        self.outages = has_outage(rows)
+        self.measures = measures_of(self.kind, rows, self.recorded.leaderless)
+
+    @property
+    def headline(self) -> Measure:
+        """The measure with which the command of the study's kind leads."""
+        return next(each for each in self.measures if each is not AVAILABILITY)
+
+    @property
+    def disturbances(self) -> list[Measure]:
+        """The measures that are shown beside the latency, because they are not those of a healthy cluster."""
+        is_unprovoked = self.kind == "study" and "injected_faults" not in self.results
+        unusual = (AVAILABILITY, LEADER_CHANGES) if is_unprovoked else (AVAILABILITY,)
+        return [each for each in unusual if each in self.measures]
+
+    def _rows(self, measure: Measure) -> Frame:
+        rows = self.results
+        rows = rows[rows["metric"] == measure.metric] if "metric" in rows else rows
+        rows = rows[~rows["protocol"].isin(self.recorded.leaderless)] if measure.column == "leader_changes" else rows
+        return rows[rows["site"].eq("ALL") == (measure.sites == "ALL")] if "site" in rows else rows
+
+    def by_run(self, measure: Measure, keys: Sequence[str] = ()) -> Series:
+        """Return one value per combination, protocol and seed. ``keys`` replaces ``self.keys`` in the index."""
+        rows = self._rows(measure)
+        by = [*(keys or self.keys), "protocol", "seed"]
+        if measure.sites == "mean":
+            rows = self.results[self.results["metric"] == measure.metric]
+            return mean_by_share(rows, measure.column, rows["site"].map(self.recorded.shares or {}).fillna(1), by)
+        if measure.sites == "max":
+            rows = rows[rows["given_up"] == 0]  # clients that crashed with their site have no downtime
+        groups = rows.groupby(by, sort=False)[self._weighted(measure.column)]
+        return groups.max() if measure.sites == "max" else groups.first()
+
+    def _weighted(self, column: str) -> str:
+        """Return the column in which the sites count by their shares, if the study has it and does not vary them."""
+        weighted = f"sites_{column}"
+        is_stored = weighted in self.results and self.results[weighted].count() > 0
+        return weighted if is_stored and self.recorded.shares is not None else column
+
+    def centre(self, measure: Measure) -> str:
+        """Return how the seeds are combined."""
+        return "median" if uses_medians(measure.column, self.outages) else "mean"
+
+    def too_short(self, measure: Measure) -> set[Any]:
+        """Return each combination and protocol whose value is infinite only because its runs were too short."""
+        rows = self._rows(measure)
+        unbounded = rows.assign(short=short_runs(rows, self.recorded))[rows[measure.column].eq(math.inf)]
+        short = unbounded.groupby([*self.keys, "protocol"])["short"].all()
+        return {*short.index[short]}
+
+    def lower_bounds(self, measure: Measure) -> set[Any]:
+        """Return each combination and protocol whose true value may be larger."""
+        rows = self._rows(measure)
+        return {*_censored(rows, measure)[[*self.keys, "protocol"]].itertuples(index=False, name=None)}
+
+    def without_majority(self) -> set[Any]:
+        """Return each combination and protocol in most of whose failover trials no majority of voters is left."""
+        if "majority_lost" not in self.results:
+            return set()
+        shares = self.results.groupby([*self.keys, "protocol"])["majority_lost"].mean()
+        return {*shares.index[shares >= 0.5]}
+
+    @cached_property
+    def spared(self) -> set[Any]:
+        """Each combination and protocol that a fault missed, although it hit another protocol."""
+        if "injected_faults" not in self.results or not self.results["injected_faults"].count():
+            return set()
+        seeds: dict[Any, dict[str, list[str]]] = {}
+        runs = self.results.groupby([*self.keys, "protocol", "seed"])["injected_faults"].first().fillna("")
+        for (*point, protocol, seed), cell in zip(runs.index, runs, strict=True):
+            seeds.setdefault((*point, seed), {})[protocol] = cell.split("; ") if cell else []
+        return {
+            (*point, name) for (*point, _), injected in seeds.items() for name in missed(injected, are_listed=False)
+        }
+
+    @cached_property
+    def too_fast(self) -> set[Any]:
+        """Each combination and protocol whose writes beat their lower bound in at least half of the runs."""
+        if BELOW_BOUND_COLUMN not in self.results:
+            return set()
+        shares = self.results.groupby([*self.keys, "protocol"])[BELOW_BOUND_COLUMN].mean()
+        return {*shares.index[shares >= TOO_FAST_SHARE]}
+
+    @cached_property
+    def tolerates(self) -> dict[Combination, dict[str, int]]:
+        """The failures that each protocol tolerates, by combination. Empty if they never differ, or are unknown."""
+        found: dict[Combination, dict[str, int]] = {}
+        rows = self.results.reindex(columns=[*self.keys, "protocol", TOLERATED_COLUMN]).dropna().drop_duplicates()
+        for *point, protocol, failures in rows.itertuples(index=False, name=None):
+            found.setdefault((*point,), {})[protocol] = failures
+        return found if any(map(weaker, found.values())) else {}
+
+    @cached_property
+    def growing(self) -> set[Any]:
+        """Each combination and protocol whose median latency grows in most runs, or before most trials' faults."""
+        rows = self.results
+        if "metric" in rows and "p50_ms" in rows:
+            rows = rows.assign(overloaded=rows["p50_ms"].eq(math.inf)).query("site == 'ALL' and metric == 'execute'")
+        if "overloaded" not in rows:
+            return set()
+        shares = rows.groupby([*self.keys, "protocol"])["overloaded"].mean()
+        return {*shares.index[shares >= 0.5]}
+
+    def by_combination(self, measure: Measure, keys: Sequence[str] = ()) -> Series:
+        """Return one value per combination and protocol. ``keys`` replaces ``self.keys`` in the index."""
+        by = [*(keys or self.keys), "protocol"]
+        runs = self.by_run(measure, keys).groupby(by, sort=False)
+        if is_trial_time(measure.column):
+            return runs.quantile(0.5, interpolation="lower")
+        return runs.agg(self.centre(measure))
+
+    def all_values(self) -> Frame:
+        """Return the numbers of the report's tables, with a row per combination and protocol."""
+        import pandas as pd
+
+        numeric = [each for each in self.measures if each.column != "bottleneck"]
+        columns = {each.title: self.by_combination(each, self.varied) for each in numeric}
+        return pd.concat(columns, axis=1).reset_index()
+
+    @cached_property
+    def runs(self) -> dict[Measure, dict[Combination, dict[str, dict[int, float]]]]:
+        """The values of the first two metrics and the ``disturbances``, by combination, protocol and seed."""
+        ranked = dict.fromkeys([*self.measures[:2], *self.disturbances])
+        found = {measure: self.by_seed(measure) for measure in ranked if measure.column in self.results}
+        return {measure: values for measure, values in found.items() if values}
+
+    def by_seed(self, measure: Measure) -> dict[Combination, dict[str, dict[int, float]]]:
+        """Return the values of ``by_run`` by combination, protocol and seed."""
+        found: dict[Combination, dict[str, dict[int, float]]] = {}
+        values = self.by_run(measure).dropna()
+        for (*point, protocol, seed), value in zip(values.index, values, strict=True):
+            found.setdefault((*point,), {}).setdefault(protocol, {})[seed] = value
+        return found
+
+    def over_runs(self, column: str, how: str) -> dict[Combination, dict[str, float]]:
+        """Aggregate a column of the rows for all sites by combination and protocol. Empty if the study lacks it."""
+        found: dict[Combination, dict[str, float]] = {}
+        if column in self.results:
+            values = self._rows(Measure("", "", column)).groupby([*self.keys, "protocol"], sort=False)[column].agg(how)
+            values = values.dropna()
+            for (*point, protocol), value in zip(values.index, values, strict=True):
+                found.setdefault((*point,), {})[protocol] = float(value)
+        return found
+
+
+def _censored(rows: Frame, measure: Measure) -> Frame:
+    """Select rows that are only lower bounds, because the protocol never saturated or an outage outlasted the run."""
+    if measure.column == "max_throughput_ops":
+        return rows[rows["bottleneck"].eq(NOT_SATURATED)]
+    return rows[rows["failed"] > 0] if measure.column == "unavailable_ms" else rows.iloc[:0]
