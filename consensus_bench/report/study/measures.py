@@ -120,7 +120,7 @@ def measures_of(kind: str, rows: Frame, leaderless: Collection[str]) -> list[Mea
     measures = list(MEASURES[kind]) if len(rows) else []
     if measures and kind == "failover":
         measures = _failover_measures(rows)
-    if {*rows["protocol"]} <= {*leaderless}:
+    if {*rows["protocol"].unique()} <= {*leaderless}:
         measures = [each for each in measures if each.column != "leader_changes"]
     if _any_positive(rows, "staleness_count"):
         measures.insert(2, _STALENESS)

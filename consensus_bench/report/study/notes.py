@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator
 from typing import Final
 
@@ -77,7 +76,7 @@ def evidence_notes(study: StudyValues) -> Iterator[str]:
     if study.kind == "throughput" and "at_leader" in rows:
         yield from searched_with(study.recorded, study.protocols)
     if study.kind == "study" and "injected_faults" not in rows:
-        yield from saturated_without(study.recorded, {*rows.loc[rows["p50_ms"] == math.inf, "protocol"]})
+        yield from saturated_without(study.recorded, {name for *_, name in study.growing})
 
     if "all_up_to_date" in rows and rows["all_up_to_date"].eq(0).any():
         lagging = rows[rows["all_up_to_date"].eq(0)]

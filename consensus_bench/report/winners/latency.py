@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping
 from functools import partial
 from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 
-from consensus_bench.experiments.metrics.intervals import interval
+from consensus_bench.experiments.metrics.intervals import difference, interval
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.winners.decision import (
     TIE,
@@ -30,9 +30,11 @@ MIN_SAMPLES: Final = {"p99_ms": 1_000, "p999_ms": 10_000}
 """A percentile with fewer samples is left blank, because fewer than ten operations would lie above it."""
 MAX_AVAILABILITY_GAP: Final = 0.01
 """If two protocols' availabilities differ by more than this, neither is reported as faster."""
-_CLEAR_OF_NOISE: Final = 5
-"""A lead of this many times the range of a protocol's seeds needs no t-test. With two seeds, chance gives one in under
-1 % of the samples that fail that test."""
+_STEADIER_RANGES: Final = 30
+"""A lead in latency needs no t-test if it is this many times the range of the steadier protocol's seeds. With two
+seeds, that adds about 1 % of false winners to the test's 5 %."""
+_WIDER_RANGES: Final = 5
+"""The same for availability. There the wider range counts, because one side's seeds may all reach 100 % by chance."""
 
 
 class Latencies(msgspec.Struct, frozen=True):
@@ -144,9 +146,11 @@ def _is_more_available(standing: Standing, protocol: str, other: str) -> bool:
         return False
     ours = standing.availability_by_seed.get(protocol, {})
     theirs = standing.availability_by_seed.get(other, {})
-    pairs = [(theirs[seed], ours[seed]) for seed in ours if seed in theirs]
-    is_large = all(high - low > MAX_AVAILABILITY_GAP for low, high in pairs)
-    return not pairs or _is_confirmed(pairs, is_large=is_large)
+    leads = [ours[seed] - theirs[seed] for seed in ours if seed in theirs]
+    if not leads:
+        return True
+    noise = max(_range(ours.values()), _range(theirs.values()))
+    return min(leads) > max(MAX_AVAILABILITY_GAP, _WIDER_RANGES * noise) or interval(leads).low > 0
 
 
 def latency_tiers(statistic: Latencies, standing: Standing) -> Tiers:
@@ -172,16 +176,17 @@ def _is_faster(statistic: Latencies, protocol: str, other: str) -> bool:
     ours = statistic.by_seed[protocol]
     theirs = statistic.by_seed[other]
     pairs = [(ours[seed], theirs[seed]) for seed in ours if seed in theirs and math.isfinite(ours[seed] + theirs[seed])]
-    is_large = not statistic.is_tail and all(high > (1 + SIMILAR) * low for low, high in pairs)
-    return bool(pairs) and _is_confirmed(pairs, is_large=is_large)
+    if not pairs:
+        return False
 
-
-def _is_confirmed(pairs: Sequence[tuple[float, float]], *, is_large: bool) -> bool:
-    """Whether the second value of each seed is significantly higher, or a lead that ``is_large`` dwarfs the noise."""
     lows, highs = zip(*pairs, strict=True)
-    leads = [high - low for low, high in pairs]
-    noise = max(max(lows) - min(lows), max(highs) - min(highs))
-    return (is_large and min(leads) > _CLEAR_OF_NOISE * noise) or interval(leads).low > 0
+    noise = min(_range(lows), _range(highs))
+    is_clear = all(high - low > max(SIMILAR * low, _STEADIER_RANGES * noise) for low, high in pairs)
+    return (is_clear and not statistic.is_tail) or difference(highs, lows).low > 0
+
+
+def _range(values: Collection[float]) -> float:
+    return max(values) - min(values)
 
 
 def tail_for(count: float) -> str:

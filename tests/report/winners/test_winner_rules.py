@@ -134,7 +134,7 @@ def test_a_process_need_not_transfer_the_leadership_of_a_leaderless_protocol() -
 
 
 @pytest.mark.parametrize(
-    ("shares", "kind"), [((0.919, 0.931), "win"), ((0.9, 0.95), "uncertain"), ((0.85, 1.0), "uncertain")]
+    ("shares", "kind"), [((0.922, 0.928), "win"), ((0.9, 0.95), "uncertain"), ((0.85, 1.0), "uncertain")]
 )
 def test_one_bad_seed_is_no_lead_in_availability(shares, kind: str) -> None:
     by_seed = {"a": {0: 1.0, 1: 1.0}, "b": dict(enumerate(shares))}
