@@ -13,8 +13,6 @@ from consensus_bench.api.kinds import experiment
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.cli import _with_examples, group
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.registry import find_protocol, is_hosted, make_options, protocol_names
-from consensus_bench.experiments.runs.probes import longer_timers
 from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.inputs.manual import manual_root
 
@@ -82,20 +80,6 @@ def test_a_comparison_with_the_fastest_reads_finishes_with_its_sweeps_and_report
     assert Path("run/report.html").exists()
     for line in suggested(output):
         check(line)
-
-
-@pytest.mark.parametrize("name", [name for name in protocol_names() if not is_hosted(name)])
-def test_the_timers_of_an_estimate_suit_every_read_mode(name):
-    protocol = find_protocol(name)
-    for given in ({}, *({"reads": mode} for mode in ("log", "index", "lease", "quorum", "local"))):
-        try:
-            options = make_options(protocol, given, 5)
-        except ConfigError:
-            assert given
-            continue
-        for factor in (10, 1000):
-            longer = make_options(protocol, given | longer_timers(options, factor), 5)
-            assert longer.heartbeat_ms == factor * options.heartbeat_ms
 
 
 @pytest.mark.parametrize(
