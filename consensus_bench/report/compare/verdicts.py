@@ -94,6 +94,7 @@ def left_out_of(run: ComparisonFolder) -> dict[str, Reason]:
 def standing_of(run: ComparisonFolder) -> Standing:
     """Return what keeps protocols from leading in the latency of the main runs."""
     shares = overall(run)["in_time_share"].dropna()
+    means = overall(run)["mean_ms"]  # a protocol has none if it leaves a site unserved
     reasons: dict[str, Reason] = dict.fromkeys(spared(run), "missed by a fault")
     rows = run.summary
     runs = rows[(rows["site"] == "ALL") & (rows["metric"] == "execute") & (rows["seed"] != "ALL")].set_index("seed")
@@ -103,5 +104,5 @@ def standing_of(run: ComparisonFolder) -> Standing:
         availability={str(name): float(share) for name, share in shares.items()},
         availability_by_seed=by_seed,
         growing=growing(run),
-        waiting=left_waiting(run),
+        waiting=[*left_waiting(run), *means.index[means.isna()]],
     )

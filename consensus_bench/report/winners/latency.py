@@ -79,6 +79,9 @@ def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) 
 
     A difference in "availability" decides instead, because latency would favour a protocol that rarely responds.
     """
+    if tail:  # a protocol has no mean if it leaves a site unserved, which also shortens its tail
+        standing = msgspec.structs.replace(standing, waiting={*standing.waiting, *(tail.ms.keys() - mean.ms.keys())})
+
     statistics = [mean, tail] if tail else [mean]
     values = {each.name: {**each.ms} for each in statistics}
     orders = {each.name: latency_tiers(each, standing) for each in statistics}

@@ -140,3 +140,11 @@ def test_one_bad_seed_is_no_lead_in_availability(shares, kind: str) -> None:
     by_seed = {"a": {0: 1.0, 1: 1.0}, "b": dict(enumerate(shares))}
     samples = {name: [(100, 200)] * 2 for name in by_seed}
     assert by_latency(samples, availability={"a": 1.0, "b": 0.925}, availability_by_seed=by_seed).kind == kind
+
+
+def test_a_protocol_without_a_mean_does_not_lead_in_the_tail() -> None:
+    def steady(name, **ms):
+        return Latencies(name, ms, {protocol: {1: value, 2: value} for protocol, value in ms.items()})
+
+    decision = decide_latency(steady("mean", b=100, c=150), steady("p99", a=50, b=200, c=300), Standing())
+    assert (decision.winners, decision.leaders) == (("b",), {"mean": ("b",)})
