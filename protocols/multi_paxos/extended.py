@@ -95,6 +95,7 @@ class ExtendedMultiPaxos(MultiPaxosCore):
     transfer_type: ClassVar[type[Transfer]] = Transfer
 
     def __init__(self, me: int, cluster: Cluster, options: MultiPaxosOptions) -> None:
+        options = options.with_lease()
         super().__init__(me, cluster, options)
         self.election_ns, quorum_timeout_ns = self._timeouts_ns()
 

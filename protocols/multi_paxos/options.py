@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Literal, Self
+
+import msgspec
 
 from consensus_bench.contract import ConfigError, ns
 from consensus_bench.protocols.common.quorums import majority, require_intersection
@@ -91,6 +93,10 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
         if self.tick_timeouts:
             return ticked_range((ns(low_ms), ns(high_ms)), ns(self.heartbeat_ms), self.whole_ticks)[0]
         return ns(low_ms)
+
+    def with_lease(self) -> Self:
+        """Return these options with the lease's actual duration in ``lease_ms``."""
+        return msgspec.structs.replace(self, lease_ms=self.lease_duration_ns() / 1e6)
 
     def validate(self, size: int) -> None:
         """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""

@@ -161,9 +161,18 @@ class Raft(ExtendedRaft):
 
     def _leave(self, ctx: Context) -> None:
         if self.options.election_on_removal:
+            self._tell_removed(ctx)
             self.become_follower(ctx)
         else:
             super()._leave(ctx)
+
+    def _tell_removed(self, ctx: Context) -> None:
+        """Send the commit index to the other removed servers. One of them could else win, only to step down too."""
+        for server in self.others:
+            if not self.membership.includes(server):
+                sent = self.log.last_index if server in self.replicating else self.progress[server].next_index - 1
+                if sent >= self.membership.configurations[-1][0] and sent >= self.log.base_index:
+                    self._send_after_entries(ctx, (server,), self._commit_notice(sent))
 
     def _enqueue(self, ctx: Context, command: Command) -> None:
         if self.transfer.transferee is not None and self.options.transfer_drops_writes:

@@ -67,7 +67,9 @@ def test_a_lease_starts_at_its_request_and_is_shortened_by_the_drift_bound() -> 
 
 @pytest.mark.parametrize(("given", "lease_ms"), [({}, 600), ({"tick_timeouts": True}, 500), ({"lease_ms": 700.0}, 700)])
 def test_the_lease_is_the_minimum_election_timeout_unless_set(given: dict[str, Any], lease_ms: int) -> None:
-    assert leader(election_timeout_ms=(600.0, 900.0), **given).leases.promise_ns == lease_ms * MS
+    paxos = leader(election_timeout_ms=(600.0, 900.0), **given)
+    assert paxos.leases.promise_ns == lease_ms * MS
+    assert paxos.options.lease_ms == lease_ms
 
 
 def test_reads_go_through_the_log_if_the_lease_expires_on_its_way() -> None:

@@ -749,3 +749,10 @@ def test_a_write_that_a_transfer_dropped_can_be_retried(drops: bool) -> None:
     cluster.submit(0, A)
     cluster.exchange()
     assert (0, A) in cluster.responses
+
+
+def test_a_server_that_is_removed_with_the_leader_does_not_succeed_it() -> None:
+    removal = "change-members:leader@1,members=p2+p3+p4"
+    world = loaded("raft-hashicorp", [removal], seed=1, duration_s=5.0, workload=Workload(rate=5.0))
+    world.run()
+    assert world.elections[1][1] in (2, 3, 4)
