@@ -269,8 +269,10 @@ class CapacitySearch(msgspec.Struct, frozen=True):
         if not found:
             return [], checks
 
-        tolerated = self.search.entry.tolerates(len(self.search.setup.sites))
-        local_reads = self.search.setup.workload.reads > 0 and self.search.option("reads", "") == "local"
+        size = len(self.search.setup.sites)
+        tolerated = self.search.entry.tolerates(size)
+        read_mode = getattr(self.search.entry.all_options(size), "reads", None)
+        local_reads = self.search.setup.workload.reads > 0 and read_mode == "local"
         evidence = (*capacity_range(findings), all_up_to_date([findings]), int(local_reads))
         return [(self.protocol, self.seed, *found, tolerated, *evidence, *cause(findings))], checks
 
