@@ -30,6 +30,7 @@ from consensus_bench.experiments.study.grid import combinations, parse_vary, set
 from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.study.tasks import work_at
+from consensus_bench.experiments.upgrades.scenarios import VERSION
 
 DECLARED = {**SETTINGS, "study": StudyOptions, "plan": Planning, "explore": Exploration, "liveness": Liveness}
 COMPARE_IS_FAST = [kind if kind == "compare" else pytest.param(kind, marks=pytest.mark.slow) for kind in SETTINGS]
@@ -107,7 +108,7 @@ def as_keyword(command, name, value):
 def as_key(command, name, value):
     file = Path(f"{command}.toml")
     kind = "compare" if command == "study" else command
-    file.write_text(tomli_w.dumps({"version": 4, "kind": kind, name: value}))
+    file.write_text(tomli_w.dumps({"version": VERSION, "kind": kind, name: value}))
     getattr(consensus_bench, command)(scenario=file)
 
 

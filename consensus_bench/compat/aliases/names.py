@@ -195,6 +195,7 @@ NAMES: Final = {
     "contract.values": {"Place": "Position"},
     "experiments.comparison.limits": {"exceeded": "api.former:exceeded"},
     "experiments.comparison.run": {
+        **_split_off("experiments.comparison.leader_crash", "crash_runs"),
         **_split_off("experiments.config.scenario", "make_scenario scenario_toml"),
         **_split_off("experiments.config.setting_names", "stored_form"),
         **_split_off("experiments.runs.provenance", "code_state"),

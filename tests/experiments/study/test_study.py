@@ -285,7 +285,7 @@ def test_a_failover_study_matches_failover(tmp_path: Path) -> None:
     assert found.ok
     one = {**data, "seeds": 1, "at": 1.0, "election_timeout_ms": [500, 600], "out": str(tmp_path / "one"), "jobs": 1}
     run_failover(prepare_failover(one))
-    expected = pd.read_csv(tmp_path / "one" / "failover.csv").assign(tolerated_failures=1)
+    expected = pd.read_csv(tmp_path / "one" / "failover.csv").assign(tolerated_failures=1, election_spread_ms=100)
     rows = load(tmp_path / "study").query("election_timeout_ms == '500,600'").drop(columns=[*vary])
     pd.testing.assert_frame_equal(rows.reset_index(drop=True), expected, check_dtype=False, atol=1e-6)
 
