@@ -23,7 +23,7 @@ def falling_behind(run: ComparisonFolder) -> list[str]:
     flagged = _flagged(run.lag)
     if flagged and len(run.throughput) and "keep_up_ops" in run.capacity:
         return _with_safe_loads(run, flagged)
-    return [f"At the maximum throughput, {_line(run, flagged)}."] if flagged else []
+    return [f"At the maximum throughput, {_line(run, flagged)}, but a quorum keeps up."] if flagged else []
 
 
 def _with_safe_loads(run: ComparisonFolder, flagged: list[tuple[str, str]]) -> list[str]:

@@ -19,7 +19,7 @@ def system_presets(manifest: Manifest) -> dict[str, str]:
 def searched_with(manifest: Manifest, batched: Collection[str]) -> Iterator[str]:
     """Name the options that the searches of the ``batched`` protocols added."""
     for label, option in _left_to_preset(manifest, batched):
-        yield f"The maximum of {display_name(label)} is measured with {option}, because the real system batches."
+        yield f"The maximum throughput of {display_name(label)} assumes {option}, because the real system batches."
 
 
 def saturated_without(manifest: Manifest, saturated: Collection[str]) -> Iterator[str]:

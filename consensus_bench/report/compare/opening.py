@@ -104,7 +104,8 @@ def _latency_notes(run: ComparisonFolder) -> Iterator[str]:
 def _throughput_notes(run: ComparisonFolder) -> Iterator[str]:
     yield range_caption(run)
     if has_estimates(run):
-        yield f"Estimates are within {100 * ESTIMATE_ERROR:g} % of a full simulation; real systems can differ more."
+        yield f"These scaled-down simulations are within {100 * ESTIMATE_ERROR:g} % of full ones."
+        yield "Real systems can differ more."
         if has_key_limit(run):
             yield "Those that the hot key limits are accurate only to a factor of two."
 
@@ -112,7 +113,7 @@ def _throughput_notes(run: ComparisonFolder) -> Iterator[str]:
 def _failover_notes(run: ComparisonFolder) -> Iterator[str]:
     crashed = "a replica"
     if run.recorded.has_leader and not has_several_groups(run.recorded):
-        crashed = "the leader, or of a replica if there is none" if run.recorded.leaderless else "the leader"
+        crashed = "the leader, or of a replica if no one leads" if run.recorded.leaderless else "the leader"
     yield f"Each dot is one crash of {crashed}."
     yield from failover_best_case(run.recorded)
 
