@@ -10,6 +10,7 @@ from pathlib import Path
 from zipfile import ZipFile
 
 import jupytext
+import matplotlib as mpl
 import nbformat
 import pytest
 import run_folder
@@ -19,6 +20,7 @@ import consensus_bench
 from consensus_bench import load
 from consensus_bench.checking.game.stages import shipped_stages
 from consensus_bench.contract import ConfigError
+from consensus_bench.report.common.style import literal_text
 
 RESULTS = Path(__file__).resolve().parents[2] / "results"
 PASSES, FAILS = ("no violation", False), ("violated: agreement", True)
@@ -155,3 +157,10 @@ def test_a_committed_notebook_matches_its_source(name: str) -> None:
     script = jupytext.read(RESULTS / f"{name}.py")
     notebook = nbformat.read(RESULTS / f"{name}.ipynb", as_version=4)
     assert [cell.source for cell in notebook.cells] == [cell.source for cell in script.cells]
+
+
+def test_a_notebook_shows_further_figures_after_the_first_chart() -> None:
+    with mpl.rc_context({"interactive": False, "font.size": 10}):
+        with literal_text({"font.size": 3}):
+            mpl.interactive(True)  # as the inline backend does when the first figure loads it
+        assert (mpl.is_interactive(), mpl.rcParams["font.size"]) == (True, 10)

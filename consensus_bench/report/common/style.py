@@ -7,7 +7,7 @@ import sys
 import textwrap
 import warnings
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from io import BytesIO
 from pathlib import Path
@@ -101,9 +101,13 @@ def literal_text(settings: Mapping[str, Any] | None = None) -> Iterator[None]:
     import matplotlib as mpl
 
     params: Any = {"text.parse_math": False, **(settings or {})}
-    with mpl.rc_context(params), warnings.catch_warnings():
+    with ExitStack() as afterwards, mpl.rc_context(params), warnings.catch_warnings():
         warnings.filterwarnings("ignore", message="(?s)Glyph .* missing from|Matplotlib currently does not support")
-        yield
+        try:
+            yield
+        finally:
+            # A notebook's first figure turns this mode on. If rc_context undid that, no later figure would appear.
+            afterwards.callback(mpl.interactive, mpl.is_interactive())
 
 
 def warn_of_missing_glyphs(figure: Figure) -> None:
