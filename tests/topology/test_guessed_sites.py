@@ -55,7 +55,7 @@ def test_countries_are_sites_if_they_are_chosen_or_alone():
     assert read(both, source="src_country", destination="dst_country")[0] == {"DE", "FR"}
 
 
-@pytest.mark.parametrize("margin", ["All", "(all)", "Totals"])
+@pytest.mark.parametrize("margin", ["All", "(all)", "Totals", "Row mean"])
 @pytest.mark.parametrize("is_stacked", [False, True])
 def test_the_margin_of_a_pivot_table_is_no_site(margin, is_stacked):
     sites = ["ash", "elm", "All Saints"]
@@ -67,3 +67,10 @@ def test_the_margin_of_a_pivot_table_is_no_site(margin, is_stacked):
 
 def test_a_site_may_have_the_name_of_a_margin():
     assert read("ms,FRA,ALL\nFRA,0,9\nALL,9,0\n")[0] == {"FRA", "ALL"}
+
+
+@pytest.mark.parametrize("offices", [["mill", "yard"], ["mill", "yard", "dock"]])
+@pytest.mark.parametrize("corner", ["Office", "RTT (ms)"])
+def test_a_table_of_offices_may_have_a_margin(offices, corner):
+    pairs = pd.DataFrame(product(offices, ["ash", "elm"]), columns=[corner, "dst"]).assign(rtt=20.0)
+    assert read(pairs.pivot_table("rtt", corner, "dst", margins=True).to_csv())[0] == {*offices, "ash", "elm"}

@@ -37,6 +37,12 @@ _NON_SITE_WORDS: Final = {
     "distance", "km", "miles", "samples", "count", "population", "weight", "cost", "price", "latitude", "longitude",
 }  # fmt: skip
 """A matrix row or column whose label has only these words is not a site."""
+MARGIN: Final = re.compile(
+    r"[(_]*(?:all(?: (?:sites|regions|sources|destinations))?|margins?|totals|total (?:result|g[eé]n[eé]ral)"
+    r"|(?:row|col|column)[ _](?:mean|average|avg|median|total)s?)[)_]*",
+    re.I,
+)
+"""Matches the label of a pivot table's margin."""
 _SITE_TITLE: Final = re.compile(r"(?:.*\b(to|from)\s+)?(.+?)\s*(?:[(\[](\w+)[)\]])?", re.I)
 """Matches column titles such as "Latency to Paris" and "Paris (ms)"."""
 _COLUMNS_ARE_SOURCES: Final = re.compile(
@@ -603,7 +609,7 @@ def _combined_names(columns: Sequence[str], body: Sequence[Row], strict: bool) -
         if known and (is_non_site(name) or is_non_site(column) or _is_all_zeros(body, number)):
             return {}  # a row of totals, or an unreachable site, makes the table square by chance
         if not is_missing(row.cell(number).strip("0.,")):
-            if known:
+            if not all(map(MARGIN.fullmatch, known)):
                 raise ConfigError(f"{row.where}: row '{name}' but column '{column}': use the same name for both")
             return {}
         is_part = name in names_in(column) or column in names_in(name)

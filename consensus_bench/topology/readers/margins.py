@@ -2,23 +2,15 @@
 
 from __future__ import annotations
 
-import re
-from typing import Final
-
 from consensus_bench.tabular.numbers import is_missing
 from consensus_bench.topology.matrix import format_sites
-from consensus_bench.topology.readers.layouts import Layout
-
-_MARGIN: Final = re.compile(
-    r"[(_]*(?:all(?: (?:sites|regions|sources|destinations))?|margins?|totals|total (?:result|g[eé]n[eé]ral))[)_]*",
-    re.I,
-)
+from consensus_bench.topology.readers.layouts import MARGIN, Layout
 
 
 def without_margins(layout: Layout) -> Layout:
     """Drop the entries of names such as "All". A name with an empty or zero diagonal is a site after all."""
     names = {end for entry in layout.entries for end in (entry.source, entry.destination)}
-    margins = set(filter(_MARGIN.fullmatch, names))
+    margins = set(filter(MARGIN.fullmatch, names))
     diagonal = (entry for entry in layout.entries if entry.source == entry.destination)
     margins -= {entry.source for entry in diagonal if is_missing(entry.cells[0].strip("0.,"))}
     if not margins:
