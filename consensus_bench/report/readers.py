@@ -97,7 +97,11 @@ class FailoverRun(FailoverReport, WithLatencies, WithDowntimes):
             axes.set_xlabel(f"time since {fault}, s")
 
         title, times = next(iter(charts.downtimes(self, fault).items()))
-        return {"timeline": timeline, "outage": lambda axes: charts.cdf(axes, self, title, times, "does not recover")}
+        return {
+            "timeline": timeline,
+            "outage": lambda axes: charts.cdf(axes, self, title, times, "does not recover"),
+            "failover": lambda axes: charts.trial_dots(axes, self, charts.trial_groups(self, fault)),
+        }
 
     @property
     def winners(self) -> list[dict[str, Any]]:

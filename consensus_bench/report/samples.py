@@ -87,6 +87,8 @@ def printed_searches(searches: Frame) -> Frame:
     if is_configured.all():
         return configured
 
+    if "batch_size" in searches:  # a protocol without batching has no second value in the scorecard
+        searches = searches[searches.groupby("protocol")["batch_size"].transform("max") > 1]
     variants = searches.groupby(["protocol", "variant"], as_index=False, sort=False)[["max_throughput_ops"]].mean()
     best = variants.sort_values("max_throughput_ops", ascending=False, kind="stable").drop_duplicates("protocol")
     return pd.concat([configured, searches.merge(best[["protocol", "variant"]]).assign(options="best")])

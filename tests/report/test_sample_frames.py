@@ -8,10 +8,12 @@ import numpy as np
 import pandas as pd
 import pytest
 import run_folder
+from matplotlib.figure import Figure
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.report.answers.answer import Answer
+from consensus_bench.report.samples import printed_searches
 from consensus_bench.report.winners.downtime import decide_downtime
 
 REFERENCE = Path(__file__).parents[2] / "results/reference"
@@ -59,9 +61,12 @@ def test_failover_and_its_study_have_the_columns_of_a_comparison(run, tmp_path):
     for column, key in (("downtime_ms", "downtime_p50_ms"), ("fault_site_ms", "fault_site_downtime_p50_ms")):
         assert nearest_rank(trials, column, 0.5) == {"raft": result.scores[key].item()}
     assert result.to_dict()["winners"][0]["values"]["median"] == nearest_rank(trials, "downtime_ms", 0.5)
+    assert result.plot("failover", Figure().subplots()).get_xlabel() == "downtime, s"
 
     study = consensus_bench.study({"clients": [1]}, kind="failover", **settings, out=tmp_path / "study")
     pd.testing.assert_frame_equal(study.downtimes().drop(columns="clients"), trials)
+    loaded = consensus_bench.load(study)
+    pd.testing.assert_frame_equal(loaded.downtimes(), study.downtimes())
 
 
 @pytest.mark.parametrize("frame", ["throughputs", "downtimes"])
@@ -81,3 +86,17 @@ def test_an_endless_outage_is_valid_json():
     decision = decide_downtime({"a": [np.float64(5)] * 3, "b": [math.inf] * 3}, spread_ms=1000)
     data = json.loads(json.dumps(Answer("failover", decision, "").as_data(), allow_nan=False))
     assert (data["winners"], data["values"]["median"]) == (["a"], {"a": 5, "b": "unbounded"})
+
+
+def test_a_protocol_without_batching_has_no_best_search():
+    columns = ["protocol", "variant", "as_configured", "batch_size", "max_throughput_ops"]
+    rows = [("a", "plain", 1, 1, 10), ("a", "tuned", 0, 64, 50), ("b", "plain", 1, 1, 20)]
+    found = printed_searches(pd.DataFrame(rows, columns=columns)).set_index(["protocol", "options"])
+    assert found.max_throughput_ops.to_dict() == {("a", "configured"): 10, ("a", "best"): 50, ("b", "configured"): 20}
+
+
+@pytest.mark.slow
+def test_the_verdict_on_a_load_sweep_is_among_the_winners(tmp_path):
+    swept = consensus_bench.load(run_folder.write(tmp_path))
+    [verdict] = [each for each in swept.winners if each["metric"] == "throughput"]
+    assert verdict["values"]["peak"] == swept.scores["peak_ops"].to_dict()

@@ -51,9 +51,9 @@ class Analysis:
         """Draw one chart on ``ax``, by default new axes, in the current Matplotlib style. Returns the axes.
 
         A comparison has its report's first charts, "latency", "throughput" and "failover", as well as "distribution"
-        (the CDF), "load", "conflict" and more. It takes ``kind="read"`` or "write". A failover run has "timeline" and
-        "outage", and takes ``fault``. For a study, ``name`` is a varied setting, and ``y`` a column of ``scores``.
-        An unknown name lists the known ones.
+        (the CDF), "load", "conflict" and more. It takes ``kind="read"`` or "write". A failover run has "failover",
+        "timeline" and "outage", and takes ``fault``. For a study, ``name`` is a varied setting, and ``y`` a column of
+        ``scores``. An unknown name lists the known ones.
         """
         import matplotlib.pyplot as plt
 

@@ -56,6 +56,8 @@ def answers(run: ComparisonFolder) -> list[Answer]:
     decision = throughput_decision(run)
     if decision.values["maximum"]:
         found.append(Answer("throughput", decision, _maximum_verdict(run), {"options": "best"}))
+    else:
+        found += _sweep_answers(run)
     return [*found, *_crash_answers(run)]
 
 
@@ -179,13 +181,27 @@ def _maximum_verdict(run: ComparisonFolder) -> str:
 
 
 def _sweep_peak(run: ComparisonFolder) -> Iterator[_Conclusion]:
+    for answer in _sweep_answers(run):
+        yield _Conclusion("throughput", answer.text, answer.decision.winners)
+
+
+def _sweep_answers(run: ComparisonFolder) -> list[Answer]:
     """Judge the loads that the user chose, which replace the estimates."""
-    for row in score_rows(run):
-        if row.key == "peak_ops" and row.best:
-            yield _Conclusion("throughput", f"{names_of([row.best])} has the highest peak in the sweep.", (row.best,))
-        elif row.key == "peak_ops":
-            opening = "No clear winner: the" if len(run.protocols) > 1 else "The"
-            yield _Conclusion("throughput", f"{opening} peak is {under_each(row.cells)}.")
+    row = next((row for row in score_rows(run) if row.key == "peak_ops"), None) if len(run.summary) else None
+    if row is None:
+        return []
+
+    peaks = {name: ops for name, ops in row.values.items() if not math.isnan(ops)}
+    others = tuple(name for name in peaks if name != row.best)
+    if row.best:
+        decision = Decision(kind="win", tiers=((row.best,), others), leaders={"peak": (row.best,)})
+        text = f"{names_of([row.best])} has the highest peak in the sweep."
+    else:
+        is_ranked = len(peaks) > 1 and is_comparable(run)
+        decision = Decision(kind="uncertain", tiers=(others,)) if is_ranked else Decision(kind="not ranked")
+        opening = "No clear winner: the" if len(run.protocols) > 1 else "The"
+        text = f"{opening} peak is {under_each(row.cells)}."
+    return [Answer("throughput", replace(decision, values={"peak": peaks}), text, {"options": "configured"})]
 
 
 def _throughput_causes(run: ComparisonFolder) -> list[str]:

@@ -48,9 +48,14 @@ def draw_trials(run: FailoverResults, groups: list[RowGroup]) -> Figure:
 
     figure, axes = plt.subplots(layout="constrained")
     figure.set_figheight(chart_inches(groups))
+    trial_dots(axes, run, groups)
+    return figure
+
+
+def trial_dots(axes: Any, run: FailoverResults, groups: list[RowGroup]) -> None:
+    """Draw ``trial_groups`` on the given axes."""
     _, measure = outage_measure(run.trials)
     draw_rows(axes, groups, f"{measure.lower()}, s")
-    return figure
 
 
 def draw_outage(run: FailoverResults, fault: str) -> Figure:
