@@ -44,6 +44,11 @@ class _Commits(NamedTuple):
         is_stall = until_ns - since_ns > _STALL * self.lowest_latency_ns
         return bool((is_stall & (until_ns > begin_ns) & (since_ns < end_ns)).any())
 
+    def waiting_since(self, at_ns: int) -> int:
+        """Return since when operations have waited at ``at_ns`` without any commit."""
+        oldest_ns = self.due_ns[self.commit_ns > at_ns].min(initial=at_ns)
+        return int(self.commit_ns[self.commit_ns <= at_ns].max(initial=oldest_ns))
+
     def blocked_within(self, begin_ns: int, end_ns: int) -> int:
         """Sum the longest periods in which one operation was the oldest uncommitted one.
 
@@ -80,7 +85,10 @@ def only_stalled(operations: NDArray[np.int64], load_end_ns: int) -> bool:
     commits = {int(group): _Commits(due[groups == group], commit_ns[groups == group]) for group in np.unique(groups)}
 
     def is_explained(row: int) -> bool:
-        blocked_ns = max(each.blocked_within(due[row], answered[row]) for each in commits.values())
+        begin_ns = due[row]
+        if _column(operations, "attempts")[row] > 1:  # it waits a whole client timeout, however late in the stall
+            begin_ns = commits[int(groups[row])].waiting_since(begin_ns)
+        blocked_ns = max(each.blocked_within(begin_ns, answered[row]) for each in commits.values())
         group = int(write_groups[row])
         if group not in commits:  # the site only reads
             group = int(groups[row])

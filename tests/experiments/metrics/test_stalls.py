@@ -52,6 +52,22 @@ def test_saturation_is_recognized_with_or_without_a_stall(stall):
     assert backlog(table, WINDOW).grows and not with_stalls(WINDOW, table).stalled
 
 
+@pytest.mark.parametrize("slowest", [800, 1400, 1999])
+def test_waiting_for_the_client_timeout_is_bounded_whichever_retry_is_slowest(slowest):
+    is_retried = DUE >= 4000 * MS
+    committed = DUE + 2 * MS + is_retried * 10_000 * MS
+    committed[slowest] += MS
+    table = writes(committed)
+    table[:, COLUMNS.index("attempts")] = 1 + is_retried
+    assert summary(table).mean_ms == pytest.approx(6002)
+
+
+def test_saturation_is_recognized_although_clients_retry():
+    table = writes(stalled(2 * MS + DUE * 5 // 4, 9000, 10_200))
+    table[:, COLUMNS.index("attempts")] = 2
+    assert backlog(table, WINDOW).grows
+
+
 def test_committed_operations_that_starve_are_unbounded():
     committed = DUE + 2 * MS
     assert summary(writes(committed, stalled(committed, 6000, 10_005))).mean_ms == math.inf
