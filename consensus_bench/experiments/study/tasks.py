@@ -273,7 +273,8 @@ class CapacitySearch(msgspec.Struct, frozen=True):
         tolerated = self.search.entry.tolerates(size)
         read_mode = getattr(self.search.entry.all_options(size), "reads", None)
         local_reads = self.search.setup.workload.reads > 0 and read_mode == "local"
-        evidence = (*capacity_range(findings), all_up_to_date([findings]), int(local_reads))
+        up_to_date = None if findings.only_stopped_replicas_lag else all_up_to_date([findings])
+        evidence = (*capacity_range(findings), up_to_date, int(local_reads))
         return [(self.protocol, self.seed, *found, tolerated, *evidence, *cause(findings))], checks
 
     def shortened(self) -> Work:

@@ -14,6 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from consensus_bench.experiments.config.run_list import Run, two_digits
+from consensus_bench.experiments.metrics.backlog import TRANSIENT
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput.causes import explained, last_leader
@@ -56,6 +57,8 @@ _IN_PROTOCOL: Final = (WINDOW, ONE_KEY)
 """The bottlenecks that do not depend on the speed of the machines."""
 _LAG_OPERATIONS: Final = 3000
 """A slowly growing lag takes this many operations to stand out from the commands in flight."""
+_SETTLING_BATCHES: Final = 50
+"""Batches may still be growing in a run whose operations would fill fewer than this many."""
 _BEYOND_LIMIT: Final = 2.0
 """A variant that sustains this multiple of another's hidden limit is taken not to share it."""
 
@@ -115,6 +118,12 @@ class Findings:
     def lagging(self, probe: Probe) -> set[int]:
         """Return the replicas that the load of ``probe`` leaves behind, without those that a fault has stopped."""
         return _falling_behind(probe) - (_falling_behind(self.survey) if self.survey else set())
+
+    @property
+    def only_stopped_replicas_lag(self) -> bool:
+        """Whether replicas are behind at the maximum, but only because a fault has stopped them."""
+        probe = self.capacity.probe if self.capacity else None
+        return bool(probe and _falling_behind(probe) and not self.lagging(probe))
 
     def _keeps_up(self, rate: float) -> bool:
         search = self.search
@@ -351,12 +360,21 @@ class Findings:
             run = SteadyState(self.search, self.survey).lengthened(run)
         probe = self._execute(run, slowdown)
         settings = run.settings
-        if not probe.inconclusive or (settings.faults and not self.search.has_lasting_fault):
+        is_inconclusive = probe.inconclusive or self._batches_may_grow(probe, settings)
+        if not is_inconclusive or (settings.faults and not self.search.has_lasting_fault):
             return probe
         self.runs[-1] = replace(self.runs[-1], purpose="capacity")  # keep its checks, but omit it from load.csv
         duration_s = 2 * settings.warmup_s + 3 * (settings.duration_s - settings.warmup_s)
         longer = replace(settings, warmup_s=2 * settings.warmup_s, duration_s=duration_s)
         return self._execute(replace(run, key=f"long-{run.key}", settings=longer), slowdown)
+
+    def _batches_may_grow(self, probe: Probe, settings: Settings) -> bool:
+        """Whether a slight backlog may only be filling the batches. Partial ones keep a CPU busy at any load."""
+        search = self.search
+        if search.variant != "configured" or search.batch_size == 1 or not probe.saturated:
+            return False
+        is_short = settings.workload.rate * settings.duration_s < _SETTLING_BATCHES * search.batch_size
+        return is_short and probe.served_ops > (1 - TRANSIENT) * probe.offered_ops
 
     def _execute(self, run: Run, slowdown: float) -> Probe:
         if self.search.has_lasting_fault:

@@ -29,6 +29,7 @@ def test_the_maximum_is_that_of_the_remaining_replicas(
     columns = dict(zip(CAUSE, cause(found), strict=True))
     assert columns["successor"] in successors
     assert columns["unserved_sites"] == unserved
+    assert found.only_stopped_replicas_lag == any(lag.grows for lag in found.capacity.probe.numbers.lags)
 
     [level] = (found.results[run.key].numbers for run in found.runs if run.purpose == "load")
     assert len(level.faults) == 1
@@ -49,6 +50,20 @@ def test_a_slow_replica_that_nobody_needs_only_falls_behind() -> None:
     # The slow replica acknowledges 10 writes/s, which takes a tenth of the leader's CPU.
     assert (found.capacity.replica, found.capacity.ops) == (0, pytest.approx(45, rel=0.1))
     assert found.keep_up_ops == pytest.approx(10, rel=0.3)
+    assert not found.only_stopped_replicas_lag
+
+
+@pytest.mark.slow
+def test_a_backlog_that_only_fills_the_batches_is_no_saturation() -> None:
+    search = planned(
+        protocols=["raft-etcd"],
+        sites=["Virginia:5"],
+        leader="best",
+        faults=["crash-leader@0"],
+        workload={"size": 1024},
+        profile={"receive_us": 1250, "send_us": 50, "execute_us": 700},
+    )
+    assert searched(search).capacity.ops == pytest.approx(720, rel=0.1)  # a run of 29 s sustains that
 
 
 @pytest.mark.parametrize(("when", "lasts"), [("1", True), ("0+2", True), ("1+0.5", False), ("0+0.1,every=1", True)])
