@@ -17,6 +17,8 @@ STEADY_STATES: Final = ("recovered", "slower")
 _LEAST_CHANGE: Final = 0.1
 _LEAST_CHANGE_MS: Final = 20
 _STANDARD_ERRORS: Final = 3
+_BACKLOG_FACTOR: Final = 1.5
+"""A backlog remains if the latency exceeds this multiple of its final value."""
 SHORTEST_TREND_NS: Final = 3 * NS_PER_S
 
 
@@ -64,6 +66,21 @@ def latency_trend(earlier: Table, later: Table) -> int:
     if abs(change_ms) <= max(_LEAST_CHANGE * _mean_ms(earlier), _LEAST_CHANGE_MS, _STANDARD_ERRORS * error_ms):
         return 0
     return 1 if change_ms > 0 else -1
+
+
+def drained_ns(table: Table, window: Window) -> int:
+    """Return when a backlog that remains at the start of ``window`` has drained, to within half a second."""
+
+    def second_from(start_ns: int) -> Table:
+        rows: Table = table[due_within(table, Window(start_ns, start_ns + NS_PER_S))]
+        return rows
+
+    last_ns = window.end_ns - NS_PER_S
+    last = second_from(last_ns)
+    if not _BACKLOG_FACTOR * _mean_ms(last) < _mean_ms(second_from(window.start_ns)) < math.inf:
+        return window.start_ns
+    starts_ns = range(window.start_ns, last_ns, NS_PER_S // 2)
+    return next((at_ns for at_ns in starts_ns if latency_trend(second_from(at_ns), last) >= 0), last_ns)
 
 
 def _without_lone_retries(table: Table, window: Window) -> Table:

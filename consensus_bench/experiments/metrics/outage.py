@@ -11,6 +11,7 @@ import msgspec
 
 from consensus_bench.experiments.metrics.availability import ending_ns, response_gaps, whole_gaps
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, is_of_kind, prefixed
+from consensus_bench.experiments.metrics.end_state import drained_ns
 from consensus_bench.experiments.metrics.latency import (
     NS_PER_MS,
     NS_PER_S,
@@ -93,16 +94,19 @@ class Outage(msgspec.Struct, frozen=True):
     write_downtime_ms: float | None = None
 
 
-def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0) -> Outage:
+def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0, *, drains: bool = False) -> Outage:
     """Measure the impact on the operations in ``table`` of a fault at ``fault_ns``, which lies within ``window``.
 
-    Latency and throughput after the fault are not measured before ``settled_ns``.
+    Latency and throughput after the fault are not measured before ``settled_ns``. If the fault leaves a backlog that
+    ``drains``, they also exclude the operations that queue behind it.
     """
     import numpy as np
 
     before = Window(window.start_ns, fault_ns)
     second_half = Window((fault_ns + window.end_ns) // 2, window.end_ns)
     steady = _steady_window(table, window, fault_ns, max(second_half.start_ns, settled_ns))
+    if steady is not None and drains:
+        steady = Window(drained_ns(table, steady), steady.end_ns)
 
     before_ops = throughput(table, before)
     if steady is None:

@@ -79,6 +79,12 @@ def test_a_recurring_fault_is_judged_by_whole_cycles(fault: str, duration_s: int
     assert ending_of(rows, [measured(rows)], settings, log, FAULT).state == expected
 
 
+def test_the_latency_afterwards_excludes_a_draining_backlog() -> None:
+    draining = [(at, at + 100 + max(0, 16_000 - at) // 6) for at in range(4000, 20_000, 10)]
+    rows = table(steady(100, 0, 4000) + draining)
+    assert outage(rows, WINDOW, FAULT, drains=True).after_ms == pytest.approx(100, rel=0.05)
+
+
 def test_the_response_to_an_old_retry_splits_the_gap_but_not_the_downtime() -> None:
     rows = table([*steady(100, 0, 4000), (3950, 5000), (4000, 5900), *steady(100, 5900, 20_000)], retried=(3950,))
     found = measured(rows, elected_ms=5800)
