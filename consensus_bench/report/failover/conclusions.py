@@ -52,6 +52,7 @@ from consensus_bench.report.memo import remembered
 from consensus_bench.report.winners.decision import Decision, Reason
 from consensus_bench.report.winners.downtime import decide_downtime
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
+from consensus_bench.simulation.faults.kinds import AdminCommand
 
 _MOST_ROWS: Final = 10
 """A table of several faults has a single row for each if it would be longer."""
@@ -333,8 +334,11 @@ def verdict_notes(run: FailoverResults, concluded: Collection[str] = ()) -> list
 
 @remembered
 def client_timeout_cause(run: FailoverResults, fault: str) -> str:
-    """Say whose outage the client timeout ends, if that of the faulty replica's clients is among them."""
+    """Say who waits for the client timeout, if a replica stops or an admin command loses requests."""
     timeout_ms = run.recorded.scenario.client_timeout_ms
+    if isinstance(run.definition(fault), AdminCommand):
+        return _lost_requests(_whole_trials(run, fault), timeout_ms)
+
     groups = [*site_groups(compared_trials(run, fault), run.surviving_sites(fault)).values()]
     is_silent = run.definition(fault).stops and getattr(run.definition(fault), "connections", "") != "close"
     if not is_silent or len(groups) < 2 or not (own := _ended_by_timeout(groups[-1], timeout_ms)):
@@ -343,6 +347,20 @@ def client_timeout_cause(run: FailoverResults, fault: str) -> str:
     everywhere = _ended_by_timeout(groups[0][groups[0]["elect_ms"].notna()], timeout_ms)
     also = f", and under {joined(everywhere)} so do all others" if everywhere else ""
     return f"Clients of the faulty replica wait for their timeout of {timeout_ms / 1000:g} s{some}{also}."
+
+
+def _lost_requests(trials: Frame, timeout_ms: float) -> str:
+    """Count the trials in which requests timed out although the cluster was serving others."""
+    has_timed_out = (trials["retried"] > 0) & trials["longest_wait_ms"].between(timeout_ms, math.inf, inclusive="left")
+    is_lost = has_timed_out & (trials["downtime_ms"] < timeout_ms) & trials["end_state"].eq("recovered")
+    counts = [
+        f"{own.sum()} of {plural(len(own), 'trial')} under {display_name(str(name))}"
+        for name, own in is_lost.groupby(trials["protocol"], sort=False)
+        if own.any()
+    ]
+    if not counts:
+        return ""
+    return f"In {joined(counts)}, lost requests wait for the client timeout of {timeout_ms / 1000:g} s."
 
 
 def _ended_by_timeout(rows: Frame, timeout_ms: float) -> list[str]:

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.placement.results import Plan
 from consensus_bench.experiments.placement.system_settings import ETCD_DEFAULT_MS, SystemSettings
+from consensus_bench.experiments.upgrades.system_presets import options_under_load
 from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.formatting import seconds
 from consensus_bench.report.common.page import Section, Table, print_lines, print_table, text_width
@@ -124,11 +125,24 @@ def _under_load(plan: Plan) -> Iterator[str]:
         profile = find_profile(plan.profile)
         tails = ", ".join(f"{kind} p99 {_latency(ms, profile)}" for kind, ms in plan.p99_ms.items())
         yield f"At {plan.rate:,g} ops/s (--rate), as {system.protocol} on {profile.name}: {tails}."
+    yield from _without_batching(plan)
     if traffic := plan.monthly_traffic:
         gigabytes = rounded(traffic.total_gb + traffic.cross_zone_gb)
         price = span(map(_dollars, traffic.cost_range_usd(plan.prices)))
         yield f"Traffic per month at {plan.rate:,g} ops/s: {gigabytes} GB, {price}."
         yield from missing_prices([traffic], plan.prices)
+
+
+def _without_batching(plan: Plan) -> Iterator[str]:
+    """Name the option that an overloaded preset lacked."""
+    best = plan.deployable_first[0]
+    simulated = plan.validation_of(best)
+    after_ms = [leader.write_ms for failure in plan.failures for leader in failure.next_leaders]
+    if simulated is None or math.inf not in (simulated.mean_ms, *plan.p99_ms.values(), *after_ms):
+        return
+    for protocol in best.protocols:
+        for name, value in options_under_load(protocol).items():
+            yield f"The real system would batch; `throughput` finds the maximum of {protocol} with {name}={value}."
 
 
 def _dollars(usd: float) -> str:

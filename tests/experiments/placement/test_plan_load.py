@@ -58,6 +58,7 @@ def test_a_load_beyond_the_capacity_exceeds_the_limit(plan, settings):
     result = plan(**settings)
     assert (result.exit_status, result.plan.validations[0].mean_ms) == (1, math.inf)
     assert "overloaded" in result._repr_html_()
+    assert ("batch_size=100" in result._repr_html_()) == ("system" in settings)
     assert json.dumps(result.to_dict(), allow_nan=False)
 
 

@@ -17,7 +17,7 @@ from consensus_bench.report.answers.downtime import downtime_verdict
 from consensus_bench.report.answers.downtime_causes import downtime_causes
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
 from consensus_bench.report.common.downtime_phases import downtime_by_phase, phases_at
-from consensus_bench.report.failover.conclusions import answers, fault_causes
+from consensus_bench.report.failover.conclusions import answers, client_timeout_cause, fault_causes
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.study import verdicts
 from consensus_bench.report.study.values import StudyValues
@@ -47,6 +47,13 @@ def test_a_longer_tail_has_a_second_election_only_if_one_was_counted(rounds: int
     decision = decide_downtime(trials.groupby("protocol")["downtime_ms"].agg(list).to_dict(), spread_ms=1000)
     assert decision.values["long outages"] == {"raft": 8 / 75}
     assert "Raft has more long outages" in downtime_verdict(decision)
+
+
+@pytest.mark.slow
+def test_writes_that_a_transfer_drops_are_reported(tmp_path: Path) -> None:
+    found = run(tmp_path, protocols=["raft-etcd", "raft"], faults=["hand-over:leader"], rate=40, runs=1)
+    cause = client_timeout_cause(found, found.faults[0])
+    assert "1 of 1 trial under Raft (etcd)," in cause and "3 s" in cause
 
 
 def test_the_phases_add_up_to_the_quantile() -> None:
