@@ -13,7 +13,7 @@ from consensus_bench.experiments.throughput.search import BUSY, UNEXPLAINED, WIN
 
 CPU: Final = RESOURCES_THAT_LIMIT["cpu"]
 NETWORK: Final = RESOURCES_THAT_LIMIT["network_card"]
-TCP_WINDOW: Final = RESOURCES_THAT_LIMIT["tcp_window"]
+_TCP_WINDOW: Final = RESOURCES_THAT_LIMIT["tcp_window"]
 DISK: Final = RESOURCES_THAT_LIMIT["disk_bandwidth"]
 _FULL_WINDOW: Final = 0.5
 """A window can be the limit only if the commands in flight reach this share of it, on average."""
@@ -36,7 +36,7 @@ def explained(search: Search, found: Capacity) -> Capacity:
     probe = found.probe
     if probe is None or found.replica is None:
         return found
-    if found.resource == TCP_WINDOW and _fills_nic_and_tcp_window(found.ops, probe, found.replica):
+    if found.resource == _TCP_WINDOW and _fills_nic_and_tcp_window(found.ops, probe, found.replica):
         return replace(found, resource=NETWORK)
     if found.resource != WINDOW:
         return found
@@ -97,5 +97,5 @@ def _cost_at(search: Search, found: Capacity, probe: Probe, replica: int) -> Cos
         return Cost(bytes_per_op=round(usage.disk_bandwidth * disk_mbps * 1e6 / 8 / probe.offered_ops))
     return Cost(
         bytes_per_op=round(usage.bytes_sent / probe.numbers.commits),
-        fills_tcp_window=int(found.resource == TCP_WINDOW or _fills_nic_and_tcp_window(found.ops, probe, replica)),
+        fills_tcp_window=int(found.resource == _TCP_WINDOW or _fills_nic_and_tcp_window(found.ops, probe, replica)),
     )
