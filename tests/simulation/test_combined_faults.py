@@ -51,15 +51,18 @@ SLOW_DISK = "slow-fsync:p0@0.5,factor=1,delay=250 ms"
     "loss",
     [
         "crash:p1@4+0.5",
-        *[
-            pytest.param(loss, marks=slow)
-            for loss in ("crash:p1@4+0.5,disk=lose", "partition:p0>p1@4+0.5", "dropping-link:p0>p1@4+1,rate=0.5")
-        ],
+        *[pytest.param(loss, marks=slow) for loss in ("crash:p1@4+0.5,disk=lose", "dropping-link:p0>p1@4+1,rate=0.5")],
     ],
 )
 def test_epaxos_repeats_the_requests_that_its_delegate_lost(loss):
     world = checked("epaxos", [SLOW_DISK, loss], rate=30.0, duration_s=5.0)
     assert 800 < max(latencies_ms(world, 0, since_s=3.9)) < 4000
+
+
+@slow
+def test_a_cut_link_holds_the_requests_to_a_delegate_until_it_heals():
+    world = checked("epaxos", [SLOW_DISK, "partition:p0>p1@4+0.5"], rate=30.0, duration_s=5.0)
+    assert 500 < max(latencies_ms(world, 0, since_s=3.9)) < 600
 
 
 @slow

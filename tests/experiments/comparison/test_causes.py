@@ -88,7 +88,7 @@ def test_removing_the_named_cause_closes_two_thirds_of_the_gap(tmp_path, part):
 @pytest.mark.slow
 def test_every_row_of_the_scorecard_has_parts_that_add_up(tmp_path, monkeypatch):
     search_only(monkeypatch)
-    monkeypatch.setattr("consensus_bench.experiments.comparison.run.crash_runs", lambda _: [])
+    monkeypatch.setattr("consensus_bench.experiments.comparison.crash_trials.crash_runs", lambda *_: [])
     run = compared(tmp_path, protocols=PAIR, load_rates="auto", seeds=2, workload={"clients": 4, "conflict": 10.0})
     rows = by_workload(run)
     assert [row.key for row in rows] == ["execute", "hot_key", "best_reads", "best_sites"]

@@ -149,7 +149,7 @@ def test_a_saved_scenario_keeps_the_distance(tmp_path) -> None:
 
 @pytest.mark.slow
 def test_the_row_does_not_fall_back_to_sites_that_are_too_close(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr(comparison, "crash_runs", lambda _: [])
+    monkeypatch.setattr("consensus_bench.experiments.comparison.crash_trials.crash_runs", lambda *_: [])
     monkeypatch.setattr(comparison, "scorecard_searches", lambda _: [])
     folder = comparison.compare(scenario(min_distance_km=2000, duration=1), out=tmp_path).folder
     rows = pd.read_csv(folder / "workloads.csv").query("workload == 'best_sites' and seed == 'ALL'")

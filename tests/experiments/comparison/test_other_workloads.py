@@ -157,7 +157,7 @@ def test_the_local_search_finds_the_best_of_all_placements(sites) -> None:
 @pytest.mark.slow
 def test_each_row_equals_a_comparison_with_its_settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     search_only(monkeypatch)
-    monkeypatch.setattr(comparison, "crash_runs", lambda _: [])
+    monkeypatch.setattr("consensus_bench.experiments.comparison.crash_trials.crash_runs", lambda *_: [])
     common = {"protocols": ["raft", "epaxos"], "duration": 1.3, "workload": {"clients": 4, "conflict": 2.0}}
     folder = comparison.compare(small(**common, load_rates="auto"), out=tmp_path / "all").folder
     rows = pd.read_csv(folder / "workloads.csv").query("seed == 'ALL'").set_index(["workload", "protocol"])

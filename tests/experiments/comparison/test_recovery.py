@@ -140,4 +140,5 @@ def test_recovery_times_within_the_noise_tie(tmp_path: Path) -> None:
     assert [*recovery_rows(run).values()][1:3] == [["1.7", "1.9", "no outage"], ["n/a"] * 3]
     assert first_to_recover(run, OTHER) == ["c"]
     run.scorecard[OTHER] = [1700, 1850, math.nan]
+    run.scorecard_samples = run.scorecard_samples.query("protocol != 'c'")
     assert first_to_recover(run, OTHER) == []

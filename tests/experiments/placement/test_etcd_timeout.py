@@ -143,5 +143,5 @@ LONG_TAIL = {0.002: 1, 0.004: 0.01, 0.256: 0.01, 0.512: 0.006, 1.024: 0.003, 2.0
 
 @pytest.mark.slow
 def test_the_estimate_matches_a_long_simulation():
-    counted, (estimated, low, high) = counted_and_estimated(LONG_TAIL, 500, 3, 900)
+    counted, (estimated, low, high) = counted_and_estimated(LONG_TAIL, 500, 3, 4500)
     assert low <= counted <= high and estimated == pytest.approx(counted, rel=0.35)
