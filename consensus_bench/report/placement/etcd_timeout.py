@@ -143,7 +143,7 @@ def _setting(choice: Choice) -> str:
         reason = "which the network needs"
     has_limit = choice.longest_ms < ETCD_MAX_ELECTION_MS
     limit = f", up to the {choice.longest_ms:,} ms that --outage allows" if has_limit else ""
-    return f"Use at least {timeout}, {reason}. Keep a longer timeout{limit}."
+    return f"Use at least {timeout}, {reason}. If yours is longer, keep it{limit}."
 
 
 def _longer_fsyncs(choice: Choice, disks: Sequence[Stalls]) -> Iterator[str]:
