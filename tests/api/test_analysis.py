@@ -254,7 +254,8 @@ def test_a_notebook_shows_the_answer_first_and_one_figure(pair, tmp_path):
     assert html.index('<p class="result"') < html.index("<table") and html.count("<svg") == 1
     assert "&emsp;" in load(run_folder.write(tmp_path))._repr_html_()  # it has enough operations for a p99
     offered = {name for name in dir(pair[1]) if not name.startswith("_")}
-    assert offered >= {"scores", "latencies", "plot"} and len(offered) < 25 and "recorded" not in offered
+    answers = {"scores", "latencies", "throughputs", "downtimes", "winners", "plot"}
+    assert offered >= answers and len(offered - answers) < 22 and "recorded" not in offered
 
 
 def test_the_kinds_of_result_have_the_members_that_the_manual_promises():

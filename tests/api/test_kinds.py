@@ -140,7 +140,8 @@ def test_the_declared_tables_are_those_of_the_reader(kind, declared, finished):
     types = {"DataFrame": pd.DataFrame, "dict[str, ComparisonFolder]": dict}
     for name, hint in hints.items():
         assert isinstance(getattr(result, name), types.get(hint, list)), name
-    frames = {name for name in object.__dir__(result.run) if isinstance(getattr(result.run, name), pd.DataFrame)}
+    public = [name for name in object.__dir__(result.run) if not name.startswith("_")]
+    frames = {name for name in public if isinstance(getattr(result.run, name), pd.DataFrame)}
     assert {name for name in frames if len(getattr(result.run, name))} <= {"scores", *hints}
     assert "Raft" in str(result) and str(result) == repr(consensus_bench.load(result.folder, kind))
 

@@ -132,7 +132,7 @@ def test_flag_keyword_and_key_give_the_same_scenario(command, scenario_of):
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", COMPARE_IS_FAST)
 def test_every_setting_of_a_kind_works_in_run_and_study(kind, scenario_of):
-    Path(f"{kind}.toml").write_text(f'version = 4\nkind = "{kind}"')
+    Path(f"{kind}.toml").write_text(f'version = {VERSION}\nkind = "{kind}"')
     default = scenario_of(invoke, "study", "--kind", kind)
     for name in sorted(flags(kind).keys() - NOT_SETTINGS):
         args = as_arguments(name, VALUES[name])

@@ -259,7 +259,7 @@ def test_simulated_mean_matches_the_planned_mean(tmp_path: Path) -> None:
     run = load(tmp_path / "run")
     assert run.shares == {"eu-central-1": 5, "ap-northeast-1": 1}
     assert overall(run).loc["raft", "sites_mean_ms"] == pytest.approx(best["mean_ms"], rel=0.05)
-    assert f"Raft {overall(run).loc['raft', 'sites_mean_ms']:.0f} ms" in first_paragraph(run)
+    assert f"Raft's mean latency is {overall(run).loc['raft', 'sites_mean_ms']:.0f} ms" in first_paragraph(run)
 
 
 @pytest.mark.slow

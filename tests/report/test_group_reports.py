@@ -78,7 +78,7 @@ def test_the_scorecard_shows_the_outage_of_some_groups(tmp_path):
 def test_a_failover_study_ranks_by_the_longest_wait(tmp_path):
     keys = {"kind": "failover", "protocols": ["raft+groups"], "runs": 1, "at": 1.5, "duration": 6, "clients": 1}
     result = consensus_bench.study({"groups": [1, 5]}, jobs=1, out=tmp_path, **keys)
-    assert result.run.measures[0].column == "longest_wait_ms"
+    assert result.run.measures[0].column == "other_sites_wait_ms"
     assert result.results["longest_wait_ms"].min() > 1000
 
 

@@ -38,7 +38,7 @@ KEYS: Final = {
     "trace": "from the trace",
     "trace-mix": "from the trace",
 }
-_ROTATED: Final = "one hot key for {conflict:g} % of operations, otherwise private keys in rotation"
+_ROTATED: Final = "one hot key for {conflict:g} % of operations, otherwise unshared keys in rotation"
 
 
 def settings(run: ComparisonFolder) -> Section:

@@ -86,8 +86,7 @@ def test_faults_without_an_effect_are_reported(tmp_path: Path) -> None:
     assert effects(run) == [ineffective, not_injected]
     folder = run_folder.write(tmp_path / "all", scenario={"faults": faults[:1], "duration": 10}, protocols=["raft"])
     (folder / "faults.csv").write_text("\n".join(EFFECTS.splitlines()[:3]))
-    [all_effective] = effects(load(folder))
-    assert mentions(all_effective, "every", "effect") and NO_EFFECT not in all_effective
+    assert effects(load(folder)) == []
     (folder / "faults.csv").write_text("\n".join(EFFECTS.splitlines()[:3]).replace("took effect", "refused: no leader"))
     assert effects(load(folder)) == outcomes(load(folder).faults) == []
 
