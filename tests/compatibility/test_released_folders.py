@@ -182,8 +182,9 @@ def test_released_command_writes_the_released_columns(kind, tmp_path, monkeypatc
     monkeypatch.chdir(unpack(RELEASES[-1], "", tmp_path))  # for the files that the command names
     out = tmp_path / "out"
     keys, written = {*json.loads(invoke(*shlex.split(command), "--out", out).stdout)}, columns(out)
+    by_chance = {"warnings"} if kind.startswith("live") else set()  # real timing decides whether a run has any
     for release, run in runs.items():
-        assert {*run["json"].split()} <= keys
+        assert {*run["json"].split()} - by_chance <= keys
         lost = {
             (file, name)
             for file, names in run["columns"].items()
