@@ -27,6 +27,13 @@ def test_leaders_with_the_same_cost_are_named_together() -> None:
     assert short_causes(found, "write") == ["The CPU is the limit: 73 µs per write at a leader, 60 µs in EPaxos."]
 
 
+def test_protocols_are_named_if_one_is_limited_at_a_follower() -> None:
+    at_follower = search("multi-paxos", bottleneck_us_per_op=6.8, at_leader=0)
+    found = maxima(at_follower, search("raft", bottleneck_us_per_op=7.0, at_leader=1))
+    [cause] = short_causes(found, "write", led=["multi-paxos", "raft"])
+    assert cause == "The CPU is the limit: 6.8 µs per write in Multi-Paxos, 7 µs in Raft."
+
+
 def test_the_cause_is_that_of_the_highest_variant_and_most_seeds() -> None:
     seeds = [search("raft", resource, 200, variant="tuned") for resource in ("disk", "network", "network")]
     [found] = maxima(search("raft", variant="unbatched"), *seeds).values()

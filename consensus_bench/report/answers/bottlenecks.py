@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Final, TypeAlias
 
 from consensus_bench.experiments.throughput.causes import DISK, NETWORK
@@ -28,8 +28,11 @@ def operation_name(maxima: _Maxima, reads: float) -> str:
     return f"batched {noun}" if True in batches else f"unbatched {noun}"
 
 
-def short_causes(maxima: _Maxima, operation: str = "operation") -> list[str]:
-    """Return one sentence per bottleneck, with what an ``operation``, such as "unbatched write", costs there."""
+def short_causes(maxima: _Maxima, operation: str = "operation", led: Collection[str] = ()) -> list[str]:
+    """Return one sentence per bottleneck, with what an ``operation``, such as "unbatched write", costs there.
+
+    The protocols ``led`` have a leader, so a cost "at a leader" must be that of all of them.
+    """
     by_resource = _grouped(maxima, lambda each: each.resource)
     sentences = []
     for resource, limited in by_resource.items():
@@ -37,16 +40,16 @@ def short_causes(maxima: _Maxima, operation: str = "operation") -> list[str]:
             sentences.append(_WITHOUT_RESOURCE[resource].format(names_of(limited)))
             continue
         limits = "is the limit" if len(by_resource) == 1 else f"limits {names_of(limited)}"
-        costs = ", ".join(_compared_costs(limited, operation))
+        costs = ", ".join(_compared_costs(limited, operation, led))
         sentences.append(f"The {resource} {limits}: {costs}." if costs else f"The {resource} {limits}.")
     return sentences
 
 
-def _compared_costs(maxima: _Maxima, operation: str) -> Iterator[str]:
+def _compared_costs(maxima: _Maxima, operation: str, led: Collection[str]) -> Iterator[str]:
     """Yield each distinct cost with those who pay it. Only the first has the unit."""
     leaders = {name for name, each in maxima.items() if each.cost.at_leader}
     for index, (amount, paying) in enumerate(_grouped(maxima, _amount).items()):
-        if paying.keys() == leaders:
+        if paying.keys() == leaders and leaders >= maxima.keys() & led:
             where = "at the leader" if len(maxima) == 1 else "at a leader"
         else:
             where = "at the busiest replica" if len(paying) == len(maxima) else f"in {names_of(paying)}"

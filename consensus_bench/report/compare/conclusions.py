@@ -207,7 +207,8 @@ def _sweep_answers(run: ComparisonFolder) -> list[Answer]:
 def _throughput_causes(run: ComparisonFolder) -> list[str]:
     """Explain the maxima with the scenario's options, or the best ones if only these give a winner."""
     maxima = printed_maxima(run, best=throughput_leaders(run).verdict == "best")
-    return short_causes(maxima, operation_name(maxima, run.recorded.workload.reads))
+    led = [name for name in maxima if name not in run.recorded.leaderless]
+    return short_causes(maxima, operation_name(maxima, run.recorded.workload.reads), led)
 
 
 def _failover(run: ComparisonFolder) -> Iterator[_Conclusion]:
