@@ -421,8 +421,12 @@ def test_random_schedules(settings: dict[str, Any]) -> None:
 )
 @pytest.mark.slow
 def test_a_non_exclusive_lease_causes_stale_reads(mutant: Any, faults: list[str]) -> None:
-    """The old leader at p0 has local clients and does not learn of its successor."""
-    options = {"lease_ms": 3000.0, **mutant.settings}
-    found = violations(world(faults=faults, protocol=f"multi_paxos_mutants:{mutant.__name__}", **options))
-    assert found == {"linearizability"}
-    assert violations(world(faults=faults, **options)) == set()
+    """The old leader at p0 does not learn of its successor. Its clients keep reading there, as none times out."""
+    settings = {
+        "workload": Workload(rate=150.0, conflict=100.0, reads=0.8),
+        "options": {"election_timeout_ms": (1000.0, 1200.0), "lease_ms": 3000.0, **mutant.settings},
+        "client_timeout_ms": 10_000.0,
+        "drain_s": 60.0,
+    }
+    assert violations(loaded(f"multi_paxos_mutants:{mutant.__name__}", faults, **settings)) == {"linearizability"}
+    assert violations(loaded("multi-paxos", faults, **settings)) == set()
