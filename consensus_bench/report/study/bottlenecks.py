@@ -35,6 +35,7 @@ def cause_sentences(study: StudyValues) -> list[str]:
     for point, maxima in _maxima(study):
         notes = [*fault_notes(maxima)]
         where = conditions(study.keys, point).removeprefix(", ")
-        sentences = [f"{text[:-1]} ({where})." if where else text for text in (*short_causes(maxima), *notes)]
+        causes = short_causes(maxima, led=maxima)  # any of them may have a leader
+        sentences = [f"{text[:-1]} ({where})." if where else text for text in (*causes, *notes)]
         found.setdefault((*(each.resource for each in maxima.values()), *notes), sentences)
     return [text for sentences in [*found.values()][:_MAX_NAMED] for text in sentences]
