@@ -14,7 +14,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from consensus_bench.experiments.config.run_list import Run, two_digits
-from consensus_bench.experiments.metrics.backlog import TRANSIENT
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput.causes import NETWORK, TCP_WINDOW, explained, last_leader
@@ -57,8 +56,6 @@ _IN_PROTOCOL: Final = (WINDOW, ONE_KEY)
 """The bottlenecks that do not depend on the speed of the machines."""
 _LAG_OPERATIONS: Final = 3000
 """A slowly growing lag takes this many operations to stand out from the commands in flight."""
-_SETTLING_BATCHES: Final = 50
-"""Batches may still be growing in a run whose operations would fill fewer than this many."""
 _BEYOND_LIMIT: Final = 2.0
 """A variant that sustains this multiple of another's hidden limit is taken not to share it."""
 _WITHIN_ESTIMATE: Final = 0.9
@@ -71,6 +68,13 @@ class _NoResult(Exception):
 
 def _falling_behind(probe: Probe) -> set[int]:
     return {replica for replica, lag in enumerate(probe.numbers.lags) if lag.grows}
+
+
+def _extended(settings: Settings) -> Settings:
+    """Double the warm-up and triple the measurement."""
+    warmup_s = 2 * settings.warmup_s
+    measured_s = 3 * (settings.duration_s - settings.warmup_s)
+    return replace(settings, warmup_s=warmup_s, duration_s=warmup_s + measured_s)
 
 
 class Findings:
@@ -193,6 +197,9 @@ class Findings:
             return at_full_scale[-1][0]
 
         found = find_capacity(probe_at, guess, self._ceiling)
+        if self.search.batch_size > 1:
+            found = self._at_most_served(found)
+
         last = {probe.saturated: index for probe, index in at_full_scale}  # the two that enclose the maximum
         if not self.search.reuses_probes or len(last) < 2:
             self._sweep(found)
@@ -338,13 +345,13 @@ class Findings:
         return Capacity(ops, resource, replica, full)
 
     def _at_full_scale(self, guess: float, resolution: float) -> Capacity:
-        """Search at full scale.
-
-        If batches may stay partial, the utilization law overstates the capacity. It is then at most what was served.
-        """
         found = find_capacity(self._probe, guess, MAX_RATE, resolution)
+        return self._at_most_served(found) if self.search.needs_batch_timeout else found
+
+    def _at_most_served(self, found: Capacity) -> Capacity:
+        """Lower ``found`` to what a run at full scale has served. With partial batches, the utilization law fails."""
         overloaded = [probe.served_ops for probe in self.probes if probe.slowdown == 1 and probe.saturated]
-        if found.probe is None or not (overloaded and self.search.needs_batch_timeout):
+        if found.probe is None or not overloaded:
             return found
         return replace(found, ops=min(found.ops, max(*overloaded, found.probe.served_ops)))
 
@@ -372,22 +379,14 @@ class Findings:
         if self.survey:
             run = SteadyState(self.search, self.survey).lengthened(run)
         probe = self._execute(run, slowdown)
-        settings = run.settings
-        is_inconclusive = probe.inconclusive or self._batches_may_grow(probe, settings)
-        if not is_inconclusive or (settings.faults and not self.search.has_lasting_fault):
+        longer = _extended(run.settings) if probe.inconclusive else run.settings
+        if probe.saturated:
+            longer = self.search.with_settled_batches(longer)
+        if longer == run.settings or (run.settings.faults and not self.search.has_lasting_fault):
             return probe
-        self.runs[-1] = replace(self.runs[-1], purpose="capacity")  # keep its checks, but omit it from load.csv
-        duration_s = 2 * settings.warmup_s + 3 * (settings.duration_s - settings.warmup_s)
-        longer = replace(settings, warmup_s=2 * settings.warmup_s, duration_s=duration_s)
-        return self._execute(replace(run, key=f"long-{run.key}", settings=longer), slowdown)
 
-    def _batches_may_grow(self, probe: Probe, settings: Settings) -> bool:
-        """Whether a slight backlog may only be filling the batches. Partial ones keep a CPU busy at any load."""
-        search = self.search
-        if search.variant != "configured" or search.batch_size == 1 or not probe.saturated:
-            return False
-        is_short = settings.workload.rate * settings.duration_s < _SETTLING_BATCHES * search.batch_size
-        return is_short and probe.served_ops > (1 - TRANSIENT) * probe.offered_ops
+        self.runs[-1] = replace(self.runs[-1], purpose="capacity")  # keep its checks, but omit it from load.csv
+        return self._execute(replace(run, key=f"long-{run.key}", settings=longer), slowdown)
 
     def _execute(self, run: Run, slowdown: float) -> Probe:
         if self.search.has_lasting_fault:

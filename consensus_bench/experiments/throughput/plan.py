@@ -42,6 +42,9 @@ _LEADER_BATCHES: Final = 2
 """The leader must fill this many batches in that time, or followers do not take it to be busy."""
 MAX_BATCHED_SLOWDOWN: Final = 10.0
 """The largest slowdown with batching. Beyond it, a batch takes so long that a probe never reaches a steady state."""
+_SETTLING_BATCHES: Final = 50
+_MEASURED_BATCHES: Final = 100
+"""Near saturation, batches grow with the backlog for about this many full ones. A measurement then needs this many."""
 SLOWED_RATE: Final = 1500.0
 """Machines are slowed until a probe needs to simulate only this many operations per second."""
 MIN_WINDOW: Final = 25
@@ -202,6 +205,20 @@ class Search(msgspec.Struct, frozen=True):
             return replace(settings, options=options)
         warmup_s = settings.warmup_s + 2 * BATCH_FILL_S
         return replace(settings, options=options, warmup_s=warmup_s, duration_s=warmup_s + 5 * BATCH_FILL_S)
+
+    def with_settled_batches(self, settings: Settings) -> Settings:
+        """Lengthen a run that is too short to tell a backlog that fills the batches from one that keeps growing."""
+        if self.variant != "configured" or self.batch_size == 1:
+            return settings
+        batch_s = self.batch_size / settings.workload.rate
+        ramp_s = min(_SETTLING_BATCHES * batch_s, MAX_SECONDS)
+        needed_s = min(_MEASURED_BATCHES * batch_s, 2 * MAX_SECONDS)
+        measured_s = settings.duration_s - settings.warmup_s
+        if measured_s >= needed_s:
+            return settings
+
+        warmup_s = max(settings.warmup_s, 2 * ramp_s)  # the load starts halfway through the warm-up
+        return replace(settings, warmup_s=warmup_s, duration_s=warmup_s + needed_s)
 
     def with_workload(self, workload: Workload, operations: int) -> Settings:
         """Return the settings of a probe at full scale that offers ``workload`` instead of the scenario's."""

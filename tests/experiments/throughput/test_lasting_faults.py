@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 from searching import NEARBY, planned, searched
 
 from consensus_bench.experiments.config.run_list import plan_run
@@ -64,6 +65,31 @@ def test_a_backlog_that_only_fills_the_batches_is_no_saturation() -> None:
         profile={"receive_us": 1250, "send_us": 50, "execute_us": 700},
     )
     assert searched(search).capacity.ops == pytest.approx(720, rel=0.1)  # a run of 29 s sustains that
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("faults", "served_ops"), [([], 1534), (["crash-leader@0"], 1550)])
+def test_slowly_filling_batches_reach_what_a_long_overloaded_run_serves(faults: list[str], served_ops: float) -> None:
+    search = planned(
+        protocols=["raft-etcd"],
+        sites=["Frankfurt", "London", "Paris"],
+        leader="best",
+        faults=faults,
+        workload={"size": 512},
+        profile={"execute_us": 434, "request_us": 217},
+    )
+    found = searched(search).capacity
+    assert (found.resource, found.ops) == ("CPU", pytest.approx(served_ops, rel=0.05))
+
+
+@pytest.mark.parametrize(
+    ("batch_size", "rate", "warmup_s", "measured_s"),
+    [(100, 2000, 5, 5), (100, 10, 16, 16), (100, 20_000, 0.5, 1.5), (1, 10, 0.5, 1.5)],
+)
+def test_only_runs_of_few_batches_are_lengthened(batch_size, rate, warmup_s, measured_s):
+    search = planned(options={"*": {"batch_size": batch_size}})
+    settled = search.with_settled_batches(replace(search.settings(rate), warmup_s=0.5, duration_s=2))
+    assert (settled.warmup_s, settled.duration_s) == (warmup_s, warmup_s + measured_s)
 
 
 @pytest.mark.parametrize(("when", "lasts"), [("1", True), ("0+2", True), ("1+0.5", False), ("0+0.1,every=1", True)])
