@@ -9,7 +9,7 @@ from typing import Final
 from consensus_bench.report.answers.answer import names_of, with_verb
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.impact import downtime, outage_text
-from consensus_bench.report.common.verdicts import not_recovering
+from consensus_bench.report.common.verdicts import not_recovering_clauses
 from consensus_bench.report.winners.decision import Decision
 from consensus_bench.report.winners.downtime import are_alike
 
@@ -58,7 +58,7 @@ def downtime_clauses(
 
     if down and not causes:
         return [f"{with_verb(down, 'does', 'do')} not recover", *clauses]
-    return [text.removesuffix(".") for text in not_recovering({name: causes[name] for name in down})] + clauses
+    return not_recovering_clauses({name: causes[name] for name in down}) + clauses
 
 
 def _in_order(decision: Decision) -> list[list[str]]:

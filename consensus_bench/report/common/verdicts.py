@@ -55,8 +55,13 @@ def with_tolerance(sentence: str, protocols: Sequence[str], where: str = "") -> 
 
 def not_recovering(causes: Mapping[str, str], where: str = "") -> list[str]:
     """Return a sentence for each distinct one of ``causes``, which are by protocol."""
-    sentences = []
+    return [f"{clause}." for clause in not_recovering_clauses(causes, where)]
+
+
+def not_recovering_clauses(causes: Mapping[str, str], where: str = "") -> list[str]:
+    """Return those sentences without their full stops."""
+    clauses = []
     for cause in dict.fromkeys(causes.values()):
         names = [display_name(protocol) for protocol in causes if causes[protocol] == cause]
-        sentences.append(f"{joined(names)} {'does' if len(names) == 1 else 'do'} not recover{where}: {cause}.")
-    return sentences
+        clauses.append(f"{joined(names)} {'does' if len(names) == 1 else 'do'} not recover{where}: {cause}")
+    return clauses
