@@ -56,6 +56,8 @@ _IN_PROTOCOL: Final = (WINDOW, ONE_KEY)
 """The bottlenecks that do not depend on the speed of the machines."""
 _LAG_OPERATIONS: Final = 3000
 """A slowly growing lag takes this many operations to stand out from the commands in flight."""
+_BATCHES_GROW: Final = 0.7
+"""From this utilization on, batches and latency may still be growing at the end of a short run."""
 _BEYOND_LIMIT: Final = 2.0
 """A variant that sustains this multiple of another's hidden limit is taken not to share it."""
 _WITHIN_ESTIMATE: Final = 0.9
@@ -197,7 +199,7 @@ class Findings:
             return at_full_scale[-1][0]
 
         found = find_capacity(probe_at, guess, self._ceiling)
-        if self.search.batch_size > 1:
+        if self.search.batch_size > 1 and not self.search.has_transient_fault:
             found = self._at_most_served(found)
 
         last = {probe.saturated: index for probe, index in at_full_scale}  # the two that enclose the maximum
@@ -380,9 +382,9 @@ class Findings:
             run = SteadyState(self.search, self.survey).lengthened(run)
         probe = self._execute(run, slowdown)
         longer = _extended(run.settings) if probe.inconclusive else run.settings
-        if probe.saturated:
+        if slowdown == 1 and (probe.saturated or probe.utilization >= _BATCHES_GROW):
             longer = self.search.with_settled_batches(longer)
-        if longer == run.settings or (run.settings.faults and not self.search.has_lasting_fault):
+        if longer == run.settings or (run.settings.faults and self.search.has_transient_fault):
             return probe
 
         self.runs[-1] = replace(self.runs[-1], purpose="capacity")  # keep its checks, but omit it from load.csv

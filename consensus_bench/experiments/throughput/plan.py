@@ -43,8 +43,9 @@ _LEADER_BATCHES: Final = 2
 MAX_BATCHED_SLOWDOWN: Final = 10.0
 """The largest slowdown with batching. Beyond it, a batch takes so long that a probe never reaches a steady state."""
 _SETTLING_BATCHES: Final = 50
-_MEASURED_BATCHES: Final = 100
-"""Near saturation, batches grow with the backlog for about this many full ones. A measurement then needs this many."""
+"""Near saturation, batches grow for as long as it takes to fill this many. A measurement needs twice as long."""
+_LARGE_BATCH: Final = 100
+"""No run waits for batches to grow beyond this size, which saves little more CPU time."""
 SLOWED_RATE: Final = 1500.0
 """Machines are slowed until a probe needs to simulate only this many operations per second."""
 MIN_WINDOW: Final = 25
@@ -121,6 +122,11 @@ class Search(msgspec.Struct, frozen=True):
     def has_lasting_fault(self) -> bool:
         """Whether the search measures the steady state under a fault. Estimates are those of a healthy cluster."""
         return self.variant == "configured" and any(map(self.is_lasting, self.setup.scenario.faults))
+
+    @property
+    def has_transient_fault(self) -> bool:
+        """Whether a fault ends before the run does. A longer run would dilute it."""
+        return not all(map(self.is_lasting, self.setup.scenario.faults))
 
     @property
     def logged_share(self) -> float:
@@ -210,9 +216,9 @@ class Search(msgspec.Struct, frozen=True):
         """Lengthen a run that is too short to tell a backlog that fills the batches from one that keeps growing."""
         if self.variant != "configured" or self.batch_size == 1:
             return settings
-        batch_s = self.batch_size / settings.workload.rate
-        ramp_s = min(_SETTLING_BATCHES * batch_s, MAX_SECONDS)
-        needed_s = min(_MEASURED_BATCHES * batch_s, 2 * MAX_SECONDS)
+        batch_size = min(self.batch_size, self.in_flight_limit, _LARGE_BATCH)
+        ramp_s = min(_SETTLING_BATCHES * batch_size / settings.workload.rate, MAX_SECONDS)
+        needed_s = 2 * ramp_s
         measured_s = settings.duration_s - settings.warmup_s
         if measured_s >= needed_s:
             return settings

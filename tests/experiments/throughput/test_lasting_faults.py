@@ -82,9 +82,21 @@ def test_slowly_filling_batches_reach_what_a_long_overloaded_run_serves(faults: 
     assert (found.resource, found.ops) == ("CPU", pytest.approx(served_ops, rel=0.05))
 
 
+@pytest.mark.slow
+def test_batching_neither_dilutes_a_short_fault_nor_caps_the_maximum_at_what_is_served_during_it():
+    batched = {"profile": {"execute_us": 434, "request_us": 217}, "options": {"*": {"batch_size": 100}}}
+    batched["sites"] = ["Frankfurt", "London", "Paris"]
+    paused = searched(planned(faults=["pause:leader@1+0.3"], leader="Paris", **batched))
+    degraded = searched(planned(faults=["pause:leader@1+0.3", "crash:London@0"], leader="Paris", **batched))
+
+    assert not any(run.key.startswith("long-") for run in (*paused.runs, *degraded.runs))
+    assert paused.capacity.ops == pytest.approx(paused.capacity.probe.offered_ops, rel=0.1)
+    assert degraded.capacity.ops < paused.capacity.ops
+
+
 @pytest.mark.parametrize(
     ("batch_size", "rate", "warmup_s", "measured_s"),
-    [(100, 2000, 5, 5), (100, 10, 16, 16), (100, 20_000, 0.5, 1.5), (1, 10, 0.5, 1.5)],
+    [(100, 2000, 5, 5), (10_000, 2000, 5, 5), (100, 10, 16, 16), (100, 20_000, 0.5, 1.5), (1, 10, 0.5, 1.5)],
 )
 def test_only_runs_of_few_batches_are_lengthened(batch_size, rate, warmup_s, measured_s):
     search = planned(options={"*": {"batch_size": batch_size}})
