@@ -382,7 +382,9 @@ class Findings:
             run = SteadyState(self.search, self.survey).lengthened(run)
         probe = self._execute(run, slowdown)
         longer = _extended(run.settings) if probe.inconclusive else run.settings
-        if slowdown == 1 and (probe.saturated or probe.utilization >= _BATCHES_GROW):
+        needs_latency = run.purpose == "load" or bool(self.search.slo)
+        may_be_unsettled = probe.saturated or (needs_latency and probe.utilization >= _BATCHES_GROW)
+        if slowdown == 1 and may_be_unsettled:
             longer = self.search.with_settled_batches(longer)
         if longer == run.settings or (run.settings.faults and self.search.has_transient_fault):
             return probe
