@@ -69,3 +69,9 @@ def test_the_whole_scorecard_is_visible_on_a_phone(site, tab, page):
     assert found["columns"] == ["", "Multi-Paxos", "Raft", "EPaxos"]
     assert found["conclusions"] > 0
     assert found["cut"] == []
+
+
+def test_the_libraries_keep_their_own_scorecard(site, tab):
+    tab.load(f"{site}/results/libraries/libraries.html", width=1280)
+    columns = tab.value("[...document.querySelector('article table').tHead.rows[0].cells].map(th => th.textContent)")
+    assert columns == ["", "Raft", "lib-etcd-raft", "lib-raft-rs", "lib-omnipaxos"]

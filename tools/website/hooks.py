@@ -21,6 +21,8 @@ from tools.website.pages import Site, address, collect, headings, keep_percent_s
 from tools.website.scorecard import replace_scorecard, scorecard_html
 
 _ROOT: Final = Path(__file__).parents[2]
+_SHOW_THE_REFERENCE: Final = ("README.md", "docs/tutorial.md")
+"""The pages whose scorecard is that of results/reference. Any other page keeps its own."""
 
 
 @cache
@@ -70,7 +72,8 @@ def on_page_content(_html: str, page: Page, **_: Any) -> str:
     page.meta["hide"] = [] if len(entries) > 1 else ["toc"]
     page.meta["search"] = {"exclude": not _is_prose(path, content), "boost": WEIGHTS.get(path, 1)}
     page.meta["tags"] = list(KEYWORDS.get(path, ()))
-    replace_scorecard(content, _scorecard())
+    if path in _SHOW_THE_REFERENCE:
+        replace_scorecard(content, _scorecard())
     keep_percent_signs(content)
     if page.is_homepage:
         buttons = "".join(f'<a class="md-button" href="{link}">{title}</a>' for title, link in ENTRANCES.items())
