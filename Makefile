@@ -26,7 +26,7 @@ WITH_ETCD := tests/live tests/experiments/placement
 NEEDS = command -v $(1) >/dev/null || { echo "SKIPPED: $@ needs $(1)"; exit 0; }
 EACH_CRATE = set -e; for crate in $(wildcard $(HOSTS)/*/Cargo.toml); do echo "cargo: $$crate"; (cd $$(dirname $$crate) && $(1)); done
 
-.PHONY: compare help test test-slow readme lint lint-hosts test-hosts etcd test-etcd format docs bench game site fast dist wheel tlc lock clean
+.PHONY: compare help test test-slow mutants readme lint lint-hosts test-hosts etcd test-etcd format docs bench game site fast dist wheel tlc lock clean
 
 ##@ Use and develop
 
@@ -43,6 +43,10 @@ test-slow: $(STAMP) ## Run the long searches and end-to-end tests, or one SHARD=
 	CONSENSUS_BENCH_PURE= $(SLOW) -m "slow and not interpreted" $(SIMULATED)
 	$(SLOW) -m "slow and interpreted" $(SIMULATED)
 	$(SLOW) -m slow $(addprefix --ignore=,$(SIMULATED))
+
+mutants: $(STAMP) ## List the one-line bugs in PACKAGE=report/winners that its fast tests, or TESTS="FILE...", miss
+	@$(INSTALL) -r tools/locks/mutants.txt
+	$(BIN)/python tools/surviving_mutants.py "$(PACKAGE)" $(TESTS) --jobs $(or $(JOBS),1) --skip string $(SKIP)
 
 test-hosts: $(STAMP) ## Build the libraries' hosts, check their conformance and run their own tests (needs Go and Rust)
 	$(BIN)/python -m pytest -rfEs -n0 tests/hosted/test_shipped_hosts.py -k builds_and_conforms
@@ -142,6 +146,7 @@ tlc: $(STAMP) ## Check the TLA+ specification with TLC (needs Java)
 
 lock: $(STAMP) ## Pin every dependency with hashes
 	$(LOCK) pyproject.toml --group dev --group build -o requirements.lock.txt
+	$(LOCK) --group mutants -c requirements.lock.txt -o tools/locks/mutants.txt
 	$(LOCK) --group release -c requirements.lock.txt -o tools/locks/release.txt
 	$(LOCK) --group site -c requirements.lock.txt -o tools/locks/site.txt
 
