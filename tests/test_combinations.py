@@ -1,4 +1,4 @@
-"""Generated ordinary commands run, and so does what they advise. A release also needs a larger sample read."""
+"""Ordinary commands give their pinned output, and what they advise runs. A release also needs a larger sample read."""
 
 import os
 import subprocess
@@ -6,6 +6,7 @@ import sys
 from itertools import islice
 
 import pytest
+from pinned_commands import COMMANDS, PINS
 
 from tools.combinations import forked
 from tools.combinations.checks import Check
@@ -50,16 +51,19 @@ def test_a_crash_a_wrong_refusal_and_broken_text_are_problems(status, out, err, 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("numbers", [range(SAMPLE // 3), range(SAMPLE // 3, SAMPLE)], ids=str)
-def test_ordinary_commands_give_an_answer(numbers, tmp_path):
-    sample = ["--seed", str(SEED), "--start", str(numbers.start), "--count", str(numbers.stop)]
+@pytest.mark.parametrize("name", COMMANDS)
+def test_an_ordinary_command_gives_its_pinned_output(name, tmp_path, golden):
+    """A pin shows a change, not an error. The commit that changes one says why the new value is right."""
     done = subprocess.run(
-        [sys.executable, "-m", "tools.combinations", tmp_path, *sample],
+        [sys.executable, "-m", "tests.pinned_commands", name, tmp_path],
         cwd=ROOT,
-        env=os.environ | {"CONSENSUS_BENCH_PURE": ""},  # use the compiled engine if it is built
+        env=os.environ | {"CONSENSUS_BENCH_PURE": "", "COLUMNS": "80"},  # use the compiled engine if it is built
         capture_output=True,
         encoding="utf-8",
     )
     assert done.returncode == 0, done.stdout + done.stderr
-    endings = {(tmp_path / f"{number}.txt").read_text(encoding="utf-8").splitlines()[-1] for number in numbers}
-    assert endings == {"[status 0]"}
+
+    pins = {pin: (tmp_path / "pins" / pin).read_text(encoding="utf-8") for pin in PINS}
+    assert pins["terminal.txt"].endswith("[status 0]\n")
+    for pin, text in pins.items():
+        golden(f"commands/{name}/{pin}", text)
