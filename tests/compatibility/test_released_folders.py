@@ -96,7 +96,8 @@ def test_saved_scenario_resolves_to_the_options_that_it_ran_with(release, kind, 
     recorded = json.loads(files(release)[f"{kind}/manifest.json"])["options"]
     options = {entry.label: entry.all_options(3) for entry in setup.entries}
     paxos = options["multi-paxos"]
-    options["multi-paxos"] = replace(paxos, lease_ms=paxos.lease_duration_ns() / 1e6)
+    if recorded["multi-paxos"].get("lease_ms"):  # since 0.8.0, an unset lease is recorded as 0
+        options["multi-paxos"] = replace(paxos, lease_ms=paxos.lease_duration_ns() / 1e6)
     for label, former in recorded.items():
         assert json.loads(json.dumps({name: getattr(options[label], name) for name in former})) == former
         known = {*SNAPSHOTS[RELEASES[-1]]["options"][label], *former, *NEUTRAL_OPTIONS}
