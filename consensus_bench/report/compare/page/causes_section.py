@@ -1,0 +1,52 @@
+"""The Causes section of a comparison's report: the parts of each latency of the scorecard."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from consensus_bench.report.common.page import Card, Section, Table, number
+from consensus_bench.report.compare.plots.cause_bars import Bar, cause_bars, has_causes, shown_parts
+from consensus_bench.report.compare.text.causes import PARTS, write_rate
+from consensus_bench.report.load import ComparisonFolder
+
+_NOTE: Final = (
+    "Each statistic is evaluated three times. Distance: on each operation's network minimum. Other waits: what the "
+    "operations without a conflict take beyond that, such as CPU time, disk writes, timers and queues. Conflicts: what "
+    "all operations take beyond those; a small negative value is noise. An operation has a conflict if another client "
+    "uses its key at about the same time, and either writes."
+)
+
+
+def _figures(run: ComparisonFolder) -> list[tuple[str, str]]:
+    """Return the name and the caption of each chart that has data."""
+    means = [("causes", "Mean latency by cause.")] if has_causes(run) else []
+    tails = [("causes_tail", "Tail latency by cause.")] if has_causes(run, tail=True) else []
+    return means + tails
+
+
+def cause_cards(run: ComparisonFolder) -> list[Card]:
+    """Retired: use ``causes_section``.
+
+    Return the charts as cards.
+    """
+    titles = {"causes": "Causes of the mean", "causes_tail": "Causes of the tail"}
+    return [Card(titles[name], Table("", [], []), name, caption, "causes") for name, caption in _figures(run)]
+
+
+def causes_section(run: ComparisonFolder) -> Section:
+    """Build the section. The run must have causes."""
+    tables = [_table(bars) for bars in (cause_bars(run, False), cause_bars(run, True)) if bars]
+    return Section("causes", "Causes", tables=tables, figures=_figures(run), notes=[_NOTE])
+
+
+def _table(bars: list[Bar]) -> Table:
+    parts = shown_parts(bars)
+    statistics = " or ".join(dict.fromkeys(bar.split.statistic for bar in bars))
+    rows = []
+    for workload, split in bars:
+        # Adding 0.0 turns a rounded -0.0 into 0.0.
+        cells = [number(round(getattr(split, name), 1) + 0.0) for name in ("total_ms", *parts)]
+        rows.append([workload, split.protocol, *cells, write_rate(split)])
+    columns = ["workload", "protocol", statistics, *(PARTS[part] for part in parts), "writes/s to the hottest key"]
+    caption = f"Parts of the {statistics} latency, ms."
+    return Table(caption, columns, rows, texts=2, grouped=True, collapsed="Parts by workload", data_file="causes.csv")

@@ -1,0 +1,45 @@
+"""The report section for custom metrics, which a user's SimPy processes record (docs/workloads.md)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.page import Section, Table
+from consensus_bench.report.compare.plots.metrics import charted_series
+from consensus_bench.report.load import ComparisonFolder
+
+MAX_TABLE_ROWS: Final = 300
+
+
+def metrics_section(run: ComparisonFolder) -> Section:
+    """Build the section, with a chart per metric and site, and a table of summary statistics."""
+    charted = charted_series(run)
+    values = run.metrics.groupby(["metric", "site", "protocol"], sort=False)["value"]
+    statistics = run.in_order(values.agg(["size", "mean", "min", "max"]).reset_index())
+    statistics = statistics.sort_values(["metric", "site"], kind="stable").head(MAX_TABLE_ROWS)
+    rows = [
+        [_title(metric, site), display_name(protocol), f"{size:,}", *map(_number, numbers)]
+        for metric, site, protocol, size, *numbers in statistics.itertuples(index=False)
+    ]
+    text = ["Recorded by user processes. The charts show the first seed, and metrics.csv has every sample."]
+    if len(charted) < (total := len(run.metrics[["metric", "site"]].drop_duplicates())):
+        text.append(f"Only {len(charted)} of {total:,} series are charted.")
+    caption = "Over all samples and seeds."
+    if values.ngroups > len(rows):
+        caption += f" First {len(rows)} rows."
+    columns = ["metric", "protocol", "samples", "mean", "min", "max"]
+    table = Table(
+        caption, columns, rows, texts=2, grouped=True, collapsed="Summary statistics" if len(charted) > 2 else ""
+    )
+    shading = " Shaded: injected faults." if len(run.faults) else ""
+    figures = [(f"metric-{number}", f"{_title(*series)}.{shading}") for number, series in enumerate(charted, 1)]
+    return Section("metrics", "Recorded metrics", text, [table], figures)
+
+
+def _title(metric: str, site: str) -> str:
+    return f"{metric} at {site}" if site else metric
+
+
+def _number(value: float) -> str:
+    return f"{value:,.0f}" if 1000 <= abs(value) < 1e12 else f"{value:.4g}"

@@ -1,0 +1,72 @@
+"""The charts of custom metrics, which a user's SimPy processes record (docs/workloads.md)."""
+
+from __future__ import annotations
+
+import math
+import textwrap
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.faults import shade
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.style import PANEL, drawing, legend_above, save
+from consensus_bench.report.load import ComparisonFolder
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+MAX_CHARTS: Final = 12
+FEW_SAMPLES: Final = 15
+"""A series with at most this many samples is drawn as points, since a line would suggest values between isolated
+events."""
+
+
+def draw_metrics(run: ComparisonFolder, folder: Path) -> dict[str, str]:
+    """Save the charts of ``metrics_section`` in ``folder`` and return their SVG by name."""
+    with drawing(PANEL):
+        named = {f"metric-{number}": series for number, series in enumerate(charted_series(run), 1)}
+        return {name: save(_figure(run, [series]), folder, name) for name, series in named.items()}
+
+
+def metrics_figure(run: ComparisonFolder) -> Figure:
+    """Draw all metric charts in one figure."""
+    return _figure(run, charted_series(run))
+
+
+def charted_series(run: ComparisonFolder) -> list[tuple[str, str]]:
+    """The (metric, site) pairs to draw. If there are too many, only the first few sites of each metric are kept."""
+    series = run.metrics[["metric", "site"]].drop_duplicates()
+    kept = series.groupby("metric").cumcount().sort_values(kind="stable").index[:MAX_CHARTS]
+    return list(series.loc[kept].sort_values("metric", kind="stable").itertuples(index=False, name=None))
+
+
+def _figure(run: ComparisonFolder, series: list[tuple[str, str]]) -> Figure:
+    import matplotlib.pyplot as plt
+
+    width = plt.rcParams["figure.figsize"][0]
+    columns = max(1, min(len(series), int(width / 3.3)))
+    rows = math.ceil(len(series) / columns)
+    figure = plt.figure(figsize=(width, 0.3 + 2.5 * rows), layout="constrained")
+    for number, (metric, site) in enumerate(series, 1):
+        _chart(figure.add_subplot(rows, columns, number), run, metric, site)
+    legend_above(figure)
+    return figure
+
+
+def _chart(axes: Any, run: ComparisonFolder, metric: str, site: str) -> None:
+    samples = run.metrics[run.metrics["metric"] == metric]
+    seed = samples.loc[samples["site"] == site, "seed"].iloc[0]
+    samples = samples[samples["seed"] == seed]
+    looks = Looks(run.protocols)
+    for protocol in run.protocols:
+        rows = samples[(samples["site"] == site) & (samples["protocol"] == protocol)]
+        points = looks.marks(protocol) | {"ls": "none", "fillstyle": "none"}
+        style = points if len(rows) <= FEW_SAMPLES else looks.line(protocol) | {"lw": 1.2}
+        axes.plot(rows["time_s"], rows["value"], label=display_name(protocol), **style)
+    # All sites of a metric share one scale.
+    axes.update_datalim([(0, samples["value"].min()), (run.recorded.scenario.duration, samples["value"].max())])
+    if len(run.faults):
+        shade(axes, run.faults[run.faults["seed"] == seed])
+    axes.set_title(textwrap.shorten(site, 40), loc="left", fontsize="medium")
+    axes.set(xlabel="simulated time, s", ylabel=textwrap.fill(metric, 30, max_lines=3))

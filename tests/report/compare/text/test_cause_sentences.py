@@ -1,0 +1,160 @@
+"""The line below a verdict, the charts of the causes and the setup, from a table of known parts."""
+
+import re
+from io import StringIO
+
+import pandas as pd
+import pytest
+import run_folder
+from matplotlib.figure import Figure
+from rich.console import Console
+
+from consensus_bench.experiments.comparison.causes import Split
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report import load
+from consensus_bench.report.common.conditions import conditions
+from consensus_bench.report.common.page import print_lines
+from consensus_bench.report.compare.page.causes_section import causes_section
+from consensus_bench.report.compare.page.opening import opening
+from consensus_bench.report.compare.plots.cause_bars import draw_causes
+from consensus_bench.report.compare.samples.summary import overall
+from consensus_bench.report.compare.samples.workloads import Latency, Statistic, by_workload
+from consensus_bench.report.compare.text.causes import cause_sentences, main_parts
+from consensus_bench.report.compare.text.conclusions import conclusions
+from consensus_bench.report.compare.text.deciding_settings import load_lines, read_lines
+
+BUSY = {"utilisation": 0.9, "throughput_ops": 1000}
+
+
+def split(protocol, distance=0.0, conflicts=0.0, other=0.0, statistic="mean", **changes):
+    total = distance + conflicts + other
+    row = Split(protocol, "given", "all", statistic, total, distance, 0, conflicts, other, 0, 0.1, 33, 500, "cpu", 0.1)
+    return row._replace(**changes)
+
+
+@pytest.fixture
+def run(tmp_path):
+    """Raft has a mean latency of 71 ms, and EPaxos of 92 ms."""
+    return load(run_folder.write(tmp_path))
+
+
+def explained(run, *splits, measured=None):
+    """Return the sentences on the gaps between the first of ``splits`` and the others."""
+    ms = pd.Series({each.protocol: each.total_ms for each in splits} | (measured or {}))
+    run.manifest = run.manifest | {"protocols": [*ms.index]}
+    vars(run).pop("recorded", None)
+    run.causes = pd.DataFrame(splits)
+    winners = [splits[0].protocol]
+    mean = Statistic("mean", ms, winners)
+    return cause_sentences(run, Latency("execute", "", "", mean, Statistic("", ms, None)), mean, winners)
+
+
+@pytest.mark.parametrize(
+    ("loser", "words", "numbers"),
+    [
+        (split("b", 130, detour_ms=50), ["trip", "longer"], ["50", "20"]),
+        (split("b", 130, detour_ms=10), ["longer"], ["30"]),
+        (split("b", 100, other=20), ["processing"], ["20"]),
+        (split("b", 100, other=20, **BUSY), ["cpu"], ["20", "90"]),
+        (split("b", 100, other=60, **BUSY), ["processing"], ["60"]),  # no such queue is that long
+        (split("b", 80, 70), ["conflicts", "conflicts", "win"], ["33", "80"]),
+        (split("b", 110, 70), ["conflicts", "conflicts"], ["33", "110"]),
+        (split("b", 125, 30), ["conflicts", "longer"], ["30", "33", "25"]),
+    ],
+)
+def test_the_largest_parts_of_the_gap_are_named(run, loser, words, numbers):
+    text = " ".join(explained(run, split("a", 100), loser)).lower()
+    assert (re.findall(r"trip|longer|processing|cpu|conflicts|win", text), re.findall(r"\d+", text)) == (words, numbers)
+
+
+def test_a_resource_that_is_as_busy_under_the_winner_is_no_cause(run):
+    [text] = explained(run, split("a", 100, **BUSY), split("b", 100, other=20, **BUSY))
+    assert re.findall(r"\d+", text) == ["20"]
+
+
+def test_parts_that_are_not_those_of_the_printed_value_explain_nothing(run):
+    assert explained(run, split("a", 100), split("b", 130), measured={"b": 150}) == []
+
+
+def test_protocols_that_lose_alike_share_a_sentence(run):
+    losers = [split("far", 170), split("one", 131), split("two", 130), split("farthest", 300)]
+    found = explained(run, split("a", 100), *losers)
+    assert [re.findall(r"\b(?:one|two|far\w*|\d+)", text) for text in found] == [["one", "two", "30"], ["far", "70"]]
+
+
+@pytest.mark.slow
+def test_a_folder_without_the_table_has_no_causes(run):
+    first = opening(run)
+    assert not any(each.causes for each in conclusions(run)) and not first.cards[0].cause
+
+
+@pytest.fixture
+def with_causes(run):
+    raft_ms, epaxos_ms = overall(run)["mean_ms"]
+    run.causes = pd.DataFrame([split("raft", 70, other=raft_ms - 70), split("epaxos", 60, epaxos_ms - 62, 2)])
+    return run
+
+
+@pytest.mark.slow
+def test_the_report_opens_with_the_verdict_and_its_cause(with_causes):
+    first = opening(with_causes)
+    verdict, cause = first.cards[0].verdict, first.cards[0].cause
+    assert (verdict, re.findall(r"\d+", cause)) == (conclusions(with_causes)[0].text, ["33", "62"])
+    assert "latency" in first.figure_names
+
+
+def test_a_latency_without_a_lead_is_explained_by_its_large_parts(with_causes):
+    found = main_parts(with_causes, by_workload(with_causes)[0])
+    assert [re.findall(r"\d+", text) for text in found] == [["70"], ["60", "30"]]
+
+
+def test_the_chart_and_the_table_have_the_parts(with_causes):
+    draw_causes(axes := Figure().add_subplot(), with_causes)
+    ends = {lines.get_label(): lines.get_segments()[1][1][0] for lines in axes.collections}
+    total = overall(with_causes)["mean_ms"]["epaxos"]
+    assert ends == pytest.approx({"distance": 60, "other waits": 62, "conflicts": total})
+    [table] = causes_section(with_causes).tables
+    assert table.rows[1][1:] == ["epaxos", f"{total:.1f}", "60.0", "2.0", f"{total - 62:.1f}", "33"]
+
+
+def test_the_chart_marks_a_protocol_without_parts(with_causes):
+    with_causes.causes = with_causes.causes.iloc[:1]
+    draw_causes(axes := Figure().add_subplot(), with_causes)
+    assert [text.xy for text in axes.texts if text.get_style() == "italic"] == [(0, axes.get_yticks()[1])]
+
+
+def test_the_setup_gives_the_achieved_load_and_that_of_the_hot_key(with_causes):
+    [line] = load_lines(with_causes)
+    rates = sorted(overall(with_causes)["throughput_ops"])
+    assert re.findall(r"\d+", line) == [*(f"{rate:.0f}" for rate in rates), "33"]
+
+
+def manifest(given=None, modes=("log", "log"), **workload):
+    data = run_folder.manifest(("raft", "epaxos"), 2)
+    options = {name: {"reads": mode} for name, mode in zip(data["protocols"], modes, strict=True)}
+    scenario = data["scenario"] | {"options": given or {}}
+    return Manifest.of(data | {"options": options, "scenario": scenario, "workload": data["workload"] | workload})
+
+
+@pytest.mark.parametrize(
+    ("recorded", "words"),
+    [
+        (manifest(), []),
+        (manifest(reads=0.5), ["log", "--read-by best"]),
+        (manifest({"*": {"reads": "log"}}, reads=0.5), ["log"]),
+        (manifest({"*": {"reads": "best"}}, ("lease", "quorum"), reads=0.5), ["lease", "quorum"]),
+        (manifest({"raft": {"reads": "lease"}}, ("lease", "log"), reads=1.0), ["lease", "log", "--read-by best"]),
+    ],
+)
+def test_the_setup_names_the_read_modes_and_the_way_out_of_the_default(recorded, words):
+    assert re.findall("log|lease|quorum|--read-by best", " ".join(read_lines(recorded))) == words
+
+
+@pytest.mark.parametrize(("keys", "is_shown"), [("uniform", True), ("zipf", True), ("conflict", False)])
+def test_the_setup_gives_the_number_of_keys_that_are_drawn_at_random(keys, is_shown):
+    assert ("4,321 keys" in conditions(manifest(keys=keys, records=4321))) == is_shown
+
+
+def test_a_wrapped_cause_stays_indented():
+    print_lines(["  one two three"], Console(file=(out := StringIO())), 10)
+    assert out.getvalue() == "  one two\n  three\n"

@@ -1,0 +1,162 @@
+"""A comparison says when a setting, and not a protocol, causes its latency, and ranks nothing by chance."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pandas as pd
+import pytest
+import run_folder
+
+from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.failover.scenario import make_failover
+from consensus_bench.report import load
+from consensus_bench.report.common.caveats import COORDINATED_OMISSION
+from consensus_bench.report.common.conditions import fault_lines
+from consensus_bench.report.common.groups import spread_lines
+from consensus_bench.report.compare.samples.workloads import decided_workloads
+from consensus_bench.report.compare.text.circumstances import (
+    late_starts_ms,
+    means_without_timeouts,
+    saturating,
+    stand_ins,
+)
+from consensus_bench.report.compare.text.findings import findings
+from consensus_bench.report.compare.text.scorecard import warnings
+from consensus_bench.report.load import ComparisonFolder
+
+MS = 1_000_000
+
+
+def folder(path: Path, protocols: tuple[str, ...] = ("raft", "epaxos"), **settings: Any) -> ComparisonFolder:
+    """Raft has a mean latency of 71 ms, and EPaxos of 91 ms."""
+    scenario = msgspec.to_builtins(make_scenario(settings).identity())
+    leaderless = [name for name in protocols if name == "epaxos"]
+    return load(run_folder.write(path, protocols, scenario=scenario, leaderless=leaderless))
+
+
+def with_fault(run: ComparisonFolder, line: str, start_ms: float, end_ms: float) -> ComparisonFolder:
+    row = {"seed": "1", "kind": "slow-fsync", "target": "eu-west-1", "outcome": "took effect", "fault": line}
+    times = {"start_ms": start_ms, "end_ms": end_ms}
+    run.faults = pd.DataFrame([{"protocol": name, **row, **times} for name in run.protocols])
+    return run
+
+
+@pytest.mark.parametrize(("wait_ms", "expected"), [(10_000, {"raft": 20, "epaxos": 20}), (9_000, {})])
+def test_the_mean_without_client_timeouts_weights_the_sites_alike(tmp_path, wait_ms, expected):
+    run = folder(tmp_path)
+    near, far = run_folder.SITES
+    operations = [(near, 10, 1), (near, 10, 1), (far, 30, 2), (far, wait_ms, 2)]
+    rows = [(name, site, 0, ms * MS, attempts, True) for name in run.protocols for site, ms, attempts in operations]
+    run.operations = pd.DataFrame(rows, columns=["protocol", "site", "due_ns", "answered_ns", "attempts", "measured"])
+    assert means_without_timeouts(run) == expected
+
+
+@pytest.mark.parametrize(("end_ms", "expected"), [(12_000, {}), (3_000, {"raft": 10, "epaxos": 10})])
+def test_a_fault_as_long_as_the_client_timeout_explains_an_outage_by_itself(tmp_path, end_ms, expected):
+    run = with_fault(folder(tmp_path), "pause:leader@2", 2_000, end_ms)
+    run.summary = run.summary.assign(silence_ms=10_000)
+    operations = [(site, ms, attempts) for site in run_folder.SITES for ms, attempts in ((10, 1), (10_000, 2))]
+    rows = [(name, site, 0, ms * MS, attempts, True) for name in run.protocols for site, ms, attempts in operations]
+    run.operations = pd.DataFrame(rows, columns=["protocol", "site", "due_ns", "answered_ns", "attempts", "measured"])
+    assert means_without_timeouts(run) == expected
+
+
+def test_a_first_election_is_late_only_after_the_warm_up(tmp_path):
+    run = folder(tmp_path, leader="none", warmup=1)
+    assert late_starts_ms(run) == {}
+    run.operations = run.operations.assign(answered_ns=run.operations["answered_ns"].clip(lower=1_400 * MS))
+    assert late_starts_ms(run) == {"raft": 1_400}
+
+
+@pytest.mark.parametrize(
+    ("settings", "warmup_s"),
+    [
+        ({}, 3),
+        ({"election_timeout_ms": [2000, 4000]}, 5),
+        ({"warmup": 1}, 1),
+        ({"duration": 4}, 1),
+        ({"faults": ["crash:leader@2"]}, 1),
+        ({"leader": "best"}, 1),
+    ],
+)
+def test_the_default_warm_up_covers_the_first_election(settings, warmup_s):
+    scenario = make_scenario({"leader": "none", **settings})
+    assert scenario.warmup == warmup_s
+    assert ("--warmup" in command_line(scenario)) == ("warmup" in settings)
+
+
+def test_failover_trials_keep_their_warm_up():
+    assert make_failover({"leader": "none"}).warmup == make_failover({}).warmup
+
+
+@pytest.mark.parametrize(
+    ("protocol", "leader", "at", "expected"),
+    [
+        ("raft", "none", 0, ["eu-west-1"]),
+        ("raft", "none", 2, []),
+        ("raft", "best", 0, []),
+        ("epaxos", "best", 2, ["eu-west-1"]),
+    ],
+)
+def test_a_fault_of_a_missing_leader_names_its_target(tmp_path, protocol, leader, at, expected):
+    line = f"slow-fsync:leader@{at}"
+    run = folder(tmp_path, (protocol,), leader=leader, faults=[line])
+    assert stand_ins(with_fault(run, line, 1000 * at, 16_000)) == expected
+
+
+@pytest.mark.parametrize(
+    ("start_ms", "end_ms", "is_warned"), [(0, 16_100, False), (0, 3_000, True), (2_000, 16_100, True)]
+)
+def test_a_lasting_condition_hides_no_outage(tmp_path, start_ms, end_ms, is_warned):
+    run = with_fault(folder(tmp_path), "slow-fsync:leader", start_ms, end_ms)
+    assert (COORDINATED_OMISSION in warnings(run)) == is_warned
+
+
+def test_a_protocol_saturates_a_resource_if_any_replica_does(tmp_path):
+    run = folder(tmp_path)
+    assert saturating(run) == {}
+    run.resources.loc[0, "network_card"] = 0.99
+    assert saturating(run) == {"network_card": ["raft"]}
+
+
+@pytest.mark.parametrize(("less_available", "percentages"), [("raft", ["22"]), ("epaxos", [])])
+def test_a_win_in_availability_mentions_a_higher_mean(tmp_path, less_available, percentages):
+    run = folder(tmp_path)
+    run.summary.loc[run.summary["protocol"] == less_available, "in_time_share"] = 0.8
+    assert re.findall(r"(\d+) %", " ".join(findings(run)["latency"].causes)) == percentages
+
+
+@pytest.mark.parametrize(("count", "winners"), [(20, ()), (200, ("raft",))])
+def test_a_few_writes_of_one_seed_are_not_ranked(tmp_path, count, winners):
+    run = load(run_folder.write(tmp_path, seeds=1))
+    run.operation_kind = "write"
+    run.summary = run.summary.assign(count=count)
+    (_, decision), *_ = decided_workloads(run)
+    assert decision.winners == winners
+
+
+@pytest.mark.parametrize(
+    ("fault", "stated"),
+    [
+        ("lossy-link:all@0", "lossy-link:all@0,rate=0.01"),
+        ("lossy-link:all@0,rate=0.2", "lossy-link:all@0,rate=0.2"),
+        ("slow-link:leader@0", "slow-link:leader@0,delay=100ms"),
+        ("slow-fsync:leader@0", "slow-fsync:leader@0,factor=10"),
+        ("crash:leader@2", "crash:leader@2"),
+    ],
+)
+def test_the_setup_gives_the_severity_of_a_fault(fault, stated):
+    [line] = fault_lines({"faults": [fault]})
+    assert line.split()[-1] == f"{stated}."
+
+
+@pytest.mark.parametrize(("leaders", "lines"), [("spread", 1), ("one-site", 0)])
+def test_the_setup_says_if_the_leaders_of_groups_are_spread(tmp_path, leaders, lines):
+    options = {"raft+groups": {"groups": 5, "leaders": leaders}}
+    run = load(run_folder.write(tmp_path, ("raft+groups",), options=options))
+    assert len(spread_lines(run.recorded)) == lines
