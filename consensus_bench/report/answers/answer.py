@@ -3,29 +3,52 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, Final, Literal
 
 import msgspec
 
 from consensus_bench.report.common.formatting import display_name, joined, under_each
+from consensus_bench.report.common.verdicts import with_tolerance
 from consensus_bench.report.winners.decision import INCOMPARABLE, Decision
 
 ONE_SEED: Final = "The latency verdict rests on one seed, too few to rank the tail."
 
 
 class Answer(msgspec.Struct, frozen=True):
-    """The verdict on one metric. ``where`` has the workload, the fault or the varied settings to which it applies."""
+    """All that any output says about who wins in one metric. No other sentence claims a lead.
+
+    ``text`` is the whole verdict, with its qualification. ``where`` has the workload, the fault or the varied settings
+    to which it applies.
+    """
 
     metric: Literal["latency", "throughput", "failover"]
     decision: Decision
     text: str
     where: dict[str, Any] = {}
+    causes: tuple[str, ...] = ()
+    exceptions: tuple[str, ...] = ()
+    """The workloads or options with which the verdict does not hold."""
+    caveats: tuple[str, ...] = ()
+    """How real implementations differ from the model."""
+
+    @property
+    def explanation(self) -> tuple[str, ...]:
+        """The sentences that follow the verdict."""
+        return (*self.causes, *self.exceptions, *self.caveats)
+
+    def qualified(self, less_tolerant: Collection[str], where: str = "") -> Answer:
+        """Add to the verdict which of the protocols that win or tie are among the ``less_tolerant`` ones."""
+        decision = self.decision
+        favoured = decision.ranked if decision.kind == "tie" else decision.winners
+        text = with_tolerance(self.text, [name for name in favoured if name in less_tolerant], where)
+        return msgspec.structs.replace(self, text=text)
 
     def as_data(self) -> dict[str, Any]:
         """Return the answer and its decision as one object for JSON."""
         decision = self.decision
         data = {"metric": self.metric, "where": self.where, "winners": decision.winners, "text": self.text}
+        data |= {"causes": self.causes, "exceptions": self.exceptions, "caveats": self.caveats}
         encoded = msgspec.json.encode(data | msgspec.structs.asdict(decision), enc_hook=lambda number: number.item())
         plain: dict[str, Any] = msgspec.json.decode(encoded)
         for statistic, values in decision.values.items():  # JSON has no infinity
