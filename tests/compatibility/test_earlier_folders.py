@@ -11,14 +11,17 @@ from blank_figures import skip_reports
 from released import HERE, RELEASES, SNAPSHOTS, invoke, unpack
 
 import consensus_bench
+from consensus_bench.api.results import StudyResult
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.scenario import load_scenario, read_toml
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.study import run as study_run
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.experiments.study.store import how_to_finish
 from consensus_bench.experiments.upgrades.folders import this_release
 from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
 from consensus_bench.inputs.workloads.sources import trace_of
+from consensus_bench.report.study.sections import next_command
 
 EXAMPLE = Path(__file__).parents[2] / "docs/examples/fixed_primary.py"
 
@@ -81,6 +84,19 @@ def test_the_finished_runs_of_a_killed_study_are_read(release):
     assert len(found) == len(table) * 5 // 6
     pd.testing.assert_frame_equal(found, table.merge(found, how="right"))
     assert len(table.merge(found)) == len(found)
+
+
+def test_the_next_command_for_a_killed_study_is_that_of_the_warning():
+    folder, _ = killed_study("0.7.0")
+    expected = ["run", "old study/scenario.toml", "--out", f"old study-{this_release()}"]
+    assert shlex.split(next_command(folder)) == advised(how_to_finish(folder)) == expected
+
+
+def test_a_loaded_study_has_the_members_of_other_folders():
+    folder = unpack("0.8.0", "study", Path())
+    loaded = consensus_bench.load(folder)
+    assert loaded.winners == StudyResult(folder).to_dict()["winners"] != []
+    assert (loaded.folder, loaded.manifest["kind"]) == (folder, "study")
 
 
 @pytest.mark.slow

@@ -37,12 +37,22 @@ def manifest_beside(path: Path) -> Mapping[str, Any]:
 
 def how_to_continue(folder: Path, manifest: Mapping[str, Any]) -> str:
     """Advise how to repeat the experiment in ``folder``. Runs of two releases never share a folder."""
-    named = folder if folder.name not in ("", "..") else folder.resolve()
-    out = shlex.join(["--out", f"{named}-{this_release()}"])
+    if repetition := repeating_command(folder, manifest):
+        return f"run it into a new folder: consensus-bench {repetition}"
+    if "command" in manifest:
+        return f"run it into a new folder: {manifest['command']} {_new_out(folder)}"
+    return f"repeat its command with {_new_out(folder)}"
+
+
+def repeating_command(folder: Path, manifest: Mapping[str, Any]) -> str:
+    """Return the arguments that run the scenario saved in ``folder`` into a new folder, or "" if there is none."""
     for saved in (folder / name for name in _SAVED_SCENARIOS):
         if saved.is_file():
             command = "live" if "live" in manifest else "run"
-            return f"run it into a new folder: consensus-bench {command} {shlex.quote(str(saved))} {out}"
-    if "command" in manifest:
-        return f"run it into a new folder: {manifest['command']} {out}"
-    return f"repeat its command with {out}"
+            return f"{command} {shlex.quote(str(saved))} {_new_out(folder)}"
+    return ""
+
+
+def _new_out(folder: Path) -> str:
+    named = folder if folder.name not in ("", "..") else folder.resolve()
+    return shlex.join(["--out", f"{named}-{this_release()}"])

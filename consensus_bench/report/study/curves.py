@@ -269,9 +269,14 @@ class Curves(NamedTuple):
         high = f"{at.high:g}" if math.isfinite(at.high) else "above the measured range"
         return f"{text}; given the noise, the crossover may lie anywhere from {low} to {high} ({confidence})"
 
+    def _is_noise(self, found: Crossing) -> bool:
+        """Whether a crossover has a confidence interval, and the lines differ significantly on neither side of it."""
+        has_interval = not self.outages and found.runs > 1
+        return has_interval and math.isinf(found.at.low) and math.isinf(found.at.high)
+
     def findings(self) -> list[str]:
         """Describe the crossovers, the ratios that do not differ significantly from 1, and any caveats."""
-        findings = [self._crossing_text(each) for each in self.crossings()]
+        findings = [self._crossing_text(each) for each in self.crossings() if not self._is_noise(each)]
         if self.spec.ratio_to:
             findings += self._ties_with_baseline()
         if self.outages:

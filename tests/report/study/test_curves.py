@@ -82,6 +82,12 @@ def test_a_crossover_is_bracketed_by_measured_values(differences, noise, seeds, 
     assert "between conflict = {} and {}".format(*bracket) in found.findings()[0]
 
 
+def test_a_crossover_that_may_lie_anywhere_is_no_finding() -> None:
+    found = against_zero({0: -1, 50: 1}, noise=7)
+    assert [each.at[1:] for each in found.crossings()] == [(-np.inf, np.inf)]
+    assert found.findings() == []
+
+
 @pytest.mark.parametrize("differences", [{0: 0, 10: -5}, {0: -5, 10: 0}])
 def test_lines_that_only_touch_do_not_cross(differences) -> None:
     assert against_zero(differences, 0).crossings() == []
