@@ -8,6 +8,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN
 from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.checkpoints import read_manifest
@@ -59,6 +60,17 @@ class StudyRuns(Folder):
         is_unprovoked = self.kind == "study" and "injected_faults" not in self.results
         unusual = (AVAILABILITY, LEADER_CHANGES) if is_unprovoked else (AVAILABILITY,)
         return [each for each in unusual if each in self.measures]
+
+    @property
+    def scored(self) -> dict[str, Measure]:
+        """The numeric measures by their names in ``scores``, which follow those of a comparison."""
+        found = {}
+        for each in self.measures:
+            is_latency = each.section == "Latency" and each.column in ("mean_ms", "p50_ms", "p99_ms")
+            is_site_gap = each.sites == "max" and each.column == "unavailable_ms"
+            if each.column != "bottleneck" and each.column in self.results:
+                found[prefixed(each.metric if is_latency else "site" if is_site_gap else "", each.column)] = each
+        return found
 
     def _rows(self, measure: Measure) -> Frame:
         rows = self.results
