@@ -24,6 +24,8 @@ HOSTS := consensus_bench/hosted/hosts
 ETCD := $(CURDIR)/build/etcd
 WITH_ETCD := tests/live tests/experiments/placement
 NEEDS = command -v $(1) >/dev/null || { echo "SKIPPED: $@ needs $(1)"; exit 0; }
+# Unlike `cargo clippy`, this builds the dependencies in the form that the hosts and their tests reuse.
+CLIPPY := RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings cargo build
 EACH_CRATE = set -e; for crate in $(wildcard $(HOSTS)/*/Cargo.toml); do echo "cargo: $$crate"; (cd $$(dirname $$crate) && $(1)); done
 
 .PHONY: compare help test test-slow mutants readme lint lint-hosts test-hosts etcd test-etcd format docs bench game site fast dist wheel tlc lock clean
@@ -84,7 +86,7 @@ lint: $(STAMP) lint-hosts ## Check style, types and import layers
 lint-hosts: ## Check the hosts and the reference program with gofmt, go vet, cargo fmt and clippy
 	@$(call NEEDS,go); for program in $(HOSTS)/etcd-raft tools/hashicorp; do echo "go: $$program"; \
 		(cd $$program && ! gofmt -l . | grep . && CGO_ENABLED=0 go vet -trimpath .) || exit 1; done
-	@$(call NEEDS,cargo); $(call EACH_CRATE,cargo fmt --check && cargo clippy --quiet --release --locked --all-targets -- -D warnings)
+	@$(call NEEDS,cargo); $(call EACH_CRATE,cargo fmt --check && $(CLIPPY) --quiet --release --locked --all-targets)
 
 format: $(STAMP) ## Format the code and apply lint fixes
 	$(BIN)/ruff check --fix .
