@@ -5,12 +5,16 @@ endif
 
 GENERATE := $(BIN)/python -m tools.results
 COMPRESS = $(GENERATE).compress $@
-# With ARGS, only a part of the result was generated.
-RECORD = $(if $(ARGS),,@$(GENERATE).outdated --generated $@)
-RESULTS := reference break-even notebook plan reproduce live failover reads groups protection break liveness speed \
-	soak track-record explored state-counts libraries hashicorp sensitivity baselines capacity winners map worked
+RECORD = @$(GENERATE).versions --generated $@ --arguments="$(ARGS)"
+# Each release regenerates these, in this order: the notebook reads the reference.
+EACH_RELEASE := reference notebook plan reproduce failover reads groups protection break liveness baselines winners \
+	map worked
+# These take hours, or measure real systems. They keep the version that measured them.
+DATED := break-even live speed soak track-record explored state-counts libraries hashicorp sensitivity capacity \
+	sustained
+RESULTS := $(EACH_RELEASE) $(DATED)
 
-.PHONY: results outdated verify elections quepaxa throughput conflicts $(RESULTS)
+.PHONY: results release-results outdated elections quepaxa throughput conflicts $(RESULTS)
 
 ##@ Regenerate results/
 
@@ -18,15 +22,11 @@ results: ## Regenerate by name: make results NAME="reads plan" [ARGS=...]
 	$(if $(filter-out $(RESULTS),$(or $(NAME),none)),$(error NAME must be one or more of: $(RESULTS)))
 	@$(MAKE) --no-print-directory $(NAME)
 
-outdated: $(STAMP) ## List the results whose inputs have changed
-	@$(GENERATE).outdated
+release-results: fast ## Regenerate the results that each release repeats, and the manual's figures from them
+	@$(MAKE) --no-print-directory -j1 $(EACH_RELEASE) docs ARGS=
 
-# The sample is a shell command, so make must not expand its variables.
-override SAMPLE := $(value SAMPLE)
-export SAMPLE
-
-verify: $(STAMP) ## Keep results if a sample of their runs is unchanged: make verify NAME="reads" SAMPLE="COMMAND"
-	@$(GENERATE).outdated --verify $(NAME) --sample "$$SAMPLE"
+outdated: $(STAMP) ## List the results that an earlier version measured
+	@$(GENERATE).versions
 
 reference: $(STAMP) ## The default comparison
 	rm -rf results/reference
@@ -152,6 +152,10 @@ sensitivity: $(STAMP) ## The scorecard under other settings, with its verdicts i
 
 capacity: $(STAMP) ## The accuracy of the throughput search, in docs/throughput.md
 	$(GENERATE).capacity --record $(ARGS)
+	$(RECORD)
+
+sustained: $(STAMP) ## The reference's batched estimates at full scale, in docs/throughput.md
+	$(GENERATE).sustained $(ARGS)
 	$(RECORD)
 
 # These subclass or inspect the protocols, so they need the uncompiled code even after `make fast`.

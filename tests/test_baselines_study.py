@@ -8,7 +8,7 @@ import pandas as pd
 import pytest
 
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES
-from tools.results import baselines
+from tools.results import baselines, versions
 from tools.results.pages import RESULTS
 
 FOLDER = RESULTS / "baselines"
@@ -20,7 +20,10 @@ def test_the_pages_match_the_csv_file(tmp_path):
         shutil.copy(table, tmp_path)
     baselines.render(tmp_path, manual)
     assert manual.read_bytes() == baselines.MANUAL.read_bytes()
-    assert (tmp_path / "baselines.md").read_bytes() == (FOLDER / "baselines.md").read_bytes()
+    page = versions.stamped(
+        "results/baselines/baselines.md", (tmp_path / "baselines.md").read_text("utf-8"), versions.read()
+    )
+    assert page == (FOLDER / "baselines.md").read_text("utf-8")
 
 
 def test_only_protocols_of_equal_fault_tolerance_compete():

@@ -35,7 +35,7 @@ def compress(folder: Path) -> None:
         _drop_diagrams(folder / "report.md")
     for path in sorted(folder.rglob("*.png")):
         if "runs" not in path.relative_to(folder).parts:
-            _replace(path, palette_png(path.read_bytes()))
+            overwrite(path, palette_png(path.read_bytes()))
 
 
 def _drop_diagrams(report: Path) -> None:
@@ -46,10 +46,10 @@ def _drop_diagrams(report: Path) -> None:
         return f"Draw the space-time diagram with `consensus-bench break {link[1]} --out diagram`."
 
     text = re.sub(r"!\[[^\]]*\]\(figures/([\w-]+)\.png\)", link_or_command, report.read_text(encoding="utf-8"))
-    _replace(report, text.encode())
+    overwrite(report, text.encode())
 
 
-def _replace(path: Path, data: bytes) -> None:
+def overwrite(path: Path, data: bytes) -> None:
     """Overwrite a file, and update its checksum if its folder records one.
 
     With a stale checksum, the next run would treat the file as edited by the user and refuse to overwrite it.
