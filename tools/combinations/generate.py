@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 from tools.combinations.factors import FACTORS, IMPLAUSIBLE, SITES, USERS, VARY
 
 _ORDER: Final = (
-    "latency", "failover", "sweeps", "latency", "throughput", "plan", "latency", "study", "failover",
-    "latency", "elections", "throughput", "latency", "sweeps", "plan", "study", "failover",
+    "sweeps", "failover", "latency", "sweeps", "throughput", "plan", "sweeps", "study", "failover",
+    "sweeps", "elections", "throughput", "latency", "sweeps", "plan", "study", "failover",
 )  # fmt: skip
 _CANDIDATES: Final = 40
 _EXTRA_CHANCE: Final = {"protocols": 0.6, "system": 0.6, "fault": 0.25}
