@@ -131,7 +131,7 @@ def test_the_terminal_the_page_and_the_json_have_the_same_downtimes(tmp_path):
     assert [1000 * float(cell) for cell in row] == pytest.approx([recommended, at_default], rel=0.05)
     table = page[page.index('id="failures"') : page.index('id="tie-breaker"')]
     assert all(f">{cell} s (" in table for cell in row)
-    assert page.index("performance_multiplier") < page.index('id="failures"') < page.index('id="planner"')
+    assert page.index('id="planner"') < page.index("performance_multiplier") < page.index('id="failures"')
     for text in (output, page):
         assert "Downtime at the other sites" not in text and "worst region loss" not in text
     assert [each["system"] for each in data["settings"]] == ["etcd", "Consul", "CockroachDB", "Vault"]
@@ -153,6 +153,18 @@ def test_users_at_a_tie_breaker_read_from_it_unless_it_is_a_witness():
     result = ranked(**sites, system="consul", protocols=["raft"])
     assert result.plan.per_kind_ms == {"read": {"north": 0, "office": 0}, "write": {"north": 6, "office": 36}}
     assert {row["protocol"]: row["read_ms"] for row in result.to_dict()["plans"]} == {"raft-hashicorp": 0, "raft": 15}
+
+
+def test_the_page_opens_with_the_cities_and_the_terminals_ranking():
+    candidates = ["Frankfurt", "Paris", "London"]
+    result = consensus_bench.plan(["Paris"], candidates=candidates, system="consul", no_proof=True, out="out")
+    page = (result.folder / "plan.html").read_text(encoding="utf-8")
+    assert re.search('<p class="result">.* in Paris \\(leader\\), Frankfurt and London', page).end() < page.index(
+        'id="map"'
+    )
+    ranking = page[page.index('id="ranking"') : page.index('id="opening"')]
+    latencies = [f"{ms:.2g} ms" for ms in (result.best.mean_ms, result.best.worst_ms, result.best.after_ms)]
+    assert re.findall("<td.*?>(.*?)</td>", ranking) == ["3", "1 failure", *latencies]
 
 
 def test_a_systems_page_has_no_witness():
@@ -255,7 +267,7 @@ def test_a_tie_breaker_is_blamed_only_if_another_leader_is_faster(office_ms, is_
     plan = replace(ranked(**TWO_SITES, system="consul").plan, failures=[loss])
     text = tie_breaker_section(plan, plan.own_settings).result
     assert f"{office_ms} ms" in text
-    assert ("until you move" in text) == is_slower
+    assert ("south would be hardly faster" in text) != is_slower
 
 
 @pytest.mark.parametrize(("median_ms", "is_missed"), [(2900, False), (3100, True)])

@@ -57,10 +57,10 @@ def _report(tab: Tab, folder: Path) -> bytes:
 
 
 def _plan(tab: Tab, folder: Path) -> bytes:
-    """Show the map and its controls. They have no figures, so new results do not outdate the picture."""
+    """Show the map and its controls. Their figures come from the closed form, so new results do not outdate them."""
     _run(*PLAN, "--out", folder)
     tab.load((folder / "plan.html").as_uri(), _WIDTH)
-    return _picture(tab, "#act", "#planner .key")
+    return _picture(tab, "#map", "#act")
 
 
 def _game(tab: Tab) -> bytes:

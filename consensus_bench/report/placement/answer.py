@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import math
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.placement.results import Plan
 from consensus_bench.experiments.placement.system_settings import SystemSettings
+from consensus_bench.report.answers.answer import whose
 from consensus_bench.report.common.brief import Brief, print_brief, print_paragraphs
 from consensus_bench.report.common.formatting import display_name, joined, plural
-from consensus_bench.report.common.page import Table, print_lines, text_width
+from consensus_bench.report.common.page import Section, Table, print_lines, text_width
 from consensus_bench.report.placement.names import (
     OBJECTIVES,
     cities,
@@ -47,17 +48,42 @@ def print_answer(plan: Plan, warnings: Sequence[str], console: Console) -> None:
 
 def print_ranking(plan: Plan, console: Console) -> None:
     """Print the recommendation, the best deployment of each other size, the alternatives and the current one."""
-    shown = dict(enumerate(filter(None, (*_choices(plan), plan.today)), 1))
-    tail = "p99" if plan.objective == "p99" else "slowest site"
-    columns = ["", "replicas", "tolerates", "mean", tail, "after failure"]
-    table = Table("", columns, [_row(plan, number, each) for number, each in shown.items()])
-    loses_majority = any(math.isinf(each.after_ms) for each in shown.values())
-    notes = ['"No majority" is after the failure of a whole region.'] if loses_majority else []
-    print_brief(Brief(_setup(plan), table, notes), console)
+    print_brief(_ranking(plan), console)
 
     known = None if plan.survive else plan.today  # with --survive, its leader need not be the fastest
-    places = [f"{number}. {_cities(plan, each)}" for number, each in shown.items() if each is not known]
+    numbered = enumerate(_ranked(plan), 1)
+    places = [f"{number}. {', '.join(_cities(plan, each))}" for number, each in numbered if each is not known]
     print_lines(places, console, text_width(console))
+
+
+def answer_section(plan: Plan) -> Section:
+    """The terminal's advice and ranking for the page, which has room for the cities in both."""
+    first = plan.deployable_first[0]
+    places = joined(_cities(plan, first))
+    sites = _where(first, plan.system)
+    text = [] if sites == places else [f"That is {sites}."]
+    text += filter(None, [*_constraint_remarks(plan), _leaderless_remark(plan)])
+
+    ranking = _ranking(plan)
+    pairs = zip(ranking.table.rows, _ranked(plan), strict=True)
+    rows = [[f"{name}: {', '.join(_cities(plan, each))}", *cells] for (name, *cells), each in pairs]
+    caption = ranking.setup.replace("\n", ". ")
+    table = Table(caption, ranking.table.columns, rows, grouped=True, footnote=" ".join(ranking.conclusions))
+    return Section("answer", "", text, [table], result=f"Place the replicas in {places}{_outcome(plan, first)}")
+
+
+def _ranking(plan: Plan) -> Brief:
+    ranked = _ranked(plan)
+    tail = "p99" if plan.objective == "p99" else "slowest site"
+    columns = ["", "replicas", "tolerates", "mean", tail, "after failure"]
+    table = Table("", columns, [_row(plan, number, each) for number, each in enumerate(ranked, 1)])
+    loses_majority = any(math.isinf(each.after_ms) for each in ranked)
+    notes = ['"No majority" is after the failure of a whole region.'] if loses_majority else []
+    return Brief(_setup(plan), table, notes)
+
+
+def _ranked(plan: Plan) -> list[Deployment]:
+    return [*_choices(plan), *([plan.today] if plan.today else [])]
 
 
 def _choices(plan: Plan) -> list[Deployment]:
@@ -69,67 +95,75 @@ def _choices(plan: Plan) -> list[Deployment]:
 
 def _setup(plan: Plan) -> str:
     """Say what was ranked. The load and the order are named unless they are writes and the mean."""
-    setup = f"Network latency of the best of {plan.found.considered:,} deployments on {plan.topology.name}"
+    setup = f"The best of {plan.found.considered:,} deployments on {plan.topology.name}, by network latency"
     if plan.read_by:
-        setup += f"\nWith {100 * plan.reads:g} % {_reads(plan)}"
-    if plan.read_by == "local":
-        setup += ", which may be stale"
+        reads = _reads(plan, plan.deployable_first[0])
+        setup += f"\nWith {100 * plan.reads:g} % {reads}"
+        if plan.read_by == "local":
+            setup += ", which may be stale"
+        if (other := _leaderless(plan)) and _reads(plan, other) != reads:
+            setup += f"; {family(other)} {_reads(plan, other)}"
     if plan.objective != "mean" or plan.survive:
         setup += f"\nRanked by {OBJECTIVES[plan.objective]}{_RANKED_AFTER[plan.survive]}"
     return setup
 
 
 def print_advice(plan: Plan, warnings: Sequence[str], console: Console, scenario: Path | None = None) -> None:
-    """Print where to place the replicas, and whether EPaxos is faster. ``scenario`` is the file of the best of all."""
-    first = plan.deployable_first[0]
-    conclusions = [advice_line(plan, first, is_in_list=len(_choices(plan)) > 1)]
-    if plan.today is not None and _is_faster(plan, plan.today, first):
-        conclusions.append("Today's deployment is faster, but outside the constraints of this search.")
-    if missing := [str(size) for size in plan.sizes if size not in _by_size(plan)]:
-        conclusions.append(f"No deployment of {joined(missing, 'or')} replicas meets the constraints.")
-    paragraphs = [*warnings, " ".join(conclusions)]
-    if (other := plan.leaderless) and not other.over_limit_ms and _is_faster(plan, other, first):
-        latency = f"{_ms(other.mean_ms)} {_assumed(plan)}"
-        paragraphs.append(f"{family(other)} would take {latency}, but {system_name(plan)} runs Raft.")
-    print_paragraphs(paragraphs, console)
-    if (leaderless := _leaderless(plan)) and _is_faster(plan, leaderless, first):
-        _print_leaderless(plan, leaderless, console, scenario)
-
-
-def _is_faster(plan: Plan, one: Deployment, other: Deployment) -> bool:
-    """Whether ``one`` has the lower mean, and also wins by what the user asked for: the ranking and the load."""
-    pairs = [(one.mean_ms, other.mean_ms), (plan.objective_ms(one), plan.objective_ms(other))]
-    if plan.survive:
-        pairs.append((one.after_ms, other.after_ms))
-
-    simulated = plan.validation_of(one)
-    other_simulated = plan.validation_of(other)
-    if plan.has_own_load and simulated and other_simulated:
-        pairs.append((simulated.mean_ms, other_simulated.mean_ms))
-    return all((1 + NEAR_TIE) * own_ms < other_ms for own_ms, other_ms in pairs)
-
-
-def _print_leaderless(plan: Plan, faster: Deployment, console: Console, scenario: Path | None) -> None:
-    verdict = f"{family(faster)} is faster {_assumed(plan)}, but etcd, Consul and CockroachDB run Raft."
-    if scenario is None or faster != plan.found.best[0]:
-        print_paragraphs([verdict], console)
+    """Print where to place the replicas, and what EPaxos would gain. ``scenario`` is the file of the best of all."""
+    advice = advice_line(plan, plan.deployable_first[0], is_in_list=len(_choices(plan)) > 1)
+    paragraphs = [*warnings, " ".join([advice, *_constraint_remarks(plan)])]
+    remark = _leaderless_remark(plan)
+    if not remark or scenario is None or _leaderless(plan) != plan.found.best[0]:
+        print_paragraphs([*paragraphs, remark], console)
         return
-    flags = "--protocols raft,epaxos --workload zipf" + (" --read-by best" if plan.read_by else "")
-    print_lines([f"{verdict} To try skewed keys:"], console, text_width(console))
+
+    print_paragraphs(paragraphs, console)
+    flags = "--protocols raft,epaxos" + (" --read-by best" if plan.read_by else "")
+    print_lines([f"{remark} To compare the two in a simulation:"], console, text_width(console))
     print_code([f"consensus-bench compare {shlex.quote(str(scenario))} {flags}"], console)
     console.print()
 
 
-def _assumed(plan: Plan) -> str:
-    """Name the parts of the load on which a comparison with EPaxos depends."""
-    conflicts = f"with {100 * plan.conflict:g} % conflicts"
-    if plan.read_by is None:
-        return conflicts
-    return f"{conflicts} and {_reads(plan)}"
+def _constraint_remarks(plan: Plan) -> Iterator[str]:
+    if plan.today is not None and _has_lower_network_latency(plan, plan.today):
+        yield "Today's deployment has a lower network latency, but is outside the constraints of this search."
+    if missing := [str(size) for size in plan.sizes if size not in _by_size(plan)]:
+        yield f"No deployment of {joined(missing, 'or')} replicas meets the constraints."
 
 
-def _reads(plan: Plan) -> str:
-    lacks_leader = plan.led is None and plan.read_by in ("index", "lease")
+def _has_lower_network_latency(plan: Plan, other: Deployment) -> bool:
+    """Whether ``other`` is below the recommended deployment in the mean, and in whatever the user ranks by.
+
+    The closed form knows no queues and no dependencies between commands, so this does not make ``other`` faster.
+    """
+    first = plan.deployable_first[0]
+    pairs = [(other.mean_ms, first.mean_ms), (plan.objective_ms(other), plan.objective_ms(first))]
+    if plan.survive:
+        pairs.append((other.after_ms, first.after_ms))
+    return all((1 + NEAR_TIE) * other_ms < first_ms for other_ms, first_ms in pairs)
+
+
+def _leaderless_remark(plan: Plan) -> str:
+    """Say why a deployment without a leader is not recommended despite its network latency, if there is one."""
+    other = plan.leaderless or _leaderless(plan)
+    if other is None or other.over_limit_ms or not _has_lower_network_latency(plan, other):
+        return ""
+
+    load = f"{100 * plan.conflict:g} % conflicts"
+    if plan.read_by:
+        load += f" and {_reads(plan, other)}"
+    if plan.system:  # the ranking has no row for it
+        latency = f"{whose(other.protocols)} network latency is {_ms(other.mean_ms)}"
+        return f"{latency} with {load}, but {system_name(plan)} runs Raft."
+
+    waits = ", but conflicting writes also wait for each other" if plan.conflict and plan.reads < 1 else ""
+    claim = f"{family(other)} has the lower network latency with {load}{waits}."
+    return f"{claim}{_under_own_load(plan, other)} etcd, Consul and CockroachDB run Raft."
+
+
+def _reads(plan: Plan, deployment: Deployment) -> str:
+    """Name the read mode that the closed form gives ``deployment``."""
+    lacks_leader = deployment.leader is None and plan.read_by in ("index", "lease")
     return "reads through the log" if plan.read_by == "log" or lacks_leader else f"{plan.read_by} reads"
 
 
@@ -143,9 +177,9 @@ def _leaderless(plan: Plan) -> Deployment | None:
     return next((each for each in plan.rows if each.leader is None and plan.led is not None), None)
 
 
-def _cities(plan: Plan, each: Deployment) -> str:
+def _cities(plan: Plan, each: Deployment) -> list[str]:
     first, *others = cities(plan.topology, leader_first(each), each, plan.system)
-    return ", ".join([f"{first} (leader)" if each.leader else first, *others])
+    return [f"{first} (leader)" if each.leader else first, *others]
 
 
 def _row(plan: Plan, number: int, each: Deployment) -> list[str]:
@@ -174,7 +208,13 @@ def _more_resilient(plan: Plan, best: Deployment) -> Deployment | None:
 
 def advice_line(plan: Plan, best: Deployment, *, is_in_list: bool = False) -> str:
     """Say where to place the replicas. ``is_in_list`` means that ``best`` heads a list of deployments by city."""
-    advice = f"Place the replicas {'as in row 1:' if is_in_list else 'in'} {_where(best, plan.system)}"
+    where = f"{'as in row 1:' if is_in_list else 'in'} {_where(best, plan.system)}"
+    return f"Place the replicas {where}{_outcome(plan, best)}"
+
+
+def _outcome(plan: Plan, best: Deployment) -> str:
+    """End the advice with what it means for the user's reads, limits and load."""
+    advice = ""
     if best.read_ms is not None and best.write_ms is not None and len(plan.per_kind_ms) > 1 and not plan.p99_ms:
         advice += f"; reads take {_ms(best.read_ms)} and writes {_ms(best.write_ms)}"
     if best.over_limit_ms:

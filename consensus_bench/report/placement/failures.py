@@ -84,7 +84,7 @@ def _cell(users: UserDowntime, *, with_worst: bool) -> str:
 
 def _remarks(plan: Plan, system: SystemSettings) -> Iterator[str]:
     if any(each.region and each.trials for each in plan.failures):
-        yield "Only a site's servers fail, not its users. Users without a row do not wait."
+        yield "Other users do not wait."
     yield f"Users wait {seconds(plan.client_timeout_ms)} at each silent server (--client-timeout)."
     if system.election_timeout_ms > SYSTEMS[plan.system].default_election_ms:
         yield _against_default(plan)
@@ -129,11 +129,14 @@ def _elections(plan: Plan) -> list[Failure]:
     return [each for each in plan.failures if each.includes_leader and each.trials]
 
 
-def _is_as_fast_as_others(tie_breakers: Iterable[NextLeader], elections: Iterable[Failure]) -> bool:
-    """Whether writes are hardly slower under the tie-breakers than under the best other winner."""
-    others = [leader for each in elections for leader in each.next_leaders if not leader.is_tie_breaker]
-    best_ms = min((each.write_ms for each in others if each.write_ms is not None), default=0)
-    return all(each.write_ms is None or each.write_ms <= _HARDLY_SLOWER * best_ms for each in tie_breakers)
+def _no_better_leader(plan: Plan, tie_breakers: Iterable[NextLeader]) -> str:
+    """Name the best other winner of an election, if writes are hardly slower under the tie-breakers."""
+    others = [leader for each in _elections(plan) for leader in each.next_leaders if not leader.is_tie_breaker]
+    best_ms, site = min(((each.write_ms, each.site) for each in others if each.write_ms is not None), default=(0, ""))
+    worst_ms = max(each.write_ms or 0 for each in tie_breakers)
+    if worst_ms > _HARDLY_SLOWER * best_ms:
+        return ""
+    return f"{city(plan.topology, site)} would be {'no' if worst_ms <= best_ms else 'hardly'} faster."
 
 
 def tie_breaker_section(plan: Plan, system: SystemSettings) -> Section:
@@ -149,10 +152,12 @@ def tie_breaker_section(plan: Plan, system: SystemSettings) -> Section:
 
     remedy = "If that happens, move the leader away:"
     latency = _latency_span(winners)
-    if latency and _is_as_fast_as_others(winners, elections):
-        leader = city(plan.topology, plan.rows[0].preferred_leaders[0])
-        remedy = f"Writes then take {latency} ms; no other survivor would help. Move the leader back to {leader}:"
-    elif latency:
-        remedy = f"Writes then take {latency} ms until you move the leader away:"
+    if latency:
+        leaders = joined(dict.fromkeys(city(plan.topology, each.site) for each in winners), "or")
+        cost = f"With {leaders} as the leader, writes take {latency} ms."
+        remedy = f"{cost} Move the leader away:"
+        if alternative := _no_better_leader(plan, winners):
+            preferred = city(plan.topology, plan.rows[0].preferred_leaders[0])
+            remedy = f"{cost} {alternative} Move the leader back to {preferred}:"
     commands = [line for each in system.features if each.topic == "preferred leaders" for line in each.lines]
     return Section("tie-breaker", "Tie-breaker", result=f"{won} {remedy}", commands=commands)

@@ -39,7 +39,7 @@ PLANE_GAP: Final = 30
 
 
 class Opening(NamedTuple):
-    """What precedes the map: where to place the replicas, one system's settings, and ``sections`` about it."""
+    """What is not collapsed: where to place the replicas, one system's settings, and ``sections`` about it."""
 
     advice: str
     system: SystemSettings
@@ -59,11 +59,13 @@ def write_planner(
     opening: Opening | None = None,
     system: str = "",
     origin: Origin = UNKNOWN_ORIGIN,
+    answer: Section | None = None,
 ) -> None:
     """Write the interactive page to ``path``.
 
     The map initially shows the first of ``choices``. A table lists all choices and ``today``, the user's current
-    deployment. ``sections`` and ``settings`` appear below the map. ``system`` names the one that the plan is for.
+    deployment. ``sections`` and ``settings`` are collapsed below the map. ``system`` names the one that the plan is
+    for. The text of ``answer`` opens the page, and its tables stand beside the map.
     """
     from markupsafe import Markup
 
@@ -72,7 +74,7 @@ def write_planner(
     page = load_template("plan.html.j2").render(
         title="Replica placement",
         source=", ".join(text for text in (topology.name, topology.date) if text != NOT_STATED),
-        ranking=_ranking(topology, choices, today, system),
+        answer=answer or _ranking(topology, choices, today, system, opening),
         system=system,
         origin=origin,
         warnings=topology.warnings,
@@ -93,8 +95,10 @@ def write_planner(
     path.write_text(page, encoding="utf-8")
 
 
-def _ranking(topology: Topology, choices: Sequence[Deployment], today: Deployment | None, system: str) -> Section:
-    """The deployments as a table that needs no JavaScript."""
+def _ranking(
+    topology: Topology, choices: Sequence[Deployment], today: Deployment | None, system: str, opening: Opening | None
+) -> Section:
+    """The answer for deployments that come without a ``Plan``."""
     named = [(system or family(each), each) for each in choices] + ([("today", today)] if today else [])
     rows = [
         [
@@ -105,7 +109,7 @@ def _ranking(topology: Topology, choices: Sequence[Deployment], today: Deploymen
         for name, each in named
     ]
     table = Table("", ["replicas, leader first", "mean, ms", "slowest site, ms"], rows)
-    return Section("ranking", "", ["The map needs JavaScript."], [table])
+    return Section("answer", "", tables=[table], result=opening.advice if opening else "")
 
 
 @literal_text()

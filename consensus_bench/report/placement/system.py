@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from rich.console import Console
 
 
-_DEFAULT_CLIENTS: Final = {"etcd": ", unlike etcd's default client", "consul": ", unlike Consul's agents"}
+_DEFAULT_CLIENTS: Final = {"etcd": "etcd's default client does not", "consul": "Consul's agents do not"}
 
 
 def print_system(plan: Plan, console: Console, details: bool) -> None:
@@ -59,11 +59,9 @@ def _without_repeats(table: Table) -> Table:
 
 
 def shown_settings(plan: Plan) -> list[SystemSettings]:
-    """Each system's settings, the user's own first. Its plan has only one table of downtimes, so these have none."""
-    if not plan.system:
-        return plan.settings
-    settings = [replace(each, downtime=None) for each in plan.settings]
-    return sorted(settings, key=lambda each: each.system.lower() != plan.system)
+    """The settings of the user's system, or else of each. A system's downtimes are in a table of their own."""
+    own = plan.own_settings
+    return plan.settings if own is None else [replace(own, downtime=None)]
 
 
 def shown_system(plan: Plan) -> SystemSettings | None:
@@ -82,8 +80,11 @@ def system_remarks(plan: Plan, system: SystemSettings, details: bool) -> list[st
         remarks += _lacking(plan, system)
     if not system.protocol:
         return remarks
-    contact = "the leader" if plan.route == "leader" else "their nearest server"
-    remarks.append(f"Assumed: users contact {contact}{_DEFAULT_CLIENTS.get(plan.system, '')}.")
+    contact = "the leader" if plan.route == "leader" else "the nearest server"
+    assumption = f"These figures need clients that prefer {contact}."
+    if plan.system in _DEFAULT_CLIENTS:
+        assumption += f" {_DEFAULT_CLIENTS[plan.system]}, and can be slower."
+    remarks.append(assumption)
     if plan.route == "direct":
         remarks.append(f"The leader answers them directly, which {system.system} does not do.")
     return remarks

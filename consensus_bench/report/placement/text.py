@@ -156,8 +156,8 @@ def _downtime(plan: Plan) -> Section:
         for each, validation in _roughly_simulated(plan)
     ]
     text = (
-        f"The longest time without a response, median of {TRIALS} trials; 0 if no gap is longer than usual. Each "
-        "region is lost in turn, and each figure is the maximum over them; the region is that of the first. "
+        f"The longest time without a response, median of {TRIALS} trials; 0 if no gap is longer than usual. The "
+        "table shows the worst loss of one region for each kind of client, and names the region for the first. "
         "Clients whose nearest replica crashed retry at another one after "
         f"{seconds(plan.client_timeout_ms)} (--client-timeout). {MISSING}: there are no such clients."
     )

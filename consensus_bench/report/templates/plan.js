@@ -127,7 +127,7 @@ function fit() {
   const [west, east] = whole ? ranges[0] : d3.least(ranges, ([start, end]) => end - start);
   const margin = whole ? 4 : 42, mostPerDegree = 22;
   width = map.node().parentNode.clientWidth;
-  const mapHeight = Math.round(Math.min(470, Math.max(width * 0.45, 260)));
+  const mapHeight = Math.round(Math.min(470, Math.max(width * 0.55, 260)));
   const perDegree = Math.min((width - 2 * margin) / (east - west), (mapHeight - 2 * margin) / (north - south), mostPerDegree);
   projection.scale((perDegree * 180) / Math.PI).rotate([-(west + east) / 2, 0]).center([0, (south + north) / 2])
     .translate([width / 2, mapHeight / 2]).clipExtent([[0, 0], [width, mapHeight]]);

@@ -226,7 +226,7 @@ def test_the_settings_name_cities_in_prose_and_regions_in_code(tmp_path: Path) -
 
 def test_the_deployments_are_listed_without_javascript(tmp_path: Path) -> None:
     choice = american_plan(page := tmp_path / "plan.html")
-    static = re.search("<noscript>(.*?)</noscript>", page.read_text("utf-8"), re.DOTALL)[1]
+    static = re.search('id="ranking">(.*?)</section>', page.read_text("utf-8"), re.DOTALL)[1]
     cells = ["Raft: Northern Virginia, Ohio, Montreal", f"{choice.mean_ms:.1f}", f"{choice.worst_ms:.1f}"]
     assert re.findall("<td.*?>(.*?)</td>", static) == cells
 
