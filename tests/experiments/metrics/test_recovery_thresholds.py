@@ -1,0 +1,137 @@
+"""Both sides of each threshold for availability, outages and end states."""
+
+from math import inf
+
+import pytest
+from operation_tables import GET, MS, every, joined, operations, window
+
+from consensus_bench.experiments.metrics.availability import site_metrics
+from consensus_bench.experiments.metrics.definition import is_open_gap
+from consensus_bench.experiments.metrics.end_state import drained_ns, end_state, latency_trend
+from consensus_bench.experiments.metrics.outage import outage, worst_interval_ns
+
+BEFORE = every(100, 0, 3000)
+TRIAL = window(1000, 11_000)
+FAULT = 3000 * MS
+
+
+@pytest.mark.parametrize(("latency_ms", "of_operations", "of_time"), [(1000, 1, 1), (1001, 1 - 1 / 21, 1 - 0.1001)])
+def test_a_response_is_late_after_one_second(latency_ms, of_operations, of_time):
+    table = joined(BEFORE, operations([3000], [3000 + latency_ms]))
+    shares = [site_metrics(table, TRIAL, open_loop=is_open)["in_time_share"] for is_open in (True, False)]
+    assert shares == pytest.approx([of_operations, of_time])
+
+
+@pytest.mark.parametrize(
+    ("due", "answered", "waited", "longest_ms", "delayed_share"),
+    [(3000, 4000, 0, 1000, 0), (3000, 4001, 1, 1001, 0.5), (3249, 5249, 1, 2000, 0.5), (3250, 5250, 1, 2000, 0),
+     (2999, 4999, 1, 2000, 0), (1000, 2999, 0, 100, 0), (3000, None, 1, inf, 0.5)],
+)  # fmt: skip
+def test_an_operation_is_delayed_after_one_second(due, answered, waited, longest_ms, delayed_share):
+    table = joined(BEFORE, operations([due, 3100], [answered, 3150], committed=[due, 3150]))
+    found = outage(table, TRIAL, FAULT)
+    assert (found.waited, found.longest_wait_ms, found.delayed_share) == (waited, longest_ms, delayed_share)
+    assert found.held == (waited if answered else 0)
+
+
+def test_reads_do_not_hide_an_outage_of_the_writes():
+    reads = every(20, 0, 11_000, kind=GET)
+    ended = outage(joined(reads, BEFORE, operations([3000], [5500]), every(250, 5500, 11_000)), TRIAL, FAULT)
+    assert (ended.unavailable_ms, ended.write_unavailable_ms, ended.usual_ms, ended.write_usual_ms) == (
+        20,
+        2500,
+        20,
+        100,
+    )
+    assert (ended.read_before_ms, ended.read_after_ms, ended.write_before_ms, ended.write_after_ms) == (
+        20,
+        20,
+        100,
+        250,
+    )
+    assert (ended.before_ops, ended.after_ops, ended.held_ms, ended.write_ongoing) == (60, 54, 0, False)
+    endless = outage(joined(reads, BEFORE, operations([3000], [None])), TRIAL, FAULT)
+    assert (endless.ongoing, endless.write_ongoing) == (False, True)
+
+
+@pytest.mark.parametrize(("lost", "recovered_ms"), [(1, 0), (2, 200)])
+def test_throughput_has_recovered_at_90_percent(lost, recovered_ms):
+    """Responses come every 100 ms, but the first ones from the fault on are missing."""
+    table = joined(every(100, 0, 2900), every(100, 2900 + 100 * lost, 11_000))
+    assert outage(table, TRIAL, FAULT).recovered_ms == recovered_ms
+
+
+@pytest.mark.parametrize(("settled_ms", "after_ms"), [(10_000, 100), (10_001, None)])
+def test_the_latency_afterwards_needs_a_second(settled_ms, after_ms):
+    assert outage(every(100, 0, 11_000), TRIAL, FAULT, settled_ms * MS).after_ms == after_ms
+
+
+@pytest.mark.parametrize(
+    ("usual_ms", "left_ms", "ongoing"), [(100, 200, False), (100, 201, True), (750, 1000, False), (750, 1001, True)]
+)
+def test_a_last_gap_is_an_outage_after_two_usual_ones_or_a_second(usual_ms, left_ms, ongoing):
+    table = joined(every(usual_ms, 0, 6000), operations([6000], [None]))
+    assert outage(table, window(0, 6000 + left_ms), FAULT).ongoing is ongoing
+
+
+def test_the_worst_interval_is_the_longest_gap_or_wait_after_the_fault():
+    table = operations([1000, 3000, 3500, 9000], [3000, 4000, 4700, 12_000])
+    assert worst_interval_ns(table[:3], TRIAL, FAULT, by_gap=True) == (3000 * MS, 4000 * MS)
+    assert worst_interval_ns(table[:3], TRIAL, FAULT, by_gap=False) == (3500 * MS, 4700 * MS)
+    assert worst_interval_ns(table, TRIAL, FAULT, by_gap=False) == (9000 * MS, 11_000 * MS)
+    assert worst_interval_ns(table[:1], TRIAL, FAULT, by_gap=False) == (FAULT, FAULT)
+
+
+@pytest.mark.parametrize(
+    ("name", "row", "is_open"),
+    [
+        ("silence_ms", {"unanswered": "1"}, True), ("silence_ms", {"unanswered": "", "failed": 1}, False),
+        ("downtime_ms", {"failed": 1}, True), ("other_sites_ms", {"downtime_ms": "inf"}, True),
+        ("unavailable_ms", {"failed": 0, "downtime_ms": 900}, False), ("elect_ms", {"failed": 1}, False),
+        ("write_unavailable_ms", {"write_ongoing": True}, True), ("write_unavailable_ms", {"failed": 1}, False),
+    ],
+)  # fmt: skip
+def test_a_gap_that_did_not_end_is_a_lower_bound(name, row, is_open):
+    assert is_open_gap(row, name) is is_open
+
+
+@pytest.mark.parametrize(
+    ("latency_ms", "after_ms", "cycle_ms", "state"),
+    [
+        (290, 8000, 0, "recovered"), (291, 8000, 0, "slower"),  # 2 * 100 + 3 * 30
+        (291, 3000, 0, "slower"), (291, 2999, 0, "unsettled"),
+        (291, 4000, 2000, "slower"), (291, 3999, 2000, "unsettled"),  # two cycles
+        (291, 3600, 900, "slower"), (291, 3599, 900, "unsettled"),  # twice the whole cycles that cover a second
+    ],
+)  # fmt: skip
+def test_the_end_state_at_each_threshold(latency_ms, after_ms, cycle_ms, state):
+    table = joined(BEFORE, every(100, 3000, 3000 + after_ms, latency_ms))
+    after = window(3000, 3000 + after_ms)
+    assert end_state(table, window(0, 3000), after, 30, open_loop=True, cycle_ns=cycle_ms * MS) == state
+
+
+@pytest.mark.parametrize(("rise_ms", "state"), [(6500, "backlogged"), (5500, "slower")])
+def test_only_a_rise_since_the_middle_is_a_backlog(rise_ms, state):
+    table = joined(BEFORE, every(10, 3000, rise_ms, 1000), every(10, rise_ms, 11_000, 2000))
+    assert end_state(table, window(0, 3000), window(3000, 11_000), 30, open_loop=True) == state
+
+
+@pytest.mark.parametrize(
+    ("earlier", "later", "trend"),
+    [
+        ([1000], [1100], 0), ([1000], [1101], 1), ([1000], [899], -1),  # 10 %
+        ([100], [120], 0), ([100], [121], 1),  # 20 ms
+        ([100, 300] * 2, [312, 512] * 2, 0), ([100, 300] * 2, [313, 513] * 2, 1),  # 3 * sqrt(2 * 100**2 / 4)
+        ([100], [None], 1), ([None], [100], -1), ([], [900], 0), ([900], [], 0),
+    ],
+)  # fmt: skip
+def test_a_trend_exceeds_each_threshold(earlier, later, trend):
+    assert latency_trend(operations([0] * len(earlier), earlier), operations([0] * len(later), later)) == trend
+
+
+@pytest.mark.parametrize(
+    ("latency_ms", "until_ms", "drained_ms"), [(150, 3500, 1000), (151, 3500, 3500), (400, 3000, 3000)]
+)
+def test_a_backlog_remains_above_one_and_a_half_times_the_final_latency(latency_ms, until_ms, drained_ms):
+    table = joined(every(10, 0, until_ms, latency_ms), every(10, until_ms, 11_000, 100))
+    assert drained_ns(table, TRIAL) == drained_ms * MS

@@ -1,0 +1,194 @@
+"""Both sides of each threshold that names a winner, and the whole decision of each rule."""
+
+from math import inf, nan
+from statistics import fmean
+
+import pandas as pd
+import pytest
+from msgspec.structs import astuple
+
+from consensus_bench.report.winners.downtime import decide_downtime
+from consensus_bench.report.winners.latency import (
+    Latencies,
+    Standing,
+    availability_tiers,
+    decide_latency,
+    deciding_statistic,
+    latency_tiers,
+    tail_for,
+    tail_name,
+)
+from consensus_bench.report.winners.other import highest, lowest, rank
+from consensus_bench.report.winners.throughput import Capacity, decide_throughput
+
+A_WINS = (("a",), ("b",))
+B_WINS = (("b",), ("a",))
+TIED = (("a", "b"),)
+LEFT_OUT = {"x": "saturated"}
+
+
+def by_seed(**values):
+    return {name: dict(enumerate(own)) for name, own in values.items()}
+
+
+def statistic(name, **ms):
+    return Latencies(name, {protocol: fmean(own) for protocol, own in ms.items()}, by_seed(**ms))
+
+
+@pytest.mark.parametrize(
+    ("name", "a", "b", "tiers"),
+    [
+        ("mean", [95, 95], [100, 100], TIED), ("mean", [94.9, 94.9], [100, 100], A_WINS),  # 5 %
+        ("mean", [100], [110], TIED), ("mean", [100], [110.1], A_WINS),  # one seed needs 10 %
+        ("p50", [100], [200], A_WINS), ("p90", [100], [200], ()), ("p99", [100, 100], [200, 200], A_WINS),
+        ("mean", [100, 101], [130, 200], TIED), ("mean", [100, 101], [131, 200], A_WINS),  # 30 ranges
+        ("p50", [100, 101], [131, 200], A_WINS), ("p99", [100, 101], [131, 200], TIED),
+        ("p99", [100] * 3, [114, 124, 134], TIED), ("p99", [100] * 3, [115, 125, 135], A_WINS),  # t: 24.8
+        ("mean", [100], [inf], A_WINS), ("mean", [inf], [inf], ()),
+    ],
+)  # fmt: skip
+def test_a_lead_in_latency(name, a, b, tiers):
+    assert latency_tiers(statistic(name, a=a, b=b), Standing()) == tiers
+
+
+@pytest.mark.parametrize(
+    ("mean", "p99", "kind", "winners"),
+    [
+        (104, 200, "tie", ()), (120, 191, "win", ("a",)), (120, 190.4, "trade-off", ()),  # 200 / 1.05 = 190.5
+        (96, 300, "win", ("a",)), (95.2, 300, "trade-off", ()), (104, 100, "win", ("b",)),
+    ],
+)  # fmt: skip
+def test_a_winner_is_less_than_5_percent_behind_in_the_other_statistic(mean, p99, kind, winners):
+    means = statistic("mean", a=[100] * 2, b=[mean] * 2)
+    decision = decide_latency(means, statistic("p99", a=[200] * 2, b=[p99] * 2), Standing())
+    assert (decision.kind, decision.winners) == (kind, winners)
+
+
+@pytest.mark.parametrize(("b", "kind"), [([90, 131], "tie"), ([90, 133], "uncertain")])
+def test_unconfirmed_latencies_tie_within_10_percent(b, kind):
+    means = statistic("mean", a=[100, 100], b=b, x=[1, 1])
+    assert decide_latency(means, None, Standing(left_out=LEFT_OUT)).kind == kind
+
+
+def test_the_whole_decision_on_latency():
+    means = statistic("mean", c=[200] * 3, b=[100] * 2, a=[100] * 2, x=[1])
+    tails = statistic("p99", c=[800] * 3, b=[400] * 2, a=[300] * 2, x=[1])
+    decision = decide_latency(means, tails, Standing(left_out=LEFT_OUT))
+    assert astuple(decision) == (
+        "win", (("a",), ("b",), ("c",)), {"mean": means.ms, "p99": tails.ms}, {"mean": ("b", "a"), "p99": ("a",)},
+        {"mean": 0.5, "p99": 0.25}, LEFT_OUT, 2,
+    )  # fmt: skip
+    assert deciding_statistic(decision) == tail_name(decision) == "p99"
+
+
+def test_a_percentile_needs_ten_operations_above_it():
+    assert [tail_for(count) for count in (99, 100, 999, 1000)] == ["", "p90", "p90", "p99"]
+
+
+@pytest.mark.parametrize(
+    ("a", "b", "tiers"),
+    [
+        ([1], [0.99], TIED), ([1], [0.989], A_WINS),  # 1 %
+        ([0.9], [0.851], TIED), ([0.9], [0.849], A_WINS),  # one seed needs 1.5 times the outage
+        ([0.5], [0.401], TIED), ([0.5], [0.399], A_WINS),  # or 10 %
+        ([0.9, 0.91], [0.851, 0.845], TIED), ([0.9, 0.91], [0.849, 0.843], A_WINS),  # 5 ranges
+        ([1] * 3, [0.966, 0.976, 0.986], TIED), ([1] * 3, [0.965, 0.975, 0.985], A_WINS),  # t: 0.0248
+    ],
+)  # fmt: skip
+def test_a_lead_in_availability(a, b, tiers):
+    standing = Standing(availability={"a": fmean(a), "b": fmean(b)}, availability_by_seed=by_seed(a=a, b=b))
+    assert availability_tiers(standing) == tiers
+    assert standing.less_available() == ([] if b == [0.99] else ["b"])
+
+
+@pytest.mark.parametrize(
+    ("a", "b", "kind"),
+    [
+        ([500] * 5, [599] * 5, "tie"), ([500] * 5, [600] * 5, "win"),  # 100 ms
+        ([9501] * 5, [10_000] * 5, "tie"), ([9499] * 5, [10_000] * 5, "win"),  # 5 %
+        ([500], [600], "tie"), ([500], [601], "uncertain"), ([9001], [10_000], "tie"), ([8999], [10_000], "uncertain"),
+        ([400, 500], [1500, 1600], "uncertain"), ([400, 500], [1501, 1600], "win"),  # few trials need the spread
+        ([100, 200, 300, 400, 500], [500, 600, 700, 800, 900], "uncertain"),  # five need separate ranges
+        ([100, 200, 300, 400, 500], [501, 600, 700, 800, 900], "win"),
+        ([1400] * 9 + [1500], [1400] * 4 + [2500] * 6, "uncertain"),  # most are longer by over the spread
+        ([1400] * 9 + [1500], [1400] * 4 + [2501] * 6, "win"),
+        ([1400] * 9 + [1500], [399] + [1400] * 3 + [2501] * 6, "uncertain"),  # and none is shorter by as much
+        ([1400] * 9 + [1500], [400] + [1400] * 3 + [2501] * 6, "win"),
+        ([1400] * 8 + [inf] * 2, [1400] * 2 + [inf] * 8, "win"), ([1400, inf], [1400, inf, inf], "uncertain"),
+    ],
+)  # fmt: skip
+def test_a_lead_in_downtime(a, b, kind):
+    decision = decide_downtime({"a": a, "b": b}, spread_ms=1000)
+    assert (decision.kind, decision.tiers) == (kind, A_WINS if kind == "win" else TIED)
+
+
+def test_the_whole_decision_on_downtime():
+    trials = {"a": [1000] * 20, "b": [1000] * 15 + [3000] * 5, "c": [4000] * 10, "x": [0]}
+    values = {"median": {"a": 1000, "b": 1000, "c": 4000, "x": 0}, "long outages": {"b": 0.25}}
+    assert astuple(decide_downtime(trials, spread_ms=1000, left_out=LEFT_OUT)) == (
+        "win", (("a", "b"), ("c",)), values, {"median": ("a", "b")}, {"median": 0.75}, LEFT_OUT, 10,
+    )  # fmt: skip
+    alone = decide_downtime({"a": [900], "x": [0]}, spread_ms=1000, left_out=LEFT_OUT)
+    assert astuple(alone) == ("not ranked", (), {"median": {"a": 900, "x": 0}}, {}, {}, LEFT_OUT, 0)
+
+
+def exactly(**ops):
+    return {name: Capacity(value, value, value) for name, value in ops.items()}
+
+
+@pytest.mark.parametrize(
+    ("maxima", "other_options", "kind", "at_any_options"),
+    [
+        (exactly(a=1050, b=1000), [], "tie", None), (exactly(a=1051, b=1000), [], "win", None),
+        (exactly(a=1260) | {"b": Capacity(1000, 800, 1200)}, [], "uncertain", None),  # the loser's highest counts
+        (exactly(a=1261) | {"b": Capacity(1000, 800, 1200)}, [], "win", None),
+        (exactly(b=1000) | {"a": Capacity(2000, 1050, 3000)}, [], "uncertain", None),  # and the winner's lowest
+        (exactly(b=1000) | {"a": Capacity(2000, 2000, 2000, is_rough=True)}, [], "uncertain", None),
+        (exactly(a=1000) | {"b": Capacity(990, 990, 990, is_rough=True)}, [], "uncertain", None),
+        (exactly(a=2000, b=1000), [exactly(a=200, b=100), exactly(b=5)], "win", ("a",)),
+        (exactly(a=2000, b=1000), [exactly(a=100, b=200)], "win", ()),
+        (exactly(a=1000, b=1000), [exactly(a=100, b=200)], "depends on options", ()),
+        (exactly(a=0, b=0), [], "not ranked", None), (dict.fromkeys("ab", Capacity(9, 9, inf)), [], "not ranked", None),
+    ],
+)  # fmt: skip
+def test_a_lead_in_throughput(maxima, other_options, kind, at_any_options):
+    decision = decide_throughput(maxima, other_options=other_options)
+    assert (decision.kind, decision.leaders.get("any options")) == (kind, at_any_options)
+
+
+def test_the_whole_decision_on_throughput():
+    maxima = {"b": Capacity(300, 290, 310, seeds=2), "a": Capacity(400, 390, 410, seeds=3), "x": Capacity(900, 8, 999)}
+    values = {"maximum": {"b": 300, "a": 400, "x": 900}, "low": {"b": 290, "a": 390, "x": 8}}
+    values["high"] = {"b": 310, "a": 410, "x": 999}
+    decision = decide_throughput(maxima, left_out=LEFT_OUT)
+    assert astuple(decision) == ("win", A_WINS, values, {"maximum": ("a",)}, {"maximum": 0.25}, LEFT_OUT, 2)
+    unlike = {"x": "library"}
+    assert astuple(decide_throughput(maxima, left_out=unlike)) == ("not ranked", (), values, {}, {}, unlike, 0)
+
+
+@pytest.mark.parametrize(
+    ("a", "b", "rule", "tiers", "lead"),
+    [
+        ([95.1], [100], {}, TIED, 0), ([94.9], [100], {}, A_WINS, 0.051), ([1], [2], {"higher": True}, B_WINS, 0.5),
+        ([1], [2], {"lower_bounds": "a"}, TIED, 0), ([1], [2], {"lower_bounds": "b"}, A_WINS, 0.5),
+        ([100] * 3, [114, 124, 134], {}, TIED, 0), ([100] * 3, [115, 125, 135], {}, A_WINS, 0.2),
+        ([1, 1, 1], [1, 2, 9], {"medians": True}, TIED, 0), ([1, 1, 1], [1.5, 2, 9], {"medians": True}, A_WINS, 0.5),
+        ([1, 1], [1, inf], {}, A_WINS, 1),
+    ],
+)  # fmt: skip
+def test_a_lead_in_another_metric(a, b, rule, tiers, lead):
+    assert rank(by_seed(a=a, b=b), **{"higher": False, "medians": False} | rule) == (tiers, pytest.approx(lead))
+
+
+@pytest.mark.parametrize(
+    ("rule", "b", "margins", "expected"),
+    [
+        (lowest, 100, [], None), (lowest, 100.5, [], "a"), (lowest, nan, [], None),
+        (lowest, 125, [0.25, 10], None), (lowest, 126, [0.25, 10], "a"),
+        (lowest, 150, [0.25, 50], None), (lowest, 151, [0.25, 50], "a"),
+        (highest, 125, [0.25], None), (highest, 126, [0.25], "b"), (highest, nan, [0.25], None),
+        (highest, 200, [0.25, ["a"]], None), (highest, 200, [0.25, ["b"]], "b"),
+    ],
+)  # fmt: skip
+def test_the_best_value_leads_by_every_margin(rule, b, margins, expected):
+    assert rule(pd.Series({"a": 100, "b": b}), *margins) == expected
