@@ -5,6 +5,7 @@
 The descriptions go to FOLDER/pins, and test_combinations.py compares them with tests/golden/commands/NAME.
 """
 
+import html
 import re
 import shlex
 import sys
@@ -18,6 +19,7 @@ from matplotlib.collections import PathCollection, QuadMesh
 from matplotlib.figure import Figure
 from matplotlib.patches import Rectangle
 
+import consensus_bench
 from tools.combinations import forked
 from tools.combinations.checks import Check
 from tools.combinations.generate import Command
@@ -64,6 +66,7 @@ MOST_ROWS = 24
 """Longer tables are bulk data."""
 MOST_POINTS = 12
 VOLATILE = re.compile(r"^\| (code|versions?) \|.*\n|(?<=consensus_bench )\d[\w.]*\d", re.M)
+CLAIM = re.compile(r"(Raft|Paxos|Atlas|Mencius|\))(isfaster|arefaster|wins|wouldwin)|timesasfast")
 DRAWN = ".drawn"
 """The suffix of the file that describes a figure."""
 
@@ -194,11 +197,38 @@ def run(name, out):
     return check.transcript, check.problems
 
 
+def plain(text):
+    """Drop what differs between formats: tags, escapes and white space."""
+    return re.sub(r"[\s\\]", "", html.unescape(re.sub(r"</?\w[^>]*>", "", text)))
+
+
+def disagreements(name, out, terminal):
+    """Yield each verdict of --json that an output lacks, and each output that names a faster protocol elsewhere."""
+    command, source, *_ = COMMANDS[name].split()
+    if command in ("plan", "elections"):  # they rank no protocols
+        return
+    answers = consensus_bench.load(source if command == "report" else out).winners
+    if command == "study":  # it sums up its combinations in one sentence
+        return
+
+    own_workload = [each for each in answers if each["where"].get("workload", "execute") == "execute"]
+    sentences = [text for each in own_workload for text in (each["text"], *each["exceptions"], *each["caveats"])]
+    outputs = {"the terminal": terminal} | {file: read(out / file) for file in ("report.md", "report.html")}
+    for output, text in outputs.items():
+        rest = plain(text)
+        yield from (f"{output} lacks: {sentence}" for sentence in sentences if plain(sentence) not in rest)
+        for each in answers:
+            rest = rest.replace(plain(each["text"]), "")
+        if CLAIM.search(rest):
+            yield f"{output} claims a lead outside its answers: {CLAIM.search(rest)[0]}"
+
+
 def main(name, folder):
     forked.warm_up()
     describe_saved_figures()
     out = Path(folder, "out")
     terminal, problems = run(name, out)
+    problems += disagreements(name, out, terminal)
 
     texts = (
         terminal,

@@ -29,7 +29,7 @@ def test_only_a_clear_and_comparable_maximum_is_marked(tmp_path, epaxos_ops, raf
     pd.DataFrame(found).to_csv(folder / "throughput.csv", index=False)
     section = Throughput(folder).summary_section()
     assert section.headline[0].best == best
-    assert (len(section.text) == 2 + len({*found["bottleneck_resource"]})) == has_verdict
+    assert section.text[0].startswith("Not ") != has_verdict
     assert any("stale" in line for line in section.warnings) == (raft_reads == "local")
 
 

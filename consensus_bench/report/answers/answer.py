@@ -33,6 +33,21 @@ class Answer(msgspec.Struct, frozen=True):
     """How real implementations differ from the model."""
 
     @property
+    def winners(self) -> tuple[str, ...]:
+        """The protocols that share a win."""
+        return self.decision.winners
+
+    @property
+    def topic(self) -> str:
+        """The metric, or "availability" if that decides instead of the latency."""
+        return "availability" if "availability" in self.decision.leaders else self.metric
+
+    @property
+    def headline(self) -> str:
+        """The verdict after the name of its metric, for a text without headings."""
+        return f"{self.metric.capitalize()}. {self.text}"
+
+    @property
     def explanation(self) -> tuple[str, ...]:
         """The sentences that follow the verdict."""
         return (*self.causes, *self.exceptions, *self.caveats)

@@ -12,6 +12,7 @@ from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.maxima import ExplainedMaximum
 
 _Maxima: TypeAlias = Mapping[str, ExplainedMaximum]
+_NEARLY_ALL: Final = 0.9
 _NEVER_MET: Final = "never met"
 _BARELY_MET: Final = "barely met"
 _WITHOUT_RESOURCE: Final = {
@@ -91,7 +92,9 @@ def _limit(maximum: ExplainedMaximum, operation: str, named: Callable[[str], str
     if _amount(maximum):
         text += f", with {cost_text(maximum, operation)}"
     if cost.bottleneck_us_per_op and cost.message_us_per_op:
-        text += f" ({_figure(cost.message_us_per_op)} µs for {_figure(cost.messages_per_op or 0)} messages)"
+        is_nearly_all = cost.message_us_per_op >= _NEARLY_ALL * cost.bottleneck_us_per_op
+        share = "nearly all" if is_nearly_all else f"{_figure(cost.message_us_per_op)} µs of it"
+        text += f", {share} for its {_figure(cost.messages_per_op or 0)} messages"
     return text
 
 

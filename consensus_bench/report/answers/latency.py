@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import math
+from typing import Final
 
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.answers.answer import names_of, whose, with_verb, without_ranking
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.page import latency_cell
-from consensus_bench.report.winners.decision import Decision
+from consensus_bench.report.winners.decision import Decision, gap
 from consensus_bench.report.winners.latency import deciding_statistic, tail_name
+
+_SAME_LEAD: Final = 0.02
+"""One margin stands for the leads over several losers if they differ by no more than this."""
 
 
 def latency_verdict(decision: Decision, where: str = "") -> str:
@@ -36,7 +40,7 @@ def latency_verdict(decision: Decision, where: str = "") -> str:
     claim = f"{with_verb(winners, 'is', 'are')} faster{suffix}"
     lead = _lead(decision)
     owner = "its" if len(winners) == 1 else "their"
-    return f"{claim}: {owner} {deciding_statistic(decision)} is {lead} lower." if lead else f"{claim}."
+    return f"{claim}: {owner} {deciding_statistic(decision)} is {lead}." if lead else f"{claim}."
 
 
 def latency_exception(usual: Decision, decision: Decision, where: str) -> str:
@@ -77,7 +81,19 @@ def _trade_off(decision: Decision) -> str:
 
 
 def _lead(decision: Decision) -> str:
-    """Format the lead over all other protocols. There is none if one that does not win keeps up."""
+    """Format the lead over the closest losers, and name them if others are further behind.
+
+    There is no lead if a protocol that does not win keeps up.
+    """
     statistic = deciding_statistic(decision)
-    lead = decision.margins[statistic]
-    return f"{100 * lead:.0f} %" if lead < 1 and decision.leaders[statistic] == decision.winners else ""
+    winners = decision.winners
+    if decision.margins[statistic] >= 1 or decision.leaders[statistic] != winners:
+        return ""
+
+    ms = decision.values[statistic]
+    ours_ms = max(ms[name] for name in winners)
+    leads = {name: gap(ours_ms, ms[name]) for name in decision.ranked if name in ms and name not in winners}
+    least = min(leads.values())
+    closest = [name for name, lead in leads.items() if lead - least <= _SAME_LEAD]
+    than = "" if len(closest) == len(leads) else f" than that of {names_of(closest)}"
+    return f"{100 * least:.0f} % lower{than}"

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from typing import Final
 
 from consensus_bench.report.answers.answer import names_of, whose, with_verb, without_ranking
 from consensus_bench.report.common.capacities import searched_rate as searched_rate
@@ -11,13 +12,20 @@ from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.winners.decision import Decision
 from consensus_bench.report.winners.throughput import ANY_OPTIONS
 
+_THESE_OPTIONS: Final = "With these options"
+
 
 def maximum_verdict(
-    decision: Decision, rate: Callable[[float], str] = searched_rate, *, has_reads: bool = False
+    decision: Decision,
+    rate: Callable[[float], str] = searched_rate,
+    *,
+    has_reads: bool = False,
+    condition: str = _THESE_OPTIONS,
 ) -> str:
     """Say who sustains the highest load, or why nobody wins. ``rate`` formats a throughput.
 
-    The options that were searched never include the read mode, which matters if the workload ``has_reads``.
+    The options that were searched never include the read mode, which matters if the workload ``has_reads``. If only
+    one choice was searched, a win starts with its ``condition``.
     """
     ops = decision.values["maximum"]
     options = f" {_at_best(has_reads)}" if ANY_OPTIONS in decision.leaders else ""
@@ -32,7 +40,15 @@ def maximum_verdict(
         rates = sorted(ops[name] for name in decision.ranked)
         ends = dict.fromkeys((rate(rates[0]), rate(rates[-1])))
         return f"{names_of(decision.ranked)} tie, at {' to '.join(ends)}{options}."
-    return _win(decision, has_reads)
+    if ANY_OPTIONS in decision.leaders:
+        return _win_among_options(decision, has_reads)
+    return _win(decision, condition)
+
+
+def batching_condition(batch_sizes: Iterable[int | None]) -> str:
+    """Return the ``condition`` of a verdict on searches with these sizes. Earlier releases recorded none."""
+    sizes = {*batch_sizes}
+    return "Without batching" if sizes == {1} else _THESE_OPTIONS
 
 
 def target_verdict(decision: Decision) -> str:
@@ -46,23 +62,30 @@ def _at_best(has_reads: bool) -> str:
     return "with these read modes, once tuned" if has_reads else "with the best options"
 
 
-def _win(decision: Decision, has_reads: bool) -> str:
-    winners = decision.winners
-    if ANY_OPTIONS in decision.leaders:
-        always = "with these read modes" if has_reads else "whatever the options"
-        when = always if decision.leaders[ANY_OPTIONS] else _at_best(has_reads)
-        return f"{with_verb(winners, 'has', 'have')} the highest throughput {when}."
+def _win_among_options(decision: Decision, has_reads: bool) -> str:
+    always = "with these read modes" if has_reads else "whatever the options"
+    when = always if decision.leaders[ANY_OPTIONS] else _at_best(has_reads)
+    return f"{with_verb(decision.winners, 'has', 'have')} the highest throughput {when}."
 
+
+def _win(decision: Decision, condition: str) -> str:
+    subject = with_verb(decision.winners, "sustains", "sustain")
     ops = decision.values["maximum"]
-    subject = with_verb(winners, "sustains", "sustain")
-    rival = max(decision.tiers[1], key=ops.__getitem__)
-    if not ops[rival]:
+    if not any(ops[name] for name in decision.tiers[1]):
         return f"Only {subject} any load under these conditions."
-    last = min(winners, key=ops.__getitem__)
+    factor, rivals = _factor(decision)
+    return f"{condition}, {subject} {factor} the throughput of {names_of(rivals)}."
+
+
+def _factor(decision: Decision) -> tuple[str, list[str]]:
+    """Format the winners' throughput as a multiple of that of the closest losers, and return those too."""
+    ops = decision.values["maximum"]
+    last = min(decision.winners, key=ops.__getitem__)
+    losers = [name for name in decision.ranked if name not in decision.winners and ops[name]]
+    factors = {name: round(ops[last] / ops[name], 1) for name in losers}
+    least = min(factors.values())
     bound = "at least " if math.isinf(decision.values["high"][last]) else ""
-    return (
-        f"With these options, {subject} {bound}{ops[last] / ops[rival]:.1f}× the throughput of {display_name(rival)}."
-    )
+    return f"{bound}{least:.1f}×", [name for name in losers if factors[name] == least]
 
 
 def _doubt(decision: Decision, rate: Callable[[float], str]) -> str:

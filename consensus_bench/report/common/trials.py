@@ -11,11 +11,28 @@ from consensus_bench.report.frames import Frame, Series
 SATURATES: Final = "even before the fault, the load saturates"
 
 
+def ended_by_timeout(trials: Frame, column: str, timeout_ms: float) -> Series:
+    """For each row, whether a client timeout ended the outage in ``column``, and not an election or a repair.
+
+    It did if the outage lasted long after the election, or ended with a first retry that could have come earlier.
+    Without an election, only the clients of the faulty replica need to retry.
+    """
+    rows = trials.reindex(columns=["elect_ms", "retried", "crashed", "until_healed"])
+    is_late = (trials[column] - rows["elect_ms"]).between(RESUMED_WITHIN_MS, math.inf, inclusive="left")
+
+    retry_ms = trials[column] - timeout_ms
+    needs_no_election = rows["elect_ms"].isna() & rows["crashed"].eq(True)
+    was_ready = needs_no_election | (rows["elect_ms"] + retry_ms < timeout_ms)
+    is_first_retry = retry_ms.between(0, RESUMED_WITHIN_MS) & was_ready
+    return (is_late | is_first_retry) & (rows["retried"] > 0) & rows["until_healed"].ne(1)
+
+
 def waited_for_timeout(trials: Frame, column: str) -> Series:
-    """For each row, whether a client timeout ended the downtime in ``column``, and not an election or a repair."""
-    late_ms = trials[column] - trials["elect_ms"]
-    could_retry = trials.reindex(columns=["until_healed"])["until_healed"].ne(1)
-    return could_retry & (trials["retried"] > 0) & late_ms.between(RESUMED_WITHIN_MS, math.inf, inclusive="left")
+    """Retired: use ``ended_by_timeout``.
+
+    For each row, whether the outage lasted long after the election.
+    """
+    return ended_by_timeout(trials, column, math.nan)
 
 
 def ready_when_elected(trials: Frame) -> Frame:

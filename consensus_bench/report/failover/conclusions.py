@@ -6,12 +6,11 @@ import math
 from collections.abc import Collection
 from typing import Final
 
-from consensus_bench.experiments.failover.downtime import RESUMED_WITHIN_MS
 from consensus_bench.experiments.metrics.election_spread import election_spread_ms
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.tables import ALL
-from consensus_bench.report.answers.answer import Answer
+from consensus_bench.report.answers.answer import Answer, names_of, with_verb
 from consensus_bench.report.answers.downtime import downtime_clauses, span_of
 from consensus_bench.report.answers.downtime_causes import downtime_causes, thrifty_causes
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
@@ -36,7 +35,7 @@ from consensus_bench.report.common.impact import (
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.presets import saturated_without
 from consensus_bench.report.common.roles import role_lines
-from consensus_bench.report.common.trials import SATURATES, ready_when_elected, waited_for_timeout
+from consensus_bench.report.common.trials import SATURATES, ended_by_timeout, ready_when_elected
 from consensus_bench.report.common.verdicts import (
     MISSED,
     TOLERATED,
@@ -70,7 +69,8 @@ def brief_of(run: FailoverResults) -> Brief:
         [fault] = faults
         disturbances.insert(0, f"{fault_title(run, fault)}.")
         table = fault_table(run, fault)
-        conclusions = [fault_conclusion(run, fault), *fault_causes(run, fault), client_timeout_cause(run, fault)]
+        answer = fault_answer(run, fault)
+        conclusions = [answer.text, *answer.explanation]
     else:
         table = _table_of_faults(run)
         conclusions = _conclusions_of_faults(run, concluded)
@@ -87,8 +87,8 @@ def _conclusions_of_faults(run: FailoverResults, faults: list[str]) -> list[str]
     """Faults with the same verdict share it. Only the causes that lie in the settings follow."""
     by_verdict: dict[str, list[str]] = {}
     for fault in faults:
-        by_verdict.setdefault(fault_conclusion(run, fault), []).append(fault)
-    verdicts = [fault_conclusion(run, same[0], f"With {' or '.join(same)}, ") for same in by_verdict.values()]
+        by_verdict.setdefault(fault_answer(run, fault).text, []).append(fault)
+    verdicts = [f"With {' or '.join(same)}: {text}" for text, same in by_verdict.items()]
     causes = [cause for fault in faults for cause in _setting_causes(run, fault)]
     return [*verdicts, *dict.fromkeys(causes)]
 
@@ -185,13 +185,20 @@ def _medians(run: FailoverResults, fault: str) -> dict[str, float]:
 
 def answers(run: FailoverResults) -> list[Answer]:
     """Return the verdict on each fault."""
-    texts = {fault: fault_conclusion(run, fault) or "No protocol can be ranked." for fault in run.faults}
-    return [Answer("failover", _decision(run, fault), text, {"fault": fault}) for fault, text in texts.items()]
+    return [fault_answer(run, fault) for fault in run.faults]
+
+
+@remembered
+def fault_answer(run: FailoverResults, fault: str) -> Answer:
+    """Return the verdict on ``fault``, with its causes."""
+    text = fault_conclusion(run, fault) or "No protocol can be ranked."
+    causes = filter(None, [*fault_causes(run, fault), client_timeout_cause(run, fault)])
+    return Answer("failover", _decision(run, fault), text, {"fault": fault}, tuple(causes))
 
 
 @remembered
 def _decision(run: FailoverResults, fault: str) -> Decision:
-    left_out: dict[str, Reason] = dict.fromkeys(_elections_before_timeouts(run, fault), "client timeout")
+    left_out: dict[str, Reason] = dict.fromkeys(_timed_out(run, _headline_downtimes(run, fault)), "client timeout")
     return decide_downtime(
         _times(run, fault) | {name: [0.0] for name in _unaffected(run, fault)},
         spread_ms=election_spread_ms(run.recorded.options.values()),
@@ -268,44 +275,59 @@ def _order(run: FailoverResults, fault: str, opening: str) -> str:
     trials = compared_trials(run, fault)
     if not _medians(run, fault):
         return f"{opening}{'no' if opening else 'No'} client survives."
-    where, *_ = site_groups(trials, run.surviving_sites(fault))
+    where, *others = site_groups(trials, run.surviving_sites(fault))
     is_wait = outage_measure(trials)[0] != "downtime_ms"
     decision = _decision(run, fault)
     medians = decision.values["median"]
-    clauses = downtime_clauses(decision, _causes(run, fault), is_wait=is_wait)
-
-    elections = _elections_before_timeouts(run, fault)
-    elections = {name: ms for name, ms in elections.items() if decision.left_out[name] == "client timeout"}
-    if elections:
-        names = joined(map(display_name, elections))
-        has = "has" if len(elections) == 1 else "have"
-        waits = span_of([medians[name] for name in elections])
-        clauses.append(
-            f"{names} {has} a new leader after {span_of([*elections.values()])}, "
-            f"but client timeouts extend the downtime to {waits}"
-        )
+    clauses = [*downtime_clauses(decision, _causes(run, fault), is_wait=is_wait), *_timeout_clauses(run, fault)]
     if not clauses:
         return ""
+
     sentence = "; ".join(clauses)
     if all(map(math.isinf, medians.values())):
         return f"{opening}{sentence}."
+    if others or where != "other sites":  # otherwise all clients are at such sites
+        opening = f"{opening}{'at' if opening else 'At'} {where}, "
     fewer = [name for name in weaker(run.recorded.tolerates) if medians.get(name, math.inf) < math.inf]
-    return with_tolerance(f"{opening}{'at' if opening else 'At'} {where}, {sentence}.", fewer)
+    return with_tolerance(f"{opening}{sentence}.", fewer)
 
 
-def _elections_before_timeouts(run: FailoverResults, fault: str) -> dict[str, float]:
-    """Return the median election time of each protocol that is not ranked because client timeouts set its downtime."""
-    compared = compared_trials(run, fault)
-    groups = [*site_groups(compared, run.surviving_sites(fault)).values()]
-    if not groups or outage_measure(compared)[0] != "downtime_ms":
-        return {}
-    by_protocol = split_by(worst_per_trial(groups[0], "downtime_ms"), "protocol")
-    elections = {}
-    for name in (name for name in run.protocols if name in by_protocol):
-        trials = by_protocol[name]
-        if waited_for_timeout(trials, "downtime_ms").mean() > 0.5:
-            elections[name] = quantile(sorted(trials["elect_ms"].dropna()), 0.5)
-    return elections
+def _timeout_clauses(run: FailoverResults, fault: str) -> list[str]:
+    """Give the downtimes that client timeouts keep from being ranked, and the time to a new leader."""
+    decision = _decision(run, fault)
+    medians = decision.values["median"]
+    waiting = [name for name in medians if decision.left_out.get(name) == "client timeout"]
+    if not waiting:
+        return []
+    down = f"{with_verb(waiting, 'is', 'are')} down for {span_of([medians[name] for name in waiting])}"
+    clause = f"{down} because of the client timeout"
+
+    trials = headline_trials(run, fault).dropna(subset="elect_ms")
+    elections = {name: median_trial(own["elect_ms"]) for name, own in split_by(trials, "protocol").items()}
+    elected = [name for name in waiting if name in elections]
+    if not elected:
+        return [clause]
+    subject = with_verb(elected, "has", "have")
+    if elected == waiting:
+        subject = "it has" if len(elected) == 1 else "they have"
+    return [f"{clause}, although {subject} a new leader after {span_of([elections[name] for name in elected])}"]
+
+
+def _headline_downtimes(run: FailoverResults, fault: str) -> Frame:
+    """Return ``headline_trials``, or none if the protocols are compared by their longest waits."""
+    trials = headline_trials(run, fault)
+    return trials if outage_measure(compared_trials(run, fault))[0] == "downtime_ms" else trials[:0]
+
+
+def _timed_out(run: FailoverResults, rows: Frame) -> list[str]:
+    """Return the protocols under which a client timeout ends most outages of the sites in ``rows``."""
+    if not len(rows):
+        return []
+    measure, _ = outage_measure(rows)
+    trials = worst_per_trial(rows, measure)
+    is_by_timeout = ended_by_timeout(trials, measure, run.recorded.scenario.client_timeout_ms)
+    shares = is_by_timeout.groupby(trials["protocol"]).mean()
+    return [name for name in run.protocols if shares.get(name, 0) > 0.5]
 
 
 def _causes(run: FailoverResults, fault: str) -> dict[str, str]:
@@ -390,13 +412,17 @@ def client_timeout_cause(run: FailoverResults, fault: str) -> str:
 
     fault_site = groups.pop(FAULT_SITE)
     other_sites = next(iter(groups.values()), fault_site[:0])
-    own = _ended_by_timeout(fault_site, timeout_ms)
+    own = _timed_out(run, fault_site)
     if not own:
         return ""
-    some = "" if len(own) == fault_site["protocol"].nunique() else f" under {joined(own)}"
-    everywhere = _ended_by_timeout(other_sites[other_sites["elect_ms"].notna()], timeout_ms)
-    also = f", and under {joined(everywhere)} so do all others" if everywhere else ""
-    return f"Clients of the faulty replica wait for their timeout of {timeout_ms / 1000:g} s{some}{also}."
+
+    everywhere = _timed_out(run, other_sites)
+    wait = f"wait {timeout_ms / 1000:g} s before they retry (--client-timeout)"
+    some = "" if len(own) == fault_site["protocol"].nunique() else f" under {names_of(own)}"
+    if everywhere == own or not len(other_sites):
+        return f"All clients{some} {wait}."
+    also = f", and under {names_of(everywhere)} so do all others" if everywhere else ""
+    return f"Clients of the faulty replica{some} {wait}{also}."
 
 
 def _lost_requests(trials: Frame, timeout_ms: float) -> str:
@@ -411,18 +437,6 @@ def _lost_requests(trials: Frame, timeout_ms: float) -> str:
     if not counts:
         return ""
     return f"In {joined(counts)}, lost requests wait for the client timeout of {timeout_ms / 1000:g} s."
-
-
-def _ended_by_timeout(rows: Frame, timeout_ms: float) -> list[str]:
-    """Name the protocols under which most outages end with a first retry after any election, or long after it."""
-    measure, _ = outage_measure(rows)
-    trials = worst_per_trial(rows, measure).sort_index()
-    downtime_ms = trials[measure]
-    elect_ms = trials["elect_ms"]
-    by_first_retry = downtime_ms.between(timeout_ms, timeout_ms + RESUMED_WITHIN_MS) & ~(elect_ms >= timeout_ms)
-    is_by_timeout = (by_first_retry & (trials["retried"] > 0)) | waited_for_timeout(trials, measure)
-    shares = (is_by_timeout & trials["until_healed"].ne(1)).groupby(trials["protocol"], sort=False).mean()
-    return [display_name(name) for name in shares.index[shares > 0.5]]
 
 
 def safety_verdict(run: FailoverResults) -> str:

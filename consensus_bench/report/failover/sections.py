@@ -37,10 +37,8 @@ from consensus_bench.report.failover.charts import (
 )
 from consensus_bench.report.failover.conclusions import (
     brief_of,
-    client_timeout_cause,
     concluded_faults,
-    fault_causes,
-    fault_conclusion,
+    fault_answer,
     fault_table,
     fault_title,
     safety_verdict,
@@ -128,13 +126,14 @@ def _opening(run: FailoverResults) -> Section:
 def _card(run: FailoverResults, fault: str) -> Card:
     position = run.faults.index(fault) + 1
     is_alone = len(run.faults) == 1
+    answer = fault_answer(run, fault)
     return Card(
         "Downtime" if is_alone else fault_title(run, fault),
         figure=f"failover-{position}",
         caption="Each dot is one trial.",
         key=fault,
-        verdict=fault_conclusion(run, fault),
-        cause=" ".join([*fault_causes(run, fault), client_timeout_cause(run, fault)]).strip(),
+        verdict=answer.text,
+        cause=" ".join(answer.explanation),
         beside=((f"downtime_by_phase-{position}", BY_PHASE),) if is_alone else (),
     )
 
@@ -210,7 +209,7 @@ def _fault(run: FailoverResults, fault: str) -> Section:
         delayed_table(run, outages[outages["site"] == ALL]),
     ]
     title = "Downtime" if is_alone else fault_title(run, fault)
-    result = "" if is_alone else fault_conclusion(run, fault)
+    result = "" if is_alone else fault_answer(run, fault).text
     return Section(fault, title, _outcomes(run, fault), tables, notes=_notes(run, fault), result=result)
 
 

@@ -38,6 +38,7 @@ def decide_downtime(
     """
     times = {name: sorted(own) for name, own in trials.items() if own}
     medians = {name: quantile(own, 0.5) for name, own in times.items()}
+    left_out = _still_left_out(medians, left_out)
     rivals = rivals_among(times, left_out)
     if all(math.isinf(medians[name]) for name in rivals):
         return Decision(kind="not ranked", values={"median": medians}, left_out={**left_out})
@@ -54,6 +55,13 @@ def decide_downtime(
         left_out={**left_out},
         samples=min(len(times[name]) for name in rivals),
     )
+
+
+def _still_left_out(medians: Mapping[str, float], left_out: Mapping[str, Reason]) -> dict[str, Reason]:
+    """A client timeout only lengthens a downtime, so a protocol that is ahead in spite of it is ranked."""
+    quickest_ms = min((ms for name, ms in medians.items() if name not in left_out), default=0)
+    ahead = [name for name, ms in medians.items() if ms < quickest_ms and left_out.get(name) == "client timeout"]
+    return {name: reason for name, reason in left_out.items() if name not in ahead}
 
 
 def are_alike(medians: Collection[float]) -> bool:

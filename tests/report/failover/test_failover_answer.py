@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from io import StringIO
 from pathlib import Path
 
@@ -12,9 +11,9 @@ from blank_figures import skip_rendering
 from rich.console import Console
 
 import consensus_bench
+from consensus_bench.report.common.trials import ended_by_timeout
 from consensus_bench.report.failover.conclusions import (
-    _elections_before_timeouts,
-    _ended_by_timeout,
+    answers,
     brief_of,
     client_timeout_cause,
 )
@@ -48,17 +47,19 @@ def cells(folder: Path) -> dict[str, str]:
         (3000, 3100, 3300, False),
         (3000, 3100, 6150, True),
         (3000, 1700, 1800, False),
+        (3000, 2900, 3200, False),  # a retry at the election would have taken as long
     ],
 )
 def test_the_client_timeout_is_blamed_only_if_it_ends_the_outage(timeout_ms, elect_ms, downtime_ms, is_blamed) -> None:
-    times = {"elect_ms": elect_ms, "downtime_ms": downtime_ms, "unavailable_ms": downtime_ms, "usual_ms": 100}
-    times |= {"after_ms": 100, "after_ops": 10, "ongoing": 0, "until_healed": 0}
-    trials = pd.DataFrame(times, index=range(3), dtype=float).assign(protocol="raft", seed=range(3), retried=4)
-    assert _ended_by_timeout(trials, timeout_ms) == ["Raft"] * is_blamed
-    assert _ended_by_timeout(trials.assign(until_healed=1), timeout_ms) == []
+    times = {"elect_ms": elect_ms, "downtime_ms": downtime_ms, "retried": 4, "until_healed": 0}
+    trial = pd.DataFrame(times, index=[0], dtype=float).assign(crashed=True)
 
-    of_groups = trials.assign(longest_wait_ms=downtime_ms, downtime_ms=math.nan, unavailable_ms=math.nan)
-    assert _ended_by_timeout(of_groups, timeout_ms) == ["Raft"] * is_blamed
+    def blames(**changes) -> bool:
+        return ended_by_timeout(trial.assign(**changes), "downtime_ms", timeout_ms).item()
+
+    assert blames() == is_blamed
+    assert blames(crashed=False) == (is_blamed and elect_ms is not None)
+    assert not blames(until_healed=1) and not blames(retried=0)
 
 
 def test_the_downtime_is_the_median_of_the_worst_other_site(crashed: Path) -> None:
@@ -121,11 +122,11 @@ def test_a_downtime_that_measures_the_client_timeout_is_not_ranked(tmp_path: Pat
     given = SMALL | {"protocols": ["raft", "raft-etcd"], "client_timeout": client_timeout}
     consensus_bench.failover(**given, out=tmp_path)
     run, rows = FailoverResults(tmp_path), pd.read_csv(tmp_path / "failover.csv")
-    elections = _elections_before_timeouts(run, "crash-leader")
-    assert list(elections) == unranked
-    for name, elect_ms in elections.items():
-        assert elect_ms == rows.query(f"protocol == '{name}' and site == 'ALL'")["elect_ms"].median()
-        assert f"{elect_ms / 1000:.1f} s" in brief_of(run).conclusions[0]
+    [answer] = answers(run)
+    assert answer.decision.left_out == dict.fromkeys(unranked, "client timeout")
+    for name in unranked:
+        elect_ms = rows.query(f"protocol == '{name}' and site == 'ALL'")["elect_ms"].median()
+        assert f"a new leader after {elect_ms / 1000:.1f} s" in answer.text
 
 
 @pytest.mark.slow
@@ -136,8 +137,8 @@ def test_a_new_leader_that_no_request_reaches_is_not_blamed(tmp_path: Path, clie
     run = FailoverResults(tmp_path)
     trial = run.failover.iloc[0]
     assert trial["elect_ms"] > 3900
-    assert _elections_before_timeouts(run, "crash-leader") == {"raft": trial["last_leader_ms"]}
-    assert "timeout of 4 s" in client_timeout_cause(run, "crash-leader")
+    assert f"a new leader after {trial['last_leader_ms'] / 1000:.1f} s" in answers(run)[0].text
+    assert "wait 4 s" in client_timeout_cause(run, "crash-leader")
 
 
 @pytest.mark.slow
@@ -149,3 +150,14 @@ def test_epaxos_serves_new_writes_at_the_crashed_site_before_an_interrupted_one(
     ]
     interrupted, new = (float(cells(each)["at the fault's site, median"].removesuffix(" s")) for each in folders)
     assert 0.5 < new < 1 < interrupted
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("client_timeout", "unranked", "winners"), [(3000, ["raft", "epaxos"], ()), (300, [], ("epaxos",))]
+)
+def test_the_client_timeout_counts_alike_with_and_without_a_leader(tmp_path: Path, client_timeout, unranked, winners):
+    given = {"protocols": ["raft", "epaxos"], "client_sites": SITES[:1], "client_timeout": client_timeout, "runs": 5}
+    consensus_bench.failover(**SMALL | given, conflict=0, rate=20, out=tmp_path)
+    [answer] = answers(FailoverResults(tmp_path))
+    assert (answer.decision.left_out, answer.winners) == (dict.fromkeys(unranked, "client timeout"), winners)

@@ -106,8 +106,8 @@ def test_one_run_has_no_confidence_interval() -> None:
 @pytest.mark.slow
 def test_speedup_is_reported_only_if_significant(tmp_path: Path) -> None:
     shown = speedup_summary(load(run_folder.write(tmp_path / "five", ("paxos", "raft"), seeds=5)))
-    assert shown.startswith("paxos is 1.2")
-    assert "Raft" in shown and "5 seeds" in shown
+    assert shown.startswith("The mean of Raft is 1.2")
+    assert "paxos" in shown and "5 seeds" in shown
     folder = run_folder.write(tmp_path / "alike", ("paxos", "raft"), seeds=5)
     text = (folder / "summary.csv").read_text().splitlines()
     paxos = [line for line in text if line.startswith("paxos")]
@@ -118,6 +118,15 @@ def test_speedup_is_reported_only_if_significant(tmp_path: Path) -> None:
     assert all("±" in cell for cell in percentiles.rows[0][1:4])
     assert percentiles.rows[0][-1] == ""  # too few operations per run for p99.9
     assert speedup_summary(load(run_folder.write(tmp_path / "one", seeds=1))) == ""
+
+
+@pytest.mark.parametrize(("factor", "size"), [(1.03, "under"), (1.08, "at least")])
+def test_a_significant_difference_is_sized_but_not_ranked(tmp_path: Path, factor: float, size: str) -> None:
+    run = load(run_folder.write(tmp_path))
+    is_raft = run.summary["protocol"] == "raft"
+    run.summary.loc[~is_raft, "mean_ms"] = factor * run.summary.loc[is_raft, "mean_ms"].to_numpy()
+    cell = differences(run).tables[0].rows[0][-1]
+    assert cell.startswith("significant") and cell.endswith(f"{size} 5 %")
 
 
 def test_steady_state_detection() -> None:

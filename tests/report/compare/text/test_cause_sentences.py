@@ -57,7 +57,7 @@ def explained(run, *splits, measured=None):
         (split("b", 100, other=20), ["processing"], ["20"]),
         (split("b", 100, other=20, **BUSY), ["cpu"], ["20", "90"]),
         (split("b", 100, other=60, **BUSY), ["processing"], ["60"]),  # no such queue is that long
-        (split("b", 80, 70), ["conflicts", "conflicts", "win"], ["33", "80"]),
+        (split("b", 80, 70), ["conflicts", "conflicts"], ["33", "80"]),
         (split("b", 110, 70), ["conflicts", "conflicts"], ["33", "110"]),
         (split("b", 125, 30), ["conflicts", "longer"], ["30", "33", "25"]),
     ],

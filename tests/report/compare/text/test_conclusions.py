@@ -25,7 +25,7 @@ from consensus_bench.report.compare.samples.recovery import first_to_recover, lo
 from consensus_bench.report.compare.terminal import print_conclusions, print_scores
 from consensus_bench.report.compare.text.conclusions import conclusions, throughput_verdict
 from consensus_bench.report.compare.text.findings import findings
-from consensus_bench.report.compare.text.lead_limits import LeadLimits, brackets, lead_limits
+from consensus_bench.report.compare.text.lead_limits import LeadLimits, brackets, lead_limits, unranked_tails
 from consensus_bench.report.compare.text.rows import corrected_rows, score_rows, throughput_cell
 from consensus_bench.report.compare.text.scorecard import setup_lines
 from consensus_bench.report.load import ComparisonFolder
@@ -96,7 +96,7 @@ def test_a_second_seed_does_not_remove_a_large_lead(run: ComparisonFolder) -> No
 def sweep(level: str, raft: list[tuple[float, ...]], epaxos: list[tuple[float, ...]]) -> pd.DataFrame:
     rows = [(name, *row) for name, found in (("raft", raft), ("epaxos", epaxos)) for row in found]
     table = pd.DataFrame(rows, columns=["protocol", level, "sites_mean_ms", "p99_ms"])
-    return table.assign(metric="execute", count=2000, mean_ms=1.0)
+    return pd.concat(table.assign(metric="execute", count=2000, mean_ms=1.0, seed=seed) for seed in (1, 2))
 
 
 def test_the_sweeps_show_where_a_lead_ends(run: ComparisonFolder) -> None:
@@ -104,10 +104,24 @@ def test_the_sweeps_show_where_a_lead_ends(run: ComparisonFolder) -> None:
     run.conflict = sweep("conflict_percent", [(0, 70, 150), (10, 80, 230), (25, 89, 300), (50, 150, 400)], flat)
     ours = [(100, 70, 900), (1000, 70, 215), (3000, 70, 300), (5000, math.inf, math.inf), (9000, math.inf, math.inf)]
     run.load = sweep("offered_ops", ours, [(800, 90, 200), (6000, 90, 200), (8000, math.inf, math.inf)])
-    assert lead_limits(run, ["raft"]) == LeadLimits(25, 5000, 10, 3000)
+    assert lead_limits(run, ["raft"]) == LeadLimits(25, 5000, 10, 1000)
     assert brackets(run, ["raft"])[:2] == [(10, 25), (3000, 5000)]
     run.conflict["count"], run.load = 999, run.load[run.load["offered_ops"] < 3000]
     assert lead_limits(run, ["raft"]) == LeadLimits(25, None, None, None)
+
+
+def test_a_sweep_with_one_seed_states_its_tail_without_a_rank(run: ComparisonFolder) -> None:
+    run.load = sweep("offered_ops", [(500, 70, 100), (900, 70, 400)], [(500, 90, 200), (900, 90, 200), (990, 90, 900)])
+    assert (lead_limits(run, ["raft"]).tail_ops, unranked_tails(run, "load")) == (900, [])
+    run.load = run.load[run.load["seed"] == 1]
+    [text] = unranked_tails(run, "load")
+    assert (lead_limits(run, ["raft"]).tail_ops, re.findall(r"\b\d+", text)) == (None, ["900", "100", "400", "200"])
+
+
+def test_every_output_says_that_the_winner_tolerates_fewer_failures(tmp_path: Path) -> None:
+    run = load(run_folder.write(tmp_path, tolerates={"raft": 0, "epaxos": 1}))
+    text = run.winners[0]["text"]
+    assert text == opening(run).cards[0].verdict and text.endswith(", but Raft tolerates fewer failures.")
 
 
 @pytest.mark.parametrize(
@@ -231,8 +245,9 @@ def test_each_sweep_is_described_in_its_own_section() -> None:
     [verdict] = throughput_verdict(run)
     assert not verdict.winners and verdict.text not in results["load"]
     assert re.findall(r"(lowest|highest)\D*(?:p99)? (up to|from) (\d+) %", results["sites"]) == [
-        ("lowest", "up to", "10"), ("highest", "from", "50"), ("lowest", "up to", "2"), ("highest", "from", "10"),
-    ]  # fmt: skip
+        ("lowest", "up to", "10"),
+        ("highest", "from", "50"),
+    ]
     assert "ops/s" in results["load"] and "ops/s" not in results["sites"]
     assert all(name in results[key] for key in ("sites", "load") for name in ("Raft", "EPaxos"))
 
