@@ -182,7 +182,7 @@ def test_the_false_positive_rate_is_five_percent(seeds: int) -> None:
 def test_differences_are_paired(written: Path) -> None:
     assert interval([1.0, 2.0, 3.0]) == pytest.approx((2, 2 - 4.3026527 / 3**0.5, 2 + 4.3026527 / 3**0.5))
     rows = differences(load(written)).tables[0].rows
-    assert rows[0][-1] == "Raft is faster"
+    assert rows[0][-1] == "significant, and at least 5 %"
 
 
 @pytest.mark.slow

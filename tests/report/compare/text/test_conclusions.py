@@ -23,7 +23,7 @@ from consensus_bench.report.compare.page.sections import sections
 from consensus_bench.report.compare.samples.decisions import latency_leaders, throughput_leaders
 from consensus_bench.report.compare.samples.recovery import first_to_recover, longer_tails
 from consensus_bench.report.compare.terminal import print_conclusions, print_scores
-from consensus_bench.report.compare.text.conclusions import conclusions, throughput_verdict
+from consensus_bench.report.compare.text.conclusions import answers, conclusions, throughput_verdict
 from consensus_bench.report.compare.text.findings import findings
 from consensus_bench.report.compare.text.lead_limits import LeadLimits, brackets, lead_limits, unranked_tails
 from consensus_bench.report.compare.text.rows import corrected_rows, score_rows, throughput_cell
@@ -104,7 +104,7 @@ def test_the_sweeps_show_where_a_lead_ends(run: ComparisonFolder) -> None:
     run.conflict = sweep("conflict_percent", [(0, 70, 150), (10, 80, 230), (25, 89, 300), (50, 150, 400)], flat)
     ours = [(100, 70, 900), (1000, 70, 215), (3000, 70, 300), (5000, math.inf, math.inf), (9000, math.inf, math.inf)]
     run.load = sweep("offered_ops", ours, [(800, 90, 200), (6000, 90, 200), (8000, math.inf, math.inf)])
-    assert lead_limits(run, ["raft"]) == LeadLimits(25, 5000, 10, 1000)
+    assert lead_limits(run, ["raft"]) == LeadLimits(25, 5000, 10, 800)
     assert brackets(run, ["raft"])[:2] == [(10, 25), (3000, 5000)]
     run.conflict["count"], run.load = 999, run.load[run.load["offered_ops"] < 3000]
     assert lead_limits(run, ["raft"]) == LeadLimits(25, None, None, None)
@@ -120,7 +120,7 @@ def test_a_sweep_with_one_seed_states_its_tail_without_a_rank(run: ComparisonFol
 
 def test_every_output_says_that_the_winner_tolerates_fewer_failures(tmp_path: Path) -> None:
     run = load(run_folder.write(tmp_path, tolerates={"raft": 0, "epaxos": 1}))
-    text = run.winners[0]["text"]
+    text = answers(run)[0].as_data()["text"]
     assert text == opening(run).cards[0].verdict and text.endswith(", but Raft tolerates fewer failures.")
 
 
