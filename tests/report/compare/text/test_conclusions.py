@@ -107,7 +107,7 @@ def test_the_sweeps_show_where_a_lead_ends(run: ComparisonFolder) -> None:
     assert lead_limits(run, ["raft"]) == LeadLimits(25, 5000, 10, 800)
     assert brackets(run, ["raft"])[:2] == [(10, 25), (3000, 5000)]
     run.conflict["count"], run.load = 999, run.load[run.load["offered_ops"] < 3000]
-    assert lead_limits(run, ["raft"]) == LeadLimits(25, None, None, None)
+    assert lead_limits(run, ["raft"]) == LeadLimits(25, None, None, 800)
 
 
 def test_a_sweep_with_one_seed_states_its_tail_without_a_rank(run: ComparisonFolder) -> None:
