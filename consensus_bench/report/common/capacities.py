@@ -30,7 +30,17 @@ def capacities(searches: Frame, protocols: Sequence[str], rough: Collection[str]
         ops=("max_throughput_ops", "mean"), low=("low_ops", "min"), high=("high_ops", "max"), seeds=("low_ops", "size")
     )
     best = indexed_rows(by_variant.groupby("protocol").max().dropna())
-    return {name: Capacity(**best[name], is_rough=name in rough) for name in protocols if name in best}
+    return {
+        name: Capacity(**best[name], is_rough=name in rough, successors=_successors(searches, name))
+        for name in protocols
+        if name in best
+    }
+
+
+def _successors(searches: Frame, protocol: str) -> frozenset[str]:
+    if "successor" not in searches:
+        return frozenset()
+    return frozenset(filter(None, searches.loc[searches["protocol"] == protocol, "successor"].dropna()))
 
 
 def unlike(protocols: Collection[str], stale: Collection[str], libraries: Collection[str] = ()) -> dict[str, Reason]:

@@ -38,6 +38,8 @@ class Decision(msgspec.Struct, frozen=True, kw_only=True):
     left_out: dict[str, Reason] = {}
     samples: int = 0
     """The fewest seeds or trials of a ranked protocol."""
+    follows_successor: bool = False
+    """Whether a lead does not count, because a fault gave the rivals new leaders at different sites."""
 
     @property
     def winners(self) -> tuple[str, ...]:

@@ -35,6 +35,8 @@ class Capacity(msgspec.Struct, frozen=True):
     high: float
     is_rough: bool = False
     seeds: int = 1
+    successors: frozenset[str] = frozenset()
+    """The sites of the new leader in the seeds, if a fault replaced the first one."""
 
 
 def decide_throughput(
@@ -75,11 +77,17 @@ def decide_throughput(
         margins={"maximum": margin(values["maximum"], tiers)} if winners else {},
         left_out={**left_out},
         samples=min(maxima[name].seeds for name in rivals),
+        follows_successor=not winners and bool(leaders_in(_tiers(choices[0], error, at_any_site=True))),
     )
 
 
-def _tiers(maxima: Mapping[str, Capacity], error: float) -> Tiers:
+def _tiers(maxima: Mapping[str, Capacity], error: float, *, at_any_site: bool = False) -> Tiers:
+    """Chance picks a new leader, and its site changes the maximum. Two rivals must have had one at the same site."""
+
     def beats(one: str, other: str) -> bool:
+        ours, theirs = maxima[one].successors, maxima[other].successors
+        if ours and theirs and ours.isdisjoint(theirs) and not at_any_site:
+            return False
         return not maxima[one].is_rough and maxima[one].low > (1 + error) * maxima[other].high
 
     return separate_tiers(maxima, beats)
