@@ -16,7 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from msgspec import UNSET, Struct
-from msgspec.structs import astuple, replace
+from msgspec.structs import asdict, replace
 
 from consensus_bench.experiments.config.entries import ProtocolEntry
 from consensus_bench.experiments.config.resolve import Setup
@@ -280,7 +280,10 @@ class _Observed(NamedTuple):
 
 
 class CrashTrial(Struct, frozen=True):
-    """A row of ``crash_trials.csv``: the longest times at the sites of ``metric``, and the trial's ``Milestones``."""
+    """A row of ``crash_trials.csv``: the longest times at the sites of ``metric``, and the trial's ``Milestones``.
+
+    A closed-loop trial also has the longest downtime among the ``surviving_sites_ms``.
+    """
 
     protocol: str
     seed: int
@@ -291,6 +294,7 @@ class CrashTrial(Struct, frozen=True):
     last_leader_ms: float | None = None
     elect_ms: float | None = None
     election_rounds: int | None = None
+    surviving_sites_ms: float | None = None
 
 
 def recoveries(
@@ -308,7 +312,7 @@ def recovery_samples(
     setup: Setup, runs: Sequence[Run], trials: Iterable[CrashTrial]
 ) -> Iterator[tuple[str, int, str, float]]:
     """Like ``recoveries``, given the measured ``trials`` of ``runs``."""
-    with_contended_trials = {run.protocol for run in runs if _name(run) == _CONTENDED}
+    with_contended_trials = {run.protocol for run in runs if metric_of(run) == _CONTENDED}
     compares_waits = any(map(setup.has_several_groups, setup.entries))
 
     for trial in trials:
@@ -322,7 +326,7 @@ def recovery_samples(
                 yield trial.protocol, trial.seed, _WAIT_OF[name], trial.longest_wait_ms
 
 
-def _name(run: Run) -> str:
+def metric_of(run: Run) -> str:
     """Return the entry of ``RECOVERIES`` that ``run`` measures."""
     workload = run.settings.workload
     if not workload.rate:
@@ -337,7 +341,7 @@ def measured_crash(setup: Setup, run: Run, result: Result | None, parts: Checkpo
     """
     if result is None or result.violated:
         return None
-    trial = partial(CrashTrial, run.protocol, run.seed, _name(run))
+    trial = partial(CrashTrial, run.protocol, run.seed, metric_of(run))
     has_groups = has_several_groups(run.settings)
     if result.numbers is None:  # the protocol raised an exception
         return trial(None if has_groups else math.inf, math.inf)
@@ -345,19 +349,28 @@ def measured_crash(setup: Setup, run: Run, result: Result | None, parts: Checkpo
     observed = _Observed.of(run, result.numbers)
     fault_ns = fault_start_ns(observed)
     crashed = fault_sites(observed, setup.client_sites)
-    wants_crashed = _name(run) == _CRASHED_SITE
+    wants_crashed = metric_of(run) == _CRASHED_SITE
     measured = [number for number, site in enumerate(setup.client_sites) if (site in crashed) == wants_crashed]
     if fault_ns is None or not measured:
         return None
 
     table = parts.table(run.key)
     events = trial_events(observed, table, fault_ns)
-    site_tables = [table[column(table, "site") == number] for number in measured]
-    downtime_ms = max(downtime_of(outage_in(observed, rows, fault_ns, events)) for rows in site_tables)
-    wait_ms = math.inf if math.isinf(downtime_ms) else max(_longest_answered_ms(rows, fault_ns) for rows in site_tables)
+    site_tables = [table[column(table, "site") == number] for number in range(len(setup.client_sites))]
+
+    def worst_ms(sites: Iterable[int]) -> float:
+        return max(downtime_of(outage_in(observed, site_tables[site], fault_ns, events)) for site in sites)
+
+    downtime_ms = worst_ms(measured)
+    wait_ms = math.inf
+    if math.isfinite(downtime_ms):
+        wait_ms = max(_longest_answered_ms(site_tables[site], fault_ns) for site in measured)
     if has_groups:
         return trial(None, wait_ms)
-    return trial(downtime_ms, wait_ms, *astuple(milestones_in(observed, table, range(fault_ns, events.window.end_ns))))
+
+    reached = milestones_in(observed, table, range(fault_ns, events.window.end_ns))
+    surviving = [site for site in range(len(site_tables)) if wants_crashed and site not in measured]
+    return trial(downtime_ms, wait_ms, **asdict(reached), surviving_sites_ms=worst_ms(surviving) if surviving else None)
 
 
 def _longest_answered_ms(table: Table, fault_ns: int) -> float:

@@ -17,10 +17,12 @@ from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.best_sites import check_distance
 from consensus_bench.experiments.comparison.causes import CAUSES_FILE, CausesTable
 from consensus_bench.experiments.comparison.crash_trials import CRASH_TRIALS_FILE, CrashTrials
+from consensus_bench.experiments.comparison.deviations import derived, derived_by_search, deviations
 from consensus_bench.experiments.comparison.leader_crash import (
     CRASH_FILES,
     crash_settings,
     largest_rtt_ms,
+    metric_of,
     write_crashes,
 )
 from consensus_bench.experiments.comparison.limits import check_measured
@@ -61,10 +63,11 @@ from consensus_bench.experiments.runs.tables import (
     write_main_tables,
     write_sweep_tables,
 )
+from consensus_bench.experiments.runs.typed_manifest import Deviation
 from consensus_bench.experiments.runs.user_processes import process_spec
 from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.experiments.throughput.tables import CAPACITY_FILES, write_capacity
-from consensus_bench.experiments.throughput.tasks import Search, scorecard_searches
+from consensus_bench.experiments.throughput.tasks import Findings, Search, scorecard_searches
 from consensus_bench.experiments.throughput.variants import Variants, by_protocol, do_run_or_variants, stored_variants
 
 FILES: Final = (
@@ -317,7 +320,28 @@ class _Comparison:
         if findings:
             write_capacity(parts.folder, findings)
         write_scorecard(parts.folder, setup, all_runs, results, findings)
-        return done._replace(manifest=self._manifest(distinct, results))
+        manifest = self._manifest(distinct, results)
+        if differences := self._deviations(findings):
+            manifest["deviations"] = msgspec.to_builtins(differences)
+        return done._replace(manifest=manifest)
+
+    def _deviations(self, findings: list[Findings]) -> list[Deviation]:
+        """Compare every other run with the main ones. A run that nothing here names is known by its purpose."""
+        others = derived("published", self._published)
+        for alternative in self._alternatives:
+            others += derived(alternative.name, alternative.runs)
+        for rotated in self._rotated:
+            others += derived(rotated.workload, rotated.runs)
+        for run in self._crashes.runs:
+            others += derived(metric_of(run), [run])
+        for found in findings:
+            others += derived_by_search(found)
+
+        named = {each.run.key for each in others}
+        for run in self._all_runs():
+            if run.purpose != "main" and run.key not in named:
+                others += derived(run.purpose, [run])
+        return deviations((run for run in self._runs if run.purpose == "main"), others)
 
     def _write_stage(self, stage: Purpose, runs: list[Run], results: dict[str, Result]) -> None:
         """Write the tables that later stages do not change. The sweeps add to those of the stage "load"."""

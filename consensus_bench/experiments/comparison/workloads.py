@@ -20,7 +20,7 @@ from consensus_bench.experiments.config.conditions import has_other_workloads, m
 from consensus_bench.experiments.config.entries import BEST_READS, ProtocolEntry
 from consensus_bench.experiments.config.resolve import Setup, best_replica, prepare, topology_of
 from consensus_bench.experiments.config.roles import combined
-from consensus_bench.experiments.config.run_list import IGNORE_KEYS, Run, plan_run
+from consensus_bench.experiments.config.run_list import IGNORE_KEYS, TYPICAL_LATENCY_S, Run, plan_run
 from consensus_bench.experiments.metrics.weighted import weighted_over_runs
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import Result, window_of
@@ -47,6 +47,9 @@ _MEASURED_SHARE: Final = 1 / 4
 _STEADY_SHARE: Final = 1 / 8
 """The share of the scenario's measured time. Latency varies less if keys do not matter."""
 _MIN_ROUND_TRIPS: Final = 8
+_MIN_OPERATIONS: Final = 1000
+_MIN_WRITES: Final = 150
+"""A row's seeds together need this many of each. Local reads do not count, because they add nothing to the mean."""
 
 WorkloadName = Literal["hot_key", "best_reads", "best_sites"]
 
@@ -173,10 +176,26 @@ def _runs(setup: Setup, entry: ProtocolEntry) -> list[Run]:
     scenario = setup.scenario
     full_s = scenario.duration - scenario.warmup
     share = _STEADY_SHARE if entry.spec in IGNORE_KEYS else _MEASURED_SHARE
-    measured_s = min(full_s, max(share * full_s, _MIN_ROUND_TRIPS * largest_rtt_ms(setup) / 1000))
+    round_trips_s = _MIN_ROUND_TRIPS * largest_rtt_ms(setup) / 1000
+    measured_s = min(full_s, max(share * full_s, round_trips_s, _enough_operations_s(setup)))
     if not setup.replay:
         setup = replace(setup, scenario=replace(scenario, duration=round(scenario.warmup + measured_s, 6)))
     return [replace(plan_run(setup, "main", entry, seed, None), purpose="workload") for seed in scenario.seeds]
+
+
+def _enough_operations_s(setup: Setup) -> float:
+    """Estimate how long each seed must be measured, so that the mix of operations is not left to chance."""
+    workload = setup.workload
+    needed = float(_MIN_OPERATIONS)
+    if workload.reads < 1:
+        writes = _MIN_OPERATIONS if setup.scenario.has_local_reads else _MIN_WRITES
+        needed = max(needed, writes / (1 - workload.reads))
+
+    per_seed = needed / len(setup.scenario.seeds)
+    if workload.rate:
+        return per_seed / workload.rate
+    cycle_s = min(TYPICAL_LATENCY_S, largest_rtt_ms(setup) / 1000) + workload.think_ms / 1000
+    return per_seed * cycle_s / (workload.clients * len(setup.client_sites))
 
 
 def write_workloads(

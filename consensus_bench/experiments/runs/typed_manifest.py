@@ -157,6 +157,16 @@ class _Crash(msgspec.Struct, frozen=True):
     probe_trials: int = 0
 
 
+class Deviation(msgspec.Struct, frozen=True):
+    """The runs that ``measures`` names, of one protocol, had another value of a ``setting`` that the user chose."""
+
+    measures: str
+    protocol: str
+    setting: str
+    used: Any = None
+    """None if the runs lack the setting, or if it has no short form."""
+
+
 class _Violation(Explained, frozen=True):
     protocol: str = ""
     seed: int = 0
@@ -232,6 +242,7 @@ class Manifest(msgspec.Struct, frozen=True):
     """By protocol, how many replicas may crash. A study has the column ``tolerated_failures`` instead."""
 
     crash: _Crash | None = None
+    deviations: list[Deviation] = []
     fault_kinds: dict[str, str] = {}
     faults_without_effect: list[str] = msgspec.field(default=[], name="struck_nobody")
     not_injected: dict[str, dict[str, str]] = {}

@@ -19,7 +19,7 @@ from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput.causes import NETWORK, TCP_WINDOW, explained, last_leader
 from consensus_bench.experiments.throughput.hot_key import STEP, KeyCheck, lowest_collapse
 from consensus_bench.experiments.throughput.lasting_faults import SteadyState
-from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS, SLOWED_RATE, Search, as_variant
+from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS, CHEAP_OPS, SLOWED_RATE, Search, as_variant
 from consensus_bench.experiments.throughput.search import (
     NO_LOAD,
     ONE_KEY,
@@ -45,6 +45,8 @@ MIN_SERVED_SHARE: Final = 0.75
 
 The threshold is low because completions come in bursts, which makes the measured rate noisy.
 """
+_LIGHT_UTILIZATION: Final = 0.5
+"""A busier probe is not extrapolated: near saturation, replicas stall each other, and do less than their load asks."""
 PILOT_OPERATIONS: Final = 400
 PILOT_RATE: Final = 400.0
 """The operation count and simulated ops/s of the pilot: a first probe at light load, used to guess the maximum."""
@@ -103,8 +105,9 @@ class Findings:
         """Under a lasting fault, the run at a light load."""
         self.keep_up_ops: float | None = None
         """The highest load at which all replicas keep up, if some do not at the maximum."""
+        self.key_runs: list[Run] = []
+        """Those of ``runs`` that check the hottest key."""
         self._result_of = result_of
-        self._key_probes = 0
         self._has_checked_key = False
         with suppress(_NoResult):
             found = self._measure() if search.variant == "configured" else self._checked_estimate()
@@ -278,15 +281,15 @@ class Findings:
         """Run a probe of the hot key's check. It is not one of ``probes``, whose rates are those of the whole load."""
         search = self.search
         settings = search.with_workload(workload, operations)
-        key = f"key-{search.probe_key(self._key_probes)}"
-        self._key_probes += 1
-        return self._execute(Run(key, "capacity", search.entry.label, search.seed, workload.rate, settings, 0), 1.0)
+        key = f"key-{search.probe_key(len(self.key_runs))}"
+        self.key_runs.append(Run(key, "capacity", search.entry.label, search.seed, workload.rate, settings, 0))
+        return self._execute(self.key_runs[-1], 1.0)
 
     def _estimate(self) -> Capacity:
         """Estimate the maximum with a search on slowed machines.
 
         With batching, extrapolate from the utilization of one probe with full batches instead, unless that probe
-        does not sustain its load, the limit on commands in flight (``window``) may be the bottleneck, or replicas
+        is near saturation, the limit on commands in flight (``window``) may be the bottleneck, or replicas
         would lag first. Several groups divide the load too finely to fill their batches in such a probe.
         """
         search = self.search
@@ -306,7 +309,8 @@ class Findings:
             latency_s = min(commit_ms / 1000, 1.0) if commit_ms else 1.0
             window_ops = search.in_flight_limit / latency_s  # Little's law
             sustains_load = full.served_ops > MIN_SERVED_SHARE * full.offered_ops
-            if guess < window_ops and sustains_load and not full.sheds_replicas:
+            is_light = not full.saturated and full.utilization < _LIGHT_UTILIZATION
+            if guess < window_ops and sustains_load and is_light and not full.sheds_replicas:
                 return self._extrapolated(guess, full)
             guess = min(guess, window_ops)
 
@@ -330,8 +334,8 @@ class Findings:
     def _extrapolated(self, ops: float, full: Probe) -> Capacity:
         """Return the capacity ``ops`` with full batches, and raise ``batch_ms`` if only that fills them.
 
-        Search at full scale instead if the timeout is the user's, or exceeds the heartbeat interval, which limits a
-        follower's wait. Slowed machines overstate the capacity with partial batches.
+        Search at full scale instead if that is cheap, or if the timeout is the user's or exceeds the heartbeat
+        interval, which limits a follower's wait. Slowed machines overstate the capacity with partial batches.
 
         Without a leader, "tuned" gets the timeout only for its latency. Otherwise its batches grow with the queues, and
         the busy replicas move their quorums to farther peers.
@@ -341,14 +345,17 @@ class Findings:
         gains = search.needs_batch_timeout or search.variant == "tuned"
         if gains and not search.as_configured and fill_ms <= search.option("heartbeat_ms", 0):
             self.batch_ms = max(self.batch_ms, float(math.ceil(_FILL_MARGIN * fill_ms)))
-        if search.needs_batch_timeout and self.batch_ms < fill_ms:
+        if ops < CHEAP_OPS and self.batch_ms:
+            options = search.entry.options | {"batch_ms": self.batch_ms}
+            self.search = replace(search, entry=replace(search.entry, options=options))
+        if ops < CHEAP_OPS or (search.needs_batch_timeout and self.batch_ms < fill_ms):
             return self._at_full_scale(_PARTIAL_SHARE * ops, ESTIMATE_RESOLUTION)
         _, replica, resource = full.busiest
         return Capacity(ops, resource, replica, full)
 
     def _at_full_scale(self, guess: float, resolution: float) -> Capacity:
         found = find_capacity(self._probe, guess, MAX_RATE, resolution)
-        return self._at_most_served(found) if self.search.needs_batch_timeout else found
+        return self._at_most_served(found) if self.search.batch_size > 1 else found
 
     def _at_most_served(self, found: Capacity) -> Capacity:
         """Lower ``found`` to what a run at full scale has served. With partial batches, the utilization law fails."""

@@ -48,6 +48,9 @@ _LARGE_BATCH: Final = 100
 """No run waits for batches to grow beyond this size, which saves little more CPU time."""
 SLOWED_RATE: Final = 1500.0
 """Machines are slowed until a probe needs to simulate only this many operations per second."""
+CHEAP_OPS: Final = 6000.0
+"""Below this rate, a batched maximum is searched for at full scale. That costs little, and an extrapolation fails
+there: a light load cannot fill the batches, and the execution of a full one stalls the other replicas."""
 MIN_WINDOW: Final = 25
 """A slowdown also divides the limit on commands in flight. The slowdown is capped so that the divided limit is at least
 this large."""
@@ -214,7 +217,7 @@ class Search(msgspec.Struct, frozen=True):
 
     def with_settled_batches(self, settings: Settings) -> Settings:
         """Lengthen a run that is too short to tell a backlog that fills the batches from one that keeps growing."""
-        if self.variant != "configured" or self.batch_size == 1:
+        if self.batch_size == 1 or (self.variant != "configured" and settings.workload.rate >= CHEAP_OPS):
             return settings
         batch_size = min(self.batch_size, self.in_flight_limit, _LARGE_BATCH)
         ramp_s = min(_SETTLING_BATCHES * batch_size / settings.workload.rate, MAX_SECONDS)

@@ -1,0 +1,109 @@
+"""Says how the runs behind a block of the scorecard, or behind a sweep, differ from the settings in the setup."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from consensus_bench.experiments.comparison.deviations import KEY_SETTINGS
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
+from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.experiments.runs.typed_manifest import Deviation
+from consensus_bench.report.common.formatting import joined, plural
+from consensus_bench.report.compare.samples.recovery import has_surviving_sites
+from consensus_bench.report.compare.samples.searches import best_variants, has_estimates
+from consensus_bench.report.compare.samples.workloads import by_workload
+from consensus_bench.report.load import ComparisonFolder
+
+_LEFT_OUT: Final = {"faults": "the listed faults", "nemesis": "the random faults", "processes": "the user processes"}
+_Parts = Mapping[str, Sequence[Deviation]]
+"""The deviations of each part of a block, by the subject of its sentence."""
+
+
+def deviation_lines(run: ComparisonFolder, metric: str) -> tuple[str, ...]:
+    """Return the sentences for the block "latency", "throughput" or "failover". Most runs have none."""
+    if not run.recorded.deviations:
+        return ()
+    if metric == "latency":
+        return _sentences({f'The row "{row.label}" was': _of(run, row.key) for row in by_workload(run)})
+    return _sentences(_throughput_parts(run) if metric == "throughput" else _failover_parts(run))
+
+
+def sweep_deviation_lines(run: ComparisonFolder, *sweeps: str) -> tuple[str, ...]:
+    """Return the sentences for the sweeps "load" and "conflict", as far as they were run."""
+    parts = {f"The {sweep} sweep was": _of(run, sweep) for sweep in sweeps if len(getattr(run, sweep))}
+    return _sentences(parts, "The sweeps were measured" if len(parts) > 1 else f"{''.join(parts)} measured")
+
+
+def _of(run: ComparisonFolder, *measured: str) -> list[Deviation]:
+    return [each for each in run.recorded.deviations if each.measures in measured]
+
+
+def _throughput_parts(run: ComparisonFolder) -> _Parts:
+    """Only the variants that give a printed value matter."""
+    if not has_estimates(run):
+        return {"The peak was": _of(run, "load")}
+    searches = run.capacity[run.capacity["as_configured"] == 1]
+    configured = dict(zip(searches["protocol"], searches["variant"], strict=True))
+    variants = {"The first row was": configured, "The highest estimate was": best_variants(run) or configured}
+    return {
+        subject: [each for each in run.recorded.deviations if by_protocol.get(each.protocol) == each.measures]
+        for subject, by_protocol in variants.items()
+    }
+
+
+def _failover_parts(run: ComparisonFolder) -> _Parts:
+    other_sites, crashed_site, contended = RECOVERIES
+    parts = {"The surviving sites were": _of(run, other_sites, contended)} if has_surviving_sites(run) else {}
+    if run.crash_trials.reindex(columns=["metric"])["metric"].eq(crashed_site).any():
+        parts["The crashed site was"] = _of(run, crashed_site)
+    return parts
+
+
+def _sentences(parts: _Parts, opening: str = "Measured") -> tuple[str, ...]:
+    """State first what holds for all ``parts``, and then the rest for each."""
+    settings = [{each.setting for each in part} for part in parts.values()]
+    common = set.intersection(*settings) if settings else set()
+
+    by_opening = {opening: [each for part in parts.values() for each in part if each.setting in common]}
+    for subject, part in parts.items():
+        if own := [each for each in part if each.setting not in common]:
+            by_opening[f"{subject} measured"] = own
+    return tuple(f"{words} {_clauses(own)}." for words, own in by_opening.items() if own)
+
+
+def _clauses(found: Sequence[Deviation]) -> str:
+    left_out = _distinct(_LEFT_OUT[each.setting] for each in found if each.setting in _LEFT_OUT)
+    values: dict[str, list[str]] = {}
+    for each in sorted(found, key=lambda each: each.setting == "load"):  # its "or" would be ambiguous earlier
+        if each.setting not in _LEFT_OUT:
+            values.setdefault(each.setting, []).append(_phrase(each))
+    changed = _distinct(" or ".join(_distinct(phrases)) for phrases in values.values())
+
+    clauses = [f"without {joined(left_out, 'or')}"] if left_out else []
+    if changed:
+        clauses.append(f"with {joined(changed)}")
+    return ", and ".join(clauses)
+
+
+def _phrase(deviation: Deviation) -> str:
+    """Name the value that was used. A setting without words of its own is given as for ``--set``."""
+    name = deviation.setting.removeprefix("options.")
+    used = deviation.used
+    if name == "load" and "rate" in used:
+        return f"{rounded(used['rate'])} ops/s"
+    if name == "load" and "clients" in used:
+        return f"{plural(used['clients'], 'closed-loop client')} per site"
+    if name in KEY_SETTINGS and deviation.measures == RECOVERIES[0]:
+        return "unshared keys"
+    if name == "workload.reads" and not used:
+        return "only writes"
+    if name == "workload.size":
+        return f"{used:,}-byte values"
+    if used is None:
+        return f"another value of {name}"
+    return f"{name}={str(used).lower() if isinstance(used, bool) else used}"
+
+
+def _distinct(texts: Iterable[str]) -> list[str]:
+    return [*dict.fromkeys(texts)]

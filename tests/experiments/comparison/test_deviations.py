@@ -1,0 +1,175 @@
+"""Every run that a comparison derives keeps each chosen setting, declares its change as method, or reports it."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+from small import SITES
+
+from consensus_bench.experiments.comparison import run as comparison
+from consensus_bench.experiments.comparison.deviations import derived, derived_by_search, deviations
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import Run, plan
+from consensus_bench.experiments.config.scenario import Scenario, make_scenario
+from consensus_bench.experiments.runs.probes import slowed
+from consensus_bench.experiments.throughput.findings import Findings
+from consensus_bench.simulation.workload import Workload
+from consensus_bench.simulation.world import Settings
+
+SURVIVING, CRASHED, HOT = RECOVERIES
+VARIANTS = {"unbatched", "batched", "forwarded", "thrifty", "tuned"}
+PROBES = {SURVIVING, HOT}
+OTHERS = {*VARIANTS, *RECOVERIES, "conflict", "published"}
+"""All that is planned under a fault. The automatic load sweep depends on results."""
+BASE = {"sites": SITES, "protocols": ["raft", "epaxos"], "seeds": 1, "topology": "aws-2020"}
+
+
+def idle(world):
+    yield world.env.timeout(1)
+
+
+def workload(**values):
+    return {"workload": values}
+
+
+def options(**values):
+    return {"options": {"*": values}}
+
+
+def keys(*names, **values):
+    return workload(**values), {f"workload.{name}": {SURVIVING} for name in names}
+
+
+KEPT = {
+    "topology": {"topology": "aws-2025"},
+    "sites": {"sites": ["eu-west-1", "eu-west-2", "eu-central-1"]},
+    "client_sites": {"client_sites": ["eu-west-2=3", "us-east-1"]},
+    "witnesses": {"witnesses": SITES[2:]},
+    "learners": {"sites": [*SITES, "eu-west-2"], "learners": ["eu-west-2"]},
+    "preferred_leaders": {"preferred_leaders": SITES[2:], "leader": SITES[0]},
+    "leader": {"leader": "none"},
+    "protocols": {"protocols": ["multi-paxos", "raft-etcd", "mencius", "raft+groups"]},
+    "profile": {"profile": {"base": "m5-large", "fsync_ms": 7}},
+    "jitter": {"jitter": "none"},
+    "seeds": {"seeds": [7]},
+    "duration": {"duration": 30},
+    "warmup": {"warmup": 3},
+    "client_timeout_ms": {"client_timeout_ms": 700},
+    "local_rtt_ms": {"local_rtt_ms": 3},
+    "zone_rtt_ms": {"sites": ["us-east-1:3"], "zone_rtt_ms": 3},
+    "load_rates": {"load_rates": [100]},
+    "conflict_levels": {"conflict_levels": [30]},
+    "method": {"method": 1},
+    "options": options(election_timeout_ms=[300, 600], heartbeat_ms=50, window=500, pre_vote=False),
+    "workload.swaps": workload(swaps=0.1),
+    "workload.private_keys": workload(private_keys=9),
+}
+"""Changes that every run keeps, unless it declares them as method."""
+REPORTED = {
+    "faults": ({"faults": ["crash:leader@3"]}, {"faults": OTHERS}),
+    "faults in a sweep": (
+        {"faults": ["slow-fsync:leader@0"], "load_rates": [100]},
+        {"faults": {"load", "conflict", "published"}},
+    ),
+    "nemesis": ({"nemesis": "safe"}, {"nemesis": OTHERS}),
+    "processes": ({"processes": [f"{__file__}:idle"]}, {"processes": OTHERS}),
+    "route": ({"route": "leader"}, {"route": {*PROBES, "forwarded", "tuned"}}),
+    "route, direct": ({"route": "direct"}, {"route": {"batched"}}),
+    "batch size": (options(batch_size=20), {"options.batch_size": {"unbatched", "thrifty"}}),
+    "thrifty": (options(thrifty=False), {"options.thrifty": {"thrifty", "tuned"}}),
+    "workload.rate": (workload(rate=50), {"load": {*RECOVERIES, "conflict", "published"}}),
+    "workload.clients": (workload(clients=2), {"load": PROBES}),
+    "workload.think_ms": (workload(think_ms=5), {"load": {*RECOVERIES}}),
+    "workload.size": (workload(size=4096), {"workload.size": {*RECOVERIES}}),
+    "workload.reads": (workload(reads=0.5), {"workload.reads": PROBES}),
+    "local reads": (
+        workload(reads=0.5, think_ms=0) | options(reads="local"),
+        {"workload.reads": {*RECOVERIES}},
+    ),
+    "workload.conflict": keys("conflict", conflict=25),
+    "workload.keys": keys("keys", keys="uniform"),
+    "workload.records": keys("keys", "records", keys="uniform", records=50),
+    "workload.hot_keys": keys("keys", "hot_keys", keys="hotspot", hot_keys=5),
+    "workload.hot_move_every": keys("keys", "hot_move_every", keys="hotspot", hot_move_every=5),
+    "workload.zipf_constant": keys("keys", "zipf_constant", keys="zipf", zipf_constant=0.5),
+    "workload.inserts": keys("inserts", inserts=True),
+    "workload.preloaded": keys("preloaded", preloaded=True),
+    "workload.locality": keys("locality", locality=50),
+}
+"""Each change, and by setting what is measured without it."""
+NOT_IN_SETTINGS = {
+    "name", "table", "precision", "load_duration", "conflict_duration", "sweep_warmup", "sweep_seeds",
+    "min_distance_km", "jobs", "out", "limits", "workload",
+}  # fmt: skip
+"""They select, time or name the runs, or only affect how a file is read."""
+OF_TRACES = {"workload.name", "workload.layout"}
+
+
+class _NoSites:
+    """The search for the best sites takes most of the planning."""
+
+    has_choice = False
+
+    def __init__(self, *_):
+        pass
+
+
+def reported(changes, monkeypatch=None):
+    """Plan a comparison, with each search's first probe, and return what is measured without each setting."""
+    if monkeypatch:
+        monkeypatch.setattr("consensus_bench.experiments.comparison.workloads.SiteSearch", _NoSites)
+        monkeypatch.setattr("consensus_bench.experiments.comparison.leader_crash._PROBES_PER_SEED", 1)
+    setup = prepare(make_scenario(BASE | changes))
+    planned = comparison._Comparison(setup, plan(setup), None, None)
+    found = {}
+    for each in planned._deviations([Findings(search, lambda _: None) for search in planned._searches]):
+        found.setdefault(each.setting, set()).add(each.measures)
+    return found
+
+
+def test_every_setting_is_tried() -> None:
+    settings = {*Scenario.__struct_fields__, *(f"workload.{name}" for name in Workload.__struct_fields__)}
+    assert settings - {*KEPT, *REPORTED} == NOT_IN_SETTINGS | OF_TRACES
+
+
+def test_the_default_comparison_differs_only_by_its_method() -> None:
+    assert reported({}) == {}
+
+
+@pytest.mark.parametrize("name", KEPT)
+def test_a_setting_is_kept_or_declared(name, monkeypatch) -> None:
+    assert reported(KEPT[name], monkeypatch) == {}
+
+
+@pytest.mark.parametrize("name", REPORTED)
+def test_any_other_difference_is_reported(name, monkeypatch) -> None:
+    changes, expected = REPORTED[name]
+    assert reported(changes, monkeypatch) == expected
+
+
+def test_the_crash_trials_do_not_replay_a_trace(tmp_path, monkeypatch) -> None:
+    (tmp_path / "trace.csv").write_text("time_ms,operation,key\n" + "".join(f"{n}00,put,k{n}\n" for n in range(30)))
+    found = reported({"workload": str(tmp_path / "trace.csv")}, monkeypatch)
+    assert found["load"] == {*RECOVERIES} and found["trace"] == found["workload.name"] == {SURVIVING}
+
+
+def main_run(**changes):
+    return plan(prepare(make_scenario(BASE | changes)))[0]
+
+
+@pytest.mark.parametrize("field", ["protocol", "geography", "profile", "jitter", "crashable", "reroute"])
+@pytest.mark.parametrize("measures", ["hot_key", "load", SURVIVING, "a future row"])
+def test_a_difference_that_nobody_foresaw_is_reported(field, measures) -> None:
+    assert field in Settings.__struct_fields__
+    run = main_run()
+    changed = replace(run, settings=replace(run.settings, **{field: "other"}))
+    assert [each.setting for each in deviations([run], derived(measures, [changed]))] == [field]
+
+
+def test_only_a_slowed_probe_may_have_other_machines() -> None:
+    run = main_run(**workload(rate=1000))
+    found = Findings(comparison.scorecard_searches(prepare(make_scenario(BASE)))[0], lambda _: None)
+    for level, expected in ((1000, []), (100, ["profile"])):
+        found.runs = [Run("probe", "capacity", run.protocol, 1, level, slowed(run.settings, 10), 0)]
+        assert [each.setting for each in deviations([run], derived_by_search(found))] == expected

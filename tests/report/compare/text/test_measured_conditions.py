@@ -1,0 +1,129 @@
+"""A row and a verdict say which runs they come from, and how those differ from the setup."""
+
+from __future__ import annotations
+
+import math
+
+import pandas as pd
+import pytest
+import run_folder
+
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
+from consensus_bench.report import load
+from consensus_bench.report.compare.samples.recovery import OWN_WORKLOAD, silenced_by_workload
+from consensus_bench.report.compare.samples.workloads import by_workload, choices_tables
+from consensus_bench.report.compare.text.deviations import deviation_lines, sweep_deviation_lines
+from consensus_bench.report.compare.text.rows import _failover, _throughput
+from consensus_bench.report.memo import remembering
+
+SURVIVING, CRASHED, HOT = RECOVERIES
+INTERRUPTED = {("raft", CRASHED): [1300] * 3, ("epaxos", CRASHED): [1600] * 3}
+FINISHED = INTERRUPTED | {
+    ("raft", SURVIVING): [1200, 1250, 1300, 1350, 2000],
+    ("epaxos", SURVIVING): [0] * 3,
+    ("raft", HOT): [1300] * 3,
+    ("epaxos", HOT): [1900] * 3,
+}
+
+
+def compared(folder, trials=FINISHED, own=None, best=("tuned", "tuned"), deviations=(), **manifest):
+    """``own`` has the surviving sites' downtimes in the closed-loop trials."""
+    fields = ("measures", "protocol", "setting", "used")
+    stored = [dict(zip(fields, each, strict=True)) for each in deviations]
+    run = load(run_folder.write(folder, crash={"clients": 2}, deviations=stored, **manifest))
+
+    rows = []
+    for (name, metric), times in trials.items():
+        others = (own or {}).get(name) if metric == CRASHED else None
+        rows += [(name, seed, metric, ms, others and others[seed]) for seed, ms in enumerate(times)]
+    rows = pd.DataFrame(rows, columns=["protocol", "seed", "metric", "downtime_ms", "surviving_sites_ms"])
+    milestones = ["detect_ms", "last_leader_ms", "elect_ms", "election_rounds"]
+    run.crash_trials = rows.assign(**dict.fromkeys(milestones, math.nan))
+    run.scorecard_samples = rows.rename(columns={"downtime_ms": "value"}).astype({"seed": str})
+
+    medians = rows.pivot_table("downtime_ms", "protocol", "metric", "median").reindex(run.protocols, columns=RECOVERIES)
+    rates = {"max_throughput_ops": 900.0, "max_throughput_configured_ops": 900.0, "max_throughput_best_ops": 970.0}
+    run.scorecard = medians.reset_index().assign(best_variant=best, **rates)
+    searches = [
+        (name, 1, variant, 970.0 if variant == own_best else 900.0, int(variant == "unbatched"), size, "CPU")
+        for name, own_best in zip(run.protocols, best, strict=True)
+        for variant, size in (("unbatched", 1), ("thrifty", 1), ("batched", 100), ("tuned", 100))
+    ]
+    columns = ["protocol", "seed", "variant", "max_throughput_ops", "as_configured", "batch_size", "bottleneck"]
+    run.capacity = pd.DataFrame(searches, columns=columns).assign(low_ops=900.0, high_ops=970.0)
+    return run
+
+
+@remembering()
+def rows_on(run, topic):
+    return {row.key: row for row in {"failover": _failover, "throughput": _throughput}[topic](run)}
+
+
+def test_a_row_keeps_its_label_when_the_others_are_missing(tmp_path) -> None:
+    alone = rows_on(compared(tmp_path, INTERRUPTED), "failover")
+    assert [*alone] == [CRASHED]
+    assert alone[CRASHED].label == rows_on(compared(tmp_path), "failover")[CRASHED].label
+
+
+@pytest.mark.parametrize(
+    ("own", "silenced"),
+    [
+        ({}, {}),
+        ({"epaxos": [0, 0, 999], "raft": [2000, 2099, 2099]}, {}),
+        ({"epaxos": [0, 0, 1000]}, {"epaxos": [1000]}),
+        ({"epaxos": [0, 300, 400]}, {"epaxos": [300, 400]}),
+        ({"raft": [1300, 2100, math.inf]}, {"raft": [2100, math.inf]}),
+    ],
+)
+def test_the_users_workload_gets_a_row_if_it_silences_a_site(own, silenced, tmp_path) -> None:
+    run = compared(tmp_path, own=own)
+    assert silenced_by_workload(run) == silenced
+    row = rows_on(run, "failover").get(OWN_WORKLOAD)
+    assert bool(row) == bool(silenced)
+    assert all(row.values[name] == own[name][1] for name in silenced)
+
+
+@pytest.mark.parametrize(("best", "says_batching"), [(("tuned", "batched"), True), (("thrifty", "tuned"), False)])
+def test_an_unbatched_estimate_is_not_labelled_as_batched(best, says_batching, tmp_path) -> None:
+    row = rows_on(compared(tmp_path, best=best), "throughput")["max_throughput_best_ops"]
+    assert row.label.strip() == ("with batching" if says_batching else "with the best options")
+    assert row.values == {"raft": 970, "epaxos": 970}
+
+
+@pytest.mark.parametrize(
+    ("count", "read_percent", "is_shown"), [(590, 95, False), (610, 95, True), (29, 0, False), (30, 100, True)]
+)
+def test_a_row_needs_thirty_writes(count, read_percent, is_shown, tmp_path) -> None:
+    run = load(run_folder.write(tmp_path))
+    rows = [(name, seed, n) for name, n in (("raft", count), ("epaxos", 5000)) for seed in ("1", "ALL")]
+    times = dict.fromkeys(["sites_mean_ms", "sites_p90_ms", "sites_p99_ms"], 9.0)
+    run.workloads = pd.DataFrame(rows, columns=["protocol", "seed", "count"]).assign(
+        workload="best_reads", read_percent=read_percent, reads="lease", leader="", **times
+    )
+    assert ("best_reads" in [row.key for row in by_workload(run)]) == bool(choices_tables(run)) == is_shown
+
+
+def test_each_block_states_its_own_deviations(tmp_path) -> None:
+    without_faults = [(each, "raft", "faults", None) for each in ("unbatched", "tuned", "load", *RECOVERIES)]
+    others = [
+        ("tuned", "raft", "route", "nearest"),
+        ("thrifty", "raft", "options.batch_size", 1),  # no row shows it
+        (SURVIVING, "raft", "load", {"rate": 1250.0}),
+        (CRASHED, "raft", "load", {"clients": 2, "think_ms": 0}),
+        (SURVIVING, "epaxos", "workload.conflict", 0),
+        (CRASHED, "epaxos", "options.later", True),
+        ("conflict", "raft", "faults", None),
+    ]
+    run = compared(tmp_path, deviations=[*without_faults, *others])
+    assert deviation_lines(run, "latency") == ()
+    assert deviation_lines(run, "throughput") == (
+        "Measured without the listed faults.",
+        "The highest estimate was measured with route=nearest.",
+    )
+    assert deviation_lines(run, "failover") == (
+        "Measured without the listed faults, and with 1,250 ops/s or 2 closed-loop clients per site.",
+        "The surviving sites were measured with unshared keys.",
+        "The crashed site was measured with later=true.",
+    )
+    assert sweep_deviation_lines(run, "load") == ("The load sweep was measured without the listed faults.",)
+    assert sweep_deviation_lines(run, "load", "conflict") == ("The sweeps were measured without the listed faults.",)
