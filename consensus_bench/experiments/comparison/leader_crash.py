@@ -295,6 +295,7 @@ class CrashTrial(Struct, frozen=True):
     elect_ms: float | None = None
     election_rounds: int | None = None
     surviving_sites_ms: float | None = None
+    election_start_ms: float | None = None
 
 
 def recoveries(

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, TypeAlias
+from itertools import pairwise
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 import msgspec
 
@@ -14,6 +15,8 @@ if TYPE_CHECKING:
 
 _Events: TypeAlias = Sequence[tuple[int, int]]
 """Suspicions or elections, each as a time and a replica."""
+_PROCESSING_SHARE: Final = 0.1
+"""The share of an election timeout that a campaign may spend on disks and in queues."""
 
 
 class Milestones(msgspec.Struct, frozen=True):
@@ -23,10 +26,23 @@ class Milestones(msgspec.Struct, frozen=True):
     last_leader_ms: float | None = None
     elect_ms: float | None = None
     election_rounds: int | None = None
+    election_start_ms: float | None = None
 
 
-def milestones(suspicions: _Events, elections: _Events, table: Table, period: range, timeout_ms: float) -> Milestones:
-    """Measure the first election in ``period``, which begins with a fault. ``timeout_ms`` is the shortest timeout."""
+def milestones(
+    suspicions: _Events,
+    elections: _Events,
+    table: Table,
+    period: range,
+    timeout_ms: float,
+    rtt_ms: float = 0.0,
+    timeouts_needed: int = 1,
+) -> Milestones:
+    """Measure the first election in ``period``, which begins with a fault.
+
+    ``timeout_ms`` is the shortest election timeout, and ``rtt_ms`` the longest round trip between replicas. Every
+    campaign is refused until ``timeouts_needed`` replicas suspect the leader.
+    """
 
     def since_fault_ms(at_ns: int | None) -> float | None:
         return None if at_ns is None else (at_ns - period.start) / NS_PER_MS
@@ -38,10 +54,53 @@ def milestones(suspicions: _Events, elections: _Events, table: Table, period: ra
 
     elected_ns, winner = election
     old_leader = next((replica for at_ns, replica in reversed(elections) if at_ns < period.start), None)
-    # A leader that steps down also notes a suspicion.
-    campaigns = [(at_ns, by) for at_ns, by in suspicions if period.start <= at_ns <= elected_ns and by != old_leader]
-    commit_ms = since_fault_ms(first_commit_ns(table, period.start, elected_ns))
-    return Milestones(detect_ms, since_fault_ms(elected_ns), commit_ms, _rounds(campaigns, winner, timeout_ms))
+    before = [(at_ns, by) for at_ns, by in suspicions if period.start <= at_ns <= elected_ns]
+    campaigns = [(at_ns, by) for at_ns, by in before if by != old_leader]  # a leader that steps down also notes one
+
+    campaign_ms = 2 * rtt_ms + _PROCESSING_SHARE * timeout_ms  # a PreVote and a vote
+    start_ns = _last_campaign_ns(before, winner, old_leader, campaign_ms)
+    if start_ns is not None and (start_ns, winner) in before:  # not a hand-over
+        refused_until_ns = _suspected_by_ns(before, timeouts_needed) - rtt_ms * NS_PER_MS
+        contenders = [(at_ns, by) for at_ns, by in campaigns if at_ns >= refused_until_ns]
+        start_ns = _first_split_vote_ns(contenders, start_ns, timeout_ms, campaign_ms) or start_ns
+
+    return Milestones(
+        detect_ms=detect_ms,
+        last_leader_ms=since_fault_ms(elected_ns),
+        elect_ms=since_fault_ms(first_commit_ns(table, period.start, elected_ns)),
+        election_rounds=_rounds(campaigns, winner, timeout_ms),
+        election_start_ms=since_fault_ms(start_ns),
+    )
+
+
+def _last_campaign_ns(suspicions: _Events, winner: int, old_leader: int | None, campaign_ms: float) -> int | None:
+    """Return when the successful campaign began: at the winner's timeout, or when the old leader handed over to it."""
+    latest_ns = {replica: at_ns for at_ns, replica in suspicions}
+    timed_out_ns = latest_ns.get(winner)
+    stepped_down_ns = None if old_leader is None else latest_ns.get(old_leader)
+    if timed_out_ns is None:
+        return stepped_down_ns
+    if stepped_down_ns is not None and stepped_down_ns - timed_out_ns > campaign_ms * NS_PER_MS:
+        return stepped_down_ns
+    return timed_out_ns
+
+
+def _suspected_by_ns(suspicions: _Events, replicas: int) -> int:
+    """Return when this many ``replicas`` had suspected the leader or, if fewer did, when the last of them had."""
+    first_ns = {replica: at_ns for at_ns, replica in reversed(suspicions)}
+    return sorted(first_ns.values())[:replicas][-1]
+
+
+def _first_split_vote_ns(campaigns: _Events, last_ns: int, timeout_ms: float, campaign_ms: float) -> int | None:
+    """Return when two campaigns first overlapped, if another timeout had to pass before the one at ``last_ns``.
+
+    A replica does not report whether its PreVote was refused. One that fails alone counts as refused.
+    """
+    for (first_ns, first), (second_ns, second) in pairwise(campaigns):
+        overlaps = first != second and second_ns - first_ns <= campaign_ms * NS_PER_MS
+        if overlaps and last_ns - first_ns >= timeout_ms * NS_PER_MS:
+            return first_ns
+    return None
 
 
 def _rounds(campaigns: _Events, winner: int, timeout_ms: float) -> int:

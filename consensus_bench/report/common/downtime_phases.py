@@ -16,7 +16,7 @@ from consensus_bench.report.frames import Frame, Series, split_by
 
 PHASES: Final = ("detection", "election", "first commit", "reaching the clients")
 BY_PHASE: Final = "Downtime by phase. An election takes longer if a split vote makes the replicas time out again."
-_ENDS: Final = ["detect_ms", "last_leader_ms", "elect_ms", "downtime_ms"]
+_ENDS: Final = ["election_start_ms", "last_leader_ms", "elect_ms", "downtime_ms"]
 _UNDIVIDED: Final = "not divided"
 _COLOURS: Final = dict(zip((*PHASES, _UNDIVIDED), ("#c9d1d8", "#E69F00", "#333333", "#CC79A7", "#8fa6b8"), strict=True))
 _NEAR: Final = 0.1
@@ -25,10 +25,13 @@ _NEAR: Final = 0.1
 
 def phases_of(trials: Frame) -> Frame:
     """Return the length of each phase in the trials whose outage an election ended. A much later one is unrelated."""
-    ends = trials.reindex(columns=_ENDS).astype(float).dropna(subset=_ENDS[1:])
+    times = trials.reindex(columns=["detect_ms", *_ENDS]).astype(float)
+    start_ms = times["election_start_ms"].fillna(times["detect_ms"])  # releases up to 0.8.0 stored only the second
+    start_ms = start_ms.where(start_ms <= times["last_leader_ms"], 0)  # a transfer needs no detection
+
+    ends = times[_ENDS].assign(election_start_ms=start_ms).dropna()
     ends = ends[ends["downtime_ms"].between(ends["last_leader_ms"] / 2, math.inf, "neither")]
-    detect_ms = ends["detect_ms"].where(ends["detect_ms"] <= ends["last_leader_ms"], 0)  # a transfer needs none
-    ends = ends.assign(detect_ms=detect_ms).clip(upper=ends["downtime_ms"], axis=0).set_axis([*PHASES], axis=1)
+    ends = ends.clip(upper=ends["downtime_ms"], axis=0).set_axis([*PHASES], axis=1)
     return ends - ends.shift(axis=1, fill_value=0)
 
 

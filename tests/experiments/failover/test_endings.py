@@ -122,3 +122,33 @@ def test_a_second_round_needs_a_second_timeout(suspicions_ms: list[tuple[int, in
     rows = table([(3900, 6700), (4100, 6800)], retried=(3900,))
     found = milestones(suspicions, [(0, 0), (6600 * MS, 1)], rows, range(FAULT, WINDOW.end_ns), 1000)
     assert (found.election_rounds, found.last_leader_ms, found.elect_ms) == (rounds, 2600, 2800)
+
+
+@pytest.mark.parametrize(
+    ("since_fault_ms", "timeouts_needed", "start_ms"),
+    [
+        pytest.param([(2400, 1)], 1, 2400, id="one campaign"),
+        pytest.param([(1100, 2), (1390, 3), (2400, 1)], 1, 1100, id="a split vote"),
+        pytest.param([(100, 2), (150, 3), (1200, 2), (1250, 3), (2400, 1)], 1, 100, id="two split votes"),
+        pytest.param([(100, 4), (1100, 2), (1150, 3), (2400, 1)], 1, 1100, id="a refusal before a split vote"),
+        pytest.param([(1000, 2), (1310, 3), (2400, 1)], 1, 2400, id="two refusals"),
+        pytest.param([(1000, 1), (1200, 1), (2400, 1)], 1, 2400, id="the winner was refused"),
+        pytest.param([(1500, 2), (1550, 3), (2400, 1)], 1, 2400, id="the winner's first timeout"),
+        pytest.param([(1100, 2), (1150, 3), (2400, 1)], 3, 2400, id="sticky followers refuse both"),
+        pytest.param([(500, 4), (1100, 2), (1150, 3), (2400, 1)], 3, 1100, id="sticky followers split"),
+        pytest.param([(550, 0), (600, 2), (2400, 1)], 1, 2400, id="the leader steps down early"),
+        pytest.param([(1100, 2), (1150, 3), (2400, 1), (2450, 0)], 1, 1100, id="it steps down during the campaign"),
+        pytest.param([(1100, 2), (1150, 3), (2500, 0)], 1, 2500, id="it hands over"),
+        pytest.param([(1100, 1), (1150, 3), (2500, 0)], 1, 2500, id="it hands over to a refused candidate"),
+        pytest.param([], 1, None, id="a planned transfer"),
+    ],
+)
+def test_the_election_starts_with_the_winning_campaign_or_a_split_vote(
+    since_fault_ms: list[tuple[int, int]], timeouts_needed: int, start_ms: int | None
+) -> None:
+    suspicions = [(FAULT + ms * MS, replica) for ms, replica in since_fault_ms]
+    elections = [(0, 0), (FAULT + 2600 * MS, 1)]
+    period = range(FAULT, WINDOW.end_ns)
+    found = milestones(suspicions, elections, table([(4100, 6800)]), period, 1000, 100, timeouts_needed)
+    assert found.election_start_ms == start_ms
+    assert found.detect_ms == (since_fault_ms[0][0] if since_fault_ms else None)

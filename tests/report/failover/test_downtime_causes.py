@@ -57,6 +57,20 @@ def test_writes_that_a_transfer_drops_are_reported(tmp_path: Path) -> None:
     assert "1 of 1 trial under Raft (etcd)," in cause and "3 s" in cause
 
 
+def test_the_election_begins_at_its_stored_start_or_else_at_the_first_suspicion() -> None:
+    former = crashes("raft", 3)
+    assert phases_at(former, 0.5).tolist() == pytest.approx([1200, 300, 100, 200])
+    assert phases_at(former.assign(election_start_ms=1450), 0.5).tolist() == pytest.approx([1450, 50, 100, 200])
+
+
+def test_the_wait_after_a_leader_steps_down_is_no_election(tmp_path: Path) -> None:
+    fault = {"faults": ["partition:leader|replicas"], "restart_after": 0.6, "clients": 1, "think_ms": 50}
+    found = run(tmp_path, protocols=["raft-hashicorp"], sites=["us-east-1:3"], runs=1, **fault)
+    trial = found.failover.iloc[0]
+    assert trial["detect_ms"] < 700 < 1000 < trial["election_start_ms"]
+    assert 0 < trial["last_leader_ms"] - trial["election_start_ms"] < 20
+
+
 def test_the_phases_add_up_to_the_quantile() -> None:
     trials = pd.concat([crashes("raft", 9), crashes("raft", 1, 1600)], ignore_index=True)
     assert [*phases_at(trials, 0.5)] == pytest.approx([1200, 300, 100, 200])
