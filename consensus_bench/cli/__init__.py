@@ -11,6 +11,7 @@ import gc
 import os
 import sys
 import traceback
+import unicodedata
 from collections.abc import Iterator, Sequence
 from importlib import import_module
 from io import TextIOWrapper
@@ -62,11 +63,15 @@ _MOST_NEEDED = ("compare", "plan", "failover", "throughput", "study", "view", "b
 CHECKING = (*_GROUPS["Checking"],)
 """The commands that check correctness. They always run uncompiled protocols."""
 _OUTPUT_FLAGS = [f"--{name}" for name in OUTPUT_SETTINGS]
+_IN_ASCII = {
+    "±": "+-", "≤": "<=", "≥": ">=", "≈": "~", "→": "->", "∞": "inf", "µ": "u", "─": "-", "€": "EUR", "£": "GBP",
+    "¥": "JPY", "\N{MULTIPLICATION SIGN}": "x", "\N{MINUS SIGN}": "-", "\N{EN DASH}": "-",
+}  # fmt: skip
 EXIT_STATUSES = {
     0: "The command succeeded and found no violation. `liveness` also exits with 0 if it finds a livelock, and "
     "`break` if it finds the expected violation.",
     1: "A property was violated, a limit was exceeded, or `diff` found a regression.",
-    2: "The input is invalid, or memory ran out. One line on standard error gives the cause.",
+    2: "The input is invalid, or memory or disk space ran out. One line on standard error gives the cause.",
     3: "A check was inconclusive (a limit, `soak`, `explore`, `liveness`, `check-history`, or a replay with --strict).",
     4: "An internal error occurred. There is no verdict.",
     130: "The command was interrupted. Finished runs are kept; repeat the command to resume.",
@@ -139,7 +144,8 @@ def _ascii_fallback(error: UnicodeError) -> tuple[str, int]:
     assert isinstance(error, UnicodeEncodeError)
     character = error.object[error.start]
     is_block = "\u2580" <= character <= "\u259f"
-    substitute = "#" if is_block else {"±": "+-", "µ": "u", "─": "-", "…": "..."}.get(character, "?")
+    without_accents = unicodedata.normalize("NFKD", character).encode("ascii", "ignore").decode()
+    substitute = "#" if is_block else _IN_ASCII.get(character, without_accents or "?")
     return substitute, error.start + 1
 
 
@@ -154,6 +160,17 @@ def _needs_sources(args: Sequence[str]) -> bool:
     """Return whether the command line runs ``live`` or a ``CHECKING`` command, or replays a trace with ``run``."""
     name = next((arg for arg in args if arg != "--"), "")
     return name in (*CHECKING, "live") or (name == "run" and any(arg.endswith(".json") for arg in args))
+
+
+def _report_unexpected(error: Exception) -> int:
+    """Print an error that no command has handled, and return the exit status."""
+    from consensus_bench.contract.output import lacks_space, write_error
+
+    if lacks_space(error):
+        click.echo(f"error: {write_error(error.filename, error)}", err=True)
+        return 2
+    traceback.print_exc()
+    return 4
 
 
 def main() -> None:
@@ -194,9 +211,8 @@ def main() -> None:
         traceback.clear_frames(error.__traceback__)  # free enough memory to print the message
         click.echo("error: out of memory; use a smaller input, fewer clients, a shorter run or fewer jobs", err=True)
         status = 2
-    except Exception:
-        traceback.print_exc()
-        status = 4
+    except Exception as error:
+        status = _report_unexpected(error)
 
     if not isinstance(status, int):  # click passes on the command's return value, which may be None
         status = 0

@@ -22,6 +22,7 @@ from consensus_bench.cli.options import (
 )
 from consensus_bench.cli.running import plain_console
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.contract.output import write_error
 from consensus_bench.experiments.config.shared_settings import ROUTE
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, ROUTES, Route
 
@@ -129,7 +130,7 @@ def _draw(
         folder.mkdir(parents=True, exist_ok=True)
         return write_topology_figures(topology, folder, sites=replicas, client_sites=clients, leader=leader)
     except OSError as error:
-        raise ConfigError(f"--out {folder}: cannot be written ({error.strerror}): choose another folder") from error
+        raise write_error(folder, error, "choose another folder") from error
 
 
 def _list(as_json: bool) -> None:

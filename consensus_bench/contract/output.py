@@ -9,6 +9,7 @@ the folder that records it, so that one command never destroys the results of an
 
 from __future__ import annotations
 
+import errno
 import os
 import shutil
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -16,7 +17,7 @@ from contextlib import contextmanager, suppress
 from hashlib import file_digest, sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final
+from typing import Final, TypeGuard
 from uuid import uuid4
 
 import msgspec
@@ -33,6 +34,7 @@ MAX_NAMED: Final = 4
 """The maximum number of files that an error message lists."""
 _MAX_DEPTH: Final = 2
 """A generated file is at most this many levels below its folder, as ``figures/load.svg`` is."""
+_NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 
 
 class _Checksums(msgspec.Struct):
@@ -235,4 +237,18 @@ def _reporting_os_errors(path: Path) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise ConfigError(f"out '{path}': cannot be written: {error.strerror or error}") from error
+        raise write_error(path, error) from error
+
+
+def lacks_space(error: BaseException | None) -> TypeGuard[OSError]:
+    """Whether ``error`` comes from a full disk, an exceeded quota or a limit on the size of files."""
+    return isinstance(error, OSError) and error.errno in _NO_SPACE
+
+
+def write_error(path: Path | None, error: OSError, advice: str = "") -> ConfigError:
+    """Describe a failure to write to ``path``. ``advice`` applies unless the cause is a lack of space."""
+    where = "the output" if path is None else f"out '{path}':"
+    cause = os.strerror(error.errno) if error.errno else str(error)
+    if lacks_space(error):
+        advice = "make room and repeat the command, which resumes: finished runs are kept"
+    return ConfigError("; ".join(filter(None, (f"{where} cannot be written: {cause}", advice))))

@@ -17,12 +17,13 @@ from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, datetime
 from hashlib import sha256
 from pathlib import Path
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar
 
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.output import atomic, check_output, publish
+from consensus_bench.contract.output import atomic, check_output, lacks_space, publish, write_error
 from consensus_bench.experiments.upgrades.folders import how_to_continue, other_release, this_release
 from consensus_bench.inputs.notices import warn_once
 
@@ -88,10 +89,10 @@ class Checkpoints(Generic[R]):
             self.path.mkdir(exist_ok=True)
             write_atomically(self.path / "run.json", msgspec.json.encode(self._claim))
         except OSError as error:
-            raise ConfigError(f"out '{self.folder}': cannot be written: {error.strerror}") from error
+            raise write_error(self.folder, error) from error
 
-    def __exit__(self, *error: object) -> None:
-        self._lock.close()
+    def __exit__(self, *error: Any) -> None:
+        self._lock.__exit__(*error)
 
     def __getstate__(self) -> dict[str, Any]:
         """Workers write under the parent's lock, so the lock is not pickled."""
@@ -126,7 +127,8 @@ class Checkpoints(Generic[R]):
             import numpy as np
 
             with atomic(self.path / f"{key}.npy") as new, new.open("wb") as file:
-                np.save(file, table)
+                writer: Any = SimpleNamespace(write=file.write)  # given a real file, NumPy hides why a write failed
+                np.save(writer, table)
         write_atomically(self.path / f"{key}.msgpack", msgspec.msgpack.encode(result))
 
     def holds(self, run: Any) -> bool:
@@ -156,7 +158,10 @@ class Checkpoints(Generic[R]):
 
 @contextmanager
 def locked(folder: Path, *, shared: bool = False) -> Iterator[None]:
-    """Create and lock ``folder``, or raise ``ConfigError``. The shards of a study take a ``shared`` lock."""
+    """Create and lock ``folder``, or raise ``ConfigError``. The shards of a study take a ``shared`` lock.
+
+    A lack of space within the block also raises ``ConfigError``.
+    """
     with ExitStack() as stack:
         descriptor = acquire_lock(folder, shared=shared)
         if descriptor is not None:
@@ -169,7 +174,12 @@ def locked(folder: Path, *, shared: bool = False) -> Iterator[None]:
                 stack.enter_context(FileLock(Path(tempfile.gettempdir()) / name, timeout=0))
             except Timeout as error:
                 raise _busy(folder) from error
-        yield
+        try:
+            yield
+        except OSError as error:
+            if lacks_space(error):
+                raise write_error(folder, error) from error
+            raise
 
 
 def _busy(folder: Path) -> ConfigError:
@@ -185,7 +195,7 @@ def acquire_lock(folder: Path, *, shared: bool = False) -> int | None:
     except BlockingIOError as error:
         raise _busy(folder) from error
     except OSError as error:
-        raise ConfigError(f"out '{folder}': cannot be written: {error.strerror}") from error
+        raise write_error(folder, error) from error
 
 
 def _lock(folder: Path, *, shared: bool = False) -> int | None:
@@ -361,6 +371,6 @@ def new_folder(name: str) -> Path:
             folder = RUNS / f"{stamp}-{number}-{name}"
             number += 1
         except OSError as error:
-            raise ConfigError(f"out '{folder}': cannot be written: {error.strerror}; give --out DIR") from error
+            raise write_error(folder, error, "give --out DIR") from error
         else:
             return folder
