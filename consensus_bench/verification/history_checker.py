@@ -15,7 +15,13 @@ from typing import Final, Literal, TypeAlias
 from msgspec import UNSET
 from msgspec.structs import asdict, replace
 
-from consensus_bench.verification.linearizability import DEFAULT_BUDGET, HistoryCheck, Operation, check_operations
+from consensus_bench.verification.linearizability import (
+    DEFAULT_BUDGET,
+    HistoryCheck,
+    Operation,
+    check_operations,
+    violation_detail,
+)
 from consensus_bench.verification.parsing.edn import Symbol, write
 from consensus_bench.verification.parsing.recorded import Recorded
 from consensus_bench.verification.step import FOREVER
@@ -33,7 +39,10 @@ If the budget runs out, the violation is reported as depending on that assumptio
 
 
 class RecordedCheck(HistoryCheck, frozen=True, kw_only=True):
-    """The verdict on a recorded history, and what it assumes."""
+    """The verdict on a recorded history, and what it assumes.
+
+    The counts are those of the whole history, also after a violation. ``detail`` has line numbers.
+    """
 
     assumptions: tuple[str, ...] = ()
 
@@ -50,6 +59,7 @@ def check_history(
     Raises ``ConfigError`` if line order and timestamps give opposite verdicts and ``order`` is None, or if a violation
     could be due to an ambiguous, unparsed or truncated part of the file.
     """
+    as_read = recorded
     if order == "time":
         recorded = _in_time_order(recorded)
     if ignore_nil_reads:
@@ -77,7 +87,32 @@ def check_history(
             else:
                 assumptions.append(_initial_assumption(seen, other))
         assumptions += _violation_assumptions(recorded, found.key, violates)
+        found = _located(_with_counts(found, recorded.operations), as_read, order)
     return RecordedCheck(**asdict(found), assumptions=tuple(assumptions))
+
+
+def _with_counts(found: HistoryCheck, operations: Sequence[Operation]) -> HistoryCheck:
+    """Count all ``operations``. The checker itself stops at the first key with a violation."""
+    keys = len({operation.key for operation in operations})
+    unanswered = sum(operation.answered is None for operation in operations)
+    return replace(found, checked=len(operations), keys=keys, open=unanswered)
+
+
+def _located(found: HistoryCheck, as_read: Recorded, order: Order | None) -> HistoryCheck:
+    """Give a counterexample's operations the events of the file, and its ``detail`` their lines."""
+    operations = found.operations
+    if order == "time":
+        operations = tuple(_renumbered(operations, _events_by_time(as_read).__getitem__))
+    detail = violation_detail(found.key, found.reason, _renumbered(operations, as_read.line))
+    return replace(found, operations=operations, detail=detail)
+
+
+def _renumbered(operations: Iterable[Operation], number_of: Callable[[int], int]) -> list[Operation]:
+    renumbered = []
+    for operation in operations:
+        answered = None if operation.answered is None else number_of(operation.answered)
+        renumbered.append(replace(operation, invoked=number_of(operation.invoked), answered=answered))
+    return renumbered
 
 
 def _parser_assumptions(recorded: Recorded) -> Iterator[str]:
@@ -223,18 +258,18 @@ def _in_time_order(recorded: Recorded) -> Recorded:
             )
             source.refuse(recorded.offsets[operation.invoked], reason)
         until[operation.client] = end
-    responses = {operation.answered for operation in recorded.operations}
-    events = sorted(range(len(times)), key=lambda event: (times[event], event in responses))
-    numbers: dict[int | None, int] = {event: number for number, event in enumerate(events)}
-
-    def renumbered(operation: Operation) -> Operation:
-        return replace(operation, invoked=numbers[operation.invoked], answered=numbers.get(operation.answered))
-
+    events = _events_by_time(recorded)
+    number_of = {event: number for number, event in enumerate(events)}.__getitem__
     return replace(
         recorded,
-        operations=list(map(renumbered, recorded.operations)),
-        failed=[(error, renumbered(operation)) for error, operation in recorded.failed],
+        operations=_renumbered(recorded.operations, number_of),
+        failed=[(error, _renumbered([operation], number_of)[0]) for error, operation in recorded.failed],
         offsets=[recorded.offsets[event] for event in events],
         times=sorted(times),
         ordered=True,
     )
+
+
+def _events_by_time(recorded: Recorded) -> list[int]:
+    responses = {operation.answered for operation in recorded.operations}
+    return sorted(range(len(recorded.times)), key=lambda event: (recorded.times[event], event in responses))

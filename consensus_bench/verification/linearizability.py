@@ -13,7 +13,7 @@ equal times are concurrent. An operation without a response may take effect at a
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from types import MappingProxyType
 from typing import Final, Literal, TypeAlias
@@ -125,6 +125,15 @@ def _accepts(step: Step, value: Hashable) -> bool:
     return step.observes == ANY or (step.observes, step.seen) == (EXACT, value)
 
 
+def violation_detail(key: Hashable, reason: str, operations: Sequence[Operation]) -> str:
+    """Describe a counterexample in one line."""
+    listed = "; ".join(map(str, operations[:_LISTED_OPERATIONS]))
+    if len(operations) > _LISTED_OPERATIONS:
+        listed += "; ..."
+    where = "" if key is None else f"key {key!r}: "
+    return f"{where}{reason}: {listed}"
+
+
 class _Checker:
     """Checks a history that is partitioned by key."""
 
@@ -206,11 +215,7 @@ class _Checker:
 
     def _violated(self, key: Hashable, reason: str, steps: list[Step]) -> HistoryCheck:
         operations = tuple(self._operation(step.operation) for step in steps)
-        listed = "; ".join(map(str, operations[:_LISTED_OPERATIONS]))
-        if len(operations) > _LISTED_OPERATIONS:
-            listed += "; ..."
-        where = "" if key is None else f"key {key!r}: "
-        return self._verdict("violated", f"{where}{reason}: {listed}", key, reason, operations)
+        return self._verdict("violated", violation_detail(key, reason, operations), key, reason, operations)
 
     def _verdict(
         self,

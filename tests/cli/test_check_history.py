@@ -257,3 +257,35 @@ def test_a_missing_file_and_a_binary_one_are_rejected(tmp_path: Path) -> None:
     for file, message in ((tmp_path / "none", "cannot be read"), (binary, "UTF-16")):
         with pytest.raises(ConfigError, match=message):
             CliRunner().invoke(command, [str(file)], catch_exceptions=False)
+
+
+def events(*rows: tuple) -> str:
+    """Format events as JSON with a line each, from line 2 on."""
+    fields = ("process", "type", "f", "key", "value", "time")
+    return "[\n" + ",\n".join(json.dumps(dict(zip(fields, row, strict=False))) for row in rows) + "\n]\n"
+
+
+def test_a_violation_gives_the_size_of_the_whole_history_and_only_line_numbers(tmp_path: Path) -> None:
+    text = events(
+        (0, "invoke", "write", "a", 1), (0, "ok", "write", "a", 1),
+        (0, "invoke", "write", "a", 2), (0, "ok", "write", "a", 2),
+        (1, "invoke", "read", "a", None), (1, "ok", "read", "a", 1),
+        (0, "invoke", "write", "b", 3), (0, "ok", "write", "b", 3),
+        (0, "invoke", "write", "c", 4), (0, "info", "write", "c", 4),
+    )  # fmt: skip
+    assert "(5 operations on 3 keys, 1 without a response" in run(tmp_path, text).stdout
+    found = json.loads(run(tmp_path, text, "--json").stdout)
+    assert (found["operations"], found["keys"], found["open"]) == (5, 3, 1)
+    assert found["involved"][0] == "client 0: put 1 [2, 3]"
+    assert found["detail"].endswith("; ".join(found["involved"]))
+
+
+def test_a_violation_in_the_order_of_time_names_the_lines_of_the_file(tmp_path: Path) -> None:
+    text = events(
+        (1, "invoke", "read", "a", None, 50), (1, "ok", "read", "a", 1, 60),
+        (0, "invoke", "write", "a", 1, 10), (0, "ok", "write", "a", 1, 20),
+        (0, "invoke", "write", "a", 2, 30), (0, "ok", "write", "a", 2, 40),
+    )  # fmt: skip
+    found = json.loads(run(tmp_path, text, "--json", "--event-order", "time").stdout)
+    assert found["involved"] == ["client 0: put 1 [4, 5]", "client 0: put 2 [6, 7]", "client 1: get -> 1 [2, 3]"]
+    assert found["detail"].endswith("; ".join(found["involved"]))
