@@ -65,7 +65,8 @@ class LocalClock:
 class Hardware(metaclass=ABCMeta):
     """The base class of ``Machine``. It holds a server's costs, disk and links, and implements the timers.
 
-    ``replica``, ``handlers`` and ``incarnation`` belong to the most recent incarnation.
+    ``replica``, ``handlers`` and ``incarnation`` belong to the most recent incarnation. For speed, ``SimulatorContext``
+    keeps copies of the costs and limits. Its ``take_costs`` must reload any that a fault changes.
     """
 
     __slots__ = (

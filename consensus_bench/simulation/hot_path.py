@@ -182,9 +182,6 @@ class SimulatorContext(Context):
 
         self.take_costs()
         profile = world.profile_of(machine.me)
-        self._ps_per_byte = machine.ps_per_byte
-        self._link_ps = machine.link_ps
-        self._window_bytes = machine.window_bytes
         self.send_queues = SendQueues(machine)
         self.nic_rate = round(profile.bandwidth_mbps * 125_000)  # from Mbit/s to bytes per second
         self.link_rate = round(profile.link_mbps * 125_000)
@@ -306,8 +303,12 @@ class SimulatorContext(Context):
             self._batch_input = (-1, -1)
 
     def take_costs(self) -> None:
-        """Reload the CPU costs from the machine."""
+        """Copy the machine's costs and limits. A fault that changes one has no effect until this is called."""
         machine = self.machine
+        self._ps_per_byte = machine.ps_per_byte
+        self._link_ps = machine.link_ps
+        self._window_bytes = machine.window_bytes
+
         self._receive_ns = machine.receive_ns
         self._send_ns = machine.send_ns
         self._execute_ns = machine.execute_ns

@@ -164,7 +164,7 @@ class FaultyMachine(Machine):
     # The CPU.
 
     def set_costs(self) -> None:
-        """Recompute the CPU costs from the active slowdowns."""
+        """Recompute the CPU costs from the active slowdowns, and have the context reload all costs and limits."""
         self._lost_ns = self.lost_ns()
         self._at_last_change = (self.cpu_ns(), self.counters().received)
 
