@@ -85,6 +85,10 @@ class Options(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
         """Return the longest election timeout that any replica can draw."""
         return max([high for _, high in self.timeout_ranges_ms()])
 
+    def for_replica(self) -> Options:
+        """Return the options that a driver passes to a replica, with the defaults that follow other options set."""
+        return self
+
     def validate(self, size: int) -> None:
         """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""
         low, high = self.election_timeout_ms

@@ -191,7 +191,8 @@ def main() -> None:
 
     async def serve() -> None:
         protocol = find_protocol(config.protocol)
-        replica = protocol(config.me, config.cluster, make_options(protocol, config.options, config.cluster.size))
+        options = make_options(protocol, config.options, config.cluster.size)
+        replica = protocol(config.me, config.cluster, options.for_replica())
         gc.freeze()  # shortens collector pauses
         with Path(config.journal).open("wb") as journal:
             await Server(config, replica, journal, tasks).serve()

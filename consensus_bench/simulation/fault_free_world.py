@@ -124,7 +124,7 @@ class FaultFreeWorld(WorldState):
         return (first, *others)
 
     def new_replica(self, me: int) -> Replica:
-        return self.protocol(me, self.cluster, self.options)
+        return self.protocol(me, self.cluster, self.options.for_replica())
 
     def _connect(self) -> None:
         """Create a link in each direction between all replicas, and between each client site and each replica."""

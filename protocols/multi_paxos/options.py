@@ -98,6 +98,9 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
         """Return these options with the lease's actual duration in ``lease_ms``."""
         return msgspec.structs.replace(self, lease_ms=self.lease_duration_ns() / 1e6)
 
+    def for_replica(self) -> Self:
+        return self.with_lease()
+
     def validate(self, size: int) -> None:
         """Raise ``ConfigError`` unless these settings can work with ``size`` replicas."""
         super().validate(size)

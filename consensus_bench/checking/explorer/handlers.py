@@ -208,7 +208,7 @@ class Handlers:
             return outcome
 
     def _new(self, me: int) -> Replica:
-        return self.protocol(me, self._cluster, self._options)
+        return self.protocol(me, self._cluster, self._options.for_replica())
 
     @staticmethod
     def _within_bounds(outcome: Outcome | None) -> Outcome:

@@ -136,7 +136,7 @@ class LivenessSearch:
         self._rounds: dict[int | Message, tuple[int, ...]] = {}
         self._lowered_messages: dict[tuple[Message, int], Message] = {}
         cluster = Cluster(replicas, (), None)
-        self._first = [_Node(protocol(me, cluster, options), frozenset()) for me in range(replicas)]
+        self._first = [_Node(protocol(me, cluster, options.for_replica()), frozenset()) for me in range(replicas)]
 
     def graph(self) -> Graph:
         """Search breadth first from the state in which all replicas have started and no message has arrived."""

@@ -53,7 +53,7 @@ def durable_view(world: World, me: ReplicaId) -> View | None:
     if server.replica is not None and not server.pending:
         return world.view(me)
     if server.disk_view is None:
-        replica = world.protocol(me, world.cluster, world.options)
+        replica = world.protocol(me, world.cluster, world.options.for_replica())
         context = Context()
         context.clock_ns = world.clock(me)
         context.incarnation = server.incarnation + 1

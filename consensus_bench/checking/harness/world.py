@@ -199,7 +199,7 @@ class World:
     def boot(self, me: ReplicaId) -> None:
         """Boot replica ``me`` for the first time."""
         server = self.servers[me]
-        server.replica = self.protocol(me, self.cluster, self.options)
+        server.replica = self.protocol(me, self.cluster, self.options.for_replica())
         self._step(me, server, server.replica.on_start, Start)
 
     def request(self, to: ReplicaId, command: Command) -> None:
@@ -345,7 +345,7 @@ class World:
         self.verifier.restarted(me)
         if self.local_reads is not None:
             self.local_reads.restarted(me)
-        server.replica = self.protocol(me, self.cluster, self.options)
+        server.replica = self.protocol(me, self.cluster, self.options.for_replica())
         server.incarnation += 1
         disk = dict(server.disk)
         self._step(me, server, server.replica.recover, partial(Recover, incarnation=server.incarnation), disk)

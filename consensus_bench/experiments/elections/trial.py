@@ -79,7 +79,7 @@ def initial_disks(
     """
     leader = size - 1
     cluster = Cluster(size, (), leader)
-    replicas = [protocol(r, cluster, options) for r in range(size)]
+    replicas = [protocol(r, cluster, options.for_replica()) for r in range(size)]
     disks: list[dict[Hashable, Any]] = [{} for _ in range(size)]
     for r in range(size):
         _run_until_quiescent(replicas, disks, r, Start(), range(size))

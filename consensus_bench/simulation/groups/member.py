@@ -108,7 +108,7 @@ class Member(Context):
         if not self._is_everywhere:
             delay_ns = tuple([tuple([cluster.delay_ns[a][b] for b in self.machines]) for a in self.machines])
         among = Cluster(len(self.machines), delay_ns, None if cluster.first_leader is None else home, cluster.write_ns)
-        replica: Replica = protocol(self.number_of[self._me], among, options)
+        replica: Replica = protocol(self.number_of[self._me], among, options.for_replica())
         return replica
 
     # Calls from the machine.
