@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 
 from consensus_bench.checking.soak.bad_replica import BAD_LINKS, BAD_MACHINE
 from consensus_bench.checking.soak.faults import changes_members
-from consensus_bench.checking.soak.healthy_sites import ONE_WAY_CUTS
+from consensus_bench.checking.soak.healthy_sites import ISOLATED_LEASEHOLDER, ONE_WAY_CUTS
 from consensus_bench.checking.soak.scenarios import read_modes
 from consensus_bench.contract import Replica
 
@@ -59,6 +59,7 @@ SCENARIO_NEEDS: Final[dict[str, tuple[_Need, ...]]] = {
     "backlog-after-outage": (_GUARDED, _UNHOSTED),
     "catch-up-of-small-commands": (_GUARDED,),
     ONE_WAY_CUTS: (_LEADERLESS,),
+    ISOLATED_LEASEHOLDER: (_LEASES,),
 }
 """By kind of liveness scenario. A scenario is built only for a protocol that meets its needs."""
 

@@ -167,6 +167,7 @@ def run_seed(
         longest_wait_ms=max(first.longest_wait_ms, second.longest_wait_ms),
         simulated_s=first.simulated_s + second.simulated_s,
         exercised=first.exercised + second.exercised,
+        reads=first.reads | second.reads,
     )
 
 

@@ -7,7 +7,10 @@ from typing import Final
 
 from consensus_bench.checking.soak.applicability import INVARIANT_NEEDS, SCENARIO_NEEDS, missing
 from consensus_bench.checking.soak.faults import FAULT_MODEL
+from consensus_bench.checking.soak.healthy_sites import ISOLATED_LEASEHOLDER
+from consensus_bench.checking.soak.leaseholder import LEASE_OPTIONS
 from consensus_bench.checking.soak.liveness_scenarios import ALL_KINDS, draw_kind
+from consensus_bench.checking.soak.read_kinds import read_kinds
 from consensus_bench.checking.soak.run import Verdict
 from consensus_bench.checking.soak.scenarios import Fixed, draw
 from consensus_bench.contract import Replica
@@ -34,10 +37,14 @@ def not_checked(spec: str, fixed: Fixed, verdicts: Sequence[Verdict]) -> dict[st
     """Return what the runs left out, by the reason. Exemptions are not listed. There must be at least one verdict."""
     protocol = find_protocol(spec)
     [drawn] = draw(spec, verdicts[0].seed, fixed).options.values()
-    options = [name for name in protocol.options_type.__struct_fields__ if name not in drawn and "unsafe_" not in name]
+    tested_leases = any(verdict.liveness_scenario == ISOLATED_LEASEHOLDER for verdict in verdicts)
+    varied = {*drawn, *(LEASE_OPTIONS if tested_leases else ())}
+    options = [name for name in protocol.options_type.__struct_fields__ if name not in varied and "unsafe_" not in name]
+    served = frozenset().union(*(verdict.reads for verdict in verdicts))
 
     gaps = {
         "unsupported by the protocol": [feature for feature, has, _ in FAULT_MODEL if not has(protocol)],
+        "reads that no scenario served": [kind for kind in read_kinds(protocol) if kind not in served],
         "liveness scenarios that no seed ran": [],  # before those that more seeds would not run either
     }
     for reason, name in (*_scenarios(spec, fixed, verdicts), *_invariants(protocol, verdicts)):

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 HEALTHY_SITES: Final = "healthy sites"
 ONE_WAY_CUTS: Final = "one-way-cuts"
+ISOLATED_LEASEHOLDER: Final = "isolated-leaseholder"
 SLOW_REPLICAS: Final = "slow replicas"
 _PARTS: Final = {"slow-replica": SLOW_REPLICAS, ONE_WAY_CUTS: "one-way cuts"}
 """By scenario name: the part of the check from which a protocol can be exempt on its own."""
@@ -65,7 +66,8 @@ REQUIREMENTS: Final = {
 
 def patience_ns(scenario: Scenario, options: Options) -> int:
     """Return the time to add to the general liveness deadlines, which are too short for these scenarios' timeouts."""
-    return _PATIENCE_TIMEOUTS * ns(options.election_timeout_ms[0]) if scenario.name in REQUIREMENTS else 0
+    has_long_timeouts = scenario.name in REQUIREMENTS or scenario.name == ISOLATED_LEASEHOLDER
+    return _PATIENCE_TIMEOUTS * ns(options.election_timeout_ms[0]) if has_long_timeouts else 0
 
 
 def check_healthy_sites(scenario: Scenario, world: SoakWorld, table: Table) -> Check:

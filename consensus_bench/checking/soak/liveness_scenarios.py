@@ -25,7 +25,8 @@ from consensus_bench.checking.soak.bad_replica import (
     draw_bad_machine,
 )
 from consensus_bench.checking.soak.checks import SETTLE_TIMEOUTS, SLOW_RETRY_RTTS
-from consensus_bench.checking.soak.healthy_sites import ONE_WAY_CUTS
+from consensus_bench.checking.soak.healthy_sites import ISOLATED_LEASEHOLDER, ONE_WAY_CUTS
+from consensus_bench.checking.soak.leaseholder import draw_leaseholder
 from consensus_bench.checking.soak.raft_options import draw_timeouts
 from consensus_bench.checking.soak.roles import ROLES
 from consensus_bench.checking.soak.scenarios import (
@@ -56,7 +57,8 @@ from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology import load_topology
 
 EVERY: Final = 3
-"""Seeds that are a multiple of this cycle through ``KINDS``. The next has a bad replica, the last one-way cuts."""
+"""Seeds that are a multiple of this cycle through ``KINDS``. The next has a bad replica. The last has one-way cuts
+or an isolated leaseholder."""
 LIMITS: Final = frozenset(
     {"window", "queue_limit", "phase1_quorum", "phase2_quorum", "first_members", "epochs", "execution_order", *ROLES}
     | {"max_append_entries", "commit_notice_ms"}
@@ -212,6 +214,12 @@ def _leases(builder: _ScenarioBuilder) -> Scenario | None:
         options={builder.label: options | {name: value for name, value in leases.items() if name in known}},
         faults=tuple(fault for fault in base.faults if not isinstance(fault, ClockSkew | ClockDrift)),
     )
+
+
+def _isolated_leaseholder(builder: _ScenarioBuilder) -> Scenario | None:
+    """The leader is replaced while its clients go on reading (leaseholder.py)."""
+    size = len(builder.sites)
+    return draw_leaseholder(builder.protocol, builder.base, builder.options, builder.fixed, size, builder.random)
 
 
 def _minority_down(builder: _ScenarioBuilder) -> Scenario | None:
@@ -445,10 +453,15 @@ KINDS: Final[dict[str, Callable[[_ScenarioBuilder], Scenario | None]]] = {
     "catch-up-of-small-commands": _catch_up_of_small_commands,
 }
 """The scenario builders. Each returns None if the options that the user has fixed rule its scenario out."""
-ALL_KINDS: Final = KINDS | {ONE_WAY_CUTS: _one_way_cuts}
-"""Also the kind that has seeds of its own. Adding one to ``KINDS`` changes the scenarios of existing seeds."""
+ALL_KINDS: Final = KINDS | {ONE_WAY_CUTS: _one_way_cuts, ISOLATED_LEASEHOLDER: _isolated_leaseholder}
+"""Also the kinds that have seeds of their own. Adding one to ``KINDS`` changes the scenarios of existing seeds."""
 _SIZES: Final = (3, 5, 5, 7, 7)
-_SMALL_SIZES: Final = {"large-snapshot": (3,), "backlog-after-outage": (3, 5), "catch-up-of-small-commands": (3,)}
+_SMALL_SIZES: Final = {
+    "large-snapshot": (3,),
+    "backlog-after-outage": (3, 5),
+    "catch-up-of-small-commands": (3,),
+    ISOLATED_LEASEHOLDER: (3, 5),
+}
 """The cluster sizes of the scenarios that have many operations."""
 
 
@@ -487,7 +500,11 @@ def draw_liveness(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Sce
     """Return the liveness scenario of ``seed``, named after its kind, or None."""
     turn, place = divmod(seed, EVERY)
     kinds = (list(KINDS), [BAD_LINKS, BAD_MACHINE], [ONE_WAY_CUTS])[place]
-    return draw_kind(kinds[turn % len(kinds)], protocol, seed, fixed)
+    kind = kinds[turn % len(kinds)]
+    scenario = draw_kind(kind, protocol, seed, fixed)
+    if scenario is None and (kind == ONE_WAY_CUTS or not find_protocol(protocol).has_leader):  # the seed is free
+        return draw_kind(ISOLATED_LEASEHOLDER, protocol, seed, fixed)
+    return scenario
 
 
 def draw_kind(kind: str, protocol: str, seed: int, fixed: Fixed) -> Scenario | None:

@@ -19,6 +19,7 @@ from consensus_bench.checking.soak.checks import (
 )
 from consensus_bench.checking.soak.healthy_sites import check_healthy_sites, patience_ns
 from consensus_bench.checking.soak.pairs import Combination, combination
+from consensus_bench.checking.soak.read_kinds import served_kinds
 from consensus_bench.checking.soak.slow_seeds import Activity
 from consensus_bench.checking.soak.world import SoakWorld
 from consensus_bench.contract import Position
@@ -56,6 +57,7 @@ class Verdict(Explained, frozen=True, omit_defaults=True):
     - ``exercised``: for each simulated scenario, its settings and the faults that had an effect.
     - ``reproducible``: false if a host's run failed, and then went differently when it was repeated.
     - ``invariants``: the invariants that a schedule could evaluate; ``checked_conflicts`` says if "conflicts" is one.
+    - ``reads``: the kinds of read that a simulated scenario has served (read_kinds.py).
     - ``length``: the steps of the failed schedule, or else the operations of the last simulated scenario.
     """
 
@@ -81,6 +83,7 @@ class Verdict(Explained, frozen=True, omit_defaults=True):
     checked_conflicts: bool = False
     invariants: frozenset[str] = frozenset()
     length: int = 0
+    reads: frozenset[str] = frozenset()
 
     def with_invariants(self, checked: frozenset[str]) -> Verdict:
         """Return a copy that also counts the ``checked`` invariants."""
@@ -168,6 +171,7 @@ def _verdict(scenario: Scenario, world: SoakWorld, result: Result, table: Table)
         down=len(world.machines) - len(world.live()),
         simulated_s=world.env.now / SECOND_NS,
         exercised=(combination(settings, faults, world.protocol.varied_options),),
+        reads=served_kinds(scenario, world.options, table),
     )
     violated = next((check for check in result.checks if check.verdict == "violated"), None)
     if violated is not None:

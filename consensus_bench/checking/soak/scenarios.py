@@ -69,8 +69,8 @@ _VARIANTS: Final = 4
 
 
 AT_DEFAULT: Final = {
-    "clock_drift_bound": "scenarios with leases have no clock faults",
-    "lease_ms": "random scenarios never draw lease reads; only those of liveness_scenarios.py do",
+    "clock_drift_bound": "random scenarios never draw lease reads; leaseholder.py draws this option",
+    "lease_ms": "random scenarios never draw lease reads; leaseholder.py draws this option",
     "epochs": "tests/protocols/multi_paxos/test_multi_paxos_epochs.py tests this option under random schedules",
     "execution_order": "the non-default value, 'published', can livelock under load",
     "waits_for": "the non-default value, 'rows', can livelock under load; a soak of epaxos-imdea has it",
@@ -125,7 +125,7 @@ def draw(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario:
     drawn, variant = _history(found, fixed.replicas, (seed - 1) // _BLOCK).choice(seed)
     drawn = drawn | draw_raft_options(found, seed, timing) | draw_timeouts(found, seed, len(sites), timing.timeout_ms)
     options = _with_fixed(drawn, fixed.parsed(found).options, len(sites))
-    needs_other_size = fixed.replicas is None and not _accepts(found, options, len(sites))
+    needs_other_size = fixed.replicas is None and not accepts(found, options, len(sites))
     if needs_other_size and (sizes := valid_sizes(found, seed, fixed.options, REPLICAS)):
         return draw(protocol, seed, Fixed(plain_stream(seed, "soak", "size").choice(sizes), fixed.options))
     random = plain_stream(seed, "soak", "setting")
@@ -164,19 +164,20 @@ def draw_options(protocol: type[Replica], seed: int, size: int, settings: dict[s
 
 def valid_sizes(protocol: type[Replica], seed: int, settings: dict[str, Any], sizes: Sequence[int]) -> list[int]:
     """Return those of ``sizes`` at which the protocol accepts ``settings``."""
-    return [size for size in sizes if _accepts(protocol, draw_options(protocol, seed, size, settings), size)]
+    return [size for size in sizes if accepts(protocol, draw_options(protocol, seed, size, settings), size)]
 
 
 def draw_varied(protocol: type[Replica], random: Random, size: int) -> dict[str, Any]:
     """Draw the protocol's ``varied_options``. One that has no valid value at this ``size`` keeps its default."""
     drawn: dict[str, Any] = {}
     for name, values in protocol.varied_options.items():
-        valid = [value for value in values if _accepts(protocol, drawn | {name: value}, size)]
+        valid = [value for value in values if accepts(protocol, drawn | {name: value}, size)]
         drawn[name] = random.choice(valid or [getattr(protocol.options_type(), name)])
     return drawn
 
 
-def _accepts(protocol: type[Replica], options: dict[str, Any], size: int) -> bool:
+def accepts(protocol: type[Replica], options: dict[str, Any], size: int) -> bool:
+    """Whether ``options`` are valid for a cluster of this ``size``."""
     try:
         parse_options(protocol, options).validate(size)
     except ConfigError:

@@ -13,6 +13,7 @@ import msgspec
 from consensus_bench.checking.harness.shrinking import ddmin
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.simulation.faults.kinds import ClockDrift
 
 MAX_RUNS: Final = 600
 """The maximum number of attempts; shrinking then returns the best result so far."""
@@ -112,6 +113,8 @@ def _reset_settings(scenario: Scenario, budget: _Budget) -> Scenario:
         scenario = _first_failing(scenario, [msgspec.structs.replace(scenario, **{name: value})], budget)
     for label, options in scenario.options.items():
         for name in options:
+            if name == "clock_drift_bound" and any(isinstance(fault, ClockDrift) for fault in scenario.faults):
+                continue  # even a correct lease fails if the drift exceeds the bound
             rest = {key: value for key, value in scenario.options[label].items() if key != name}
             attempt = msgspec.structs.replace(scenario, options={label: rest} if rest else {})
             scenario = _first_failing(scenario, [attempt], budget)

@@ -178,7 +178,7 @@ def test_the_exemption_for_slow_replicas_does_not_cover_cut_links(fault, violate
 
 @pytest.mark.parametrize("protocol", slow_except(["epaxos", "atlas"], "atlas"))
 def test_one_way_cuts_leave_every_replica_a_majority(protocol: str) -> None:
-    assert draw_liveness("raft", 2) is None
+    assert draw_liveness("raft", 2).name != "one-way-cuts"
     for seed in range(2, 20, EVERY):
         scenario = draw_liveness(protocol, seed)
         links = [set(fault.target.split(">")) for fault in scenario.faults]

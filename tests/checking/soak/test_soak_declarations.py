@@ -76,9 +76,11 @@ def test_the_summary_lists_what_was_not_checked(tmp_path: Path) -> None:
     ]
     assert set(gaps.pop("liveness scenarios that no seed ran")) == LEADERLESS_KINDS
     assert gaps.pop("options that are not drawn") == ["skip_flush_ms"]
+    assert gaps.pop("reads that no scenario served", ["log reads"]) == ["log reads"]
     assert all("cannot apply" in reason for reason in gaps)
     invariants = {"elections", "restarted leaders", "reads", "conflicts", "fresh instances", "current ballots"}
-    assert {name for names in gaps.values() for name in names} == (KINDS.keys() - LEADERLESS_KINDS) | invariants
+    others = invariants | {"isolated-leaseholder"}
+    assert {name for names in gaps.values() for name in names} == (KINDS.keys() - LEADERLESS_KINDS) | others
 
 
 @pytest.mark.slow

@@ -1,0 +1,125 @@
+"""The scenario ``isolated-leaseholder`` finds broken leases, and stays within what a correct lease survives."""
+
+import pytest
+from checking_helpers import ROOT
+
+from consensus_bench.checking.soak.campaign import DEFAULT_RUNS
+from consensus_bench.checking.soak.gaps import not_checked
+from consensus_bench.checking.soak.liveness_scenarios import EVERY, draw_liveness
+from consensus_bench.checking.soak.run import Verdict, run_scenario
+from consensus_bench.checking.soak.scenarios import Fixed
+from consensus_bench.checking.soak.shrink import shrink
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.simulation.faults.kinds import ClockDrift, ClockSkew
+
+KIND = "isolated-leaseholder"
+UNSERVED = "reads that no scenario served"
+VARIANTS = """
+from consensus_bench.contract import HandOver
+from consensus_bench.protocols.raft import Raft
+
+class Endless(Raft):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.reads.lease_ns *= 1000
+
+class WithoutTransfers(Endless):
+    messages = tuple(message for message in Raft.messages if message is not HandOver)
+
+class Leaderless(Raft):
+    has_leader = False
+    repairs_disks = False
+"""
+KILLED = [row for row in read_csv(ROOT / "results/soak/track_record.csv") if row["in"] == KIND]
+
+
+@pytest.fixture(scope="module")
+def variants(tmp_path_factory):
+    file = tmp_path_factory.mktemp("leases") / "lease_variants.py"
+    file.write_text(VARIANTS, encoding="utf-8")
+    return file
+
+
+def scenarios(spec, count, fixed=None):
+    return [draw_liveness(spec, seed, fixed or Fixed()) for seed in range(2, count * EVERY, EVERY)]
+
+
+@pytest.mark.parametrize("name", [pytest.param("Endless", marks=pytest.mark.slow), "WithoutTransfers"])
+def test_an_endless_lease_is_found_within_24_seeds(variants, name):
+    drawn = (draw_liveness(f"{variants}:{name}", seed) for seed in range(2, 25, EVERY))
+    assert any(run_scenario(scenario).property == "linearizability" for scenario in drawn)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("row", KILLED, ids=lambda row: f"{row['protocol']}-{row['mutant']}")
+def test_a_default_soak_kills_the_mutant_and_not_the_protocol(row):
+    """The recorded seed is tried first. If a change invalidates it, the test only gets slower."""
+    file = ROOT / f"tests/mutants/{row['protocol'].replace('-', '_')}_mutants.py"
+    seeds = (int(row["runs_needed"]), *range(2, DEFAULT_RUNS + 1, EVERY))
+    verdicts = (run_scenario(draw_liveness(f"{file}:{row['mutant']}", seed)) for seed in seeds)
+    kill = next((verdict for verdict in verdicts if verdict.property == "linearizability"), None)
+    assert kill is not None
+    assert run_scenario(draw_liveness(row["protocol"], kill.seed)).property == ""
+
+
+def test_clocks_never_step_and_drift_within_the_bound():
+    drifting = 0
+    for scenario in scenarios("multi-paxos", 3):
+        clocks = [fault for fault in scenario.faults if isinstance(fault, ClockDrift | ClockSkew)]
+        assert all(fault.time_ns("at") == 0 and not fault.duration for fault in clocks)
+        rates = [1 + fault.ppm / 1e6 for fault in clocks if isinstance(fault, ClockDrift)]
+        if rates:
+            drifting += 1
+            bound = scenario.options["multi-paxos"]["clock_drift_bound"]
+            assert 1 + 0.9 * bound < max(rates) / min(rates) <= 1 + bound
+    assert drifting
+
+
+def test_minimizing_keeps_the_bound_that_allows_the_drift():
+    [scenario] = scenarios("raft", 1, Fixed(3, {"clock_drift_bound": 0.5}))
+    small = shrink(scenario, lambda attempt: any(isinstance(fault, ClockDrift) for fault in attempt.faults))
+    assert small.options == {"raft": {"clock_drift_bound": 0.5}}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "fixed",
+    [
+        Fixed(4, {"reads": "lease"}),
+        Fixed(9, {"check_quorum": True}),
+        Fixed(None, {"lease_ms": 5000.0, "clock_drift_bound": 0.0}),
+        Fixed(None, {"election_timeout_ms": (150.0, 300.0)}),
+    ],
+)
+def test_fixed_settings_are_kept(fixed):
+    for scenario in scenarios("multi-paxos", 6, fixed):
+        prepare(scenario)
+        assert scenario.name == KIND and fixed.replicas in (None, len(scenario.sites))
+        assert all(scenario.options["multi-paxos"][name] == value for name, value in fixed.options.items())
+
+
+@pytest.mark.parametrize("options", [{"reads": "index"}, {"check_quorum": False}, {"heartbeat_ms": 5.0}])
+def test_other_settings_rule_the_scenario_out(options):
+    assert scenarios("raft", 1, Fixed(3, options)) == [None]
+
+
+def test_a_leaderless_protocol_keeps_its_seeds_and_uses_free_ones(variants):
+    assert [draw_liveness(f"{variants}:Leaderless", seed).name for seed in (2, 12)] == ["one-way-cuts", KIND]
+
+
+@pytest.mark.slow
+def test_each_kind_of_read_is_listed_until_a_scenario_serves_it():
+    fixed = Fixed(3, {"follower_reads": True})
+    by_mode = ["log reads", "index reads", "index reads with follower_reads", "lease reads"]
+    leases = ["lease reads with follower_reads", "local reads", "lease reads at an isolated leader"]
+    assert not_checked("raft", fixed, [Verdict(seed=1)])[UNSERVED] == by_mode + leases
+
+    with_random_faults = run_scenario(draw_liveness("raft", 3, fixed))
+    assert not_checked("raft", fixed, [with_random_faults])[UNSERVED] == by_mode + leases[1:]
+    isolated = run_scenario(draw_liveness("raft", 2, fixed))
+    assert not_checked("raft", fixed, [isolated])[UNSERVED] == [*by_mode, "local reads"]
+
+
+def test_a_scenario_without_gets_serves_no_kind_of_read():
+    assert run_scenario(draw_liveness("raft", 6, Fixed(3))).reads == frozenset()
