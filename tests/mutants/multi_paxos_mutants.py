@@ -1123,10 +1123,8 @@ MUTANTS = (
     ConfirmsDeposedLeader, SendsReadIndexBeforeRecovery, NeedsOneConfirmationLess, CountsOldConfirmations,
     LearnerAccepts, WitnessReportsNoValues, PreferredLeaderIgnoresPromises, IgnoresPreferredLeader,
     CountsAbstentions, AddsVotesOfDifferentBallots, AdoptsValuesBelowTheLeader, RepairsFromDeposedLeader,
-    ReadReplyOmitsUnreadableSlots,
+    ReadReplyOmitsUnreadableSlots, ReadsUnderExpiredGrant,
 )  # fmt: skip
-
-UNSCORED = (ReadsUnderExpiredGrant,)
 
 # Traces and results of earlier releases refer to some mutants by a former name.
 FORMER_NAMES = json.loads(Path(__file__).with_name("former_names.json").read_bytes())["multi-paxos"]

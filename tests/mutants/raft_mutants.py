@@ -1196,9 +1196,9 @@ MUTANTS: tuple[type[Mutant], ...] = (
     IgnoresPreferredLeader,
     ReportOmitsUnreadableEntries, ReportOmitsSavedEntries, LostEntriesNotDurable, SurveysWithoutFence,
     SurveyIgnoresMembership, IgnoresTermOfPeerSnapshot, ReportAssumesTermOfEarlierEntry,
+    LeasesForItsOwnTimeout, LeaseIgnoresNonMembers,
 )  # fmt: skip
 """The Raft mutants that have a mutation score."""
-UNSCORED = (LeasesForItsOwnTimeout, LeaseIgnoresNonMembers)
 
 # Traces and results of earlier releases refer to some mutants by a former name.
 FORMER_NAMES = json.loads(Path(__file__).with_name("former_names.json").read_bytes())["raft"]

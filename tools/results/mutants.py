@@ -15,17 +15,16 @@ from tools.results.pages import ROOT
 MUTANTS: Final = Path("tests/mutants")
 
 
-def mutants_of(module: str) -> list[Any]:
-    """Return a protocol's mutants, except those of lease reads.
+def mutants_of(module: str, of_leases: bool = False) -> list[Any]:
+    """Return a protocol's mutants of lease reads, or all others.
 
-    Neither checker can test leases. They never expire in the model checker, which has no clock. Randomized fault
-    injection violates the bound on clock drift that even a correct lease relies on.
+    Only simulated scenarios can test leases. Neither the model checker nor a random schedule has a clock.
     """
     if str(ROOT / MUTANTS) not in sys.path:
         sys.path.insert(0, str(ROOT / MUTANTS))
     files = sorted((ROOT / MUTANTS).glob(f"{module}*_mutants.py"))
     mutants = [mutant for file in files for mutant in importlib.import_module(file.stem).MUTANTS]
-    return [mutant for mutant in mutants if getattr(mutant, "settings", {}).get("reads") != "lease"]
+    return [mutant for mutant in mutants if (getattr(mutant, "settings", {}).get("reads") == "lease") == of_leases]
 
 
 def spec_of(mutant: type) -> str:
