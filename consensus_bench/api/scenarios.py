@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 from consensus_bench.api.keywords import plain, with_examples
+from consensus_bench.api.saved_comparisons import taken_by
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.run import as_data
 from consensus_bench.experiments.config.fields import Config, Flags
@@ -44,7 +45,8 @@ class Source(NamedTuple):
         if kind is Scenario and self.kind != Scenario.command:
             raise ConfigError(f"{self.where or 'scenario'}: is not a comparison; run it with {self.kind}()")
         try:
-            source = self._replace(data=dict(kind.from_file(self.data)))
+            data = taken_by(kind, self.data, overrides) if self.kind == Scenario.command else self.data
+            source = self._replace(data=dict(kind.from_file(data)))
         except ConfigError as error:
             raise ConfigError(f"{self.where}: {error}") from error
         return kind.of(kind.with_implied(source.overridden(overrides, kind)), self.where)

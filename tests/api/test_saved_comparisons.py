@@ -1,0 +1,81 @@
+"""Every command that takes a scenario accepts the one that ``compare`` saved."""
+
+from pathlib import Path
+
+import pytest
+
+from consensus_bench.api.kinds import experiment
+from consensus_bench.api.scenarios import read_scenario
+from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
+from consensus_bench.experiments.elections.settings import Elections
+from consensus_bench.experiments.failover.scenario import Failover
+from consensus_bench.live.scenario import prepare_live
+
+REFERENCE = Path(__file__).parents[2] / "results/reference/scenario.toml"
+SITES = ("us-east-1", "us-west-2", "eu-west-1")
+VARY = {"vary": {"raft.pre_vote": [True]}, "protocols": ["raft"]}
+COMMANDS = [
+    ("failover", {}),
+    ("throughput", {}),
+    ("elections", {}),
+    ("study", VARY),
+    *(("study", VARY | {"kind": kind}) for kind in ("failover", "throughput", "elections")),
+]
+
+
+def saved(folder, **settings):
+    file = folder / "scenario.toml"
+    file.write_text(scenario_toml(read_scenario(None).settings(Scenario, {"sites": SITES, **settings}).identity()))
+    return read_scenario(file)
+
+
+def plan(source, command, overrides):
+    kind = experiment(command)
+    return kind.plan(source.settings(kind.settings, overrides), "", lambda _note: None)
+
+
+@pytest.mark.parametrize(("command", "overrides"), COMMANDS)
+def test_the_default_comparison_is_accepted(command, overrides):
+    assert plan(read_scenario(REFERENCE), command, overrides)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"duration": 3, "no_sweeps": True},
+        {"load_rates": [100], "conflict_levels": [0, 50], "precision": 5},
+        {"faults": ["lossy-link:all@0,rate=0.01", "crash:follower@3"], "rate": 50},
+        {"protocols": ["epaxos", "raft"], "options": {"epaxos": {"thrifty": True}, "election_timeout_ms": [400, 800]}},
+    ],
+)
+@pytest.mark.parametrize(("command", "overrides"), COMMANDS)
+def test_other_comparisons_are_accepted(command, overrides, settings, tmp_path):
+    assert plan(saved(tmp_path, **settings), command, overrides | {"protocols": None} if command == "study" else {})
+
+
+def test_live_takes_the_seeds_of_a_comparison_with_a_precision(tmp_path):
+    scenario = prepare_live(saved(tmp_path, precision=5).data, {}).simulated.scenario
+    assert (scenario.sites, scenario.precision, scenario.load_rates) == (SITES, 0, ())
+
+
+def test_failover_keeps_all_but_the_sweeps_and_a_duration_that_is_too_short(tmp_path):
+    found = read_scenario(REFERENCE).settings(Failover, {})
+    assert (found.duration, found.seeds, found.workload.clients, found.load_rates) == (16, (1, 2, 3), 10, ())
+    assert saved(tmp_path, duration=3).settings(Failover, {}).duration >= Failover().duration
+
+
+def test_a_fault_from_the_start_becomes_the_background_of_failover(tmp_path):
+    found = saved(tmp_path, faults=["lossy-link:all@0,rate=0.01"]).settings(Failover, {})
+    assert [fault.kind for fault in found.background] == ["lossy-link"]
+    assert [fault.kind for fault in found.faults] == ["crash"]
+
+
+def test_elections_keep_the_sites_and_the_options_of_their_protocol(tmp_path):
+    options = {"multi-paxos": {"election_timeout_ms": [400, 800], "pre_vote": False}, "raft": {"retry_ms": 50}}
+    found = saved(tmp_path, options=options).settings(Elections, {"protocol": "multi-paxos"})
+    assert (found.protocol, found.sites, found.election_timeout) == ("multi-paxos", SITES, (400, 800))
+    assert found.options["pre_vote"] is False and "retry_ms" not in found.options
+
+    default = read_scenario(REFERENCE).settings(Elections, {})
+    assert (default.protocol, default.election_timeout, default.options["heartbeat_ms"]) == ("raft", (1000, 2000), 100)
