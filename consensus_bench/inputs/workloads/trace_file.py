@@ -176,6 +176,9 @@ class _Reader:
             self.warnings.append(f"if a column holds the value sizes, add {flag('size_column', 'NUMBER')}")
         operation = self._columns.get("operation")
         self._requests = Requests(table, [*(operation or ()), *self._columns["key"]], self.unused)
+        self._doubt = self._requests.doubt(self._columns.get("time", ()))
+        if self._doubt:
+            self.warnings.append(self._doubt)
         self._kinds = operation[0].flag_meanings() if operation else {}
         self._kinds |= {name.casefold(): kind.casefold() for name, kind in pairs(layout.operation_map).items()}
         self._kind = lru_cache(maxsize=256)(self._find_kind)
@@ -261,11 +264,12 @@ class _Reader:
             return f"there is no operation column; give all rows one kind, as in {flag('operation_map', '*=get')}"
         counted = listing(f"{name or 'empty'}: {count:,}" for name, count in names.most_common())
         example = first if re.fullmatch(r"[\w./-]{1,40}", first) else "NAME"
-        return (
-            f"operation {first[:60]!r} in column {operation[0].label!r} is not supported (rows with {counted}); map "
-            f"names to get, put, swap, delete or skip, as in {flag('operation_map', f'{example}=get')}, or skip all "
-            "such rows with --set 'workload.operation_map=*=skip'"
+        advice = self._doubt or (
+            f"map names to get, put, swap, delete or skip, as in {flag('operation_map', f'{example}=get')}, or skip "
+            "all such rows with --set 'workload.operation_map=*=skip'"
         )
+        problem = f"operation {first[:60]!r} in column {operation[0].label!r} is not supported (rows with {counted})"
+        return f"{problem}; {advice}"
 
     def _key(self, row: Row, pattern: re.Pattern[str]) -> str:
         key = _text(row, self._columns["key"])

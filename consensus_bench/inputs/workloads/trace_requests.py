@@ -30,6 +30,7 @@ _CLOSING: Final = re.compile(
 )
 _MAX_STAGES: Final = 8
 _NEARLY_ALL: Final = 0.9
+_MAX_METRICS: Final = 50
 
 
 class Requests:
@@ -52,7 +53,9 @@ class Requests:
         # A bare "id" may number the log's rows.
         if not self._id and not any(self._is_unique(each) for each in ids if each.words not in (["id"], ["uuid"])):
             self._stage, self._kept_stage = next(self._stages(unused), (None, ""))
-        if (decisive := self._id or self._stage) and decisive.number in table.filter_columns:
+        decisive = self._id or self._stage
+        self._undecided = [] if decisive else [each for each in unused if each not in self._clients]
+        if decisive and decisive.number in table.filter_columns:
             self._id = self._stage = None
 
     def rows(self) -> Iterator[Row]:
@@ -80,6 +83,19 @@ class Requests:
                 f"requests have several rows, so {kept} {'is' if self._id else 'are'} replayed and {self._removed:,} "
                 f"are not ({flag('row_filter', f'{column.label}=*')} keeps all)"
             )
+
+    def doubt(self, time: Sequence[Column]) -> str:
+        """Warn if the values of some column all have the same requests, as a log with a row per metric has."""
+        rows = [row for row in self._sample if all(_cells(row, self._target))]
+        copies = [(column, *_copies(rows, column, [*time, *self._target])) for column in self._undecided]
+        column, values, covered = max(copies, key=lambda each: each[2], default=(None, [], 0))
+        if column is None or 2 * covered <= len(rows) or column.number in self._table.filter_columns:
+            return ""
+        return (
+            f"{len(values)} values of {column.label} have the same times, operations and keys, so each request may be "
+            f"replayed {len(values)} times; replay it once with {flag('row_filter', f'{column.label}={values[0]}')}, "
+            f"or keep all rows with {flag('row_filter', f'{column.label}=*')}"
+        )
 
     def _is_unique(self, column: Column) -> bool:
         return len(set(column.values)) == len(self._sample)
@@ -119,6 +135,25 @@ class Requests:
         own = by_stage.pop(kept, Counter())
         unmatched = sum((others - own).total() for others in by_stage.values())
         return bool(own) and unmatched <= 0.2 * sum(others.total() for others in by_stage.values())
+
+
+def _copies(rows: Sequence[Row], column: Column, request: Sequence[Column]) -> tuple[list[str], int]:
+    """Return the values of ``column`` that share their requests and cover the most rows, and the number of those."""
+    by_value: dict[str, Counter[tuple[str, ...]]] = defaultdict(Counter)
+    for row in rows:
+        by_value[row.cell(column.number)][_cells(row, request)] += 1
+    by_value.pop("", None)
+    if len(by_value) > _MAX_METRICS:
+        return [], 0
+
+    best: tuple[list[str], int] = ([], 0)
+    for own in by_value.values():
+        cut_off = 1 if own.total() >= 20 else 0  # the sample may end within a request
+        same = [value for value, other in by_value.items() if ((own - other) + (other - own)).total() <= cut_off]
+        covered = len(same) * own.total()
+        if len(same) > 1 and len(own) > 1 and covered > best[1]:
+            best = (same, covered)
+    return best
 
 
 def _cells(row: Row, columns: Sequence[Column]) -> tuple[str, ...]:

@@ -234,3 +234,33 @@ def test_the_documented_settings_replay_etcds_requests():
     assert (seconds(trace), trace.rows["size"][-1], trace.warnings) == ([0, 1, 2, 5], 0, ())
     with pytest.raises(ConfigError, match="row_filter"):  # at the default level, only slow requests are logged
         parse([etcd_line(0, "KV/Put", 'key:"a"', level="warn")], **documented("etcd"))
+
+
+def row_per_metric(requests, url="/kv/{}", metrics=("http_reqs", "http_req_duration", "http_req_waiting")):
+    rows = (
+        f"{metric},{1750000000 + n // 2},{0 if number else 1},PUT,{url.format(n)}"
+        for n in range(requests)
+        for number, metric in enumerate(metrics)
+    )
+    return ["metric_name,timestamp,metric_value,method,url", *rows]
+
+
+@pytest.mark.parametrize(("requests", "url"), [(3, "/kv/{}"), (40, "/kv/one"), (400, "/kv/{}")])
+def test_a_row_per_metric_gets_a_warning_whose_advice_replays_each_request_once(requests, url):
+    lines = row_per_metric(requests, url)
+    [warning] = parse(lines).warnings
+    assert warning.startswith("3 values of metric_name")
+    once, kept = (parse(lines, row_filter=advice) for advice in re.findall(r"row_filter=([\w=*]+)", warning))
+    assert (len(once.rows), len(kept.rows), once.warnings, kept.warnings) == (requests, 3 * requests, (), ())
+
+
+def test_rows_without_a_request_do_not_lead_to_replaying_every_metric():
+    with pytest.raises(ConfigError, match="row_filter=metric_name=http_reqs") as refused:
+        parse([*row_per_metric(10), "vus,1750000004,10,,"])
+    assert "skip" not in str(refused.value)
+
+
+@pytest.mark.parametrize(("title", "key"), [("shard", "k{}"), ("client", "hot")])
+def test_values_with_their_own_requests_get_no_warning(title, key):
+    rows = (f"{n // 3},put,{key.format(n)},{'abc'[n % 3]}" for n in range(90))
+    assert parse([f"time_s,op,key,{title}", *rows]).warnings == ()
