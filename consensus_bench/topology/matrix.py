@@ -6,6 +6,7 @@ import math
 import re
 import unicodedata
 from collections.abc import Iterable, Sequence
+from fnmatch import fnmatchcase
 from functools import lru_cache
 from itertools import product
 from typing import Any, Final, NamedTuple
@@ -179,9 +180,17 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True):
         if len(regions) > 1:
             raise ConfigError(f"'{name}' may be {' or '.join(regions)} in topology {self.name}: choose one")
         if not found:
-            hint = self._elsewhere(name) or self.did_you_mean(name, f": it has {format_sites(self.sites)}")
-            raise ConfigError(f"site '{name}' is not in topology {self.name}{hint}")
+            raise ConfigError(f"site '{name}' is not in topology {self.name}{self._hint(name)}")
         return tuple(found)
+
+    def _hint(self, name: str) -> str:
+        """Say what an unknown ``name`` may be: a group such as "eu-*", a site of another matrix, or a typo."""
+        is_pattern = any(sign in name for sign in "*?")
+        pattern = name.casefold() if is_pattern else f"{name.casefold().rstrip('-')}-*"
+        if group := [site for site in self.sites if fnmatchcase(site.casefold(), pattern)]:
+            return f"; name each site that it stands for: {format_sites(group).replace(', ', ',')}"
+        elsewhere = "" if is_pattern else self._elsewhere(name)
+        return elsewhere or self.did_you_mean(name, f": it has {format_sites(self.sites)}")
 
     def matching_sites(self, name: str) -> list[str]:
         if name in self.sites:
@@ -270,7 +279,7 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True):
         """Return the RTT distribution as (floor, mean above the floor, standard deviation, cap), in ms.
 
         Ping data gives (min, mean - min, mdev, max). Quantiles p50 and p90 are fitted with an uncapped shifted
-        exponential. The result is None if the data has no spread.
+        exponential. Otherwise a mean and a deviation suffice. The result is None if the data has no spread.
         """
         statistics = {name: value for name, value in self.spread(a, b).items() if not math.isnan(value)}
         if {"min", "mean", "max", "mdev"} <= statistics.keys():
@@ -285,6 +294,10 @@ class Topology(msgspec.Struct, frozen=True, kw_only=True):
             mean = (statistics["p90"] - statistics["p50"]) / math.log(5)
             floor = max(0.0, statistics["p50"] - mean * math.log(2))
             return (floor, mean, mean, math.inf) if mean > 0 else None
+        if {"mean", "mdev"} <= statistics.keys():
+            floor = statistics.get("min", 0.0)
+            excess = statistics["mean"] - floor
+            return (floor, excess, statistics["mdev"], statistics.get("max", math.inf)) if excess > 0 else None
         return None
 
     def place(self, site: str) -> Location | None:

@@ -335,3 +335,31 @@ def test_hosts_that_match_no_file_are_rejected(tmp_path: Path) -> None:
 
 def test_a_folder_without_pings_is_rejected(tmp_path: Path) -> None:
     assert "REGION.dat" in error_message(str(tmp_path))
+
+
+@pytest.mark.parametrize("group", ["eu-*", "EU*", "eu", "eu-", "eu-????-?"])
+def test_a_group_of_regions_gets_the_list_of_its_sites(group: str) -> None:
+    topology = load_topology("aws-2025")
+    with pytest.raises(ConfigError) as refused:
+        topology.find(group)
+    listed = str(refused.value).rpartition(": ")[2].split(",")
+    assert {"eu-west-1", "eu-west-2"} <= {*listed} <= {site for site in topology.sites if site.startswith("eu-")}
+
+
+def test_a_pattern_without_a_match_suggests_no_other_topology() -> None:
+    with pytest.raises(ConfigError, match="europe-west1"):
+        load_topology("gcp-2019").find("eu-*")
+
+
+@pytest.mark.parametrize(
+    ("titles", "cells", "spread"),
+    [
+        ("stddev_ms", "3", (0, 76, 3, math.inf)),
+        ("stddev_ms,min_ms", "3,70", (70, 6, 3, math.inf)),
+        ("stddev_ms,max_ms", "3,90", (0, 76, 3, 90)),
+        ("min_ms,max_ms", "70,90", None),
+    ],
+)
+def test_a_mean_needs_only_a_deviation_for_its_distribution(titles, cells, spread, tmp_path: Path) -> None:
+    topology = load_topology(write(tmp_path, f"src,dst,avg_ms,{titles}\nams,nyc,76,{cells}\n"))
+    assert topology.empirical_spread("ams", "nyc") == spread

@@ -395,7 +395,7 @@ def _empirical_spread(topology: Topology) -> tuple[tuple[Any, ...], ...]:
         if not is_one_region:
             raise ConfigError(
                 f"jitter 'empirical': topology {topology.name} has no latency distribution for these sites; "
-                "use lognormal:CV"
+                "it needs stddev beside a mean, or p90 beside a median; otherwise use lognormal:CV"
             )
         warn_once(
             "--jitter empirical: links between zones have no measured distribution, so this run has no jitter; "
