@@ -96,7 +96,8 @@ def view(
 
     The other keywords select a part of a comparison or of the failover trials of ``fault``, which is rerun: an
     operation by ``site``, ``percentile`` and ``only`` or as (client, sequence), or all ``between`` two simulated
-    seconds. A file is written only if ``out`` is given. Raises ``ConfigError`` if the rerun does not reproduce the run.
+    seconds. For a comparison, ``fault="crash-leader"`` opens the crash trial with ``seed``. A file is written only if
+    ``out`` is given. Raises ``ConfigError`` if the rerun does not reproduce the run.
 
     >>> consensus_bench.view("raft", out="raft.html").file.name
     'raft.html'

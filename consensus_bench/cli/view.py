@@ -24,7 +24,9 @@ VIEWS: Final = Path("results/runs/views")
 @click.option("--operation", metavar="CLIENT:SEQUENCE", help="Show this operation of operations.parquet.")
 @click.option("--between", metavar="START:END", help="Show all events between these times, in simulated seconds.")
 @click.option("--protocols", metavar="NAME,...", default="", show_default=False, help="Show only these protocols.")
-@click.option("--fault", metavar="KIND[:TARGET]", help="Use the failover trials of this fault.  [default: the first]")
+@click.option(
+    "--fault", metavar="KIND[:TARGET]", help="Use the trials of this fault.  [default: the first of failover]"
+)
 @number("SEED", "--seed", help="Use the run with this seed.  [default: any for a percentile, otherwise the first]")
 @click.option(
     "--format",
@@ -49,6 +51,7 @@ def command(source: str, out: Path | None, **flags: Any) -> None:
     consensus-bench view raft-figure-8
     consensus-bench view raft
     consensus-bench view results/reference --site Tokyo --percentile 99.9
+    consensus-bench view results/reference --fault crash-leader --seed 32
     consensus-bench view results/reference --between 2:2.1 --format perfetto
     """
     from consensus_bench.api.viewing import view

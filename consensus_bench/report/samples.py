@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
+from consensus_bench.experiments.failover.trial import standard_fault_name
 from consensus_bench.report.common.impact import outage_measure, site_groups, worst_per_trial
 from consensus_bench.report.frames import Frame
 
@@ -21,6 +22,7 @@ _SEARCH: Final = {
     "high_ops": float,
     "bottleneck": object,
 }
+_MILESTONES: Final = ["detect_ms", "election_start_ms", "last_leader_ms", "elect_ms", "election_rounds"]
 _TRIAL: Final = {
     "fault": object,
     "seed": int,
@@ -28,6 +30,8 @@ _TRIAL: Final = {
     "fault_site_ms": float,
     "hot_key_ms": float,
     "longest_wait_ms": float,
+    "fault_name": object,
+    **dict.fromkeys(_MILESTONES, float),
 }
 
 
@@ -58,9 +62,15 @@ class WithDowntimes:
         infinite without a recovery, and NaN if that seed did not measure it. ``fault_site_ms`` is the time at the site
         that lost its replica, and ``hot_key_ms`` that of a comparison's writes to the hot key. Protocols with several
         groups are compared by ``longest_wait_ms``. A study adds its varied settings.
+
+        The trial behind ``downtime_ms`` has its phases as times since the fault: the first suspicion (``detect_ms``),
+        ``election_start_ms``, the new leader (``last_leader_ms``) after ``election_rounds``, and its first commit
+        (``elect_ms``). ``fault_name`` spells a fault alike for all commands. ``view`` opens a row's fault and seed.
         """
         run: Any = getattr(self, "run", self)
-        return _tidy(run, run.trial_rows(), _TRIAL, "failover")
+        trials = _tidy(run, run.trial_rows(), _TRIAL, "failover")
+        names = {spec: standard_fault_name(spec) for spec in trials["fault"].dropna().unique()}
+        return trials.assign(fault_name=trials["fault"].map(names).astype(object))
 
 
 def _tidy(run: Any, rows: Frame, types: dict[str, type], command: str) -> Frame:
@@ -110,6 +120,14 @@ def crash_times(samples: Frame) -> Frame:
     ).reset_index()
 
 
+def with_milestones(times: Frame, trials: Frame, trial: list[str]) -> Frame:
+    """Add the phases of each trial, which the columns ``trial`` identify. What ``trials`` lack is NaN."""
+    if not (len(times) and len(trials)):
+        return times
+    milestones = trials.reindex(columns=[*trial, *_MILESTONES]).drop_duplicates(trial)
+    return times.astype({"seed": int}).merge(milestones.astype({"seed": int}), how="left", on=trial)
+
+
 def study_times(results: Frame, trial: list[str]) -> Frame:
     """Reduce the results of a failover study to a row per value of the columns ``trial``."""
     measure, _ = outage_measure(results)
@@ -119,7 +137,8 @@ def study_times(results: Frame, trial: list[str]) -> Frame:
         fault_site_ms=results[measure].where(at_fault),
         longest_wait_ms=results["other_sites_wait_ms"],
     )
-    return times.groupby(trial, as_index=False, sort=False, dropna=False).max()
+    worst = times.groupby(trial, as_index=False, sort=False, dropna=False).max()
+    return with_milestones(worst, results, trial)
 
 
 def fault_times(trials: Frame, sites: Sequence[str]) -> Frame:

@@ -63,35 +63,44 @@ class Trial(NamedTuple):
         return [call for call in self.calls if fact in call.notes]
 
 
-def typical_trial(stored: StoredComparison, protocol: str) -> Trial | None:
-    """Rerun the probe trial with the median downtime, or return None if that outage never ended.
+def typical_trial(stored: StoredComparison, protocol: str, seed: int | None = None) -> Trial | None:
+    """Rerun the probe trial with ``seed``, or else with the median downtime. Returns None if that outage never ended.
 
     If only writes to the hot key wait, it is one of their trials.
     """
     crash = stored.results.recorded.crash
     if crash is None or not crash.probe_trials:
-        return _closed_loop_trial(stored, protocol)
-    samples = stored.results.scorecard_samples
+        return _closed_loop_trial(stored, protocol, seed)
+    samples = _rows_of(stored.results.scorecard_samples, protocol, seed)
     for name in (_OTHER_SITES, _CONTENDED):
-        rows = samples[(samples["protocol"] == protocol) & (samples["metric"] == name)]
-        if len(rows) and 0 < (row := _median_row(rows, "value"))["value"] < math.inf:
+        rows = samples[samples["metric"] == name]
+        if not len(rows):
+            continue
+        row = _median_row(rows, "value")
+        if seed is not None and math.isinf(row["value"]):
+            return None
+        if 0 < row["value"] < math.inf:
             planned = crash_runs(stored.setup, MOST_PROBES)
             [run] = (run for run in planned if run.key == f"{name}-{protocol}-seed{row['seed']}")
             settings = run.settings
             sites = range(len(stored.setup.client_sites))
             end_ns = settings.faults[0].time_ns("at") + round(1e6 * row["value"]) + _MARGIN_NS
             return _crash_trial(stored.subject(run), end_ns, row["value"], sites)
-    return _closed_loop_trial(stored, protocol)
+    return _closed_loop_trial(stored, protocol, seed)
+
+
+def _rows_of(table: Frame, protocol: str, seed: int | None) -> Frame:
+    return table[(table["protocol"] == protocol) & (seed is None or table["seed"].astype(str) == str(seed))]
 
 
 def _median_row(rows: Frame, name: str) -> Series:
     return rows.sort_values(name, kind="stable").iloc[(len(rows) - 1) // 2]
 
 
-def _closed_loop_trial(stored: StoredComparison, protocol: str) -> Trial | None:
-    """Rerun the closed-loop trial with the median gap between the responses of all sites."""
+def _closed_loop_trial(stored: StoredComparison, protocol: str, seed: int | None) -> Trial | None:
+    """Rerun the closed-loop trial with ``seed``, or else with the median gap between the responses of all sites."""
     table = stored.results.crash
-    rows = table[(table["protocol"] == protocol) & (table["site"] == ALL)] if len(table) else table
+    rows = _rows_of(table[table["site"] == ALL], protocol, seed) if len(table) else table
     if not len(rows) or math.isinf((row := _median_row(rows, "downtime_ms"))["downtime_ms"]):
         return None
     [run] = (run for run in crash_runs(stored.setup) if run.key == f"crash-{protocol}-seed{row['seed']}")
@@ -115,8 +124,7 @@ def failover_scene(stored: StoredTrials, protocol: str, seed: int | None) -> Sce
     """Show the trial with ``seed``, or else the one with the median downtime. Returns None if no outage ended."""
     results = stored.results
     fault = stored.fault
-    rows = results.trials_of(fault)
-    rows = rows[(rows["protocol"] == protocol) & (seed is None or rows["seed"] == str(seed))]
+    rows = _rows_of(results.trials_of(fault), protocol, seed)
     main_group = next(iter(site_groups(rows, results.surviving_sites(fault)).values()), None)
     if main_group is None or not len(worst := worst_per_trial(main_group, "downtime_ms")):
         return None
@@ -191,14 +199,15 @@ def _trial(
     return Trial(subject, world, fault_ns, silent_ns, first_response, silent_site)
 
 
-def crash_scene(trial: Trial) -> Scene:
+def crash_scene(trial: Trial, is_median: bool = True) -> Scene:
     """Show the leader crash of a comparison."""
     run = trial.subject.run
     crashed = next(call.replica for call in trial.calls if call.kind == "crash")
     contended = " on the hot key" if run.key.startswith(_CONTENDED) else ""
+    which = f"the median downtime{contended} (seed {run.seed})" if is_median else f"seed {run.seed}{contended}"
     return Scene(
         f"{trial.subject.replicas[crashed]} crashes", "ms", [_panel(trial)],
-        f"The trial with the median downtime{contended} (seed {run.seed}). Times count from the crash.",
+        f"The trial with {which}. Times count from the crash.",
         key=f"crash-{run.protocol}", tab=f"Crash: {display_name(run.protocol)}", footnote=_FOOTNOTE,
     )  # fmt: skip
 

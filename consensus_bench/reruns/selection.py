@@ -15,6 +15,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import has_groups
 from consensus_bench.experiments.config.flag_values import check_choice
 from consensus_bench.experiments.failover.scenario import KIND as FAILOVER
+from consensus_bench.experiments.failover.trial import standard_fault_name
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.upgrades.folders import other_release
 from consensus_bench.report.common.formatting import display_name, joined
@@ -41,6 +42,8 @@ _PERCENTILES: Final = {"median": 50.0, "tail": 99.0}
 _SOURCES: Final = "view needs a trace file, a scenario that soak saved, or the folder of compare or failover"
 MAX_REPORT_OPERATIONS: Final = 10_000
 """Retired: use ``MAX_REPORT_EVENTS``."""
+_CRASH: Final = "crash-leader"
+_WHOLE_CRASHES: Final = "--fault: a comparison's crash trials are shown only whole; for parts of one, run `failover`"
 _REPEATED_SEEDS: Final = 3
 """At most this many seeds of another release's run are repeated to find a typical operation and outage."""
 _T = TypeVar("_T")
@@ -77,10 +80,17 @@ class _Selected:
         table = table[table["protocol"].isin(self.protocols)]
         seeds = [*dict.fromkeys(table["seed"].tolist())]
         self.seed = seeds[0] if selection.seed is None else selection.seed
-        check_choice("--seed", str(self.seed), map(str, seeds))
         self.table: Frame = table if selection.seed is None else table[table["seed"] == self.seed]
         is_default = selection == Selection(selection.protocols, selection.seed, fault=selection.fault)
         self.shows_trials = is_default and isinstance(stored, StoredTrials)
+
+        crash_seeds = stored.crash_seeds(self.protocols) if isinstance(stored, StoredComparison) else []
+        self.shows_only_crashes = isinstance(stored, StoredComparison) and selection.fault is not None
+        if self.shows_only_crashes:
+            _check_crash(selection, crash_seeds, is_default)
+        elif self.seed not in seeds:
+            other_form = f"; for a crash trial, add --fault {_CRASH}" if crash_seeds else ""
+            raise ConfigError(f"--seed {self.seed}: choose from {', '.join(map(str, seeds))}{other_form}")
 
     def lineups(self, latest_s: Callable[[str], float] = lambda _protocol: math.inf) -> Iterator[Lineup]:
         """Plan the side-by-side scenes. ``latest_s`` limits the search for a protocol's operation on the hot key."""
@@ -148,6 +158,19 @@ class _Selected:
         return matching[0]
 
 
+def _check_crash(selection: Selection, seeds: list[int], is_whole: bool) -> None:
+    """Raise ``ConfigError`` unless ``selection`` names one of a comparison's crash trials, which have ``seeds``."""
+    if standard_fault_name(selection.fault or "") != _CRASH:
+        raise ConfigError(f"--fault {selection.fault}: a comparison has trials only of {_CRASH}; run `failover`")
+    if not seeds:
+        raise ConfigError("--fault: this comparison has no crash trials; run `failover`, or keep the default sweeps")
+    if not is_whole:
+        raise ConfigError(_WHOLE_CRASHES)
+    if selection.seed is not None and selection.seed not in seeds:
+        known = f"{len(seeds)} seeds from {seeds[0]} to {seeds[-1]}"
+        raise ConfigError(f"--seed {selection.seed}: no crash trial has it; downtimes() lists their {known}")
+
+
 def _select(folder: Path, selection: Selection) -> _Selected:
     if not (folder / "manifest.json").exists():
         raise ConfigError(f"{folder}: not a run folder (no manifest.json); {_SOURCES}")
@@ -156,8 +179,6 @@ def _select(folder: Path, selection: Selection) -> _Selected:
         return _Selected(StoredTrials(folder, selection.fault), selection)
     if kind is not None:
         raise ConfigError(f"{folder}: holds a run of `consensus-bench {kind}`; {_SOURCES}")
-    if selection.fault is not None:
-        raise ConfigError("--fault: applies only to the folder of a failover experiment")
     return _Selected(StoredComparison(folder), selection)
 
 
@@ -174,7 +195,7 @@ def _shown(folder: Path, selection: Selection, show: Callable[[_Selected], _T]) 
         if not release:
             raise
     with TemporaryDirectory() as out:
-        with_crash = selection == Selection(selection.protocols, fault=selection.fault)
+        with_crash = selected.shows_only_crashes or selection == Selection(selection.protocols, fault=selection.fault)
         seeds = selected.stored.setup.scenario.seeds[: _REPEATED_SEEDS if with_crash else 1]
         selected.stored.repeat(Path(out), seeds if selection.seed is None else [selection.seed], with_crash=with_crash)
         notice = f"The folder is from {release}. This shows its scenario under the current one, whose times differ."
@@ -189,7 +210,27 @@ def scenes_of(folder: Path, selection: Selection) -> list[Scene]:
     return scenes
 
 
+def _crash_scenes(selected: _Selected, stored: StoredComparison) -> list[Scene]:
+    """Show the crash trial of each protocol that has one with the chosen seed, and say why the others are missing."""
+    seed = selected.selection.seed
+    trials = {name: typical_trial(stored, name, seed) for name in selected.protocols}
+    scenes = [crash_scene(trial, is_median=seed is None) for trial in trials.values() if trial]
+
+    reasons = []
+    for name in (name for name, trial in trials.items() if trial is None):
+        has_trial = seed is None or seed in stored.crash_seeds([name])
+        reason = "no outage that ends" if has_trial else f"no trial with seed {seed}"
+        reasons.append(f"{display_name(name)} has {reason}")
+    if not scenes:
+        raise ConfigError(f"--fault: {joined(reasons)}; run `failover`, and view a part of its trial with --between")
+    if reasons:
+        scenes[0].notice = f"{joined(reasons)}."
+    return scenes
+
+
 def _scenes(selected: _Selected) -> list[Scene]:
+    if selected.shows_only_crashes and isinstance(selected.stored, StoredComparison):
+        return _crash_scenes(selected, selected.stored)
     operations = lineup_scenes(selected.stored, [*selected.lineups()])
     chosen = [*operations, *map(window_scene, selected.windows())]
     faults = [*selected.fault_scenes()]
@@ -211,6 +252,8 @@ def perfetto_trace(folder: Path, selection: Selection) -> dict[str, Any]:
 
 
 def _trace(selected: _Selected) -> dict[str, Any]:
+    if selected.shows_only_crashes:
+        raise ConfigError(_WHOLE_CRASHES)
     lineup = next(selected.lineups(), None)
     if lineup is not None:
         chosen = (each.operation for each in lineup.shown)

@@ -14,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.experiments.comparison.run import run_prepared
 from consensus_bench.experiments.config.flag_values import check_choice
 from consensus_bench.experiments.config.resolve import Setup, prepare
@@ -21,7 +22,7 @@ from consensus_bench.experiments.config.run_list import Run, plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario, read_toml
 from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.trial import trials
+from consensus_bench.experiments.failover.trial import standard_fault_name, trials
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE
 from consensus_bench.experiments.runs.tables import reading_table
@@ -213,6 +214,13 @@ class StoredComparison(StoredRun):
         data = self.results.recorded.settings if is_own else read_toml(file, lambda _note: None)
         self.setup = prepare(make_scenario(data, f"scenario {file}"))
 
+    def crash_seeds(self, protocols: Collection[str]) -> list[int]:
+        """Return the seeds with which any of ``protocols`` has a trial of the leader crash."""
+        samples = self.results.scorecard_samples.reindex(columns=["protocol", "seed", "metric"])
+        closed_loop = self.results.crash.reindex(columns=["protocol", "seed"])
+        tables = (samples[samples["metric"].isin(RECOVERIES)], closed_loop)
+        return sorted({int(seed) for rows in tables for seed in rows.loc[rows["protocol"].isin(protocols), "seed"]})
+
     def _runs(self, seed: int) -> Iterable[Run]:
         return (run for run in plan(self.setup, [seed]) if run.purpose == "main")
 
@@ -235,6 +243,8 @@ class StoredTrials(StoredRun):
         if not (self.results.has_operations and self.results.faults):
             raise ConfigError(f"{folder}: {_NO_OPERATIONS}")
         self.fault = self.results.faults[0] if fault is None else fault
+        if self.fault not in self.results.faults and standard_fault_name(self.fault) in self.results.faults:
+            self.fault = standard_fault_name(self.fault)
         check_choice("--fault", self.fault, self.results.faults)
         with reading_table(path := folder / "operations.parquet"):
             self.operations = pd.read_parquet(path, filters=[("fault", "==", self.fault)])

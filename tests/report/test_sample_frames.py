@@ -52,6 +52,16 @@ def test_the_trials_give_the_printed_downtimes(run, column, share, key):
     assert printed and {name: found[name] for name in printed} == pytest.approx(printed)
 
 
+def test_each_trial_has_the_phases_behind_its_downtime(run):
+    trials = run.downtimes().set_index(["protocol", "seed"])
+    stored = pd.read_csv(REFERENCE / "crash_trials.csv").query("metric == 'failover_other_sites_ms'")
+    stored = stored.set_index(["protocol", "seed"]).loc[trials.index]
+    for column in ("downtime_ms", "detect_ms", "last_leader_ms", "elect_ms", "election_rounds"):
+        np.testing.assert_allclose(trials[column], stored[column])
+    assert trials["election_rounds"].max() > 1
+    assert (*trials["fault"].unique(), *trials["fault_name"].unique()) == ("crash:leader", "crash-leader")
+
+
 @pytest.mark.slow
 def test_failover_and_its_study_have_the_columns_of_a_comparison(run, tmp_path):
     settings = {**SMALL, "runs": 2, "at": 2, "duration": 9}
@@ -61,6 +71,9 @@ def test_failover_and_its_study_have_the_columns_of_a_comparison(run, tmp_path):
     for column, key in (("downtime_ms", "downtime_p50_ms"), ("fault_site_ms", "fault_site_downtime_p50_ms")):
         assert nearest_rank(trials, column, 0.5) == {"raft": result.scores[key].item()}
     assert result.to_dict()["winners"][0]["values"]["median"] == nearest_rank(trials, "downtime_ms", 0.5)
+    phases = ["detect_ms", "election_start_ms", "last_leader_ms", "elect_ms", "election_rounds"]
+    assert trials[phases].to_numpy().tolist() == result.failover.query("site == 'ALL'")[phases].to_numpy().tolist()
+    assert {*trials["fault_name"]} == {"crash-leader"}
     assert result.plot("failover", Figure().subplots()).get_xlabel() == "downtime, s"
 
     study = consensus_bench.study({"clients": [1]}, kind="failover", **settings, out=tmp_path / "study")

@@ -12,11 +12,12 @@ import pandas as pd
 import pytest
 from checking_helpers import slow_if
 
-from consensus_bench import ConfigError, view
+from consensus_bench import ConfigError, load, view
 from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.experiments.config.scenario import load_scenario, scenario_toml
 from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.reruns.stored_run import StoredTrials
 from consensus_bench.simulation.calls import Call
 
 TESTS = Path(__file__).parents[1]
@@ -161,3 +162,44 @@ def test_a_scene_does_not_depend_on_the_addresses_of_its_calls(tmp_path, monkeyp
         monkeypatch.setattr(Call, "__hash__", lambda call, sign=sign: sign * call.number)
         scenes.append(view(run).scenes[0])
     assert scenes[0] == scenes[1]
+
+
+REFERENCE = TESTS.parent / "results/reference"
+
+
+def test_the_worst_crash_of_a_comparison_is_opened_by_its_row() -> None:
+    trials = load(REFERENCE).downtimes().query("protocol == 'raft'")
+    worst = trials.loc[trials["downtime_ms"].idxmax()]
+    [scene] = view(REFERENCE, protocols="raft,epaxos", fault=worst["fault"], seed=worst["seed"]).scenes
+    [panel] = scene.panels
+    assert panel.result == f"Downtime {worst['downtime_ms']:,.0f} ms"
+    [elected] = (step.t for step in panel.steps if step.mark == "elected")
+    assert elected == pytest.approx(worst["last_leader_ms"], abs=0.1)
+    assert "median" not in scene.subtitle and "EPaxos" in scene.notice
+
+
+@pytest.mark.slow
+def test_a_comparison_shows_the_hot_key_of_a_leaderless_protocol_with_the_chosen_seed() -> None:
+    trial = load(REFERENCE).downtimes().query("protocol == 'epaxos' and seed == 7").iloc[0]
+    [scene] = view(REFERENCE, protocols="epaxos", fault="crash-leader", seed=7).scenes
+    assert scene.panels[0].result == f"Downtime {trial['hot_key_ms']:,.0f} ms"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("selection", "cause"),
+    [
+        ({"seed": 32}, "1, 2, 3.* --fault crash-leader"),
+        ({"fault": "crash-leader", "seed": 1000}, "from 1 to"),
+        ({"fault": "crash-leader", "seed": 32, "protocols": "epaxos"}, "from 1 to 9"),
+        ({"fault": "pause-leader"}, "only of crash-leader"),
+        ({"fault": "crash-leader", "site": "Tokyo"}, "only whole"),
+    ],
+)
+def test_a_crash_that_a_comparison_lacks_is_refused(selection, cause) -> None:
+    with pytest.raises(ConfigError, match=cause):
+        view(REFERENCE, **selection)
+
+
+def test_a_fault_of_failover_may_have_the_spelling_of_a_comparison(folder) -> None:
+    assert StoredTrials(folder, "crash:leader").fault == "crash-leader"
