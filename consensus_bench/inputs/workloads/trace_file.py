@@ -264,10 +264,12 @@ class _Reader:
             return f"there is no operation column; give all rows one kind, as in {flag('operation_map', '*=get')}"
         counted = listing(f"{name or 'empty'}: {count:,}" for name, count in names.most_common())
         example = first if re.fullmatch(r"[\w./-]{1,40}", first) else "NAME"
-        advice = self._doubt or (
+        advice = (
             f"map names to get, put, swap, delete or skip, as in {flag('operation_map', f'{example}=get')}, or skip "
             "all such rows with --set 'workload.operation_map=*=skip'"
         )
+        if self._doubt and names.keys() == {""}:  # the rows of metrics that belong to no request
+            advice = self._doubt
         problem = f"operation {first[:60]!r} in column {operation[0].label!r} is not supported (rows with {counted})"
         return f"{problem}; {advice}"
 
