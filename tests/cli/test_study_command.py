@@ -39,10 +39,10 @@ def test_a_saved_study_file_can_be_extended(tmp_path: Path, monkeypatch: pytest.
     assert result.stderr.startswith("2 runs (2 ") and result.stderr.count("\n") == 1
     _, table, _, (report, following) = (part.splitlines() for part in result.stdout.split("\n\n"))
     header, *rows = (row.split() for row in table[1:])
-    assert f">{rows[0][1]}<" in Path(report.removeprefix("Report: ")).read_text("utf-8")
+    assert f">{' '.join(rows[0][1:])}<" in Path(report.removeprefix("Report: ")).read_text("utf-8")
     assert (header, following.split()[2:]) == (["clients", "Raft"], ["study", f"{out}/scenario.toml", "--runs", "3"])
     means = curves(out, PlotSpec("clients")).intervals()["raft"]
-    assert rows == [[str(clients), f"{mean.mean:.1f}", "ms"] for clients, mean in means.items()]
+    assert [row[:3] for row in rows] == [[str(clients), f"{mean.mean:.0f}", "ms"] for clients, mean in means.items()]
     again = study(f"{out}/scenario.toml", "--vary", "clients=1,2,3", "--out", out, "--jobs", "1")
     assert re.findall(r"\d+", again.stderr)[:3] == ["3", "3", "2"], "runs, combinations and cached runs"
     assert set(pd.read_parquet(f"{out}/results").clients) == {1, 2, 3}
@@ -54,7 +54,9 @@ def test_a_saved_study_file_can_be_extended(tmp_path: Path, monkeypatch: pytest.
 def test_latency_under_faults_is_shown_with_availability(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_reports(monkeypatch)
     args = ("--protocols", "raft", "--vary", "clients=1", "--out", str(tmp_path), "--fault", "pause:leader@0.5")
-    assert re.search(r"^1 +[\d,.]+ ms \(\d+\.\d%\)$", study(*QUICK, *args, "--duration", "3").stdout, re.MULTILINE)
+    assert re.search(
+        r"^1 +[\d,.]+ ms \([\d.]+/s, \d+\.\d%\)$", study(*QUICK, *args, "--duration", "3").stdout, re.MULTILINE
+    )
 
 
 def test_a_violation_prints_a_replay_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

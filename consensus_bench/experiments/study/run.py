@@ -322,6 +322,7 @@ def _manifest(study: Study, started: float, result: RunOutcome) -> dict[str, Any
         "versions": versions(),
         "scenario": study.identity(),
         **({"workload_reading": study.reading} if study.reading else {}),
+        **({"setup": study.setup} if study.setup else {}),
         **({"roles": study.roles} if study.roles else {}),
         **for_manifest(study.ignored),
     }

@@ -28,6 +28,7 @@ from consensus_bench.experiments.study.grid import (
     parse_vary,
 )
 from consensus_bench.experiments.study.ignored import ignored_in_study
+from consensus_bench.experiments.study.shared_setup import SharedSetup
 from consensus_bench.experiments.study.tasks import ELECTIONS, Simulation, Work, columns, shares_of, work_at
 from consensus_bench.experiments.throughput import settings as throughput
 from consensus_bench.experiments.upgrades.scenarios import without_version
@@ -101,6 +102,8 @@ class Study(msgspec.Struct, frozen=True):
     """A sentence on each setting that has no effect."""
     leaderless: tuple[str, ...] = ()
     counts_replies: tuple[str, ...] = ()
+    setup: dict[str, Any] = {}
+    """The resolved settings that all combinations share."""
 
     @property
     def name(self) -> str:
@@ -175,6 +178,7 @@ class _GridRuns(msgspec.Struct):
     """The warnings of the first combination that has faults before its load starts."""
     doubts: list[str] = []
     """The warnings that were printed during planning."""
+    shared: SharedSetup = msgspec.field(default_factory=SharedSetup)
 
 
 def prepare_study(given: Mapping[str, Any], where: str = "", announce: Callable[[str], None] | None = None) -> Study:
@@ -219,6 +223,7 @@ def prepare_study(given: Mapping[str, Any], where: str = "", announce: Callable[
             tuple(ignored),
             leaderless,
             counting,
+            planned.shared.as_data(),
         )
 
 
@@ -242,7 +247,7 @@ def _plan_grid(
 ) -> _GridRuns:
     """Plan the runs of each combination in ``grid``. A run that several combinations share is planned once."""
     planned = _GridRuns(measured)
-    for point, tasks in work_at(data, grid, where, planned.ignored_by_point, planned.doubts):
+    for point, tasks in work_at(data, grid, where, planned.ignored_by_point, planned.doubts, planned.shared.add):
         if not planned.points:
             _check_size(len(grid), len(tasks), announce)
 

@@ -17,7 +17,7 @@ from consensus_bench.experiments.comparison.scorecard import has_unanswered, lea
 from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.fault_support import unsupported_faults
 from consensus_bench.experiments.config.ignored import ignored_fields, ignored_settings
-from consensus_bench.experiments.config.resolve import split_entry
+from consensus_bench.experiments.config.resolve import Setup, split_entry
 from consensus_bench.experiments.config.run_list import Run, plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 from consensus_bench.experiments.elections import settings as elections
@@ -357,11 +357,12 @@ def work_at(
     where: str,
     ignored: list[dict[str, str]] | None = None,
     doubts: list[str] | None = None,
+    on_setup: Callable[[Setup], None] = lambda _setup: None,
 ) -> Iterator[tuple[Point, list[Work]]]:
     """Yield each combination of settings in ``points`` with its tasks. ``data`` is the base scenario.
 
     The ``ignored_settings`` of each combination are appended to ``ignored``, and its other warnings to
-    ``doubts``. Raises ``ConfigError`` if a combination is invalid.
+    ``doubts``. ``on_setup`` receives its resolved settings. Raises ``ConfigError`` if a combination is invalid.
     """
     ignored = [] if ignored is None else ignored
     doubts = [] if doubts is None else doubts
@@ -377,11 +378,13 @@ def work_at(
         return
     if data.get("kind") == throughput.KIND:
         for point, setup in setups(data, points, where, throughput.Throughput.of):
+            on_setup(setup)
             ignored.append(ignored_settings(setup))
             doubts += [*setup.topology.warnings, *unsupported_faults(setup.scenario, setup.entries)]
             yield point, [CapacitySearch(search) for search in searches(setup)]
         return
     for point, setup in setups(data, points, where):
+        on_setup(setup)
         scenario = setup.scenario
         ignored.append(ignored_settings(setup))
         doubts += [*setup.topology.warnings, *unsupported_faults(scenario, setup.entries)]

@@ -61,6 +61,24 @@ def downtime_clauses(
     return not_recovering_clauses({name: causes[name] for name in down}) + clauses
 
 
+def timeout_clauses(decision: Decision, elections_ms: Mapping[str, float]) -> list[str]:
+    """Give the downtimes that client timeouts keep from being ranked, and the time to a new leader."""
+    medians = decision.values["median"]
+    waiting = [name for name in medians if decision.left_out.get(name) == "client timeout"]
+    if not waiting:
+        return []
+    down = f"{with_verb(waiting, 'is', 'are')} down for {span_of([medians[name] for name in waiting])}"
+    clause = f"{down} because of the client timeout"
+
+    elected = [name for name in waiting if name in elections_ms]
+    if not elected:
+        return [clause]
+    subject = with_verb(elected, "has", "have")
+    if elected == waiting:
+        subject = "it has" if len(elected) == 1 else "they have"
+    return [f"{clause}, although {subject} a new leader after {span_of([elections_ms[name] for name in elected])}"]
+
+
 def _in_order(decision: Decision) -> list[list[str]]:
     """Return the tiers in the order of their medians.
 

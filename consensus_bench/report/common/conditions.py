@@ -26,18 +26,22 @@ _SEVERITIES: Final = ("rate", "factor", "delay")
 _OTHER_SETTINGS: Final = ("route", "jitter", "client_timeout_ms", "local_rtt_ms", "zone_rtt_ms", "min_distance_km")
 
 
-def run_lines(manifest: Manifest) -> list[str]:
-    """State what a comparison, a throughput search or failover trials ran: the sites, the load and any faults."""
+def run_lines(manifest: Manifest, *, load: str = "", has_faults: bool = False) -> list[str]:
+    """State what a comparison, a throughput search or failover trials ran: the sites, the load and any faults.
+
+    In the ``manifest`` of a study, what varies is missing or NaN. A study may name its kind of ``load``, and say that
+    it ``has_faults``.
+    """
     sites = "; ".join(_sites(manifest, opening=""))
-    timeouts = election_timeouts(manifest) if _may_time_out(manifest) else ""
-    load = ", ".join(filter(None, [*_operations(manifest), timeouts]))
+    timeouts = election_timeouts(manifest) if has_faults or _may_time_out(manifest) else ""
+    load = ", ".join(filter(None, [*_operations(manifest, load), timeouts]))
     changes = [*_workload(manifest, _defaults(manifest), after_basics=True), *_overrides(manifest, bool(timeouts))]
 
     settings = dict(manifest.settings)
     if manifest.kind == Failover.command:  # each fault has its own trials, and heads their results
         settings.pop("faults", None)
     return [
-        f"{'Measured' if manifest.live else 'Simulated'}: {sites}.",
+        f"{'Measured' if manifest.live else 'Simulated'}{sites and ': '}{sites}.",
         f"{'; '.join([load, *changes])}.",
         *fault_lines(settings, Places(manifest).named),
     ]
@@ -96,9 +100,11 @@ def _may_time_out(manifest: Manifest) -> bool:
     return has_crash_trials or may_stall or is_disturbed or settings.get("leader") == "none"
 
 
-def _operations(manifest: Manifest) -> Iterator[str]:
+def _operations(manifest: Manifest, load: str) -> Iterator[str]:
     workload = manifest.workload
-    if manifest.kind == "throughput":
+    if load:
+        yield load
+    elif manifest.kind == "throughput":
         yield "Open loop at increasing loads"
     elif workload.keys == "trace":
         yield "A replayed trace"
@@ -160,7 +166,7 @@ def _sites(manifest: Manifest, opening: str) -> Iterator[str]:
         for role in dict.fromkeys(roles.values()):
             cities = [city(site) for site in roles if roles[site] == role]
             yield f"{role} in {joined(cities)}"
-    else:
+    elif manifest.sites:
         named = (f"{city(site)} ({roles[site]})" if site in roles else city(site) for site in manifest.sites)
         yield opening + joined(named)
     yield from _client_sites(manifest)
@@ -203,11 +209,11 @@ def _workload(manifest: Manifest, default: Scenario, after_basics: bool) -> Iter
         yield f"{workload.conflict:g} % on the hot key"
     if workload.keys in ("uniform", "zipf", "scrambled", "latest", "hotspot") and workload.records:
         yield plural(workload.records, "key")
-    if workload.keys in ("zipf", "scrambled", "latest"):
+    if workload.keys in ("zipf", "scrambled", "latest") and workload.zipf_constant > 0:
         yield f"Zipfian constant {workload.zipf_constant:g}"
     if workload.locality is not None:
         yield f"{workload.locality:g} % locality"
-    if workload.reads:
+    if workload.reads > 0:
         yield f"{100 * workload.reads:.4g} % reads"
     if workload.size and workload.size != default.workload.size and (workload.keys == "trace" or not after_basics):
         yield f"values of {workload.size:,} bytes"

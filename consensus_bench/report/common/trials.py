@@ -6,7 +6,8 @@ import math
 from typing import Final
 
 from consensus_bench.experiments.failover.downtime import RESUMED_WITHIN_MS
-from consensus_bench.report.frames import Frame, Series
+from consensus_bench.report.common.impact import median_trial
+from consensus_bench.report.frames import Frame, Series, split_by
 
 SATURATES: Final = "even before the fault, the load saturates"
 
@@ -33,6 +34,12 @@ def waited_for_timeout(trials: Frame, column: str) -> Series:
     For each row, whether the outage lasted long after the election.
     """
     return ended_by_timeout(trials, column, math.nan)
+
+
+def median_elections_ms(trials: Frame) -> dict[str, float]:
+    """Return the median time to a new leader of each protocol that elected one."""
+    by_protocol = split_by(trials.dropna(subset="elect_ms"), "protocol")
+    return {name: median_trial(own["elect_ms"]) for name, own in by_protocol.items()}
 
 
 def ready_when_elected(trials: Frame) -> Frame:

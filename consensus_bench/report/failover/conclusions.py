@@ -10,13 +10,14 @@ from consensus_bench.experiments.metrics.election_spread import election_spread_
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.tables import ALL
-from consensus_bench.report.answers.answer import Answer, names_of, with_verb
-from consensus_bench.report.answers.downtime import downtime_clauses, span_of
+from consensus_bench.report.answers.answer import Answer, names_of
+from consensus_bench.report.answers.downtime import downtime_clauses, timeout_clauses
 from consensus_bench.report.answers.downtime_causes import downtime_causes, thrifty_causes
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import with_local_reads
 from consensus_bench.report.common.conditions import run_lines
+from consensus_bench.report.common.fault_names import describe_fault
 from consensus_bench.report.common.faults import outcomes
 from consensus_bench.report.common.formatting import display_name, joined, plural, under_each
 from consensus_bench.report.common.groups import with_several_groups
@@ -35,7 +36,7 @@ from consensus_bench.report.common.impact import (
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.presets import saturated_without
 from consensus_bench.report.common.roles import role_lines
-from consensus_bench.report.common.trials import SATURATES, ended_by_timeout, ready_when_elected
+from consensus_bench.report.common.trials import SATURATES, ended_by_timeout, median_elections_ms, ready_when_elected
 from consensus_bench.report.common.verdicts import (
     MISSED,
     TOLERATED,
@@ -46,7 +47,6 @@ from consensus_bench.report.common.verdicts import (
     weaker,
     with_tolerance,
 )
-from consensus_bench.report.failover.fault_names import describe_fault
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.memo import remembered
@@ -279,7 +279,8 @@ def _order(run: FailoverResults, fault: str, opening: str) -> str:
     is_wait = outage_measure(trials)[0] != "downtime_ms"
     decision = _decision(run, fault)
     medians = decision.values["median"]
-    clauses = [*downtime_clauses(decision, _causes(run, fault), is_wait=is_wait), *_timeout_clauses(run, fault)]
+    clauses = downtime_clauses(decision, _causes(run, fault), is_wait=is_wait)
+    clauses += timeout_clauses(decision, median_elections_ms(headline_trials(run, fault)))
     if not clauses:
         return ""
 
@@ -290,27 +291,6 @@ def _order(run: FailoverResults, fault: str, opening: str) -> str:
         opening = f"{opening}{'at' if opening else 'At'} {where}, "
     fewer = [name for name in weaker(run.recorded.tolerates) if medians.get(name, math.inf) < math.inf]
     return with_tolerance(f"{opening}{sentence}.", fewer)
-
-
-def _timeout_clauses(run: FailoverResults, fault: str) -> list[str]:
-    """Give the downtimes that client timeouts keep from being ranked, and the time to a new leader."""
-    decision = _decision(run, fault)
-    medians = decision.values["median"]
-    waiting = [name for name in medians if decision.left_out.get(name) == "client timeout"]
-    if not waiting:
-        return []
-    down = f"{with_verb(waiting, 'is', 'are')} down for {span_of([medians[name] for name in waiting])}"
-    clause = f"{down} because of the client timeout"
-
-    trials = headline_trials(run, fault).dropna(subset="elect_ms")
-    elections = {name: median_trial(own["elect_ms"]) for name, own in split_by(trials, "protocol").items()}
-    elected = [name for name in waiting if name in elections]
-    if not elected:
-        return [clause]
-    subject = with_verb(elected, "has", "have")
-    if elected == waiting:
-        subject = "it has" if len(elected) == 1 else "they have"
-    return [f"{clause}, although {subject} a new leader after {span_of([elections[name] for name in elected])}"]
 
 
 def _headline_downtimes(run: FailoverResults, fault: str) -> Frame:

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Any
 
 from consensus_bench.report.answers.bottlenecks import cause_clauses, cost_text, fault_clauses
 from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima
-from consensus_bench.report.study.ranking import Combination, conditions
+from consensus_bench.report.study.ranking import Combination
 from consensus_bench.report.study.values import StudyValues
-
-_MAX_NAMED: Final = 3
 
 
 def _maxima(study: StudyValues) -> Iterator[tuple[Combination, dict[str, ExplainedMaximum]]]:
@@ -29,13 +27,23 @@ def bottleneck_cells(study: StudyValues) -> dict[Any, str]:
     return cells
 
 
-def cause_sentences(study: StudyValues) -> list[str]:
-    """Explain the first combination, and the next few in which the bottlenecks or the effects of a fault are new."""
-    found: dict[tuple[str, ...], list[str]] = {}
+def causes_of(study: StudyValues) -> dict[Combination, tuple[str, ...]]:
+    """Say in sentences what limits the throughput at each combination."""
+    found = {}
     for point, maxima in _maxima(study):
-        notes = [*fault_clauses(maxima)]
-        where = conditions(study.keys, point).removeprefix(", ")
-        causes = cause_clauses(maxima, led=maxima)  # any of them may have a leader
-        sentences = [f"{clause} ({where})." if where else f"{clause}." for clause in (*causes, *notes)]
-        found.setdefault((*(each.resource for each in maxima.values()), *notes), sentences)
-    return [text for sentences in [*found.values()][:_MAX_NAMED] for text in sentences]
+        clauses = [*cause_clauses(maxima, led=maxima), *fault_clauses(maxima)]  # any of them may have a leader
+        found[point] = tuple(f"{clause}." for clause in clauses)
+    return found
+
+
+def limits_of(study: StudyValues) -> dict[Combination, tuple[str, ...]]:
+    """Return the limiting resources and the effects of a fault, by combination. Equal ones need one explanation."""
+    return {
+        point: (*(each.resource for each in maxima.values()), *fault_clauses(maxima))
+        for point, maxima in _maxima(study)
+    }
+
+
+def cause_sentences(study: StudyValues) -> list[str]:
+    """Retired: use ``causes_of``. Explain the first combination."""
+    return [*next(iter(causes_of(study).values()), ())]

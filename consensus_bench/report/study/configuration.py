@@ -111,7 +111,7 @@ def changed_settings(manifest: Manifest, varied: Sequence[str]) -> list[str]:
             stock |= {key: value for key, value in profile.items() if key in ("fsync_percentiles_ms", "source")}
         defaults |= dict(scenario_rows({"profile": stock | {"name": DEFAULT_PROFILE}}))
     fixed = {key: value for key, value in _fixed(manifest, varied).items() if key not in _NOT_LISTED}
-    rows = [(key, value) for key, value in scenario_rows(fixed) if value not in (defaults.get(key), "none")]
+    rows = [(key, value) for key, value in scenario_rows(fixed) if value != defaults.get(key, "none")]
     workload = fixed.get("workload")
     in_flag_terms = {}
     if isinstance(workload, Mapping):
@@ -133,14 +133,7 @@ def _sites(manifest: Manifest, varied: Mapping[str, list[Any]], results: Frame) 
 def fixed_conditions(manifest: Manifest, results: Frame) -> str:
     """State the sites and the load of a study, as far as they are the same in every combination."""
     varied = varied_columns(results)
-    sentences = []
-    if _SITE_SETTINGS.isdisjoint(varied):
-        sites = _site_names(manifest, {}, results, Topology.city)
-        replicas = sites.get("replicas at", [])
-        clients = sites.get("clients at", [])
-        if replicas and {*replicas} == {*clients}:
-            sites = {"replicas and clients at": replicas}
-        sentences += [f"{heading.capitalize()} {_cities(names)}." for heading, names in sites.items()]
+    sentences = replica_lines(manifest, results)
 
     workload = manifest.settings.get("workload", {})
     is_plain = isinstance(workload, Mapping) and "name" not in workload  # a workload file may have its own load
@@ -149,6 +142,23 @@ def fixed_conditions(manifest: Manifest, results: Frame) -> str:
         clients_each = plural(workload.get("clients", Scenario().workload.clients), "client")
         sentences.append(f"Load: {rate:,g} ops/s." if rate else f"Load: {clients_each} per site.")
     return " ".join(sentences)
+
+
+def replica_lines(manifest: Manifest, results: Frame) -> list[str]:
+    """Name the sites from a study's scenario, unless they vary otherwise than by their number."""
+    varied = _SITE_SETTINGS.intersection(varied_columns(results))
+    if varied == {"replicas"}:
+        most = int(results["replicas"].max())
+        largest = _site_names(manifest, {"replicas": [most]}, results, Topology.city).get(f"{most} replicas at")
+        return [f"Replicas are added in this order: {_cities(largest)}."] if largest else []
+    if varied:
+        return []
+
+    sites = _site_names(manifest, {}, results, Topology.city)
+    replicas = sites.get("replicas at", [])
+    if replicas and {*replicas} == {*sites.get("clients at", [])}:
+        sites = {"replicas and clients at": replicas}
+    return [f"{heading.capitalize()} {_cities(names)}." for heading, names in sites.items()]
 
 
 def _cities(names: Sequence[str]) -> str:

@@ -41,6 +41,7 @@ def _measure(
 AVAILABILITY: Final = _measure(
     "Failover", "Availability (responses within 1 s)", "in_time_share", best="highest availability"
 )
+THROUGHPUT: Final = _measure("Throughput", "Achieved throughput, not the maximum", "throughput_ops", 0)
 MEASURES: Final = {
     "study": (
         _measure("Latency", "Mean latency", "mean_ms", sites="mean", best="lowest mean latency"),
@@ -48,7 +49,7 @@ MEASURES: Final = {
         _measure("Latency", "Execution latency, p50", "p50_ms"),
         _measure("Latency", "Commit latency, p50", "p50_ms", metric="commit"),
         _measure("Latency", "Commit latency, p99", "p99_ms", metric="commit"),
-        _measure("Throughput", "Achieved throughput, not the maximum", "throughput_ops", 0),
+        THROUGHPUT,
     ),
     "throughput": (
         _measure("Throughput", "Max throughput", "max_throughput_ops", 0, best="highest max throughput"),

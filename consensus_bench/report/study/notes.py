@@ -18,7 +18,6 @@ from consensus_bench.report.winners.decision import Reason
 _REASONS: Final = {
     "missed by a fault": MISSED,
     "saturated": SATURATES,
-    "client timeout": "client timeouts set the downtime under",
 }
 _UNLIKE: Final = {
     "stale reads": "reads may be stale",
@@ -42,7 +41,7 @@ def unranked_notes(study: StudyValues) -> Iterator[str]:
             yield f"The protocols are not comparable{where}: {_UNLIKE[reason]} only under {names_of(names)}."
         elif reason in _REASONS:
             yield from not_ranked(names, _REASONS[reason], where)
-        elif reason == "responds early":  # ``trial_notes`` explain the others
+        elif reason == "responds early":  # the summary explains the others
             yield from (responds_early(name, where) for name in names)
 
 

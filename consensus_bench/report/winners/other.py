@@ -9,7 +9,8 @@ from typing import NamedTuple
 
 from consensus_bench.experiments.metrics.intervals import interval, median_interval
 from consensus_bench.report.frames import Series
-from consensus_bench.report.winners.decision import TIE, Tiers, gap, margin, unbeaten_tiers
+from consensus_bench.report.winners.decision import TIE, Decision, Kind, Tiers, gap, leaders_in, margin, unbeaten_tiers
+from consensus_bench.report.winners.latency import SIMILAR
 
 
 class Ranking(NamedTuple):
@@ -36,6 +37,21 @@ def rank(
 
     tiers = unbeaten_tiers(runs, beats)
     return Ranking(tiers, margin(centres, tiers))
+
+
+def decide_by(statistic: str, values: Mapping[str, float], tiers: Tiers) -> Decision:
+    """Turn the ``tiers`` of ``rank`` into a decision. Values that differ much, but share a tier, are no tie."""
+    winners = leaders_in(tiers)
+    if not tiers:
+        return Decision(kind="not ranked", values={statistic: {**values}})
+    without_winner: Kind = "tie" if gap(min(values.values()), max(values.values())) <= SIMILAR else "uncertain"
+    return Decision(
+        kind="win" if winners else without_winner,
+        tiers=tiers,
+        values={statistic: {**values}},
+        leaders={statistic: winners},
+        margins={statistic: margin(values, tiers)} if winners else {},
+    )
 
 
 def _is_above(high: Mapping[int, float], low: Mapping[int, float], medians: bool) -> bool:

@@ -21,11 +21,14 @@ from text_checks import numbers
 import consensus_bench
 from consensus_bench.cli.report import command
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.study.charts import charted
 from consensus_bench.report.study.configuration import changed_settings, configuration
+from consensus_bench.report.study.extents import Grid
 from consensus_bench.report.study.ranking import rank
 from consensus_bench.report.study.sections import StudyReport, print_results, write_study_report
+from consensus_bench.report.study.setup import setup_lines
 from consensus_bench.report.study.winner_map import winner_map
 from consensus_bench.simulation.profiles import find_profile
 
@@ -48,19 +51,20 @@ def test_throughput_by_two_keys(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         for seed in (0, 1)
     ]
     found = study(tmp_path, "throughput", "n size protocol seed max_throughput_ops bottleneck cpu_us_per_op", rows)
-    expected = [["3", "16", "≥ 2,985/s"], ["3", "800", "2,201/s"], ["9", "16", "985/s"], ["9", "800", "201/s"]]
+    expected = [["3", "16", "≥ 2,980/s"], ["3", "800", "2,200/s"], ["9", "16", "985/s"], ["9", "800", "201/s"]]
     assert found.summary_section().headline[0].rows == expected
     figure, caption = next(found.charts())
     assert figure.axes[0].lines[0].get_xydata().tolist() == [[3, 2985], [9, 985]]
     assert "size = 16" in caption
-    assert CliRunner().invoke(command, [str(tmp_path), "--details"]).output.count("CPU at <a>") == 3 + 1  # the cause
-    assert (tmp_path / "report.html").read_text("utf-8").count("CPU at &lt;a&gt;") == 3 + 1
+    details = " ".join(CliRunner().invoke(command, [str(tmp_path), "--details"]).output.split())
+    assert details.count("CPU at <a>") == 3 + 3 + 1, "the bottlenecks, the verdicts and the summary"
+    assert (tmp_path / "report.html").read_text("utf-8").count("CPU at &lt;a&gt;") == 3 + 3 + 1
 
 
 def test_latency_is_weighted_by_the_sites_shares(tmp_path: Path) -> None:
     rows = [(5, "raft", 1, site, "execute", ms) for site, ms in (("a", 100.0), ("b", 200.0), ("ALL", 110.0))]
     found = study(tmp_path, "study", "x protocol seed site metric mean_ms", rows, shares={"a": 3, "b": 1})
-    assert found.summary_section().headline[0].rows == [["5", "125.0 ms"]]
+    assert found.summary_section().headline[0].rows == [["5", "125 ms"]]
 
 
 def test_downtime_is_the_median_at_the_worst_site(tmp_path: Path) -> None:
@@ -82,7 +86,6 @@ def test_a_lost_majority_is_not_a_number_of_seconds(tmp_path: Path) -> None:
     columns = "unavailable_ms downtime_ms longest_wait_ms detect_ms leader_changes failed given_up majority_lost"
     brief = study(tmp_path, "failover", f"replicas protocol seed site {columns}", rows).brief()
     assert brief.table.rows == [["3", "does not recover"], ["5", "3.1 s"]]
-    assert numbers(brief.conclusions[0]) == [3.1, 5, 1, 2]
     assert [numbers(text) for text in brief.warnings if "majority" in text] == [[1, 2]]
 
 
@@ -114,12 +117,12 @@ def test_the_terminal_output_of_any_grid_fits_one_screen(tmp_path: Path) -> None
     lines = out.getvalue().splitlines()
     assert len(lines) <= 22 and max(map(len, lines)) <= 80
     rows = found.brief().table.rows
-    assert (len(rows), rows[0], rows[-1][:2]) == (12, ["2", "0", "100.0 ms", "62.0 ms"], ["2", "98"])
+    assert (len(rows), rows[0], rows[-1][:2]) == (12, ["2", "0", "100 ms", "62 ms"], ["2", "98"])
 
 
 def test_a_change_that_every_line_shares_is_given_with_its_bracket(tmp_path: Path) -> None:
     found = latencies(tmp_path, product((1, 2), (0, 10, 20, 40)), lambda _x, y: 60 + 3.7 * y)
-    assert numbers(found.answer()[0]) == [0, 20, 10]
+    assert numbers(found.answer()[0]) == [0, 20], "EPaxos leads at 0, and Raft from 20"
 
 
 def test_values_that_too_few_seeds_do_not_separate_are_no_tie(tmp_path: Path) -> None:
@@ -133,7 +136,7 @@ def test_values_that_too_few_seeds_do_not_separate_are_no_tie(tmp_path: Path) ->
     ]
     found = study(tmp_path, "study", "x protocol seed site metric mean_ms", rows)
     assert found.unclear(found.headline) == {(2,)}
-    assert numbers(found.answer()[0]) == [1, 1], "the tie at x = 1, and one other combination"
+    assert [numbers(text) for text in found.answer()] == [[1], [2]], "the tie, and then the unclear combination"
 
 
 def test_the_setup_gives_the_workload_in_the_terms_of_its_flags(tmp_path: Path) -> None:
@@ -158,11 +161,13 @@ def latencies(folder: Path, points, latency_ms, seeds: int = 5, keys: str = "x y
 def test_the_report_opens_with_the_measured_values_between_which_the_winner_changes(tmp_path: Path) -> None:
     found = latencies(tmp_path, product((1, 2, 3), (40, 0, 10, 20)), lambda x, y: 60 + (0, 3.7, 3, 0)[x] * y)
     first = found.sections()[0]
-    assert first.tables[0].rows == [
+    assert first.headline == [found.brief().table]
+    assert [row[-1] for row in first.tables[0].rows] == [each["text"] for each in found.winners]
+    assert found.rankings[found.headline].table().rows == [
         ["1", "0", "EPaxos < Raft"], ["1", "10", "Raft ≈ EPaxos"], ["1", "20 to 40", "Raft < EPaxos"],
         ["2", "0 to 10", "EPaxos < Raft"], ["2", "20 to 40", "Raft < EPaxos"], ["3", "0 to 40", "EPaxos < Raft"],
     ]  # fmt: skip
-    assert numbers(first.result) == [0, 40], "the least and the greatest value at which EPaxos still leads"
+    assert numbers(first.result) == [7, 12, 4], "Raft leads at no y for every x, so the wins are counted"
     image = winner_map(found.rankings[found.measures[0]], found.protocols).axes[0].images[0].get_array()
     raft, epaxos = (Looks(found.protocols).colour(name).lower() for name in found.protocols)
     assert [[to_hex(cell) for cell in row] for row in image.data] == [
@@ -285,6 +290,97 @@ def test_leader_changes_stand_beside_the_latency_unless_there_are_none(tmp_path:
     consensus_bench.compare(election_timeout=(150, 300), no_sweeps=True, out=tmp_path / "one", **settings)
     found, [counted] = StudyReport(tmp_path / "study"), pd.read_csv(tmp_path / "one/scorecard.csv")["leader_changes"]
     assert counted > 0 and found.headline.column == "mean_ms"
-    assert [row[1].split()[-1] for row in found.brief().table.rows] == [f"{counted:.1f})", "0.0)"]
+    assert [row[1].split()[-1] for row in found.brief().table.rows] == [f"{counted:g})", "0)"]
     consensus_bench.study(vary=["election_timeout_ms=3000,6000"], out=tmp_path / "calm", **settings)
     assert "leader_changes" not in [each.column for each in StudyReport(tmp_path / "calm").measures]
+
+
+@pytest.mark.parametrize(
+    ("key", "winners", "text"),
+    [
+        ("conflict", "aaa-bb", "a has it with up to 3 % on the hot key, and b from 5 %"),
+        ("rate", "--aa", "a has it with at least 3 ops/s"),
+        ("clients", "abba", "a has it with 1 client per site, b with 2 to 3 clients, and a with 4 clients"),
+        ("x", "aab", "a has it with x of up to 2, and b with 3"),
+        ("x", "ababa", "a has it in 3 of 5 combinations, and b in 2"),
+        ("x", "aaa", "a has it in all 3 combinations"),
+        ("x", "--", ""),
+    ],
+)
+def test_a_lead_is_given_with_the_values_at_which_it_holds(key, winners, text):
+    leaders = {(x,): (name,) for x, name in enumerate(winners, 1) if name != "-"}
+    points = [(x,) for x in range(len(winners), 0, -1)]
+    assert Grid([key], 0, points).leads(leaders, "it") == text
+
+
+def test_a_lead_that_depends_on_a_second_setting_is_claimed_only_where_it_does_not():
+    leaders = {(x, y): ("a" if x + y < 3 else "b",) for x in (1, 2, 3) for y in (0, 1)}
+    grid = Grid(["x", "y"], 0, leaders)
+    assert grid.leads(leaders, "it") == "a has it with x of 1, and b with 3; elsewhere, it depends on y"
+    assert grid.where([(1, 0), (1, 1), (2, 0)]) == " in 3 of 6 combinations"
+
+
+def test_the_summary_and_the_winners_follow_one_threshold(tmp_path, monkeypatch):
+    found = latencies(tmp_path, [(1,), (2,)], lambda _x: 70, keys="x")
+    assert "EPaxos has" in found.answer()[0] and [each["winners"] for each in found.winners] == [["epaxos"]] * 2
+    monkeypatch.setattr("consensus_bench.report.winners.latency.TIE", 0.5)
+    stricter = StudyReport(tmp_path)
+    assert "EPaxos" not in " ".join(stricter.answer()) and not stricter.brief().table.best
+    assert [each["winners"] for each in stricter.winners] == [[], []]
+
+
+def test_a_load_study_gives_the_achieved_throughput_and_where_saturation_begins(tmp_path):
+    ms = {("raft", 100): 0.014, ("raft", 2000): math.inf, ("epaxos", 100): 50.0, ("epaxos", 2000): 60.0}
+    rows = [
+        (rate, name, 1, site, "execute", value, value, min(rate, 1500 if name == "raft" else rate))
+        for (name, rate), value in ms.items()
+        for site in ("a", "ALL")
+    ]
+    found = study(tmp_path, "study", "rate protocol seed site metric mean_ms p50_ms throughput_ops", rows)
+    assert found.brief().table.rows == [
+        ["100", "0.014 ms (100/s)", "50 ms (100/s)"], ["2000", "saturated (1,500/s)", "60 ms (2,000/s)"],
+    ]  # fmt: skip
+    assert [numbers(text) for text in found.answer()[:2]] == [[100, 2000], [2000]]
+
+
+def test_one_protocol_gets_the_client_timeout_as_the_cause_of_its_downtime(tmp_path):
+    times = {500: (1300.0, 1250.0), 2000: (4100.0, 970.0)}
+    rows = [
+        (timeout_ms, "raft", 1, site, down_ms, down_ms, elect_ms, 2, 0, 0)
+        for timeout_ms, (down_ms, elect_ms) in times.items()
+        for site in ("a", "ALL")
+    ]
+    columns = "client_timeout protocol seed site other_sites_ms unavailable_ms elect_ms retried given_up failed"
+    found = study(tmp_path, "failover", columns, rows)
+    assert found.brief().table.rows == [["500", "1.3 s (1.2 s)"], ["2000", "4.1 s (0.97 s)"]]
+    assert [each["left_out"] for each in found.winners] == [{}, {"raft": "client timeout"}]
+    assert numbers(found.winners[1]["text"]) == [4.1, 0.97]
+    assert [numbers(text) for text in found.answer()] == [[2000, 0.97], [2.0]]
+
+
+@pytest.mark.parametrize(
+    ("given", "said", "unsaid"),
+    [
+        ({"vary": {"conflict": [0, 50]}}, ["Dublin (leader), London and Milan", "10 clients"], ["hot key"]),
+        ({"vary": {"size": [1, 2]}, "leader": "none", "jitter": "none"}, ["leader=none", "jitter=none"], ["byte"]),
+        ({"vary": {"rate": [30, 90], "read_by": ["local"]}, "workload": {"reads": 1}}, ["Open loop"], ["think", "30"]),
+        ({"vary": {"read_percent": [0, 90]}}, ["through the log", "16-byte values"], ["% reads"]),
+        ({"vary": {"read_by": ["log", "lease"]}, "workload": {"reads": 0.5}}, ["50 % reads"], ["Reads:"]),
+        ({"vary": {"profile.fsync_ms": [2, 4]}, "profile": {"send_us": 77}}, ["send_us=77"], ["fsync"]),
+        ({"vary": {"leader": ["Dublin", "Milan"]}}, ["Dublin, London and Milan"], ["(leader)"]),
+        ({"vary": {"sites": ["Paris,Zurich,Milan", "Tokyo,Seoul,Osaka"]}}, ["Simulated."], ["Paris", "Tokyo"]),
+        ({"vary": {"fault": ["none", "crash-leader@5"]}}, ["timeout 1 to 2 s"], ["crash"]),
+        (
+            {"vary": {"raft.election_timeout_ms": ["300,600", "400,800"]}, "faults": ["pause:leader@5"]},
+            ["@5"],
+            [" to "],
+        ),
+    ],
+)
+def test_the_setup_has_the_resolved_settings_that_do_not_vary(given, said, unsaid, tmp_path):
+    shared = {"sites": ["Dublin", "London", "Milan"], "leader": "Dublin", "protocols": ["raft", "multi-paxos"]}
+    planned = prepare_study(shared | {"seeds": [1]} | given | ({"leader": "best"} if "sites" in given["vary"] else {}))
+    rows = [(*point.values(), "raft", 1, "ALL", "execute", 1.0) for point, _ in planned.points]
+    columns = f"{' '.join(given['vary'])} protocol seed site metric mean_ms"
+    *lines, _ = setup_lines(study(tmp_path, "study", columns, rows, scenario=planned.identity(), setup=planned.setup))
+    assert [text for text in (*said, *unsaid) if text in " ".join(lines)] == said

@@ -205,8 +205,8 @@ def test_the_map_leads_the_report_and_the_suggested_plot_works(study):
     assert CliRunner().invoke(group, shlex.split(next_command(study.folder))).exit_code == 0
 
 
-def test_a_lead_that_ends_in_a_tie_at_one_load_names_the_rival_once(tmp_path):
+def test_a_lead_that_no_value_has_at_every_load_is_counted(tmp_path):
     ms = {(1, 0): 100, (1, 5): 100, (1, 9): 200, (2, 0): 100, (2, 5): 300, (2, 9): 300}
     points = [{"rate": rate, "conflict": conflict} for rate, conflict in ms]
     found = write(tmp_path, points, lambda point, _: {"mean_ms": ms[point["rate"], point["conflict"]]})
-    assert found.answer()[0].endswith("then Raft or a tie.")
+    assert found.answer()[0] == "EPaxos has the lower mean in 3 of 6 combinations, and Raft in 2."

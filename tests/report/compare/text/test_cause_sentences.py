@@ -12,6 +12,7 @@ from rich.console import Console
 from consensus_bench.experiments.comparison.causes import Split
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report import load
+from consensus_bench.report.common.cluster_lines import read_lines
 from consensus_bench.report.common.conditions import conditions
 from consensus_bench.report.common.page import print_lines
 from consensus_bench.report.compare.page.causes_section import causes_section
@@ -21,7 +22,7 @@ from consensus_bench.report.compare.samples.summary import overall
 from consensus_bench.report.compare.samples.workloads import Latency, Statistic, by_workload
 from consensus_bench.report.compare.text.causes import cause_sentences, main_parts
 from consensus_bench.report.compare.text.conclusions import conclusions
-from consensus_bench.report.compare.text.deciding_settings import load_lines, read_lines
+from consensus_bench.report.compare.text.deciding_settings import load_lines
 
 BUSY = {"utilisation": 0.9, "throughput_ops": 1000}
 

@@ -1,0 +1,52 @@
+"""The lines of a setup that point out the number of voters and the read modes."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.formatting import under_each
+from consensus_bench.report.common.groups import has_several_groups
+from consensus_bench.report.common.members import CHANGE_MEMBERS
+
+_READ_MODES: Final = {
+    "log": "through the log",
+    "index": "by ReadIndex",
+    "lease": "by lease",
+    "quorum": "from a quorum",
+    "local": "from the nearest replica",
+}
+
+
+def voter_lines(manifest: Manifest) -> list[str]:
+    """Point out an even number of voters, which is usually a list of the users' regions."""
+    voters = len(manifest.sites) - len(manifest.sites_with("learners"))
+    has_change = any(fault.get("kind") == CHANGE_MEMBERS for fault in manifest.scenario.faults)
+    if voters % 2 or has_change or has_several_groups(manifest):
+        return []
+    return [f"{voters} voters tolerate no more failures than {voters - 1}; put user regions in --client-sites."]
+
+
+def read_lines(manifest: Manifest) -> list[str]:
+    """Name each protocol's read mode, if the workload has reads. Without that option, a read is like any command."""
+    if not manifest.workload.reads:
+        return []
+    modes = {}
+    for protocol in manifest.protocols:
+        options = manifest.options_of(protocol)
+        if "reads" not in options and manifest.live:  # a real system has its own way
+            return []
+        mode = str(options.get("reads", "log"))
+        modes[protocol] = _READ_MODES.get(mode, f"by {mode}")
+
+    distinct = set(modes.values())
+    text = distinct.pop() if len(distinct) == 1 else under_each(modes)
+    has_default = any(_logs_by_default(manifest, protocol) for protocol in manifest.protocols)
+    could_be_faster = has_default and _READ_MODES["local"] not in modes.values()
+    return [f"Reads: {text}.{' For the fastest modes, add --read-by best.' if could_be_faster else ''}"]
+
+
+def _logs_by_default(manifest: Manifest, protocol: str) -> bool:
+    given = manifest.settings.get("options", {})
+    is_chosen = any("reads" in given.get(label, {}) for label in (protocol, "*"))
+    return manifest.options_of(protocol).get("reads") == "log" and not is_chosen

@@ -1,0 +1,114 @@
+"""Says at which combinations of a study something holds, as in "with up to 20 % on the hot key"."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from itertools import groupby
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from consensus_bench.report.answers.answer import names_of, with_verb
+from consensus_bench.report.common.formatting import joined
+from consensus_bench.report.common.scenario_rows import setting_text
+
+_Point: TypeAlias = tuple[Any, ...]
+_Names: TypeAlias = tuple[str, ...]
+_MAX_STRETCHES: Final = 3
+_UNITS: Final = {
+    "conflict": ("%", " on the hot key"),
+    "read_percent": ("%", " reads"),
+    "locality": ("%", " locality"),
+    "rate": ("ops/s", ""),
+    "clients": ("clients", " per site"),
+    "size": ("bytes", " per value"),
+    "replicas": ("replicas", ""),
+}
+"""The unit of a setting, and the words that follow its first mention."""
+
+
+class Grid(NamedTuple):
+    """The ``points`` of a study, each with a value for every one of ``keys``. Sentences run along ``keys[axis]``."""
+
+    keys: Sequence[str]
+    axis: int
+    points: Collection[_Point]
+
+    def leads(self, leaders: Mapping[_Point, _Names], what: str) -> str:
+        """Say in a clause who has ``what``, such as "the lower mean", and where. It is empty if nobody does."""
+        extents, is_partial = self._extents(leaders)
+        if not extents:
+            return ""
+        (first, where), *later = extents
+        clauses = [f"{with_verb(first, 'has', 'have')} {what} {where}".rstrip()]
+        clauses += [f"{names_of(names)} {extent}" for names, extent in later]
+        clause = f"{', '.join(clauses[:-1])}, and {clauses[-1]}" if later else clauses[0]
+        others = (key for number, key in enumerate(self.keys) if number != self.axis)
+        return f"{clause}; elsewhere, it depends on {joined(others)}" if is_partial else clause
+
+    def where(self, points: Collection[_Point]) -> str:
+        """Describe some of the points, as a suffix."""
+        extents, is_partial = self._extents(dict.fromkeys(points, ("",)))
+        extent = self._count(len(points)) if is_partial or len(extents) > 1 else extents[0][1]
+        return f" {extent}".rstrip()
+
+    def _extents(self, outcomes: Mapping[_Point, _Names]) -> tuple[list[tuple[_Names, str]], bool]:
+        """Return each outcome with its extent, and whether that omits values at which other settings matter."""
+        counts = Counter(filter(None, outcomes.values()))
+        by_value: dict[Any, set[_Names]] = {}
+        for point in self.points:
+            by_value.setdefault(point[self.axis] if self.keys else "", set()).add(outcomes.get(point, ()))
+        agreed = {value: min(found) if len(found) == 1 else () for value, found in by_value.items()}
+        stretches = _stretches(agreed)
+
+        is_everywhere = len(self.points) in counts.values()
+        if is_everywhere or len(stretches) > _MAX_STRETCHES or {names for names, _ in stretches} != {*counts}:
+            ranked = enumerate(counts.most_common())
+            return [
+                (names, f"in {count:,}" if later else self._count(count)) for later, (names, count) in ranked
+            ], False
+        extents = [
+            (names, self._stretch(values, [*agreed], is_first=not later))
+            for later, (names, values) in enumerate(stretches)
+        ]
+        return extents, any(len(found) > 1 for found in by_value.values())
+
+    def _count(self, count: int) -> str:
+        total = len(self.points)
+        if count < total:
+            return f"in {count:,} of {total:,} combinations"
+        return {1: "", 2: "in both combinations"}.get(total, f"in all {total:,} combinations")
+
+    def _stretch(self, values: Sequence[Any], measured: Sequence[Any], *, is_first: bool) -> str:
+        """Describe consecutive ``values``. Only the first stretch of a sentence names the setting in full."""
+        key = self.keys[self.axis]
+        if not _is_number(values[0]):
+            return f"with {f'{key} = ' if is_first else ''}{' or '.join(map(setting_text, values))}"
+
+        low, high = f"{values[0]:,.9g}", f"{values[-1]:,.9g}"
+        opening = "with"
+        if len(values) == 1:
+            amount = low
+        elif values[0] == min(measured):
+            amount = f"up to {high}"
+        elif values[-1] < max(measured):
+            amount = f"{low} to {high}"
+        else:
+            opening, amount = ("with", f"at least {low}") if is_first else ("from", low)
+
+        unit, context = _UNITS.get(key.removeprefix("workload."), ("", ""))
+        if not unit:
+            return f"{opening} {key} of {amount}" if is_first else f"{opening} {amount}"
+        if unit.isalpha() and amount.split()[-1] == "1":
+            unit = unit.removesuffix("s")
+        return f"{opening} {amount} {unit}{context if is_first else ''}"
+
+
+def _stretches(outcomes: Mapping[Any, _Names]) -> list[tuple[_Names, list[Any]]]:
+    """Group neighbouring numbers, or any texts, that have the same outcome. Those without one are left out."""
+    order = [*outcomes.values()]
+    values = sorted(outcomes, key=lambda value: value if _is_number(value) else order.index(outcomes[value]))
+    return [(names, [*same]) for names, same in groupby(values, outcomes.__getitem__) if names]
+
+
+def _is_number(value: Any) -> bool:
+    return not isinstance(value, str | bool)

@@ -1,0 +1,101 @@
+"""The lines that open a study: those of its command, for the settings that do not vary."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import Any, Final
+
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.experiments.study.grid import has_local_reads
+from consensus_bench.report.common.cluster_lines import read_lines, voter_lines
+from consensus_bench.report.common.conditions import run_lines
+from consensus_bench.report.common.fault_names import describe_fault
+from consensus_bench.report.common.formatting import Places, joined, plural
+from consensus_bench.report.common.groups import spread_lines
+from consensus_bench.report.common.roles import role_lines
+from consensus_bench.report.study.configuration import replica_lines, study_setup
+from consensus_bench.report.study.runs import StudyRuns
+from consensus_bench.simulation.profiles import DEFAULT_PROFILE
+
+STALE_READS: Final = "Local reads (reads=local) may be stale; their latency is not that of linearizable reads."
+_TIMEOUTS: Final = {"election_timeout_ms", "replica_timeouts_ms"}
+_FAULTS: Final = {"fault", "faults", "background", "nemesis"}
+
+
+def setup_lines(study: StudyRuns) -> list[str]:
+    """State the sites, the load, the faults and the read modes, and then what varies."""
+    heading = f"Study of {joined(study.keys or [study.kind])}; {plural(study.results['seed'].nunique(), 'seed')}"
+    stale = [STALE_READS] if has_local_reads(study.recorded.settings) else []
+    stored = study.manifest.get("setup")
+    if not stored:  # elections, or a release up to 0.8.0
+        places = [] if study.kind == "elections" else replica_lines(study.recorded, study.results)
+        settings = study_setup(heading, study.recorded, study.varied, study.folder)
+        return [" ".join(["Simulated.", *places, settings]), *role_lines(study.recorded), *stale]
+
+    shared = _manifest(study, stored)
+    has_faults = not _FAULTS.isdisjoint(study.varied)
+    sites, *others = run_lines(shared, load=_varied_load(study, stored), has_faults=has_faults)
+    if not shared.sites:
+        sites = " ".join([sites, *replica_lines(study.recorded, study.results)])
+    reads = [] if "reads" in stored["varied_options"] else read_lines(shared)
+    return [sites, *others, *_tested_fault(study, shared), *_cluster(study, shared), *reads, *stale, f"{heading}."]
+
+
+def _manifest(study: StudyRuns, stored: Mapping[str, Any]) -> Manifest:
+    """Give each varied setting a value that the command's lines do not mention."""
+    workload: dict[str, Any] = {"conflict": Scenario().workload.conflict, "reads": math.nan, "zipf_constant": math.nan}
+    workload |= stored["workload"]
+    if not {"name", "keys"} <= workload.keys():
+        workload["keys"] = "conflict"
+
+    scenario = dict(stored["scenario"])
+    if "name" not in stored["profile"]:
+        scenario.pop("profile", None)
+
+    hidden = _TIMEOUTS if _TIMEOUTS & {*stored["varied_options"]} else set()
+    options = {
+        label: {name: value for name, value in own.items() if name not in hidden}
+        for label, own in stored["options"].items()
+    }
+    return Manifest.of(
+        {
+            "kind": "compare" if study.kind == "study" else study.kind,
+            "client_sites": stored.get("sites", []),
+            **stored,
+            "scenario": scenario,
+            "workload": workload,
+            "options": options,
+            "profile": {"name": DEFAULT_PROFILE, **stored["profile"]},
+        }
+    )
+
+
+def _varied_load(study: StudyRuns, stored: Mapping[str, Any]) -> str:
+    """Name the kind of load if its amount varies."""
+    workload = stored["workload"]
+    if study.kind == "throughput" or workload.get("rate"):
+        return ""
+    if "rate" not in workload:
+        rates = study.results.filter(["rate", "workload.rate"])
+        return "Open loop" if rates.size and rates.gt(0).all(axis=None) else "Several loads"
+    if {"clients", "think_ms"} <= workload.keys():
+        return ""
+    clients = f"{plural(workload['clients'], 'client')} per site" if "clients" in workload else "Closed loop"
+    return f"{clients} with a think time of {workload['think_ms']:g} ms" if workload.get("think_ms") else clients
+
+
+def _tested_fault(study: StudyRuns, shared: Manifest) -> list[str]:
+    if study.kind != "failover" or "fault" in study.varied or "faults" in study.varied:
+        return []
+    faults = study.results["fault"].unique()
+    return [f"{Places(shared).with_cities(describe_fault(each, shared.sites, shared.has_leader))}." for each in faults]
+
+
+def _cluster(study: StudyRuns, shared: Manifest) -> list[str]:
+    has_fixed_roles = shared.sites and shared.roles.keys() == study.recorded.roles.keys()
+    lines = [*role_lines(shared), *voter_lines(shared)] if has_fixed_roles else role_lines(study.recorded)
+    if shared.has_leader and shared.settings.get("leader") == "none":
+        lines.append("With leader=none, each run elects its leader, whose site affects the results.")
+    return [*lines, *spread_lines(shared)]
