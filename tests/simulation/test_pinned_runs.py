@@ -18,6 +18,7 @@ from consensus_bench.simulation.world import World
 
 MS = 1_000_000
 SWIFT = f"{Path(__file__).parents[2] / 'docs' / 'examples' / 'swift_raft.py'}:SwiftRaft"
+STEER = f"{Path(__file__).with_name('steering.py')}:steer"
 COSTS = {
     "receive_us": 110, "send_us": 30, "execute_us": 70, "request_us": 50, "batch_us": 20, "byte_ns": 13,
     "dependency_us": 17, "conflict_us": 90, "bandwidth_mbps": 90, "link_mbps": 40, "disk_mbps": 60, "fsync_ms": 2,
@@ -86,6 +87,17 @@ RUNS = {
                        "set": ["group_size=3"], "fault": "crash:D@0.5+0.8"},
     "groups-coalesced": {**GROUPS, **THREE, "read_by": "local", "set": ["coalesce=true", "snapshot_every=5"],
                          "fault": ["crash:C@0.3+0.5,disk=lose", "hand-over:A@1.4"]},
+    "steered-closed-loop": {**THREE, **GROUPS, "groups": 2, "process": STEER},
+    "steered-open-loop": {**THREE, "rate": 50, "process": STEER},
+    "backlog-at-election": {**THREE, **WRITES, "rate": 40, "size": 8000, "client_timeout": 5000,
+                            **costs(bandwidth_mbps=9), "fault": "crash:leader@0.5+0.9,connections=close"},
+    "catch-up": {**THREE, **PATIENT, **WRITES, "rate": 30, "size": 9000, "duration": 3, **costs(link_mbps=2.6),
+                 "fault": "crash:C@0.1+1.5"},
+    "replies-pile-up": {**THREE, **PATIENT, **WRITES, "client_sites": "A", "rate": 60, "duration": 2.5,
+                        **costs(**{"sites.B.link_mbps": 0.025, "sites.C.link_mbps": 0.02})},
+    "huge-values": {**THREE, **PATIENT, **WRITES, "rate": 6, "size": 200_000, "duration": 3, **costs(tcp_window_kb=60)},
+    "impatient-clients": {**THREE, "protocols": "multi-paxos", "client_timeout": 60, "read_by": "local",
+                          "route": "leader", "fault": ["crash:B@0.4+0.4", "pause:A@1.1+0.15"]},
     "groups-stranded": {**GROUPS, **THREE, "duration": 2.5, "fault": "partition:B|replicas@0.4"},
 }
 # fmt: on

@@ -10,7 +10,10 @@ from pytest import approx
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.config import memory_limit
+from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.entries import ineffective_options
+from consensus_bench.experiments.config.ignored import ignored_settings
+from consensus_bench.experiments.config.measured_disks import format_percentiles, parse_percentiles
 from consensus_bench.experiments.config.run_list import leader_capacity, plan, size_note
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 from consensus_bench.experiments.placement.settings import Planning
@@ -224,3 +227,66 @@ def test_the_unit_of_a_table_is_doubted_if_most_of_its_times_are_implausible(odd
 def test_under_former_rules_a_tables_margin_is_a_site(rules, sites, tmp_path):
     (tmp_path / "rtt.csv").write_text(",A,B,C,All\nA,0,40,70,55\nB,40,0,100,70\nC,70,100,0,85\nAll,55,70,85,70\n")
     assert len(load_topology(str(tmp_path / "rtt.csv"), table={"rules": rules}).sites) == sites
+
+
+@pytest.mark.parametrize(
+    ("given", "percentiles"),
+    [
+        ("min=1 median=2 p999=3 max=4", [0, 50, 99.9, 100]),
+        ("0.5=1, 0.99=2, 1=3", [50, 99, 100]),
+        ("1=1 2=2", [1, 2]),
+        ({"50%": 1, "95th": 1, "p99.5": 2}, [50, 95, 99.5]),
+    ],
+)
+def test_the_spellings_of_percentiles(given, percentiles):
+    found = parse_percentiles(given)
+    assert [percentile for percentile, _ in found] == percentiles
+    assert parse_percentiles(format_percentiles(found)) == found
+
+
+@pytest.mark.parametrize(
+    ("changes", "ignored"),
+    [
+        ({"sweep_runs": 2, "load_rates": "9"}, ["sweep_seeds"]),
+        ({"sweep_runs": 2, "load_rates": "9", "runs": 2}, []),
+        ({"load_duration": 3, "conflict_duration": 3, "conflict_levels": "9"}, ["load_duration"]),
+        ({"load_duration": 3, "conflict_duration": 3, "load_rates": "9"}, ["conflict_duration"]),
+        ({"zone_rtt": 2, "local_rtt": 2}, ["zone_rtt_ms"]),
+        ({"zone_rtt": 2, "local_rtt": 2, "sites": "A:2,B", "client_sites": "D"}, ["local_rtt_ms"]),
+        ({"route": "leader"}, []),
+        ({"route": "leader", "protocols": "epaxos"}, ["leader", "route"]),
+        ({"route": "direct", "protocols": "epaxos", "fault": "crash:B@1"}, []),
+        ({"min_distance": 9, "load_rates": "auto"}, []),
+        ({"min_distance": 9, "load_rates": "auto", "method": 1}, ["min_distance_km"]),
+        ({"rate": 9}, ["workload.clients", "workload.think_ms"]),
+        ({"rate": 9, "conflict_levels": "9"}, []),
+        ({"hot_keys": 3, "keys": "hotspot"}, ["workload.hot_keys"]),
+        ({"hot_keys": 3, "keys": "hotspot", "conflict": 1}, []),
+        ({"records": 9, "zipf_constant": 2}, ["workload.records", "workload.zipf_constant"]),
+        ({"size": 9, "reads": 1}, ["workload.size"]),
+        ({"size": 9, "reads": 1, "preloaded": True}, []),
+        ({"preloaded": True}, ["workload.preloaded"]),
+        ({"locality": 9, "client_sites": "A,B"}, ["workload.locality"]),
+        ({"profile": {"fsync_cv": 1, "conflict_us": 1}}, ["profile.conflict_us", "profile.fsync_cv"]),
+        ({"read_by": "lease"}, ["*.reads"]),
+        ({"read_by": "lease", "fault": "crash:B@1"}, []),
+        ({"set": ["max_inflight=3"]}, []),
+        (
+            {"set": ["max_inflight=3", "write_before_send=true", "thrifty=true"]},
+            ["raft.max_inflight", "raft.write_before_send"],
+        ),
+        ({"set": ["batch_ms=3"]}, ["*.batch_ms"]),
+    ],
+)
+def test_the_settings_that_cannot_affect_a_run(changes, ignored):
+    assert sorted(ignored_settings(setup_with(**changes))) == ignored
+
+
+def test_the_command_for_one_level_of_a_sweep_has_only_what_that_run_had():
+    options = ["raft.window=7", "epaxos.thrifty=true"]
+    setup = setup_with(protocols="raft,epaxos", set=options, load_rates="9", runs="4,5", fault="crash:B@1", precision=3)
+    (run,) = [each for each in plan(setup) if (each.purpose, each.protocol) == ("load", "raft")]
+    line = replay_command(setup.scenario, "raft", run)
+    for wanted in ("--protocols raft ", "--rate 9 ", "--duration 2 ", "--warmup 0.5 ", "--seed 4", "raft.window=7"):
+        assert wanted in line
+    assert [word for word in ("epaxos", "--fault", "--precision") if word in line] == []

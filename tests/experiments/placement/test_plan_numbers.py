@@ -348,7 +348,7 @@ def trials_run(monkeypatch):
 
 @cache
 def etcd():
-    return settings_at(1000, 1)["etcd"]
+    return settings_at(1250, 1)["etcd"]
 
 
 @pytest.mark.parametrize(
@@ -359,7 +359,7 @@ def etcd():
     ],
 )
 def test_the_validation_of_a_deployment(name, demand, sites, system, trials_run, golden):
-    _, deployment = placed(demand, sites)
+    _, deployment = placed(demand, sites, ("raft", "multi-paxos"))
     conditions = Conditions(system=etcd() if system else None)
     (found,) = simulate.validate(TOPOLOGY, demand, [deployment], silent, 0.5, 1, 600, lambda _: conditions)
     assert found.region_dies_ms == max(found.downtime_ms.values()) == found.downtime_ms[found.worst_region]
@@ -367,8 +367,9 @@ def test_the_validation_of_a_deployment(name, demand, sites, system, trials_run,
 
 
 def test_the_downtime_of_each_system(trials_run, golden):
-    systems = list(settings_at(1000, 1).values())
-    found = system_downtime.system_downtimes(TOPOLOGY, placed()[1], systems, silent, 1, fewer_trials=True)
+    systems = list(settings_at(1250, 1).values())
+    deployment = placed(sites="ACBD", learners=1)[1]
+    found = system_downtime.system_downtimes(TOPOLOGY, deployment, systems, silent, 1, fewer_trials=True)
     assert list(found) == ["etcd", "Consul", "Vault"]
     golden("plans/system-downtimes.txt", as_lines({**found, "trials": trials_run}))
 
@@ -393,7 +394,10 @@ def test_the_loss_of_a_region_with_the_leader_and_another_voter(trials_run, gold
 
 @pytest.mark.parametrize(
     ("name", "changes"),
-    [("regions", {}), ("zones", {"per_region": 2, "route": "leader", "rate": 300, "candidates": "A,B"})],
+    [
+        ("regions", {"outage": 0.9, "learners": "C"}),
+        ("zones", {"per_region": 2, "route": "leader", "rate": 100, "candidates": "A,B"}),
+    ],
 )
 def test_what_each_failure_costs_the_users(name, changes, trials_run, golden):
     users = {"A": 3, "B": 1}

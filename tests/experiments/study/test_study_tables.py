@@ -13,12 +13,14 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.intervals import MIN_RUNS
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.limits import Limit, verdicts
+from consensus_bench.experiments.runs.run_folder import Interrupted
 from consensus_bench.experiments.study import estimate, store
 from consensus_bench.experiments.study.lower_bound import below_bound_cell
 from consensus_bench.experiments.study.replica_counts import sites_for
 from consensus_bench.experiments.study.run import do_run, plan_study, run_study
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study, result_of
+from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT, Injected
 from consensus_bench.topology import load_topology
 
 pytestmark = pytest.mark.usefixtures("unedited_checkout")
@@ -105,6 +107,29 @@ def test_shards_add_up_to_the_study(tmp_path):
         run_study(planned(vary=["clients=1,4"], duration=0.6), str(tmp_path))
 
 
+def test_an_interrupted_study_resumes_and_keeps_the_users_scenario_file(tmp_path):
+    def interrupt(done, _planned, _share):
+        if done:
+            raise KeyboardInterrupt
+
+    study = planned(vary=["clients=1"], duration=0.6, protocols="raft,epaxos")
+    with pytest.raises(Interrupted) as stop:
+        finished(tmp_path, study, progress=interrupt)
+    assert (stop.value.finished, stop.value.planned, read_manifest(tmp_path)["complete"]) == (1, 2, False)
+
+    file = tmp_path / "scenario.toml"
+    edited = file.read_text() + "# A remark.\n"
+    file.write_text(edited.replace("duration = 0.6", "duration = 0.7"))
+    with pytest.raises(ConfigError, match=r"scenario\.toml"):
+        finished(tmp_path, study)
+
+    file.write_text(edited)
+    steps = []
+    finished(tmp_path, study, progress=lambda *step: steps.append(step))
+    assert steps == [(1, 2, 0.5), (2, 2, 1.0)]
+    assert (file.read_text(), read_manifest(tmp_path)["leaderless"]) == (edited, ["epaxos"])
+
+
 def test_the_runs_of_a_killed_study_can_be_read(tmp_path):
     study = planned(vary=["clients=1,2"], duration=0.6)
     folder = store.StudyFolder(tmp_path)
@@ -175,6 +200,10 @@ def test_a_run_is_below_its_lower_bound_only_if_its_sites_are_farther_apart_than
         delays = tuple(tuple(math.ceil(stretch * ns) for ns in row) for row in settings.geography.one_way_ns)
         claimed = replace(settings, geography=replace(settings.geography, one_way_ns=delays))
         assert below_bound_cell(claimed, run.work.quorum, [], rows) == expected
+
+    faults = [("crash", TOOK_EFFECT), ("change-members", NO_EFFECT), ("change-members", TOOK_EFFECT)]
+    logs = [[Injected(0, 0, kind, "A", outcome, "")] for kind, outcome in faults]
+    assert [below_bound_cell(claimed, run.work.quorum, log, rows) for log in logs] == [1, 1, 0]
 
 
 @pytest.mark.parametrize(
