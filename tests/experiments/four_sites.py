@@ -55,7 +55,7 @@ def ranked_plan(**changes):
 
     keywords = {"topology": TABLE, "users": ["A"], "protocols": ["raft"], "replicas": 3, "jobs": 1, **changes}
     try:
-        run_plan(keywords, None, stop)
+        run_plan({**keywords, "out": Path(TABLE).with_name("never-written")}, None, stop)
     except _Ranked as ranked:
         return ranked.args[0]
     raise AssertionError("the plan was not ranked")

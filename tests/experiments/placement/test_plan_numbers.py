@@ -228,6 +228,7 @@ def large(flows):
     ("demand", "copies"),
     [
         (Demand(users={"A": 3, "D": 1}), {"AB": 1, "AC": 1, "DA": 0.25}),
+        (Demand(users={"D": 1}, reads=1.0, read_by="local"), {"AD": 1}),
         (Demand(users={"C": 1}, reads=0.4, read_by="lease"), {"AB": 0.6, "AC": 0.6 + 0.4, "CA": 0.6}),
     ],
 )

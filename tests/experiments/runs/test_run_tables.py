@@ -16,9 +16,11 @@ from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.metrics.backlog import Backlog
 from consensus_bench.experiments.metrics.lag import Lag
 from consensus_bench.experiments.metrics.latency import Window
+from consensus_bench.experiments.placement.steady_state import LIMITED
 from consensus_bench.experiments.runs import tables
 from consensus_bench.experiments.runs.bounds import bounds
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
+from consensus_bench.experiments.runs.limits import Limit, Measurements, verdicts
 from consensus_bench.experiments.runs.manifest import manifest_of
 from consensus_bench.experiments.runs.measure import NO_ERROR, Numbers, Result, measure, run_and_save
 from consensus_bench.experiments.runs.probes import Probe, slowed
@@ -145,10 +147,16 @@ def operations_at(site, latencies_ms):
 
 
 def test_a_site_is_served_if_it_loses_at_most_one_operation_in_twenty():
-    sites = {0: [*range(1, 96), *[None] * 5], 2: [*range(96, 101), None]}
+    sites = {0: [*range(1, 96), *[None] * 5], 2: [*[1] * 15, None]}
     table = np.concatenate([operations_at(*each) for each in sites.items()])
-    assert service(table, Window(0, 1000 * MS)) == Service((0,), (2,), 95)
+    assert service(table, Window(0, 1000 * MS)) == Service((0,), (2,), 90)  # the 105th of 110
     assert service(operations_at(1, [None]), Window(0, 1000 * MS)) == Service((), (1,))
+
+
+def test_a_run_below_its_lower_bound_passes_no_limit():
+    rows = [{"protocol": name, "mean_ms": 5, "below_lower_bound": below} for name, below in (("a", 0), ("b", 1))]
+    found = verdicts(None, [Limit("", "mean_ms", 9)], [Measurements(LIMITED, lambda _: rows)])
+    assert [each.verdict for each in found] == ["passed", "inconclusive"]
 
 
 def probe(served=100, grows=False, lags=False, **used):

@@ -2,6 +2,7 @@
 
 import itertools
 import math
+from types import SimpleNamespace
 
 import pytest
 from four_sites import TABLE, data_with
@@ -71,6 +72,7 @@ def test_a_study_of_comparisons(tmp_path):
     of_runs = table[["tolerated_failures", "leader_changes", "below_lower_bound"]].drop_duplicates()
     assert of_runs.to_numpy().tolist() == [[1, 1, 0]]
     assert table["cause"].isna().all() and table["injected_faults"].str.contains("hand-over").all()
+    assert verdict_on(tmp_path, "mean_ms", 99)[0] == "passed"
     assert verdict_on(tmp_path, "p50_ms", 59) == ("exceeded", 60, "local_rtt=0 site=D, seed 1")
 
     manifest = read_manifest(tmp_path)
@@ -160,7 +162,7 @@ def test_a_limit_must_be_measured(measure, cause):
 
 
 def test_the_estimate_scales_the_timed_samples_by_weight(monkeypatch):
-    monkeypatch.setattr(estimate.time, "perf_counter", itertools.count(step=3).__next__)
+    monkeypatch.setattr(estimate, "time", SimpleNamespace(perf_counter=itertools.count(step=3).__next__))
     runs = list(planned(vary=["clients=1:4:1"], duration=0.6).runs.values())
     assert [run.weight for run in runs] == approx([154, 158, 162, 166])  # 150 + clients * 0.6 s / 0.15 s
 
