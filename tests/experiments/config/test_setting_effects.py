@@ -129,10 +129,6 @@ def keys(changes):
     return [key for _, key, _, _ in operations(changes)]
 
 
-def distinct_keys(changes):
-    return len(set(keys(changes)))
-
-
 def planned(purpose, *names):
     """The seed, the level or a value of the settings, for each run of one purpose."""
 
@@ -248,11 +244,11 @@ COMPARE = [
     ("workload.keys workload.records", {"keys": "uniform", "records": 50}, lambda c: sorted({*keys(c)}), [*range(50)]),
     ("zipf_constant workload.zipf_constant", {"keys": "zipf", "records": 3, "zipf_constant": 2},
      share_of(lambda _, key: key == 1), approx((1 / 4) / (1 + 1 / 4 + 1 / 9), abs=0.02)),
-    ("workload.hot_keys", {"keys": "hotspot", "conflict": 100, "hot_keys": 7}, distinct_keys, 7 * DRAWS / 1000),
+    ("workload.hot_keys", {"keys": "hotspot", "conflict": 100, "hot_keys": 7}, lambda c: len({*keys(c)}), 3 * 7),
     ("workload.hot_move_every", {"keys": "hotspot", "conflict": 100, "hot_keys": 1, "hot_move_every": 3},
      lambda c: keys(c)[:7], [0, 0, 0, 1, 1, 1, 2]),
-    ("workload.inserts", {"keys": "uniform", "records": 5, "inserts": True}, distinct_keys, DRAWS),
-    ("workload.private_keys", {"private_keys": 9}, distinct_keys, 9),
+    ("workload.inserts", {"keys": "uniform", "records": 5, "inserts": True}, lambda c: len({*keys(c)}), DRAWS),
+    ("workload.private_keys", {"private_keys": 9}, lambda c: len({*keys(c)}), 9),
     ("locality workload.locality", {"client_sites": "A,B,C", "locality": 70}, share_of(lambda _, key: key % 3 == 2),
      approx((1 - 0.7) / 2, abs=0.02)),
     ("size workload.size", {"size": "20KB", "profile": {"disk_mbps": 8.192}}, latency, 40 + 20),

@@ -1,6 +1,5 @@
 """The numbers of a plan, for the sites of four_sites.py. Those that cannot be worked out by hand are pinned."""
 
-from functools import cache
 from itertools import product
 
 import pytest
@@ -347,9 +346,7 @@ def trials_run(monkeypatch):
     return seen
 
 
-@cache
-def etcd():
-    return settings_at(1250, 1)["etcd"]
+ETCD = settings_at(1250, 1)["etcd"]
 
 
 @pytest.mark.parametrize(
@@ -361,7 +358,7 @@ def etcd():
 )
 def test_the_validation_of_a_deployment(name, demand, sites, system, trials_run, golden):
     _, deployment = placed(demand, sites, ("raft", "multi-paxos"))
-    conditions = Conditions(system=etcd() if system else None)
+    conditions = Conditions(system=ETCD if system else None)
     (found,) = simulate.validate(TOPOLOGY, demand, [deployment], silent, 0.5, 1, 600, lambda _: conditions)
     assert found.region_dies_ms == max(found.downtime_ms.values()) == found.downtime_ms[found.worst_region]
     golden(f"plans/validation-{name}.txt", as_lines({"found": found, "trials": trials_run}))
@@ -378,7 +375,7 @@ def test_the_downtime_of_each_system(trials_run, golden):
 def worst_loss(sites, crash_ms):
     crash = SystemDowntime(crash_ms, crash_ms, 2, ("agreement",))
     deployment = placed(sites=sites)[1]
-    return system_downtime.worst_region_loss(TOPOLOGY, deployment, Conditions(system=etcd()), crash, silent, 1)
+    return system_downtime.worst_region_loss(TOPOLOGY, deployment, Conditions(system=ETCD), crash, silent, 1)
 
 
 def test_the_worst_region_is_the_one_with_the_longest_downtime(trials_run):
