@@ -168,8 +168,9 @@ class _Script:
     def write(self) -> None:
         """Draw the clocks and the episodes. Without leadership transfers, the holder leads only the first episode."""
         random = self.random
-        episodes: list[Callable[[], None]] = [self.cut, self.staggered_cut, self.staggered_cut, self.late_replies]
         can_transfer = contract.HandOver in self.protocol.messages
+        second_staggered = self.cut_after_lost_transfer if can_transfer else self.staggered_cut
+        episodes: list[Callable[[], None]] = [self.cut, self.staggered_cut, second_staggered, self.late_replies]
         if can_transfer:
             episodes += [self.transfer, self.late_transfer, self.late_transfer, self.overtaken_transfer]
             episodes.append(self.cut_at_election)
@@ -271,6 +272,22 @@ class _Script:
         self.hand_over(earlier, self.holder, after=1.05)
         self.now += delay - 0.02
         self.isolate(_INCOMING, 1.0)
+
+    def cut_after_lost_transfer(self) -> None:
+        """The challenger loses the election of a transfer and follows the holder again. A staggered cut then shows
+        whether that transfer still overrides leases."""
+        earlier = self.followers[1]
+        self.hand_over(self.holder, earlier)
+        self.now += 0.1
+        self.faults.append(Partition(target=_OUTGOING.format(self.challenger), **self.during(0, 1.2)))
+        self.hand_over(earlier, self.challenger)
+
+        # Three elections take the ballot past that of the challenger, which may have campaigned again.
+        self.hand_over(earlier, self.holder, after=1.05)
+        self.hand_over(self.holder, earlier, after=1.1)
+        self.hand_over(earlier, self.holder, after=1.15)
+        self.now += 1.8
+        self.staggered_cut()
 
     def cut_at_election(self) -> None:
         """The holder loses its peers as soon as it is elected, before they have granted it anything."""
