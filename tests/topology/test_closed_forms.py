@@ -7,7 +7,7 @@ import random
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology import Topology, load_topology
+from consensus_bench.topology import Topology, closed_forms, load_topology
 from consensus_bench.topology.closed_forms import (
     Delays,
     best_leader,
@@ -138,3 +138,13 @@ def test_no_closed_form_is_below_the_lower_bound() -> None:
             floor = floor_ms(delays, replicas, client)
             assert epaxos_fast_ms(delays, replicas, client) >= floor
             assert all(leader_based_ms(delays, replicas, client, leader) >= floor for leader in replicas)
+
+
+def test_the_lower_bounds_of_all_clients_share_their_paths() -> None:
+    delays = [[abs(a - b) * 7 * MS for b in range(5)] for a in range(5)]
+    caches = (closed_forms._floyd_warshall, closed_forms._paths_via_quorum)
+    for cache in caches:
+        cache.cache_clear()
+    assert [floor_ms(delays, range(5), client) for client in range(5)] == [28, 14, 14, 14, 28]
+    assert [cache.cache_info().misses for cache in caches] == [1, 1]
+    assert floor_ms(delays, range(5), 2, quorum=5) == 28

@@ -19,7 +19,7 @@ from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput.causes import NETWORK, TCP_WINDOW, explained, last_leader
 from consensus_bench.experiments.throughput.hot_key import STEP, KeyCheck, lowest_collapse
 from consensus_bench.experiments.throughput.lasting_faults import SteadyState
-from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS, CHEAP_OPS, SLOWED_RATE, Search, as_variant
+from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS, SLOWED_RATE, Search, as_variant
 from consensus_bench.experiments.throughput.search import (
     NO_LOAD,
     ONE_KEY,
@@ -310,7 +310,8 @@ class Findings:
             window_ops = search.in_flight_limit / latency_s  # Little's law
             sustains_load = full.served_ops > MIN_SERVED_SHARE * full.offered_ops
             is_light = not full.saturated and full.utilization < _LIGHT_UTILIZATION
-            if guess < window_ops and sustains_load and is_light and not full.sheds_replicas:
+            is_reliable = sustains_load and (is_light or search.variant == "configured")  # which only needs a guess
+            if guess < window_ops and is_reliable and not full.sheds_replicas:
                 return self._extrapolated(guess, full)
             guess = min(guess, window_ops)
 
@@ -334,7 +335,7 @@ class Findings:
     def _extrapolated(self, ops: float, full: Probe) -> Capacity:
         """Return the capacity ``ops`` with full batches, and raise ``batch_ms`` if only that fills them.
 
-        Search at full scale instead if that is cheap, or if the timeout is the user's or exceeds the heartbeat
+        Search at full scale instead on slow machines, or if the timeout is the user's or exceeds the heartbeat
         interval, which limits a follower's wait. Slowed machines overstate the capacity with partial batches.
 
         Without a leader, "tuned" gets the timeout only for its latency. Otherwise its batches grow with the queues, and
@@ -345,10 +346,11 @@ class Findings:
         gains = search.needs_batch_timeout or search.variant == "tuned"
         if gains and not search.as_configured and fill_ms <= search.option("heartbeat_ms", 0):
             self.batch_ms = max(self.batch_ms, float(math.ceil(_FILL_MARGIN * fill_ms)))
-        if ops < CHEAP_OPS and self.batch_ms:
+        needs_search = search.variant != "configured" and not search.can_extrapolate_to(ops)
+        if needs_search and self.batch_ms:
             options = search.entry.options | {"batch_ms": self.batch_ms}
             self.search = replace(search, entry=replace(search.entry, options=options))
-        if ops < CHEAP_OPS or (search.needs_batch_timeout and self.batch_ms < fill_ms):
+        if needs_search or (search.needs_batch_timeout and self.batch_ms < fill_ms):
             return self._at_full_scale(_PARTIAL_SHARE * ops, ESTIMATE_RESOLUTION)
         _, replica, resource = full.busiest
         return Capacity(ops, resource, replica, full)

@@ -48,9 +48,10 @@ _LARGE_BATCH: Final = 100
 """No run waits for batches to grow beyond this size, which saves little more CPU time."""
 SLOWED_RATE: Final = 1500.0
 """Machines are slowed until a probe needs to simulate only this many operations per second."""
-CHEAP_OPS: Final = 6000.0
-"""Below this rate, a batched maximum is searched for at full scale. That costs little, and an extrapolation fails
-there: a light load cannot fill the batches, and the execution of a full one stalls the other replicas."""
+_CHEAP_OPS: Final = 6000.0
+"""Below this rate, a search at full scale costs little, and a light load may be too low to fill the batches."""
+_STALLING_OPS: Final = 20_000.0
+"""If execution limits the load to less, a full batch takes so long to execute that the replicas stall each other."""
 MIN_WINDOW: Final = 25
 """A slowdown also divides the limit on commands in flight. The slowdown is capped so that the divided limit is at least
 this large."""
@@ -215,9 +216,14 @@ class Search(msgspec.Struct, frozen=True):
         warmup_s = settings.warmup_s + 2 * BATCH_FILL_S
         return replace(settings, options=options, warmup_s=warmup_s, duration_s=warmup_s + 5 * BATCH_FILL_S)
 
+    def can_extrapolate_to(self, ops: float) -> bool:
+        """Whether a maximum of ``ops`` can be inferred from a probe ``with_full_batches``."""
+        mostly_executes = ops * self.setup.profile.execute_us > 1e6 / 2
+        return ops >= (_STALLING_OPS if mostly_executes else _CHEAP_OPS)
+
     def with_settled_batches(self, settings: Settings) -> Settings:
         """Lengthen a run that is too short to tell a backlog that fills the batches from one that keeps growing."""
-        if self.batch_size == 1 or (self.variant != "configured" and settings.workload.rate >= CHEAP_OPS):
+        if self.batch_size == 1 or (self.variant != "configured" and settings.workload.rate >= _CHEAP_OPS):
             return settings
         batch_size = min(self.batch_size, self.in_flight_limit, _LARGE_BATCH)
         ramp_s = min(_SETTLING_BATCHES * batch_size / settings.workload.rate, MAX_SECONDS)
