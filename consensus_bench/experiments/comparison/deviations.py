@@ -104,7 +104,7 @@ def derived_by_search(found: Findings) -> Iterator[DerivedRun]:
             yield DerivedRun(found.search.variant, run, _SLOWED if is_slowed else _SEARCH)
 
 
-def deviations(main: Iterable[Run], runs: Iterable[DerivedRun]) -> list[Deviation]:
+def find_deviations(main: Iterable[Run], runs: Iterable[DerivedRun]) -> list[Deviation]:
     """Return the distinct, undeclared differences of ``runs`` from their protocol's run among ``main``."""
     chosen = {run.protocol: _chosen(run.settings) for run in main}
     found: list[Deviation] = []

@@ -17,7 +17,7 @@ from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.best_sites import check_distance
 from consensus_bench.experiments.comparison.causes import CAUSES_FILE, CausesTable
 from consensus_bench.experiments.comparison.crash_trials import CRASH_TRIALS_FILE, CrashTrials
-from consensus_bench.experiments.comparison.deviations import derived, derived_by_search, deviations
+from consensus_bench.experiments.comparison.deviations import derived, derived_by_search, find_deviations
 from consensus_bench.experiments.comparison.leader_crash import (
     CRASH_FILES,
     crash_settings,
@@ -341,7 +341,7 @@ class _Comparison:
         for run in self._all_runs():
             if run.purpose != "main" and run.key not in named:
                 others += derived(run.purpose, [run])
-        return deviations((run for run in self._runs if run.purpose == "main"), others)
+        return find_deviations((run for run in self._runs if run.purpose == "main"), others)
 
     def _write_stage(self, stage: Purpose, runs: list[Run], results: dict[str, Result]) -> None:
         """Write the tables that later stages do not change. The sweeps add to those of the stage "load"."""

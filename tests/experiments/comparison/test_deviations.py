@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from small import SITES
 
 from consensus_bench.experiments.comparison import run as comparison
-from consensus_bench.experiments.comparison.deviations import derived, derived_by_search, deviations
+from consensus_bench.experiments.comparison.deviations import derived, derived_by_search, find_deviations
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import Run, plan
@@ -164,7 +164,7 @@ def test_a_difference_that_nobody_foresaw_is_reported(field, measures) -> None:
     assert field in Settings.__struct_fields__
     run = main_run()
     changed = replace(run, settings=replace(run.settings, **{field: "other"}))
-    assert [each.setting for each in deviations([run], derived(measures, [changed]))] == [field]
+    assert [each.setting for each in find_deviations([run], derived(measures, [changed]))] == [field]
 
 
 def test_only_a_slowed_probe_may_have_other_machines() -> None:
@@ -172,4 +172,4 @@ def test_only_a_slowed_probe_may_have_other_machines() -> None:
     found = Findings(comparison.scorecard_searches(prepare(make_scenario(BASE)))[0], lambda _: None)
     for level, expected in ((1000, []), (100, ["profile"])):
         found.runs = [Run("probe", "capacity", run.protocol, 1, level, slowed(run.settings, 10), 0)]
-        assert [each.setting for each in deviations([run], derived_by_search(found))] == expected
+        assert [each.setting for each in find_deviations([run], derived_by_search(found))] == expected
