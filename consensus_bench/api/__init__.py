@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 __all__ = [
     "BreakResult", "Comparison", "ComparisonResult", "ConfigError", "DiffResult", "ElectionsResult", "ExploreResult",
     "FailoverResult", "HistoryResult", "LivenessResult", "MovesResult", "PlanResult", "Plot", "ReplayResult",
-    "RunOutcome", "Scenario", "Simulation", "SoakResult", "StudyResult", "ThroughputResult", "ViewResult", "break_",
+    "RunOutcome", "RunPlots", "Scenario", "Simulation", "SoakResult", "StudyResult", "ThroughputResult", "ViewResult",
+    "break_",
     "check_history", "compare", "diff", "elections", "explore", "failover", "liveness", "load", "load_topology", "plan",
     "play_moves", "plot", "replay", "run_live", "soak", "study", "throughput", "view", "write_report",
 ]  # fmt: skip
@@ -34,6 +35,7 @@ _MODULES = {
     "contract": ("ConfigError",),
     "experiments.runs.manifest": ("ComparisonResult", "RunOutcome"),
     "experiments.config.scenario": ("Scenario",),
+    "report.paper": ("RunPlots",),
     "simulation.processes": ("Simulation",),
     "topology": ("load_topology",),
 }
@@ -58,6 +60,7 @@ if TYPE_CHECKING:
     from consensus_bench.contract import ConfigError
     from consensus_bench.experiments.config.scenario import Scenario
     from consensus_bench.experiments.runs.manifest import ComparisonResult, RunOutcome
+    from consensus_bench.report.paper import RunPlots
     from consensus_bench.simulation.processes import Simulation
     from consensus_bench.topology import load_topology
 else:

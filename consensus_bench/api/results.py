@@ -123,8 +123,8 @@ class BenchmarkResult(RunOutcome, Analysis, frozen=True, dict=True):
     def _scores(self) -> DataFrame:
         return self.run.scores
 
-    def _charts(self, **options: str) -> Charts:
-        return self.run._charts(**options)
+    def drawings(self, **options: str) -> Charts:
+        return self.run.drawings(**options)
 
     if not TYPE_CHECKING:  # so that type checkers reject names that are not declared
 

@@ -1,14 +1,17 @@
-"""``study`` and ``plot``: run a parameter sweep and draw its results."""
+"""``study`` and ``plot``: run a parameter sweep, and draw it or any other run for a paper."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from html import escape
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, Unpack
+from typing import TYPE_CHECKING, Any, Literal, Unpack, overload
+
+from msgspec.structs import replace
 
 from consensus_bench.api.keywords import accepts_flag_names, expands
+from consensus_bench.api.loading import load
 from consensus_bench.api.results import StudyResult as StudyResult
 from consensus_bench.api.running import as_result, run_experiment
 from consensus_bench.api.scenarios import ScenarioLike
@@ -19,7 +22,11 @@ from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.store import how_to_finish, unfinished_runs
 from consensus_bench.experiments.upgrades.scenarios import print_note
+from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.style import svg
+from consensus_bench.report.compare.plots.figures import RunWithFigures
+from consensus_bench.report.paper import PaperLook, RunPlots, plot_run
+from consensus_bench.report.readers import kind_of
 from consensus_bench.report.study.curves import Curves, PlotSpec
 from consensus_bench.report.study.export import plotted_points, write_plot
 from consensus_bench.report.study.query import curves
@@ -55,7 +62,7 @@ def study(
 
 
 class Plot(Curves):
-    """The result of ``plot``. A notebook shows the figure.
+    """The result of ``plot`` for a study. A notebook shows the figure.
 
     ``crossings()`` returns the crossovers of its lines, and ``bracket(crossing)`` the measured values around one.
     """
@@ -89,11 +96,16 @@ class Plot(Curves):
         return svg(self.figure()) + "".join(f"<p>{escape(line)}</p>" for line in self.findings())
 
 
-@accepts_flag_names
+@overload
+def plot(folder: str | os.PathLike[str], x: str, **options: Any) -> Plot: ...
+@overload
+def plot(folder: str | os.PathLike[str], **options: Any) -> Plot | RunPlots: ...
+@accepts_flag_names  # type: ignore[misc]  # the overloads leave the keywords open for the flags' names
 def plot(
     folder: str | os.PathLike[str],
-    x: str,
+    x: str = "",
     *,
+    charts: str | Sequence[str] = (),
     y: str = "",
     by: str = "",
     where: Mapping[str, Any] | None = None,
@@ -104,14 +116,17 @@ def plot(
     width: float = 3.3,
     font_size: float = 8.0,
     out: str | Path | None = None,
-) -> Plot:
-    """Plot the measure ``y`` of a study against ``x``, a varied setting or another measure.
+) -> Plot | RunPlots:
+    """Draw figures and tables for a paper from a finished run or its result.
 
-    ``y`` defaults to the mean latency, the max throughput or the downtime, by the kind of study.
+    A comparison, a throughput search, a failover run or elections give their usual charts and their main table, or the
+    ``charts`` that you name. ``site`` selects one site's CDF, and ``where`` one ``fault`` or ``kind`` of operation.
+
+    A study gives the measure ``y`` against ``x``, a varied setting or another measure. ``y`` may be any column of
+    ``scores``, and defaults to the mean latency, the max throughput or the downtime, by the kind of study.
     ``by`` names a second varied setting; each of its values gets a line. ``where`` selects one value for each of the
     other varied settings. If ``x`` is a measure, such as "throughput_ops", one setting remains to vary along a line.
-    If ``out`` is given, the figure is written there as PDF, SVG and PNG, with a LaTeX table and a CSV file. The
-    reports' percentiles are "sites_p50_ms" and "sites_p99_ms"; "p99_ms" and the like favour the fast sites.
+    If ``out`` is given, the figure is written there as PDF, SVG and PNG, with a LaTeX table and a CSV file.
 
     >>> result = consensus_bench.study({"conflict": [0, 100]}, protocols=["epaxos"], clients=1, runs=1, duration=2)
     >>> consensus_bench.plot(result, "conflict").points["mean_ms"].is_monotonic_increasing
@@ -122,8 +137,17 @@ def plot(
     if not 4 <= font_size <= 40:
         raise ConfigError(f"--font-size {font_size:g}: must be between 4 and 40 points")
     check_choice("--metric", metric, ("execute", "commit"))
+    _check_math(labels or {})
     path = Path(folder)
-    result = Plot(*curves(path, PlotSpec(x, y, by, where or {}, site, metric, ratio_to)))
+    names = [charts] if isinstance(charts, str) else [*charts]
+    spec = PlotSpec(x, y, by, where or {}, site, metric, ratio_to)
+    if kind_of(path) != "study":
+        return _plot_run(path, names, spec, PaperLook(width, font_size, labels or {}), Path(out) if out else None)
+    if names:
+        raise ConfigError(f"{path}: a study has no chart '{names[0]}'; choose the axes with --x and --y")
+
+    result = Plot(*curves(path, spec))
+    x = x or result.spec.x
     y = result.spec.y
     result.labels = labels
     result.width = width
@@ -140,3 +164,48 @@ def plot(
         *files, result.csv_file = write_plot(result, stem, labels or {}, width, font_size)
         result.files = tuple(files)
     return result
+
+
+def _check_math(labels: Mapping[str, str]) -> None:
+    from matplotlib.mathtext import MathTextParser
+
+    for name, text in labels.items():
+        try:
+            if text.count("$") and text.count("$") % 2 == 0:
+                MathTextParser("path").parse(text)
+        except ValueError:
+            raise ConfigError(f"--label {name}={text}: the text between dollar signs is not valid math") from None
+
+
+def _plot_run(path: Path, names: list[str], spec: PlotSpec, look: PaperLook, out: Path | None) -> RunPlots:
+    run = load(path)
+    assert isinstance(run, Folder)
+    if spec.x and not names and spec.x in run.drawings():
+        names = [spec.x]
+        spec = replace(spec, x="")
+    for flag, is_given in (
+        ("--x", spec.x),
+        ("--y", spec.y),
+        ("--by", spec.by),
+        ("--ratio-to", spec.ratio_to),
+        ("--metric", spec.metric != "execute"),
+    ):
+        if is_given:
+            raise ConfigError(
+                f"{flag}: only for a study; the charts of {path} are {', '.join(run.drawings()) or 'none'}"
+            )
+
+    found = plot_run(run, names, {**spec.where, **({"site": spec.site} if spec.site else {})}, look, out)
+    protocols = [*run.scores.index.unique("protocol")] if look.labels else []
+    for name in look.labels:
+        if name not in protocols:
+            print_note(f"--label {name} is not used; this run has {', '.join(protocols)}")
+    if (
+        isinstance(run, RunWithFigures)
+        and any("-load" in name for name in found.charts)
+        and run.load["seed"].nunique() == 1
+    ):
+        print_note("the load curves have one run per load; for error bars, repeat it with --runs 5 --sweep-runs 5")
+    for warning in run.summary_section().warnings:
+        print_note(warning)
+    return found

@@ -38,7 +38,7 @@ _GROUPS = {
     "Results": {
         "report": "Regenerate a report, or combine several runs in one report.",
         "view": "Step through a trace, or see where an operation's time goes.",
-        "plot": "Draw a figure and a LaTeX table from a study.",
+        "plot": "Write figures and LaTeX tables for a paper.",
         "diff": "Find regressions between two finished runs.",
         "live": "Run protocols and etcd as real processes, and compare with the simulation.",
         "reproduce": "Simulate published experiments and compare with the published values.",

@@ -1,4 +1,4 @@
-"""``consensus-bench plot``: draw a figure and its tables from a study."""
+"""``consensus-bench plot``: write figures and tables for a paper."""
 
 from __future__ import annotations
 
@@ -13,16 +13,19 @@ from consensus_bench.experiments.config.flag_values import pairs
 
 @click.command("plot")
 @click.argument("folder", metavar="DIR")
-@click.option("--x", metavar="KEY", required=True, help="Put this varied setting or metric on the x axis.")
+@click.argument("charts", metavar="[CHART]...", nargs=-1)
+@click.option("--x", metavar="KEY", default="", show_default=False, help="Put this setting or metric on the x axis.")
 @click.option(
     "--y",
     metavar="MEASURE",
     default="",
     show_default=False,
-    help="Plot this column, such as sites_p99_ms.  [default: mean_ms, max_throughput_ops or other_sites_ms]",
+    help="Plot this column, such as execute_p99_ms.  [default: mean_ms, max_throughput_ops or other_sites_ms]",
 )
 @click.option("--by", metavar="KEY", default="", show_default=False, help="Draw a line for each value of this setting.")
-@click.option("--where", metavar="KEY=VALUE", multiple=True, help="Use only runs with this setting (repeatable).")
+@click.option(
+    "--where", metavar="KEY=VALUE", multiple=True, help="Select a setting, a fault or kind=read (repeatable)."
+)
 @click.option("--site", metavar="SITE", default="", show_default=False, help="Use only the clients at this site.")
 @click.option(
     "--metric", type=click.Choice(["execute", "commit"]), default="execute", help="Plot execution or commit latency."
@@ -33,25 +36,30 @@ from consensus_bench.experiments.config.flag_values import pairs
 )
 @number("INCHES", "--width", default=3.3, help="Set the figure's width; the default fits one column of a paper.")
 @number("POINTS", "--font-size", default=8.0, help="Set the font size.")
-@click.option("--out", metavar="DIR", help="Write the files to DIR.  [default: figures/ in the study's folder]")
+@click.option(
+    "--out", metavar="DIR", help="Write the files to DIR.  [default: paper/ in the run's folder, or a study's figures/]"
+)
 def command(folder: str, where: tuple[str, ...], labels: tuple[str, ...], out: str | None, **flags: Any) -> None:
-    """Plot a metric from a study against a setting or another metric, as PDF, SVG, PNG, LaTeX and CSV.
+    """Write figures as PDF, SVG and PNG, their data as CSV, and tables as LaTeX.
 
-    Error bars are 95% confidence intervals over the runs. If the lines of two protocols cross, the two measured values
-    around the crossover are printed. Failover studies show medians, with confidence intervals if there are at least six
-    runs. With --x throughput_ops, a line follows the varied load, and each point has error bars in both directions.
+    A run of compare, throughput, failover or elections gives its usual charts and its main table, each with a caption.
+    CHART selects other charts, such as tail; an unknown name lists them. --site selects one site's CDF.
 
-    The reports' percentiles are sites_p50_ms and sites_p99_ms, which weight each site by its share of the clients.
-    p50_ms and p99_ms count each operation once, which favours the fast sites in a closed loop.
+    A study gives a metric against a setting or another metric. Error bars are 95% confidence intervals over the runs;
+    failover studies show medians, which need six runs for one. If two lines cross, the measured values around the
+    crossover are printed. With --x throughput_ops, a line follows the varied load.
 
     \b
+    consensus-bench plot results/reference --out results/runs/paper
+    consensus-bench plot results/reference --site Tokyo --out results/runs/paper
     consensus-bench study --vary conflict=0:50:10 --runs 10 --out results/runs/conflicts
-    consensus-bench plot results/runs/conflicts --x conflict --label conflict="conflict rate, %"
-    consensus-bench plot results/runs/conflicts --x conflict --y sites_p99_ms
+    consensus-bench plot results/runs/conflicts --y execute_p99_ms --label conflict="conflict rate, %"
     """
-    from consensus_bench.api.studies import plot
+    from consensus_bench.api.studies import Plot, plot
+    from consensus_bench.report.readers import kind_of
 
     flags |= {"where": pairs("--where", where, "KEY=VALUE"), "labels": pairs("--label", labels, "NAME=TEXT")}
-    result = plot(folder, out=out or Path(folder) / "figures", **flags)
-    for line in (*result.findings(), *result.files, result.csv_file):
+    default = Path(folder) / ("figures" if kind_of(Path(folder)) == "study" else "paper")
+    result = plot(folder, out=out or default, **flags)
+    for line in (*result.findings(), *result.files, result.csv_file) if isinstance(result, Plot) else result.lines():
         click.echo(line)

@@ -143,7 +143,9 @@ def test_the_process_crashes_a_leader():
 def test_the_pages_and_the_figure_are_written():
     shutil.copytree(ROOT / "results/break-even", "results/break-even")
     assert status("compare", *SHORT, "--clients", "1", "--out", "results/reference") == 0
-    for command in (*commands("player"), *(each for each in commands("studies") if each[0] == "plot")):
+    plots = [each for each in commands("studies") if each[0] == "plot" and Path(each[1]).exists()]
+    assert plots
+    for command in (*commands("player"), *plots):
         assert status(*command) == 0, command
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from itertools import chain, count
 from typing import Any, Final
 
-from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.formatting import NAMES, display_name
 from consensus_bench.report.common.style import DASHES, MARKERS, PALETTE
 
 COLOURS: Final = (*PALETTE[:6], "#8C510A", "#332288", "#882255", "#999933", "#7B4FD6", "#117733", "#E0457B")
@@ -32,8 +32,9 @@ class Looks:
 
     def __init__(self, names: Iterable[str]) -> None:
         self._numbers: dict[str, int] = {}
-        for name in sorted(set(names), key=lambda name: (display_name(name) not in _OWNED, display_name(name), name)):
-            self._numbers[name] = next(n for n in _preferences(display_name(name)) if n not in self._numbers.values())
+        usual = {name: NAMES.get(name, name) for name in names}  # a protocol keeps its colour under another label
+        for name in sorted(usual, key=lambda name: (usual[name] not in _OWNED, usual[name], name)):
+            self._numbers[name] = next(n for n in _preferences(usual[name]) if n not in self._numbers.values())
         self._layers = sorted(self._numbers, key=self._numbers.__getitem__)
 
     def number(self, name: str) -> int:

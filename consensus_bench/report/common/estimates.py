@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable
 from typing import Final
 
 from consensus_bench.experiments.metrics.intervals import Interval
@@ -19,6 +20,12 @@ def plus_minus(found: Interval, digits: int = 1) -> str:
         return f"{found.mean:,.{digits}f}"
     unit = 10.0**-digits
     return f"{found.mean:,.{digits}f} ± {max(1, math.ceil(found.half / unit - 1e-9)) * unit:,.{digits}f}"
+
+
+def error_bars(values: Iterable[Interval]) -> list[list[float]] | None:
+    """Return the lengths of the bars below and above ``values``, for Matplotlib, or None if there are none."""
+    ends = [(v.mean - v.low, v.high - v.mean) if math.isfinite(v.half) else (0, 0) for v in values]
+    return [list(side) for side in zip(*ends, strict=True)] if any(map(any, ends)) else None
 
 
 def mean_by_share(rows: Frame, measure: str, share: Series | float, by: list[str], sort: bool = False) -> Series:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import cached_property
+from inspect import signature
 from io import StringIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
@@ -41,6 +42,14 @@ class Analysis:
     def _charts(self) -> Charts:
         return {}
 
+    def drawings(self, **options: str) -> Charts:
+        """Return the function that draws each chart on given axes, by name. The options are those of ``plot``."""
+        known = signature(self._charts).parameters
+        for name in options.keys() - known.keys():
+            choices = f"; they take {' and '.join(known)}" if known else ""
+            raise ConfigError(f"{self.__fspath__()}: its charts cannot be selected by {name}{choices}")
+        return self._charts(**options)
+
     @property
     def scores(self) -> DataFrame:
         """The printed table as numbers: a row per thing compared, and a column per measure, named with its unit."""
@@ -51,13 +60,13 @@ class Analysis:
         """Draw one chart on ``ax``, by default new axes, in the current Matplotlib style. Returns the axes.
 
         A comparison has its report's first charts, "latency", "throughput" and "failover", as well as "distribution"
-        (the CDF), "load", "conflict" and more. It takes ``kind="read"`` or "write". A failover run has "failover",
-        "timeline" and "outage", and takes ``fault``. For a study, ``name`` is a varied setting, and ``y`` a column of
-        ``scores``. An unknown name lists the known ones.
+        (the CDF), "load", "conflict" and more. It takes ``kind="read"`` or "write", and for a CDF ``site``. A failover
+        run has "failover", "timeline" and "outage", and takes ``fault``. For a study, ``name`` is a varied setting, and
+        ``y`` a column of ``scores``. An unknown name lists the known ones.
         """
         import matplotlib.pyplot as plt
 
-        charts = self._charts(**options)
+        charts = self.drawings(**options)
         if (name := name or next(iter(charts), "")) not in charts:
             raise ConfigError(f"{self.__fspath__()}: has no chart '{name}'; it has {', '.join(charts) or 'none'}")
         with literal_text():

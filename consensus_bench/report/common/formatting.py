@@ -5,7 +5,9 @@ from __future__ import annotations
 import math
 import re
 import textwrap
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Final
 
 from consensus_bench.contract.text import joined as joined
@@ -26,11 +28,22 @@ NAMES: Final = {
 }
 _BEFORE_UNIT: Final = re.compile(r"(?<=\d) (?=%|(?:ms|s|ops/s)\b)")
 _NO_BREAK: Final = "\0"
+_names: Final[ContextVar[Mapping[str, str]]] = ContextVar("display_names", default=NAMES)
 
 
 def display_name(protocol: str) -> str:
     """Return a built-in protocol's name as its paper spells it, such as "EPaxos". Other labels are unchanged."""
-    return NAMES.get(protocol, protocol)
+    return _names.get().get(protocol, protocol)
+
+
+@contextmanager
+def renamed(labels: Mapping[str, str]) -> Iterator[None]:
+    """Within this block, ``labels`` are the display names of their protocols."""
+    token = _names.set({**NAMES, **labels})
+    try:
+        yield
+    finally:
+        _names.reset(token)
 
 
 def under_each(texts: Mapping[str, str]) -> str:

@@ -81,6 +81,14 @@ class Annotations:
         svg = re.sub(r'<g id="(series|legend)-([\d-]+)_\d+"', r'<g data-\1="\2"', svg)
         return svg.replace(">", f' class="chart"><metadata class="values">{data}</metadata>', 1)
 
+    def name(self, artist: Any) -> str:
+        """Return the name of the series to which ``artist`` belongs, or ""."""
+        return self._identify(artist)[0]
+
+    def is_guide(self, artist: Any) -> bool:
+        """Whether ``artist`` only guides the eye, and has no values."""
+        return self._labels.get(artist) == _GUIDE
+
     def _find_series(self, legends: list[Any]) -> None:
         for artist, label in self._labels.items():
             self._add_series(label, artist)
@@ -178,7 +186,7 @@ class Annotations:
         """Group the readings by artist and by the colour of their cell, without those of guides."""
         by_artist: dict[tuple[Any, str], list[Reading]] = {}
         for reading in plotted.readings():
-            if self._labels.get(reading.artist) != _GUIDE:
+            if not self.is_guide(reading.artist):
                 by_artist.setdefault((reading.artist, reading.colour), []).append(reading)
         return by_artist
 

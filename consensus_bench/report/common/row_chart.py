@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.report.common.impact import TRIALS_FOR_P95, outage_text
-from consensus_bench.report.common.style import BOUND, PANEL, mark_omitted
+from consensus_bench.report.common.style import BOUND, PANEL, mark_omitted, small_points
 
 ROW_PANEL: Final = PANEL | {"font.size": 10, "xtick.labelsize": 9, "axes.labelsize": 9, "xtick.color": BOUND}
 """Matplotlib settings for these charts in a report."""
@@ -170,7 +170,7 @@ def _draw_bars(axes: Any, rows: dict[int, ChartRow], points_per_unit: float) -> 
     for name, placed in by_name.items():
         ys, lefts, parts = zip(*placed, strict=True)
         lengths = [part.length for part in parts]
-        needed = (_width_points(name, size="small") + 4) / points_per_unit
+        needed = (_width_points(name, size=small_points()) + 4) / points_per_unit
         is_in_legend = any(lefts) and _VISIBLE * axes.get_xlim()[1] < max(lengths) < needed
         colours = [part.colour for part in parts]
         axes.barh(ys, lengths, _BAR_HEIGHT, lefts, color=colours, label=name if is_in_legend else f"_: {name}")

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 # The colour-blind safe palette of Okabe and Ito (2008). Markers distinguish the lines in greyscale.
 PALETTE: Final = ("#0072B2", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#000000")
 MARKERS: Final = ("o", "s", "^", "D", "v", "P", "X")
-DASHES: Final = ((0, ()), (0, (5, 3)), (0, (1, 1.5)), (0, (5, 2, 1, 2)))
+DASHES: Final = ((0, ()), (0, (5, 3)), (0, (1, 1.5)), (0, (5, 2, 1, 2)), (0, (2.5, 1)), (0, (1, 1, 1, 4)))
 """Dash patterns for lines without markers. Different patterns keep overlapping lines visible."""
 BOUND: Final = "#444444"
 """The colour of bounds and other reference lines."""
@@ -47,6 +47,8 @@ NARROW_INCHES: Final = 6.0
 PANEL: Final[dict[str, Any]] = {"figure.figsize": (4.0, 3.2), "font.size": 9}
 """Matplotlib settings for a report's charts: three fit side by side on a desktop, and one is legible on a phone."""
 NOT_MEASURED: Final = "not measured"
+_LEGIBLE_POINTS: Final = 7.49
+"""Text of this size still has 7 pt if its figure is scaled to a narrow column."""
 
 
 def look(number: int) -> dict[str, Any]:
@@ -75,20 +77,39 @@ def mark_omitted(axes: Any, y: float, text: str) -> None:
     axes.annotate(text, (0, y), (4, 0), place, "offset points", **look).set_in_layout(False)
 
 
-def legend_above(figure: Figure) -> None:
-    """Add one legend for all axes, in as many columns as fit."""
+def small_points() -> float:
+    """Return the size of minor text. It is smaller than other text only as far as it stays legible in print."""
     import matplotlib as mpl
 
+    size = float(mpl.rcParams["font.size"])
+    return max(0.833 * size, min(size, _LEGIBLE_POINTS))
+
+
+def mark_saturated(axes: Any, top: float) -> None:
+    """Draw the level ``top``, at which load curves show an unbounded latency."""
+    from matplotlib.ticker import MaxNLocator
+
+    ticks = MaxNLocator(5, steps=[1, 2, 2.5, 5, 10]).tick_values(0, top)
+    axes.set_yticks([tick for tick in ticks if tick < 0.93 * top])  # the level has no value
+    axes.axhline(top, color=BOUND, lw=0.6, ls=":", zorder=1, label="_guide")
+    axes.annotate("saturated", (0, top), (3, 2), axes.get_yaxis_transform(), "offset points", size=small_points())
+    axes.set_ylim(0, 1.12 * top)
+
+
+def legend_above(figure: Figure, handle_length: float = 1.6) -> None:
+    """Add one legend for all axes, in as many columns as fit. ``handle_length`` is in units of the font size."""
     entries = {
         label: handle for axes in figure.axes for handle, label in zip(*axes.get_legend_handles_labels(), strict=True)
     }
     if entries:
-        line_chars = int(figure.get_figwidth() * 72 / (0.52 * mpl.rcParams["font.size"]))
-        widths = [len(label) + 6 for label in entries]
+        line_chars = int(figure.get_figwidth() * 72 / (0.624 * small_points()))
+        margin = round(3.4 + 1.6 * handle_length)
+        widths = [len(label) + margin for label in entries]
         columns = len(widths) if sum(widths) <= line_chars else max(1, line_chars // max(widths))
         figure.legend(
-            entries.values(), [textwrap.fill(label, max(line_chars - 6, 10)) for label in entries], ncols=columns,
-            loc="outside upper center", fontsize="small", columnspacing=1, handlelength=1.6, handletextpad=0.4,
+            entries.values(), [textwrap.fill(label, max(line_chars - margin, 10)) for label in entries], ncols=columns,
+            loc="outside upper center", fontsize=small_points(), columnspacing=1, handlelength=handle_length,
+            handletextpad=0.4,
         )  # fmt: skip
 
 
@@ -162,6 +183,31 @@ def save(figure: Figure, folder: Path, name: str, dpi: int = 150) -> str:
     (folder / f"{name}.svg").write_text(document, encoding="utf-8")
     element = document[document.index("<svg") :]
     return annotations.added_to(element)
+
+
+def paper_style(font_size: float) -> dict[str, Any]:
+    """Return Matplotlib's settings for a paper. Publishers reject its default fonts of Type 3."""
+    return RC | {"font.size": font_size, "pdf.fonttype": 42}
+
+
+def save_for_paper(figure: Figure, path: Path) -> list[Path]:
+    """Write ``path`` with the extensions .pdf, .svg and .png, and return these. The same data give the same bytes."""
+    undated: dict[str, dict[str, Any]] = {
+        ".pdf": {"CreationDate": None},
+        ".svg": {"Date": None},
+        ".png": {"Software": None},
+    }
+    written = [path.with_name(path.name + extension) for extension in undated]
+    with literal_text(RC | {"pdf.fonttype": 42}):
+        engine = figure.get_layout_engine()
+        if engine:  # otherwise each savefig call draws twice
+            engine.execute(figure)
+            figure.set_layout_engine(None)
+        for file, metadata in zip(written, undated.values(), strict=True):
+            figure.savefig(file, metadata=metadata, dpi=300)
+        figure.set_layout_engine(engine)
+        warn_of_missing_glyphs(figure)
+    return written
 
 
 def _pin_axis_labels(figure: Figure) -> None:

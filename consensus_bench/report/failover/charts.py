@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.runs.tables import ALL
@@ -14,13 +15,16 @@ from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.impact import median_trial, mixed_kinds, outage_measure, site_groups, worst_per_trial
 from consensus_bench.report.common.row_chart import ChartRow, RowGroup, chart_inches, draw_rows, trials_row
 from consensus_bench.report.common.style import legend_above
-from consensus_bench.report.failover.conclusions import compared_trials, headline_trials
+from consensus_bench.report.failover.conclusions import compared_trials, fault_title, headline_trials
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.timeline import Timeline, timeline_of
 from consensus_bench.report.frames import Frame, Series, records
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
+
+_MOST_BANDS: Final = 3
+"""The ranges of more protocols than this cannot be told apart on the same axes."""
 
 
 def trial_groups(run: FailoverResults, fault: str) -> list[RowGroup]:
@@ -116,12 +120,56 @@ def cdf(axes: Any, run: FailoverResults, title: str, times: Series, if_empty: st
     axes.set(xlabel=f"{title}, s", ylabel="share of trials", ylim=(0, 1.02))
 
 
-def throughput(axes: Any, run: FailoverResults, found: Timeline) -> None:
-    for protocol in run.protocols:
+def throughput(axes: Any, run: FailoverResults, found: Timeline, protocols: Sequence[str] = ()) -> None:
+    """Draw the median throughput of ``protocols``, by default of all. A few also get the range of their trials."""
+    shown = protocols or run.protocols
+    for protocol in shown:
         if len(ops := found.by_trial(protocol, "ops")):
-            style = Looks(run.protocols).line(protocol)
-            _steps(axes, found.edges, ops.median(), (ops.min(), ops.max()), display_name(protocol), style)
+            band = (ops.min(), ops.max()) if len(shown) <= _MOST_BANDS else None
+            _steps(axes, found.edges, ops.median(), band, display_name(protocol), Looks(run.protocols).line(protocol))
     axes.set(ylabel="throughput, ops/s", ylim=(-0.03 * axes.get_ylim()[1], None))
+
+
+def around_fault(axes: Any, run: FailoverResults, fault: str, found: Timeline, protocols: Sequence[str] = ()) -> None:
+    """Draw ``throughput`` as a chart of its own."""
+    throughput(axes, run, found, protocols)
+    axes.axvline(0, color=FAULT, lw=0.8, zorder=1)
+    axes.set_xlabel(f"time since {run.places.named(fault)}, s")
+
+
+def throughput_lanes(figure: Figure, run: FailoverResults, fault: str) -> None:
+    """Draw each protocol's throughput in a lane of its own, on the same scale."""
+    found = timeline_of(run, fault, coarse=True)
+    grid = figure.subplots(len(run.protocols), sharex=True, squeeze=False)
+    for protocol, axes in zip(run.protocols, grid.flat, strict=True):
+        around_fault(axes, run, fault, found, [protocol])
+        for patch in axes.patches:
+            patch.set_linestyle("-")
+        axes.set_title(display_name(protocol), loc="left", fontsize="medium", pad=2)
+        axes.set(ylabel="", ylim=(-0.05 * found.bins["ops"].max(), 1.02 * found.bins["ops"].max() or 1))
+        axes.label_outer()
+    axes.set_xlabel(f"time since the fault, s (bins of {found.width})")
+    figure.supylabel("throughput, ops/s", fontsize="medium")
+
+
+def chart_caption(run: FailoverResults, name: str, fault: str) -> str:
+    """Describe the chart ``name`` of one fault."""
+    shown = {
+        "timeline": "Median throughput of the trials; their range is shaded.",
+        "outage": "A curve stays below 1 if some trials do not recover.",
+        "failover": "Each dot is one trial.",
+    }
+    return f"{fault_title(run, fault)}. {shown[name]}"
+
+
+def timeline_caption(run: FailoverResults) -> str:
+    """Describe the figure of ``draw_timeline``."""
+    shown = "Throughput (median and range of the trials) and latency (median operation, shaded up to the slowest)"
+    if len(run.protocols) > _MOST_BANDS:
+        shown = "Throughput (median trial) and latency (median operation)"
+    return (
+        f"{shown} by the time of the response. Solid vertical lines mark the start of a fault, and dotted ones its end."
+    )
 
 
 def draw_timeline(run: FailoverResults, fault: str) -> Figure:
@@ -145,7 +193,8 @@ def draw_timeline(run: FailoverResults, fault: str) -> Figure:
             for axes, kind in zip(charts[1:], kinds, strict=True):
                 median = found.by_trial(protocol, prefixed(kind, "median_ms")).median().where(ops.median() > 0)
                 slowest = found.by_trial(protocol, prefixed(kind, "max_ms")).max()
-                _steps(axes, found.edges, median, (median, slowest), name, looks.line(protocol))
+                band = (median, slowest) if len(run.protocols) <= _MOST_BANDS else None
+                _steps(axes, found.edges, median, band, name, looks.line(protocol))
     throughput(charts[0], run, found)
     for axes, kind in zip(charts[1:], kinds, strict=True):
         axes.set_ylabel(f"{kind or 'latency'}, ms")
@@ -164,11 +213,12 @@ def draw_timeline(run: FailoverResults, fault: str) -> Figure:
 
 
 def _steps(
-    axes: Any, edges: Any, values: Series, band: tuple[Series, Series], name: str, style: dict[str, Any]
+    axes: Any, edges: Any, values: Series, band: tuple[Series, Series] | None, name: str, style: dict[str, Any]
 ) -> None:
     """Draw steps, because an interpolated line would start to fall before the fault."""
-    low, high = band
-    axes.stairs(high, edges, baseline=low, fill=True, color=style["color"], alpha=0.15, lw=0)
+    if band:
+        low, high = band
+        axes.stairs(high, edges, baseline=low, fill=True, color=style["color"], alpha=0.15, lw=0)
     axes.stairs(values, edges, baseline=None, label=name, **style | {"lw": 1.3})
 
 

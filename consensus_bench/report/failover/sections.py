@@ -33,6 +33,7 @@ from consensus_bench.report.failover.charts import (
     draw_phases,
     draw_timeline,
     draw_trials,
+    timeline_caption,
     trial_groups,
 )
 from consensus_bench.report.failover.conclusions import (
@@ -63,12 +64,7 @@ if TYPE_CHECKING:
     from rich.console import Console
 
 _FIGURES: Final = (
-    (
-        "timeline",
-        draw_timeline,
-        "Throughput (median and range of the trials) and latency (median operation, shaded up to the slowest) by the "
-        "time of the response. Solid vertical lines mark the start of a fault, and dotted ones its end.",
-    ),
+    ("timeline", draw_timeline, ""),
     ("downtime_by_phase", draw_downtime_by_phase, BY_PHASE),
     ("outage", draw_outage, "Distribution of the downtime."),
     ("phases", draw_phases, "Distribution of the time to react to the fault."),
@@ -99,7 +95,9 @@ def write_failover_report(folder: Path, out: Path | None = None) -> Path:
                 with drawing(_WIDE if is_timeline else PANEL):
                     drawn[name] = save(draw(run, fault), stage / "figures", name)
                 if name not in first.figure_names:
-                    (first if is_timeline and len(details) == 1 else section).figures.append((name, caption))
+                    (first if is_timeline and len(details) == 1 else section).figures.append(
+                        (name, caption or timeline_caption(run))
+                    )
 
         for card in first.cards:
             groups = trial_groups(run, card.key)

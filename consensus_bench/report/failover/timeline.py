@@ -53,8 +53,11 @@ class Timeline(NamedTuple):
         return rows.pivot(index="seed", columns="bin", values=column).reindex(columns=range(len(self.edges) - 1))
 
 
-def timeline_of(run: FailoverResults, fault: str) -> Timeline:
-    """Bin the stored operations. A folder without them has only the throughput of each second."""
+def timeline_of(run: FailoverResults, fault: str, *, coarse: bool = False) -> Timeline:
+    """Bin the stored operations. A folder without them has only the throughput of each second.
+
+    ``coarse`` bins suit a small figure: they resolve the longest outage, and show a much shorter one as a dip.
+    """
     import numpy as np
 
     starts_ms = run.fault_starts_ms(fault)
@@ -71,7 +74,7 @@ def timeline_of(run: FailoverResults, fault: str) -> Timeline:
         bins = seconds.groupby(["protocol", "seed", "bin"], as_index=False)["ops"].sum()
         edges = np.arange(math.ceil(durations_s.max()) + 1) - origin_s
         return Timeline(edges, bins.assign(median_ms=math.nan, max_ms=math.nan), faults)
-    width = _bin_s(run, fault)
+    width = _bin_s(run, fault, coarse)
     after_s = (durations_s - starts_ms / 1000).groupby("protocol").median().max()
     first = (scenario.warmup - origin_s) / width
     last = after_s / width
@@ -86,7 +89,7 @@ def timeline_of(run: FailoverResults, fault: str) -> Timeline:
     return Timeline(edges[kept], _binned(run, fault, starts_ms, edges[kept]), faults)
 
 
-def _bin_s(run: FailoverResults, fault: str) -> float:
+def _bin_s(run: FailoverResults, fault: str, coarse: bool) -> float:
     """Return a round width that fits several times into every protocol's outage.
 
     Within that limit, it grows with the ordinary gaps between responses, so that they do not look like outages.
@@ -94,6 +97,8 @@ def _bin_s(run: FailoverResults, fault: str) -> float:
     trials = run.trials[(run.trials["fault"] == fault) & (run.trials["site"] == ALL)]
     down = trials[trials["unavailable_ms"] >= trials["usual_ms"] + MIN_EXTRA_GAP_MS]
     outages_ms = down.groupby("protocol")["unavailable_ms"].median()
+    if coarse:
+        outages_ms = outages_ms.clip(lower=outages_ms.max() / _BINS_PER_OUTAGE)
     usual_s = min(max(_USUAL_BIN_S, 2.5 * trials["usual_ms"].median() / 1000), _WIDEST_BIN_S)
     most = min([usual_s, *(outages_ms / 1000 / _BINS_PER_OUTAGE)])
     unit: float = 10.0 ** math.floor(math.log10(most))

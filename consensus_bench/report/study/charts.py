@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from consensus_bench.report.common.formatting import filled
 from consensus_bench.report.common.style import PANEL
 from consensus_bench.report.study.curves import Curves, Line, PlotSpec, Points
+from consensus_bench.report.study.query import with_saturated
 from consensus_bench.report.study.ranking import (
     Combination,
     conditions,
@@ -44,7 +45,7 @@ def charts_of(study: StudyValues, measure: Measure) -> Iterator[tuple[Figure, st
             at = value_words(point[found.axis]) if isinstance(point[found.axis], bool) else point[found.axis]
             for name, seeds in runs[point].items():
                 lines[Line(name)][at] = seeds
-        curves = Curves.of(PlotSpec(x, measure.column), lines, {}, study.outages)
+        curves = Curves.of(_spec(study, measure, x, lines), lines, {}, study.outages)
         figure = curves.figure(PANEL["figure.figsize"][0], 8.5, {measure.column: filled(measure.title, 32)})
         _format_x_axis(figure.axes[0], [point[found.axis] for point in points])
         yield figure, f"{measure.title} by {x}{conditions(found.others, fixed)}; {curves.estimate}."
@@ -60,8 +61,15 @@ def draw_along(study: StudyValues, measure: Measure, x: str, axes: Any) -> None:
         at = others.pop(x)
         line = Line(protocol, ", ".join(f"{key} {value_words(each)}" for key, each in others.items()))
         lines.setdefault(line, {}).setdefault(value_words(at) if isinstance(at, bool) else at, {})[seed] = value
-    Curves.of(PlotSpec(x, measure.column), lines, {}, study.outages).draw_on(axes, {measure.column: measure.title})
+    Curves.of(_spec(study, measure, x, lines), lines, {}, study.outages).draw_on(axes, {measure.column: measure.title})
     _format_x_axis(axes, study.results[x].drop_duplicates().tolist())
+
+
+def _spec(study: StudyValues, measure: Measure, x: str, lines: dict[Line, Points]) -> PlotSpec:
+    spec = PlotSpec(x, measure.column)
+    if measure.section != "Latency" or "injected_faults" in study.results or x not in study.keys:
+        return spec
+    return with_saturated(spec, lines, {point[study.keys.index(x)] for point in study.too_short(measure)})
 
 
 def _format_x_axis(axes: Any, values: Sequence[Any]) -> None:

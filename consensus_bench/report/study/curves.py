@@ -22,9 +22,18 @@ from consensus_bench.experiments.metrics.intervals import (
 )
 from consensus_bench.experiments.metrics.weighted import WEIGHTED
 from consensus_bench.report.common.colours import Looks
-from consensus_bench.report.common.estimates import NOT_SIGNIFICANT
+from consensus_bench.report.common.estimates import NOT_SIGNIFICANT, error_bars
 from consensus_bench.report.common.formatting import display_name, filled, joined
-from consensus_bench.report.common.style import BOUND, DASHES, MARKERS, RC, literal_text
+from consensus_bench.report.common.style import (
+    BOUND,
+    DASHES,
+    MARKERS,
+    literal_text,
+    mark_saturated,
+    paper_style,
+    small_points,
+)
+from consensus_bench.report.study.measures import Measure
 from consensus_bench.report.study.metrics import is_trial_time, unit_of, uses_medians
 
 if TYPE_CHECKING:
@@ -35,8 +44,10 @@ COLUMN_INCHES: Final = 3.3
 AVERAGED: Final = "mean_ms"
 """The only metric that is averaged over sites. The others come from the row for all sites."""
 _NAMES: Final = {
-    "mean_ms": "mean latency", "p50_ms": "median latency", "p90_ms": "p90 latency", "p95_ms": "p95 latency",
-    "p99_ms": "p99 latency", "p999_ms": "p99.9 latency", "downtime_ms": "downtime",
+    "mean_ms": "mean response time", "p50_ms": "median response time", "p90_ms": "p90 response time",
+    "p95_ms": "p95 response time", "p99_ms": "p99 response time", "p999_ms": "p99.9 response time",
+    "downtime_ms": "downtime", "max_throughput_ops": "max throughput", "size": "value size, bytes",
+    "election_timeout_ms": "election timeout, ms",
     "throughput_ops": "achieved throughput", "unavailable_ms": "downtime", "leader_changes": "leader changes",
     "clients": "clients per site", "conflict": "operations on the hot key, %", "rate": "offered load, ops/s",
     "other_sites_ms": "downtime at other sites", "other_sites_wait_ms": "longest wait at other sites",
@@ -56,7 +67,9 @@ class PlotSpec(msgspec.Struct, frozen=True):
     ``by`` is a second varied setting, with separate lines for each value, and ``where`` fixes the remaining ones.
     ``site`` selects one client site, and ``metric`` selects "commit" or "execute" latency. ``ratio_to`` names a
     baseline protocol: the other protocols' values are divided by its value for the same seed.
-    ``qualifiers`` says how a column combines the sites, where that is not as in the reports.
+    ``qualifiers`` says how a column combines the sites, where that is not as in the reports. ``scores`` has the measure
+    behind each name that stands for a column of ``scores``. ``saturated`` lists each line and x at which the latency is
+    unbounded because of the load.
     """
 
     x: str
@@ -67,6 +80,13 @@ class PlotSpec(msgspec.Struct, frozen=True):
     metric: str = "execute"
     ratio_to: str = ""
     qualifiers: Mapping[str, str] = {}
+    scores: Mapping[str, Measure] = {}
+    saturated: frozenset[tuple[Line, Any]] = frozenset()
+
+    @property
+    def column(self) -> str:
+        """The stored column behind ``y``."""
+        return self.scores[self.y].column if self.y in self.scores else self.y
 
     @property
     def digits(self) -> int:
@@ -77,17 +97,20 @@ class PlotSpec(msgspec.Struct, frozen=True):
         """Return the axis label for ``x`` or ``y``."""
         if name in labels:
             return labels[name]
-        kind, column = split_kind(name)
+        score = self.scores.get(name)
+        kind, column = split_kind(score.column if score else name)
         plain = WEIGHTED.get(column, column)
         text = _NAMES.get(plain, name)
-        if kind and plain in _NAMES:
-            text = text.replace("latency", f"{kind} latency")
-        if self.metric == "commit" and plain in _NAMES:
-            text = text.replace("latency", "commit latency")
+        if plain in _NAMES and (score.metric if score else self.metric) == "commit":
+            text = text.replace("response time", f"{kind} commit latency".strip())
+        elif plain in _NAMES and kind:
+            text = text.replace("response time", f"response time of {kind}s")
+        if score and (score.section != "Latency" or plain not in _NAMES):
+            text = score.name[:1].lower() + score.name[1:] if score.name[1:2].islower() else score.name
 
         if self.ratio_to and name == self.y:
             text += f",\nrelative to {labels.get(self.ratio_to, display_name(self.ratio_to))}"
-        elif plain in _NAMES:
+        elif plain in _NAMES or score:
             text = _with_unit(text, plain)
 
         if column in WEIGHTED and not self.site:
@@ -175,7 +198,7 @@ class Curves(NamedTuple):
     @property
     def medians(self) -> bool:
         """Whether points are medians over the runs."""
-        return uses_medians(self.spec.y, self.outages)
+        return uses_medians(self.spec.column, self.outages)
 
     @property
     def _has_several_runs(self) -> bool:
@@ -205,7 +228,7 @@ class Curves(NamedTuple):
         return Interval(found.mean, -math.inf, math.inf) if self.outages and not self.medians else found
 
     def _median(self, values: Iterable[float]) -> float:
-        return median_low(values) if is_trial_time(self.spec.y) else median(values)
+        return median_low(values) if is_trial_time(self.spec.column) else median(values)
 
     def crossings(self) -> list[Crossing]:
         """Find the pairs of lines that cross exactly once, using the seeds that both have at every point.
@@ -311,11 +334,10 @@ class Curves(NamedTuple):
 
         labels = self.with_line_labels(labels or {})
         line_chars = int(width * 72 / (0.7 * font_size))
-        size = {"figure.figsize": (width, 0.7 * width), "font.size": font_size, "pdf.fonttype": 42}
-        with literal_text(RC | size):
+        with literal_text(paper_style(font_size) | {"figure.figsize": (width, 0.62 * width)}):
             figure, axes = plt.subplots(layout="constrained")
             self.draw_on(axes, labels, line_chars)
-            _legend(figure, 0.9 * font_size, [line in labels for line in self.values])
+            _legend(figure, max(0.9 * font_size, small_points()), [line in labels for line in self.values])
         plt.close(figure)
         return figure
 
@@ -331,10 +353,10 @@ class Curves(NamedTuple):
                 known = {x: at for x, at in places.get(line, {}).items() if math.isfinite(at.mean) and x in finite}
                 finite = {x: finite[x] for x in known}
                 xs = [at.mean for at in known.values()]
-                x_errors = _error_bars(known.values())
+                x_errors = error_bars(known.values())
             name = labels.get(line, _wrapped(self.line(line).shown, line_chars))
             axes.errorbar(
-                xs, [value.mean for value in finite.values()], _error_bars(finite.values()), x_errors,
+                xs, [value.mean for value in finite.values()], error_bars(finite.values()), x_errors,
                 label=name, capsize=2, **styles[self.line(line)] | {"lw": 1.2},
             )  # fmt: skip
         if spec.ratio_to:
@@ -343,31 +365,50 @@ class Curves(NamedTuple):
         axes.set_xlabel(spec.label(x_name, labels), parse_math=x_name in labels)
         if self.across:
             axes.set_xlim(left=0)
+        elif spec.x == "replicas":
+            axes.set_xticks(sorted({x for points in self.values.values() for x in points}))
         over_runs = "\n(median of runs)" if self.medians and self._has_several_runs and spec.y not in labels else ""
         is_label = spec.y in labels or spec.ratio_to in labels
         axes.set_ylabel(spec.label(spec.y, labels) + over_runs, parse_math=is_label)
         axes.set_ylim(0, max(axes.get_ylim()[1], 1.08 * axes.dataLim.y1))
+        if spec.saturated:
+            self._draw_saturated(axes, styles)
+
+    def _draw_saturated(self, axes: Any, styles: Mapping[Line, Mapping[str, Any]]) -> None:
+        """Continue each line thinly to a marker at the top, for each load that saturates it."""
+        lines = self.intervals()
+        highest = max((y.mean for points in lines.values() for y in points.values() if y.mean < math.inf), default=0)
+        top = max(1.3 * highest, 1.1 * axes.dataLim.y1) or 1
+        places = self.across.intervals() if self.across else {}
+        for name, points in lines.items():
+            line = self.line(name)
+            loads = [x for x, y in points.items() if y.mean < math.inf][-1:]
+            loads += [x for x in points if (line, x) in self.spec.saturated]
+            xs = [places[name][x].mean for x in loads] if self.across else loads
+            axes.plot(xs, [min(points[x].mean, top) for x in loads], label="_guide", **{**styles[line], "lw": 0.7})
+        mark_saturated(axes, top)
+        axes.autoscale(axis="x")
+        if self.across:
+            axes.set_xlim(left=0)
 
 
 def _styles(lines: Sequence[Line]) -> dict[Line, dict[str, Any]]:
-    """Colour each line by its protocol, and mark the values of ``by``. Lines of a single protocol differ in colour."""
+    """Colour and mark each line by its protocol, and dash it by the value of ``by``.
+
+    The lines of a single protocol differ in all three.
+    """
     protocols = {line.protocol for line in lines}
     variants = list(dict.fromkeys(line.variant for line in lines))
     if len(variants) == 1:
         return {line: Looks(protocols).curve(line.protocol, 3.5) for line in lines}
     styles = {}
     for line in lines:
-        colour = Looks(protocols).colour(line.protocol) if len(protocols) > 1 else Looks(variants).colour(line.variant)
         number = variants.index(line.variant)
-        marker = MARKERS[number % len(MARKERS)]
-        dashes = DASHES[number % len(DASHES)]
-        styles[line] = {"color": colour, "ms": 3.5, "marker": marker, "ls": dashes}
+        look = {"color": Looks(variants).colour(line.variant), "ms": 3.5, "marker": MARKERS[number % len(MARKERS)]}
+        if len(protocols) > 1:
+            look = Looks(protocols).curve(line.protocol, 3.5)
+        styles[line] = look | {"ls": DASHES[number % len(DASHES)]}
     return styles
-
-
-def _error_bars(values: Iterable[Interval]) -> list[list[float]] | None:
-    ends = [(v.mean - v.low, v.high - v.mean) if math.isfinite(v.half) else (0, 0) for v in values]
-    return [list(side) for side in zip(*ends, strict=True)] if any(map(any, ends)) else None
 
 
 def _wrapped(name: str, width: int) -> str:
@@ -376,17 +417,19 @@ def _wrapped(name: str, width: int) -> str:
 
 
 def _legend(figure: Figure, font_size: float, may_be_math: Sequence[bool]) -> None:
-    """Put the legend inside the axes if it is small. Otherwise put it below them, and enlarge the figure to fit."""
-    (axes,) = figure.axes
-    handles: list[Any] = axes.containers
-    names = [str(each.get_label()) for each in handles]
-    legend = axes.legend(handles, names, fontsize=font_size)
-    box = legend.get_window_extent()
-    if box.width > 0.6 * figure.bbox.width or box.height > 0.4 * figure.bbox.height:
-        legend.remove()
-        legend = figure.legend(handles, names, fontsize=font_size, loc="outside lower center")
+    """Put the legend above the axes, in as many columns as fit, and enlarge the figure to hold it."""
+    containers: list[Any] = figure.axes[0].containers
+    handles = [each.lines[0] for each in containers]
+    names = [str(each.get_label()) for each in containers]
+    look = {"fontsize": font_size, "columnspacing": 1, "handlelength": 2.6, "handletextpad": 0.4}
+    for columns in (3, 2, 1):
+        figure.legends.clear()
+        legend = figure.legend(handles, names, ncols=columns, loc="outside upper center", **look)
+        box = legend.get_window_extent()
         width, height = box.width / figure.dpi, box.height / figure.dpi
-        figure.set_size_inches(max(figure.get_figwidth(), width + 0.1), figure.get_figheight() + height)
+        if width + 0.1 < figure.get_figwidth():
+            break
+    figure.set_size_inches(max(figure.get_figwidth(), width + 0.1), figure.get_figheight() + height)
     for text, is_label in zip(legend.get_texts(), may_be_math, strict=True):
         text.set_parse_math(is_label)
 

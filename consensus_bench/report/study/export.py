@@ -10,84 +10,81 @@ from typing import Any, Final
 from consensus_bench.contract.output import writing
 from consensus_bench.experiments.metrics.intervals import Interval
 from consensus_bench.report.common.estimates import plus_minus
-from consensus_bench.report.common.style import RC, literal_text, warn_of_missing_glyphs
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.latex import WithMath, tabular
+from consensus_bench.report.common.page import Table
+from consensus_bench.report.common.style import save_for_paper
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.study.curves import Curves, value_text
 from consensus_bench.tabular.writing import write_rows
 
-_LATEX_ESCAPES: Final = (
-    {char: f"\\{char}" for char in "&%$#_{}"}
-    | {
-        char: f"\\text{name}{{}}"
-        for char, name in {
-            "\\": "backslash",
-            "~": "asciitilde",
-            "^": "asciicircum",
-            "<": "less",
-            ">": "greater",
-            "|": "bar",
-        }.items()
-    }
-    # At the start of a row, LaTeX would read [ and * as arguments of the previous row's line break.
-    | {char: f"{{{char}}}" for char in "[*"}
-)
+_WHOLE_NUMBERS_FROM: Final = 10_000
 
 
 def latex(found: Curves, labels: Mapping[str, str]) -> str:
     """Render the curves as a LaTeX table, which needs the booktabs package."""
+    caption = _heading(found, found.spec.y, labels)
+    return tabular(curves_table(found, labels), [f"{caption}: {found.estimate}", *found.notes])
+
+
+def curves_table(found: Curves, labels: Mapping[str, str]) -> Table:
+    """Tabulate the curves with a row per value of x, and a column per protocol or, if x is a metric, per metric.
+
+    The rows are grouped by the value of ``by``, or else by the line that has no column.
+    """
+    lines = {name: found.line(name) for name in found.values}
+    names = {name: line.shown for name, line in lines.items()}
+    names |= {name: WithMath(text) for name, text in found.with_line_labels(labels).items() if name in lines}
+
+    groups: dict[str, dict[str, dict[Any, str]]] = {}
+    cells = _cells(found)
+    places = _cells(found.across) if found.across else {}
+    for name, line in lines.items():
+        if found.across:
+            across = _heading(found, found.across.spec.y, labels)
+            groups[names[name]] = {across: places.get(name, {}), _heading(found, found.spec.y, labels): cells[name]}
+        elif line.variant and not labels.keys() & lines.keys():
+            protocol = WithMath(labels[line.protocol]) if line.protocol in labels else display_name(line.protocol)
+            groups.setdefault(line.variant, {})[protocol] = cells[name]
+        else:
+            groups.setdefault("", {})[names[name]] = cells[name]
+
+    columns = [*dict.fromkeys(column for group in groups.values() for column in group)]
+    rows = []
+    for heading, group in groups.items():
+        xs = [*dict.fromkeys(x for column in group.values() for x in column)]
+        rows += [[heading, *[""] * len(columns)]] if heading else []
+        for x in xs if any(isinstance(x, str) for x in xs) else sorted(xs):
+            label = f"  {value_text(x)}" if heading else value_text(x)
+            rows.append([label, *(group.get(column, {}).get(x, "--") for column in columns)])
+    return Table("", [_heading(found, found.spec.x, labels), *columns], rows)
+
+
+def _heading(found: Curves, name: str, labels: Mapping[str, str]) -> str:
+    text = found.spec.label(name, labels).replace("\n", " ")
+    return WithMath(text) if name in labels else text
+
+
+def _cells(found: Curves) -> dict[str, dict[Any, str]]:
+    """Format the values by line and x. Large values need no decimals, and shares need more."""
     lines = found.intervals()
-    spec = found.spec
-    labels = found.with_line_labels(labels)
-    xs = list(dict.fromkeys(x for points in lines.values() for x in points))
-    xs = xs if any(isinstance(x, str) for x in xs) else sorted(xs)
-    head = [_escaped(spec.label(spec.x, labels), spec.x in labels)]
-    metrics = [found.across, found] if found.across else [found]
-    columns = [(each, each.intervals().get(line, {})) for line in lines for each in metrics]
-    names = [_escaped(labels.get(line, found.line(line).shown), line in labels) for line in lines]
-    above = []
-    if found.across:
-        above = ["  " + "".join(f"& \\multicolumn{{2}}{{c}}{{{name}}} " for name in names) + "\\\\"]
-        names = [
-            _escaped(spec.label(each.spec.y, labels).replace("\n", " "), each.spec.y in labels) for each, _ in columns
-        ]
-    head += names
-    rows = [[_escaped(value_text(x), False), *(_cell(points.get(x), each) for each, points in columns)] for x in xs]
-    caption = spec.label(spec.y, labels).replace("\n", " ")
-    body = [f"  {' & '.join(cells)} \\\\" for cells in rows]
-    return "\n".join(
-        [
-            f"% {caption}: {found.estimate}",
-            *(f"% {note}" for note in found.notes),
-            f"\\begin{{tabular}}{{l{'r' * len(columns)}}}",
-            "  \\toprule",
-            *above,
-            f"  {' & '.join(head)} \\\\",
-            "  \\midrule",
-            *body,
-            "  \\bottomrule",
-            "\\end{tabular}\n",
-        ]
-    )
+    means = [value.mean for points in lines.values() for value in points.values()]
+    largest = max(filter(math.isfinite, means), default=0)
+    digits = 0 if largest >= _WHOLE_NUMBERS_FROM else found.spec.digits
+    if 0 < largest <= 1 and not found.spec.ratio_to:
+        digits = 3
+    return {
+        line: {x: WithMath(_cell(value, found, digits)) for x, value in points.items()}
+        for line, points in lines.items()
+    }
 
 
-def _cell(value: Interval | None, found: Curves) -> str:
-    if value is None:
-        return "--"
-    digits = found.spec.digits
+def _cell(value: Interval, found: Curves, digits: int) -> str:
     if found.medians and math.isfinite(value.half):  # the interval is not symmetric
         middle, low, high = (f"{each:,.{digits}f}".replace(",", "{,}") for each in value)
         return f"${middle}\\;[{low}, {high}]$"
     number = plus_minus(value, digits).replace("±", "\\pm").replace(",", "{,}")
     return f"${number}$" if math.isfinite(value.mean) else "$\\infty$"
-
-
-def _escaped(text: str, is_label: bool = True) -> str:
-    """Escape ``text`` for LaTeX. If it is a user's ``--label``, math between dollar signs is kept."""
-    parts = text.split("$")
-    if len(parts) % 2 == 0 or not is_label:
-        parts = [text]
-    escapes = str.maketrans(_LATEX_ESCAPES)
-    return "$".join(part if number % 2 else part.translate(escapes) for number, part in enumerate(parts))
 
 
 def plotted_points(found: Curves) -> Frame:
@@ -109,8 +106,12 @@ def _write_csv(found: Curves, path: Path) -> None:
     points[bounds] = points[bounds].replace([-math.inf, math.inf], math.nan)
     if found.spec.ratio_to:
         points = points.rename(columns={found.spec.y: f"{found.spec.y}_ratio"})
-    cells = points.astype(object).where(points.notna(), "")
-    write_rows(path, list(points), cells.to_numpy())
+    write_frame(path, points)
+
+
+def write_frame(path: Path, frame: Frame) -> None:
+    """Write ``frame`` as CSV, with an empty cell for a missing value."""
+    write_rows(path, list(frame), frame.astype(object).where(frame.notna(), "").to_numpy())
 
 
 def write(found: Curves, path: Path, labels: Mapping[str, str], width: float, font_size: float) -> list[Path]:
@@ -124,14 +125,10 @@ def write(found: Curves, path: Path, labels: Mapping[str, str], width: float, fo
 def write_plot(found: Curves, path: Path, labels: Mapping[str, str], width: float, font_size: float) -> list[Path]:
     """Write ``path`` with the extensions .pdf, .svg, .png, .tex and .csv, and return these paths."""
     figure = found.figure(width, font_size, labels)
-    no_metadata: dict[str, dict[str, Any]] = {
-        ".pdf": {"CreationDate": None}, ".svg": {"Date": None}, ".png": {"Software": None},
-    }  # fmt: skip
-    written = [path.with_name(path.name + extension) for extension in (*no_metadata, ".tex", ".csv")]
-    with writing(path.parent) as stage, literal_text(RC | {"pdf.fonttype": 42}):
-        for file, metadata in zip(written, no_metadata.values(), strict=False):
-            figure.savefig(stage / file.name, metadata=metadata, dpi=300)
-        warn_of_missing_glyphs(figure)
+    with writing(path.parent) as stage:
+        images = save_for_paper(figure, stage / path.name)
         (stage / f"{path.name}.tex").write_text(latex(found, labels), encoding="utf-8")
         _write_csv(found, stage / f"{path.name}.csv")
-    return written
+    return [
+        path.with_name(name) for name in (*(image.name for image in images), f"{path.name}.tex", f"{path.name}.csv")
+    ]

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+import re
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
+from difflib import get_close_matches
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -18,7 +20,7 @@ from consensus_bench.experiments.metrics.definition import is_open_gap
 from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN, RESPONDS_EARLY
 from consensus_bench.experiments.metrics.weighted import WEIGHTED
 from consensus_bench.experiments.runs.checkpoints import read_manifest
-from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.spec import KIND
 from consensus_bench.experiments.study.store import read_results
 from consensus_bench.experiments.upgrades.folders import this_release
@@ -27,20 +29,22 @@ from consensus_bench.report.common.caveats import (
     TOO_SHORT,
     coordinated_omission,
     has_outage,
-    too_short,
 )
 from consensus_bench.report.common.estimates import mean_by_share
-from consensus_bench.report.common.formatting import display_name, joined, percent
+from consensus_bench.report.common.formatting import display_name, joined, percent, under_each
 from consensus_bench.report.frames import Frame, Series, records
 from consensus_bench.report.study.curves import AVERAGED, Curves, Line, PlotSpec, Points, value_text
-from consensus_bench.report.study.former_trials import study_results
+from consensus_bench.report.study.measures import Measure
+from consensus_bench.report.study.results_table import TOO_FAST_SHARE as TOO_FAST_SHARE
+from consensus_bench.report.study.results_table import axes_among as axes_among
+from consensus_bench.report.study.results_table import short_runs as short_runs
+from consensus_bench.report.study.results_table import varied_columns as varied_columns
+from consensus_bench.report.study.runs import StudyRuns
+from consensus_bench.report.winners.latency import MIN_SAMPLES
 from consensus_bench.topology import topology_names
 from consensus_bench.topology.readers.saved import FORMER_RULES
 
-_TIMING_SETTINGS: Final = ("duration", "warmup")
 LOAD_SETTINGS: Final = ("rate", "clients", "workload.rate", "workload.clients")
-TOO_FAST_SHARE: Final = 0.5
-"""A protocol counts as beating its lower bound if it does in this share of a combination's runs."""
 _MAX_CHOICES: Final = 12
 _PERCENTILES: Final = ("p50_ms", "p90_ms", "p95_ms", "p99_ms", "p999_ms")
 _GAPS: Final = ("downtime_ms", "unavailable_ms")
@@ -68,17 +72,22 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
     manifest = Manifest.of(read_manifest(path) or {})
     if manifest.kind != KIND:
         raise ConfigError(f"{folder}: holds no study; give the output folder of `consensus-bench study`")
-    frame = study_results(path)
+    study = StudyRuns(path)
+    frame = study.results
     keys = varied_columns(frame)
     if "fault" in frame and "fault" not in keys:
         keys.append("fault")
     if not spec.y:
         measured = (name for name in _MAIN_METRICS if name in frame and frame[name].count())
         spec = replace(spec, y=next(measured, AVERAGED))
-    _validate(frame, keys, spec)
+    if not spec.x:
+        spec = replace(spec, x=_only_axis(study, spec))
     if spec.site:
         spec = replace(spec, site=_site(spec.site, frame, manifest))
         frame = _with_site_values(frame)
+    spec = replace(spec, scores=_scores_among(study, spec))
+    frame = frame.assign(**{name: _score(study, frame, each, spec.site) for name, each in spec.scores.items()})
+    _validate(frame, keys, spec, [*study.scored])
     if "metric" in frame:
         frame = frame[frame["metric"] == spec.metric]
     for key, value in spec.where.items():
@@ -89,7 +98,7 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
             raise ConfigError(f"--where {key}={value}: no run has this value; choose from {choices}")
         frame = frame[texts == value_text(value)]
 
-    columns = () if spec.site else (spec.y, spec.x)
+    columns = () if spec.site else [name for name in (spec.y, spec.x) if name not in spec.scores]
     departures = {column: each for column in columns if (each := _departure(column, frame, manifest))}
     spec = replace(spec, qualifiers={column: each.qualifier for column, each in departures.items()})
     if spec.x in keys:
@@ -98,9 +107,60 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
         found = _against_metric(folder, manifest, frame, keys, spec)
 
     notes = [*found.notes, *(each.note for each in departures.values())]
+    notes += [
+        f"{name} is that of the report; --site ALL selects the stored column for all sites at once"
+        for name in spec.scores
+        if name in study.results
+    ]
+    if saturated := _saturated_places(found):
+        notes.append(f"saturated, and drawn at the top: {'; '.join(saturated)}")
     if omitted := _omitted(found, found.across or found):
         notes.append(f"not drawn, because a value is unbounded or missing: {'; '.join(omitted)}")
     return found._replace(notes=tuple(dict.fromkeys(notes)))
+
+
+def _only_axis(study: StudyRuns, spec: PlotSpec) -> str:
+    """Return the one setting that ``by`` and ``where`` leave to vary."""
+    free = [key for key in study.keys if key != spec.by and key not in spec.where]
+    varying = [key for key in free if study.results[key].nunique() > 1] or free
+    if len(varying) != 1:
+        raise ConfigError(f"--x: choose from {', '.join(varying or study.keys)}, or a metric such as throughput_ops")
+    return varying[0]
+
+
+def _scores_among(study: StudyRuns, spec: PlotSpec) -> dict[str, Measure]:
+    """Return the measures behind those of ``x`` and ``y`` that are in ``scores`` and are not stored as they are.
+
+    If a stored column has the same name, a site or a metric selects that.
+    """
+    found = {}
+    for name in filter(study.scored.__contains__, (spec.x, spec.y)):
+        measure = study.scored[name]
+        if name not in study.results:
+            if spec.metric != "execute" and measure.metric != spec.metric:
+                raise ConfigError(f"--metric {spec.metric}: contradicts {name}")
+            found[name] = measure
+        elif not spec.site and spec.metric == "execute" and _differs_from_stored(study, name):
+            found[name] = measure
+    return found
+
+
+def _differs_from_stored(study: StudyRuns, name: str) -> bool:
+    """Whether ``scores`` has other values than the stored column ``name`` in the rows for all sites."""
+    rows = study.results
+    rows = rows[rows["site"] == "ALL"] if "site" in rows else rows
+    rows = rows[rows["metric"] == "execute"] if "metric" in rows else rows
+    return not _score(study, rows, study.scored[name], "").astype(float).equals(rows[name].astype(float))
+
+
+def _score(study: StudyRuns, frame: Frame, measure: Measure, site: str) -> Series:
+    """Give each row of ``frame`` the value of its run, for all sites as in ``scores``, or for one."""
+    run = [*study.varied, "protocol", "seed"]
+    values = study.by_run(measure, study.varied)
+    if site not in ("", "ALL"):
+        rows = frame[frame["metric"] == measure.metric] if "metric" in frame else frame
+        values = rows[rows["site"] == site].groupby(run)[measure.column].first()
+    return frame[run].join(values.rename("score"), on=run)["score"]
 
 
 def _against_metric(
@@ -147,22 +207,6 @@ def _departure(column: str, frame: Frame, manifest: Manifest) -> _Departure | No
     return _Departure("weighted by operation", note)
 
 
-def varied_columns(results: Frame) -> list[str]:
-    """Return the names of the varied settings, which are the first columns of a study's results."""
-    columns = list(results.columns)
-    return columns[: columns.index("protocol")]
-
-
-def axes_among(results: Frame, varied: Sequence[str]) -> list[str]:
-    """Return the ``varied`` settings without a duration or warm-up that only follows another one, such as the rate."""
-    others = [key for key in varied if key not in _TIMING_SETTINGS and results[key].nunique() > 1]
-
-    def follows(timing: str) -> bool:
-        return any(results.groupby(other)[timing].nunique().max() == 1 for other in others)
-
-    return [key for key in varied if key not in _TIMING_SETTINGS or not follows(key)]
-
-
 def cluster_of(manifest: Manifest) -> Scenario:
     """Return a scenario with only the study's topology and sites."""
     data = {key: value for key, value in manifest.settings.items() if key in ("topology", "table", "sites")}
@@ -177,9 +221,18 @@ def _omitted(found: Curves, across: Curves) -> list[str]:
     omitted = []
     for name, points in found.intervals().items():
         placed = {x for x, at in places.get(name, {}).items() if math.isfinite(at.mean)}
-        if values := [value_text(x) for x, y in points.items() if x not in placed or math.isinf(y.mean)]:
+        lacking = [x for x, y in points.items() if x not in placed or math.isinf(y.mean)]
+        if values := [value_text(x) for x in lacking if (found.line(name), x) not in found.spec.saturated]:
             omitted.append(f"{found.line(name).shown} at {found.spec.x} = {joined(values)}")
     return omitted
+
+
+def _saturated_places(found: Curves) -> list[str]:
+    places = []
+    for name, points in found.values.items():
+        if loads := [value_text(x) for x in points if (found.line(name), x) in found.spec.saturated]:
+            places.append(f"{found.line(name).shown} at {found.spec.x} = {joined(loads)}")
+    return places
 
 
 def _site(name: str, frame: Frame, manifest: Manifest) -> str:
@@ -216,18 +269,35 @@ def _curves(folder: str | Path, manifest: Manifest, frame: Frame, keys: Sequence
     short = frame.loc[frame[spec.y].eq(math.inf) & short_runs(frame, manifest), spec.x].unique()
     if len(short):
         notes.append(f"{TOO_SHORT} at {spec.x} = {joined(map(value_text, short))}: increase the duration")
+    if "metric" in frame and "injected_faults" not in frame:
+        spec = with_saturated(spec, values, {*short})
     return Curves.of(spec, values, base, outages, [*notes, *_doubts(frame, spec)])
+
+
+def with_saturated(spec: PlotSpec, lines: Mapping[Line, Points], too_short: Collection[Any]) -> PlotSpec:
+    """Record the loads at which a latency is unbounded, except those whose runs were ``too_short`` to tell."""
+    if spec.x not in LOAD_SETTINGS:
+        return spec
+    unbounded = [(line, x) for line, points in lines.items() for x, runs in points.items() if math.inf in runs.values()]
+    return replace(spec, saturated=frozenset((line, x) for line, x in unbounded if x not in too_short))
 
 
 def _doubts(frame: Frame, spec: PlotSpec) -> list[str]:
     """Name the points that are only lower bounds, and those of a protocol whose writes beat their lower bound."""
     notes = []
-    open_gaps = frame[[is_open_gap(row, spec.y) and math.isfinite(row[spec.y]) for row in records(frame)]]
+    open_gaps = frame[[is_open_gap(row, spec.column) and math.isfinite(row[spec.y]) for row in records(frame)]]
     for protocol, place in _places(open_gaps, spec.x).items():
         notes.append(f"{spec.y} is a lower bound for {protocol} at {place}: a gap may not have ended")
 
+    point = list(filter(None, ("protocol", spec.x, spec.by)))
+    kind, column = split_kind(spec.column)
+    least = MIN_SAMPLES.get(WEIGHTED.get(column, column), 0)
+    if "metric" in frame and (count := prefixed(kind, "count")) in frame:
+        few = frame[frame.groupby(point)[count].transform("sum") < least]
+        if places := _places(few, spec.x):
+            notes.append(f"too few operations for {spec.y}, fewer than {least:,}, at {under_each(places)}")
+
     if BELOW_BOUND_COLUMN in frame:
-        point = list(filter(None, ("protocol", spec.x, spec.by)))
         shares = frame.groupby(point)[BELOW_BOUND_COLUMN].transform("mean")
         for protocol, place in _places(frame[shares >= TOO_FAST_SHARE], spec.x).items():
             notes.append(f"at {place}, {protocol} {RESPONDS_EARLY}")
@@ -253,17 +323,6 @@ def _lines(frame: Frame, share: Series | float, spec: PlotSpec) -> dict[Line, Po
         lines.setdefault(line, {}).setdefault(x, {})[seed] = float(measured)
     order = list(dict.fromkeys(frame["protocol"]))
     return {line: lines[line] for line in sorted(lines, key=lambda line: order.index(line.protocol))}
-
-
-def short_runs(rows: Frame, manifest: AnyManifest) -> Series | bool:
-    """For each row, whether its latency is infinite only because the run was too short.
-
-    The duration and warm-up come from the row if the study varies them, and otherwise from the manifest.
-    """
-    if "stuck_share" not in rows:
-        return False
-    scenario = Manifest.of(manifest).scenario
-    return too_short(rows, rows.get("duration", scenario.duration) - rows.get("warmup", scenario.warmup))
 
 
 def mean_latencies(folder: Path, kind: str = "") -> Frame | None:
@@ -326,13 +385,13 @@ def _paired(lines: dict[Line, Points], to: str) -> tuple[dict[Line, Points], dic
     return values, base
 
 
-def _validate(frame: Frame, keys: Sequence[str], spec: PlotSpec) -> None:
+def _validate(frame: Frame, keys: Sequence[str], spec: PlotSpec, scores: Sequence[str]) -> None:
     measures = [name for name in frame.columns if name not in keys and _is_number(frame[name]) and name != "seed"]
     if spec.x not in (*keys, *measures):
-        choices = f": choose from {', '.join(keys)}, or a metric"
-        raise ConfigError(
-            f"--x {spec.x}: does not vary in this study{did_you_mean(spec.x, [*keys, *measures], choices)}"
+        hint = did_you_mean(
+            spec.x, keys, _hint(spec.x, scores, measures) or f": choose from {', '.join(keys)}, or a metric"
         )
+        raise ConfigError(f"--x {spec.x}: does not vary in this study{hint}")
     for flag, key in (("--by", spec.by), *(("--where", key) for key in spec.where)):
         if key and key not in keys:
             raise ConfigError(f"{flag} {key}: does not vary in this study{did_you_mean(key, keys)}")
@@ -341,12 +400,29 @@ def _validate(frame: Frame, keys: Sequence[str], spec: PlotSpec) -> None:
     if spec.y not in measures:
         if split_kind(spec.y)[1] in measures and "metric" in frame and "read_count" not in frame:
             raise ConfigError(f"--y {spec.y}: this study predates the metric; repeat it")
-        raise ConfigError(f"--y {spec.y}: unknown metric{did_you_mean(spec.y, measures)}")
+        hint = _hint(spec.y, scores, measures) or f": choose from {', '.join(scores or measures)}"
+        raise ConfigError(f"--y {spec.y}: unknown metric{hint}")
     for flag, name in (("--x", spec.x), ("--y", spec.y)):
         if len(frame) and not name.startswith("recovered") and frame[name].isna().all():
             raise ConfigError(f"{flag} {name}: no run of this study measured it")
     if spec.ratio_to and spec.x not in keys:
         raise ConfigError(f"--ratio-to: needs a varied setting as --x, because each protocol has its own {spec.x}")
+
+
+def _hint(name: str, scores: Sequence[str], stored: Sequence[str]) -> str:
+    """Suggest the metrics that have every word of ``name``, or "". One that only looks alike is another statistic."""
+
+    def has(metric: str, word: str) -> bool:
+        words = metric.split("_")
+        return word in words or (word.isalpha() and bool(get_close_matches(word, words, cutoff=0.8)))
+
+    words = re.findall(r"[a-z0-9]+", name.lower().replace("median", "p50"))
+    headlines = [*scores, *(each for each in _MAIN_METRICS if each in stored)]
+    others = [each for each in stored if split_kind(each)[1] not in _PERCENTILES]
+    for metrics in (headlines, others):
+        if words and (found := [each for each in dict.fromkeys(metrics) if all(has(each, word) for word in words)]):
+            return f"; did you mean {' or '.join(map(repr, found[:_MAX_CHOICES]))}?"
+    return ""
 
 
 def _is_number(column: Series) -> bool:

@@ -24,10 +24,10 @@ from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.study.former_trials import study_results
 from consensus_bench.report.study.measures import AVAILABILITY, LEADER_CHANGES, Measure, measures_of
 from consensus_bench.report.study.metrics import is_trial_time, uses_medians
-from consensus_bench.report.study.query import TOO_FAST_SHARE, axes_among, short_runs, varied_columns
 from consensus_bench.report.study.ranking import (
     Combination,
 )
+from consensus_bench.report.study.results_table import TOO_FAST_SHARE, axes_among, short_runs, varied_columns
 
 
 class StudyRuns(Folder):

@@ -20,8 +20,9 @@ from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.intervals import crossing, median_interval
 from consensus_bench.report.common.estimates import NOT_SIGNIFICANT
+from consensus_bench.report.common.latex import escaped
 from consensus_bench.report.study.curves import Curves, Line, PlotSpec
-from consensus_bench.report.study.export import _escaped, latex, write_plot
+from consensus_bench.report.study.export import latex, write_plot
 from consensus_bench.report.study.query import curves
 
 SEEDS = range(1, 6)
@@ -183,12 +184,12 @@ def test_a_protocols_label_names_each_of_its_lines_and_unused_labels_are_noted(f
 
 
 def test_latex_escaping() -> None:
-    assert _escaped("50 % of a_b & {c} ~ d^2 \\ #1") == (
+    assert escaped("50 % of a_b & {c} ~ d^2 \\ #1") == (
         r"50 \% of a\_b \& \{c\} \textasciitilde{} d\textasciicircum{}2 \textbackslash{} \#1"
     )
-    assert _escaped(r"time, $\mu$s, 5 %") == r"time, $\mu$s, 5 \%"
-    assert _escaped("<1>") == r"\textless{}1\textgreater{}"
-    assert _escaped("cost, $") == r"cost, \$"
+    assert escaped(r"time, $\mu$s, 5 %", keep_math=True) == r"time, $\mu$s, 5 \%"
+    assert escaped("<1>") == r"\textless{}1\textgreater{}"
+    assert escaped("cost, $", keep_math=True) == r"cost, \$"
 
 
 @pytest.mark.parametrize(

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 import math
+import re
 
 import pandas as pd
 import pytest
 
 import consensus_bench
 from consensus_bench.report.study.export import _write_csv
+from consensus_bench.report.study.sections import StudyReport
 
 P50_MS = {"Ohio": 40.0, "Seoul": 200.0, "ALL": 45.0}
 WEIGHTED_MS = 120.0
@@ -55,7 +57,7 @@ def test_the_reports_percentile_is_labelled_in_words_and_needs_no_note(tmp_path)
 @pytest.mark.parametrize("y", ["p50_ms", "sites_p50_ms"])
 def test_one_site_has_one_median(tmp_path, y):
     found = consensus_bench.plot(study(tmp_path), "clients", y=y, site="Seoul")
-    assert ({*found.points[y]}, found.findings(), found.spec.label(y, {})) == ({202}, [], "median latency, ms")
+    assert ({*found.points[y]}, found.findings(), found.spec.label(y, {})) == ({202}, [], "median response time, ms")
 
 
 def test_a_study_with_one_client_site_needs_no_note(tmp_path):
@@ -111,3 +113,62 @@ def test_points_that_beat_their_lower_bound_are_named(tmp_path):
     table.assign(below_lower_bound=is_hasty.astype(int)).to_parquet(path)
     [note] = consensus_bench.plot(tmp_path, "clients", y="sites_p50_ms").notes
     assert note.startswith("at clients = 8, Raft ")
+
+
+@pytest.mark.parametrize("site", ["", "Seoul"])
+def test_a_name_of_scores_selects_its_metric_and_weights(tmp_path, site):
+    path = study(tmp_path) / "results" / "1-of-1.parquet"
+    table = pd.read_parquet(path)
+    table.loc[table["metric"] == "commit", ["p50_ms", "sites_p50_ms"]] -= 10
+    table.to_parquet(path)
+    found = [consensus_bench.plot(tmp_path, y=y, site=site).points[y] for y in ("execute_p50_ms", "commit_p50_ms")]
+    assert [{*values} for values in found] == ([{202}, {192}] if site else [{122}, {112}])
+
+
+def test_a_name_that_is_also_stored_has_the_value_of_scores(tmp_path):
+    """Downtimes are nearest-rank medians of the worst-hit site. All sites at once are down for less."""
+    rows = [
+        {"at": 1, "protocol": "raft", "seed": seed, "fault": "crash", "site": site, "given_up": 0, "failed": 0}
+        | dict.fromkeys(("downtime_ms", "unavailable_ms"), ms + seed)
+        for seed in (1, 2)
+        for site, ms in P50_MS.items()
+    ]
+    (tmp_path / "results").mkdir()
+    pd.DataFrame(rows).to_parquet(tmp_path / "results" / "1-of-1.parquet")
+    (tmp_path / "manifest.json").write_text(json.dumps({"kind": "study", "scenario": {"kind": "failover"}}))
+    found = [consensus_bench.plot(tmp_path, y="downtime_ms", site=site).points for site in ("", "ALL")]
+    assert [[*points["downtime_ms"]] for points in found] == [[201], [46]]
+    assert [*StudyReport(tmp_path).scores["downtime_ms"]] == [201]
+
+
+@pytest.mark.parametrize(
+    ("y", "hinted"),
+    [
+        ("median", ["execute_p50_ms", "commit_p50_ms"]),
+        ("exeute_p50_ms", ["execute_p50_ms"]),
+        ("execute_p90_ms", []),
+        ("max_throughput_ops", []),
+    ],
+)
+def test_a_hint_names_only_the_statistic_that_was_asked_for(tmp_path, y, hinted):
+    with pytest.raises(consensus_bench.ConfigError) as error:
+        consensus_bench.plot(study(tmp_path), y=y)
+    assert re.findall(r"'(\w+)'", str(error.value)) == hinted
+
+
+def test_a_saturated_load_is_drawn_at_the_top(tmp_path):
+    path = study(tmp_path) / "results" / "1-of-1.parquet"
+    table = pd.read_parquet(path)
+    table.loc[table.eval("protocol == 'raft' and clients == 8"), "sites_p50_ms"] = math.inf
+    table.to_parquet(path)
+    [axes] = consensus_bench.plot(tmp_path, "throughput_ops", y="execute_p50_ms").figure().axes
+    raft, epaxos, level = (line.get_xydata().tolist() for line in axes.lines if line.get_label() == "_guide")
+    top = level[0][1]
+    assert (raft, epaxos) == ([[20, 122], [80, top]], [[80, 122]])
+    assert 122 < top < axes.get_ylim()[1] and max(axes.get_yticks()) < top
+
+
+@pytest.mark.parametrize(("count", "notes"), [(333, 1), (334, 0)])
+def test_a_percentile_of_too_few_operations_is_named(tmp_path, count, notes):
+    study(tmp_path, sites_p99_ms=300.0, p99_ms=300.0, count=count)
+    assert len(consensus_bench.plot(tmp_path, y="execute_p99_ms").notes) == notes

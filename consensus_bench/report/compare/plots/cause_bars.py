@@ -17,8 +17,8 @@ from consensus_bench.report.memo import remembered
 PART_COLOURS: Final[dict[Part, str]] = {
     "distance_ms": "#c9d1d8",
     "conflicts_ms": "#333333",
-    "own_conflicts_ms": "#CC79A7",
-    "other_ms": "#E9C98A",
+    "own_conflicts_ms": "#A8487F",
+    "other_ms": "#D6A542",
 }
 
 
@@ -81,5 +81,5 @@ def draw_causes(axes: Any, run: ComparisonFolder, tail: bool = False) -> None:
     axes.set_yticks([*names], [*names.values()])
     axes.tick_params(axis="y", length=0)
     axes.set(xlim=(0, 1.15 * max(left) or 1), ylim=(len(lines) - 0.3, -0.6))
-    axes.set_xlabel(f"{' or '.join(statistics)} latency, ms")
+    axes.set_xlabel(f"{' or '.join(statistics)} response time, ms")
     axes.grid(visible=False)

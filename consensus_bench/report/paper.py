@@ -1,0 +1,258 @@
+"""The charts and the main table of a comparison, a throughput search, a failover run or elections, for a paper."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import cycle
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from msgspec.structs import replace
+
+from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.contract.output import check_output, writing
+from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.formatting import filled, renamed
+from consensus_bench.report.common.latex import WithMath, escaped, needs_both_columns, tabular
+from consensus_bench.report.common.page import Table
+from consensus_bench.report.common.row_chart import chart_inches
+from consensus_bench.report.common.style import (
+    displayable,
+    legend_above,
+    literal_text,
+    paper_style,
+    save_for_paper,
+    small_points,
+)
+from consensus_bench.report.compare.plots import figures
+from consensus_bench.report.failover import charts as failover
+from consensus_bench.report.failover.conclusions import fault_table, fault_title
+from consensus_bench.report.frames import Frame
+from consensus_bench.report.memo import remembering
+from consensus_bench.report.readers import FailoverRun, kind_of
+from consensus_bench.report.study.export import write_frame
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+_USUAL: Final = {
+    "compare": ("distribution", "latency_by_site", "load", "load_p99", "conflict", "failover"),
+    "throughput": ("load", "load_p99", "throughput"),
+    "failover": ("timeline", "outage", "failover"),
+    "elections": ("elections",),
+}
+"""The charts that are drawn if the caller names none, by the kind of run."""
+_ASPECT: Final = 0.6
+_LANE_INCHES: Final = 0.7
+_BAR_INCHES: Final = 0.18
+_HANDLE_LENGTH: Final = 2.6
+"""A legend's lines are long enough to show their dashes, which identify them in greyscale."""
+_HATCHES: Final = ("", "////", "....", "xxxx", "\\\\\\\\", "----", "||||")
+
+
+class RunChart(NamedTuple):
+    """A ``figure``, its ``caption``, and the values that it draws as ``points``."""
+
+    figure: Figure
+    caption: str
+    points: Frame
+
+
+class RunPlots:
+    """The result of ``plot`` for any run but a study. A notebook shows the figures."""
+
+    charts: dict[str, RunChart]
+    """By the name of their files, such as "compare-distribution". Each has ``figure``, ``caption`` and ``points``."""
+    table: Table | None = None
+    """The main table. It is left out if charts or a site were chosen."""
+    files: tuple[Path, ...] = ()
+    """The files that were written, if ``out`` was given."""
+
+    def __init__(self, charts: dict[str, RunChart]) -> None:
+        self.charts = charts
+
+    def lines(self) -> list[str]:
+        """List the PDF files and the LaTeX table, with the place that it needs."""
+        pdfs = [path for path in self.files if path.suffix == ".pdf"]
+        lines = [str(path) if len(self.charts[path.stem].points) else f"{path} (has no values)" for path in pdfs]
+        if self.table and self.files:
+            place = "both columns: use table*" if needs_both_columns(self.table) else "one column"
+            lines.append(f"{self.files[-1]} ({place})")
+        return lines
+
+    def __repr__(self) -> str:
+        return "\n".join([f"Plots of {', '.join(self.charts)}", *self.lines()])
+
+    def _repr_html_(self) -> str:
+        return "".join(vars(chart.figure)["_repr_svg_"]() for chart in self.charts.values())
+
+
+class PaperLook(NamedTuple):
+    """The ``width`` of a figure in inches, its font size in points, and ``labels`` that rename protocols."""
+
+    width: float
+    font_size: float
+    labels: Mapping[str, str]
+
+
+@remembering()
+def plot_run(
+    run: Folder, names: Sequence[str], options: Mapping[str, str], look: PaperLook, out: Path | None
+) -> RunPlots:
+    """Draw the charts ``names``, or else the usual ones and the table. ``options`` select a site, fault or kind."""
+    kind = kind_of(run.folder)
+    if out:
+        check_output(out)
+    with renamed(look.labels), literal_text(paper_style(look.font_size)):
+        charts = {}
+        for name in _chosen(run, kind, names, options):
+            for variant in _variants(run, name, options):
+                stem = re.sub(r"[^\w-]+", "_", "-".join([kind, name, *variant.values()]))
+                charts[stem] = _chart(run, name, variant, look)
+
+        found = RunPlots(charts)
+        if not names and "site" not in options:
+            found.table = _main_table(run, options.get("fault", ""), look.labels)
+        if out:
+            found.files = _write(found, run, out, look.labels)
+    return found
+
+
+def _chosen(run: Folder, kind: str, names: Sequence[str], options: Mapping[str, str]) -> list[str]:
+    if kind not in _USUAL:
+        raise ConfigError(f"{run.folder}: is a run of `{kind}`; plot takes those of {', '.join(_USUAL)} and study")
+    known = run.drawings(**options)
+    for name in names:
+        if name not in known:
+            hint = did_you_mean(name, known) if known else ""
+            raise ConfigError(f"{run.folder}: has no chart '{name}'{' by site' if 'site' in options else ''}{hint}")
+
+    has_faults = isinstance(run, figures.RunWithFigures) and len(run.faults) > 0
+    usual = (*_USUAL[kind], *(["timeline"] if has_faults else []))
+    return [*names] or [name for name in usual if name in known]
+
+
+def _variants(run: Folder, name: str, options: Mapping[str, str]) -> list[dict[str, str]]:
+    """Return the options of each figure of a chart. As in the report, each fault and kind of operation has its own."""
+    if isinstance(run, FailoverRun) and len(run.faults) > 1 and "fault" not in options:
+        return [{**options, "fault": fault} for fault in run.faults]
+    if isinstance(run, figures.RunWithFigures) and "kind" not in options:
+        return [{**options, "kind": kind} for kind in figures.kinds_drawn(run, name)] or [{**options}]
+    return [{**options}]
+
+
+def _chart(run: Folder, name: str, options: Mapping[str, str], look: PaperLook) -> RunChart:
+    from matplotlib.figure import Figure
+
+    from consensus_bench.report.common.chart_data import chart_data
+
+    figure = Figure((look.width, _ASPECT * look.width), layout="constrained")
+    inches = 0.0
+    if isinstance(run, FailoverRun) and name == "timeline":
+        failover.throughput_lanes(figure, run, options.get("fault", run.faults[0]))
+        inches = 0.5 + _LANE_INCHES * max(2, len(run.protocols))
+    else:
+        run.drawings(**options)[name](figure.subplots())
+        if bars := _hatch_bars(figure.axes[0]):
+            inches = 0.8 + _BAR_INCHES * bars
+        _widen_solid_line(figure.axes[0])
+        legend_above(figure, _HANDLE_LENGTH)
+
+    caption = ""
+    if isinstance(run, FailoverRun):
+        fault = options.get("fault", run.faults[0])
+        caption = failover.chart_caption(run, name, fault)
+        inches = chart_inches(failover.trial_groups(run, fault)) if name == "failover" else inches
+    elif isinstance(run, figures.RunWithFigures):
+        caption = figures.chart_caption(run, name, **options)
+        inches = figures.rows_inches(run.by_kind.get(options.get("kind", ""), run), name) or inches
+
+    _fit(figure, 0.85 * inches * look.font_size / 8, look.labels.values())
+    return RunChart(displayable(figure), caption or _axis_caption(figure.axes[0]), chart_data(figure))
+
+
+def _axis_caption(axes: Any) -> str:
+    text = " by ".join(label for label in (axes.get_ylabel(), axes.get_xlabel()) if label)
+    return f"{text[:1].upper()}{text[1:]}.".replace("\n", " ")
+
+
+def _widen_solid_line(axes: Any) -> None:
+    """Make the solid line behind the others wide and pale, so that greyscale shows an equal dashed one on it."""
+    unmarked = [*(line for line in axes.lines if line.get_marker() == "None"), *axes.patches]
+    named = [line for line in unmarked if line in axes.get_legend_handles_labels()[0]]
+    if len(named) > 1:
+        behind = min(named, key=lambda line: line.get_zorder())
+        behind.set(linewidth=1.8 * behind.get_linewidth(), alpha=0.45)
+
+
+def _hatch_bars(axes: Any) -> int:
+    """Tell the bars of a legend apart in greyscale, and return their number. Bars in named rows need no hatching."""
+    groups = [bars for bars in axes.containers if hasattr(bars, "patches")]
+    if any(str(bars.get_label()).startswith("_") for bars in groups):
+        return 0
+    for bars, hatch in zip(groups, cycle(_HATCHES)):
+        for bar in bars:
+            bar.set(hatch=hatch, edgecolor="white", linewidth=0)
+    return sum(map(len, groups))
+
+
+def _fit(figure: Figure, inches: float, labels: Iterable[str]) -> None:
+    """Keep all text legible, typeset the math in ``labels``, and add the legend's height to that of the chart."""
+    from matplotlib.text import Text
+
+    with_math = [label for label in labels if "$" in label]
+    for text in figure.findobj(Text):
+        text.set_fontsize(max(float(text.get_fontsize()), small_points()))
+        text.set_parse_math(any(label in " ".join(text.get_text().split()) for label in with_math))
+    legend_inches = sum(legend.get_window_extent().height for legend in figure.legends) / figure.dpi
+    height = inches or figure.get_figheight()
+    figure.set_figheight(height + legend_inches)
+
+    last = figure.axes[-1]
+    for label, room in ((last.xaxis.label, figure.get_figwidth() - 0.4), (last.yaxis.label, height - 0.2)):
+        characters = max(12, int(72 * room / (0.53 * float(label.get_fontsize()))))
+        label.set_text("\n".join(filled(line, characters) for line in label.get_text().splitlines()))
+
+
+def _main_table(run: Folder, fault: str, labels: Mapping[str, str]) -> Table | None:
+    """Return the table that the command prints. Its caption has the conditions and the warnings."""
+    section = run.summary_section()
+    table = next(iter([*section.headline, *section.tables]))
+    if isinstance(run, FailoverRun) and fault:
+        table = replace(fault_table(run, fault), caption=f"{table.caption} {fault_title(run, fault)}.")
+    if not table.rows:
+        return None
+    conditions = [] if section.headline else section.text
+    marks = ["The best values are bold."] if table.best else []
+    if any("~" in cell for row in table.rows for cell in row[table.texts :]):
+        marks.append("Values with ≈ are uncertain.")
+    caption = " ".join(filter(None, [*conditions, table.caption, table.footnote, *marks, *section.warnings]))
+    columns = [WithMath(name) if name in labels.values() else name for name in table.columns]
+    return replace(table, caption=caption, columns=columns)
+
+
+def _write(found: RunPlots, run: Folder, out: Path, labels: Mapping[str, str]) -> tuple[Path, ...]:
+    """Write the files of each chart, and last the table."""
+    names = []
+    with writing(out) as stage:
+        for stem, chart in found.charts.items():
+            names += [path.name for path in save_for_paper(chart.figure, stage / stem)]
+            write_frame(stage / f"{stem}.csv", chart.points)
+            names += [f"{stem}.csv", _write_caption(stage, stem, chart.caption, labels)]
+
+        if found.table:
+            stem = f"{kind_of(run.folder)}-scorecard"
+            write_frame(stage / f"{stem}.csv", run.scores.reset_index())
+            (stage / f"{stem}.tex").write_text(tabular(found.table), encoding="utf-8")
+            names += [f"{stem}.csv", _write_caption(stage, stem, found.table.caption, labels), f"{stem}.tex"]
+    return tuple(out / name for name in names)
+
+
+def _write_caption(folder: Path, stem: str, caption: str, labels: Mapping[str, str]) -> str:
+    text = escaped(caption)
+    for label in labels.values():
+        text = text.replace(escaped(label), escaped(label, keep_math=True))
+    path = folder / f"{stem}-caption.tex"
+    path.write_text(f"\\caption{{{text}}}\n", encoding="utf-8")
+    return path.name
