@@ -26,6 +26,8 @@ _STATISTICS: Final = ("mean", "p50", "p90", "p95", "p99", "p999")
 MEASURES: Final[dict[Kind, dict[str, str]]] = {
     "compare": {
         **{f"{of}_{name}_ms": "latency" for of in ("commit", "execute", "read", "write") for name in _STATISTICS},
+        "sites_mean_ms": "latency",
+        "sites_p99_ms": "latency",
         "fast_path_percent": "latency",
         "throughput_ops": "throughput",
         "available": "exact",

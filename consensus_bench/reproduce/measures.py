@@ -20,6 +20,7 @@ from consensus_bench.experiments.failover.trial import ALL, FaultImpact, run_tri
 from consensus_bench.experiments.metrics import latency
 from consensus_bench.experiments.metrics.availability import response_gaps
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column
+from consensus_bench.experiments.metrics.weighted import WEIGHTED, weighted_over_runs
 from consensus_bench.experiments.runs.measure import Result, measure, window_of
 from consensus_bench.experiments.runs.runner import Stopped
 from consensus_bench.reproduce.cases import Task
@@ -72,7 +73,10 @@ def _compare(task: Task, setup: Setup, stop: Callable[[], bool]) -> dict[str, fl
     values = {}
     for quantity, (name, site) in task.quantities.items():
         selected = tables if site is None else [table[column(table, "site") == site] for table in tables]
-        values[quantity] = _from_operations(name, selected, window, task.operations_per_client)
+        if name in WEIGHTED and site is None:
+            values[quantity] = weighted_over_runs([(table, window) for table in tables], setup.shares).get(name)
+        else:
+            values[quantity] = _from_operations(name, selected, window, task.operations_per_client)
     return values
 
 

@@ -39,6 +39,12 @@ _AUTHORS: Final = {
     "SwiftPaxos, 2": ("SwiftPaxos, simulated by SwiftRaft", "Yes"),
 }
 """The system and the blindness of the cases of the experiment authors-code, by the start of their names."""
+_STATISTICS: Final = {
+    "mean": ("execute_mean", "sites_mean"),
+    "p99": ("execute_p99", "sites_p99"),
+    "mean to commit": ("commit_mean",),
+}
+"""How the measures of authors-code begin."""
 _INDEPENDENT: Final = {
     "Multi-Paxos, Summerset": "[Summerset's Multi-Paxos](#independent-failover-code)",
     "Multi-Paxos, Replicant": "Replicant's Multi-Paxos",
@@ -162,7 +168,7 @@ def _authors_code() -> Iterator[Sequence[str]]:
     for start, (system, blind) in _AUTHORS.items():
         values = [value for value in measured if value.case.startswith(start)]
         cells = []
-        for measure, name in (("execute_mean", "mean"), ("execute_p99", "p99"), ("commit_mean", "mean to commit")):
+        for name, measure in _STATISTICS.items():
             if errors := error_cell(value.deviation for value in values if value.measure.startswith(measure)):
                 cells.append(f"{name}: {errors}")
         yield [system, "In virtual time", blind, "; ".join(cells), "", ""]

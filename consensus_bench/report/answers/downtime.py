@@ -29,9 +29,8 @@ def downtime_verdict(
     if winners and not is_wait and {*winners} <= {*_in_order(decision)[0]}:
         times = [medians[name] for name in winners]
         if not any(times):
-            suffix = f", except {exception}" if exception else ""
             serving = "serving writes" if only_writes else "serving"
-            return f"Only {with_verb(winners, 'keeps', 'keep')} {serving} after {event}{suffix}."
+            return f"Only {with_verb(winners, 'keeps', 'keep')} {serving} after {event}{_but(winners, exception)}."
         if all(0 < ms < math.inf for ms in times):
             recover = with_verb(winners, "recovers", "recover")
             return f"After {event}, {recover} first, in {span_of(times)}{_tail(decision, winners)}."
@@ -53,8 +52,7 @@ def downtime_clauses(
         if any(times):
             clauses.append(_clause(names, times, is_wait) + _tail(decision, names))
         elif names:
-            suffix = f", except {exception}" if exception else ""
-            clauses.append(f"{with_verb(names, 'has', 'have')} no downtime{suffix}")
+            clauses.append(f"{with_verb(names, 'has', 'have')} no downtime{_but(names, exception)}")
 
     if down and not causes:
         return [f"{with_verb(down, 'does', 'do')} not recover", *clauses]
@@ -77,6 +75,10 @@ def timeout_clauses(decision: Decision, elections_ms: Mapping[str, float]) -> li
     if elected == waiting:
         subject = "it has" if len(elected) == 1 else "they have"
     return [f"{clause}, although {subject} a new leader after {span_of([elections_ms[name] for name in elected])}"]
+
+
+def _but(protocols: Sequence[str], exception: str) -> str:
+    return f", but {'it stalls' if len(protocols) == 1 else 'they stall'} {exception}" if exception else ""
 
 
 def _in_order(decision: Decision) -> list[list[str]]:

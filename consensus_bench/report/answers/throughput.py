@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from consensus_bench.report.answers.answer import names_of, whose, with_verb, without_ranking
+from consensus_bench.report.answers.answer import names_of, with_verb, without_ranking
 from consensus_bench.report.common.capacities import searched_rate as searched_rate
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.winners.decision import Decision
@@ -37,12 +37,16 @@ def maximum_verdict(
     if decision.kind == "uncertain":
         return f"No clear winner{options}: {_doubt(decision, rate)}."
     if decision.kind == "tie":
-        rates = sorted(ops[name] for name in decision.ranked)
-        ends = dict.fromkeys((rate(rates[0]), rate(rates[-1])))
-        return f"{names_of(decision.ranked)} tie, at {' to '.join(ends)}{options}."
+        return f"{names_of(decision.ranked)} tie, at {_span([ops[name] for name in decision.ranked], rate)}{options}."
     if ANY_OPTIONS in decision.leaders:
         return _win_among_options(decision, has_reads)
     return _win(decision, condition)
+
+
+def lone_leader_verdict(decision: Decision) -> str:
+    """Word the win of all protocols without a leader, over leaders that get each request from its client."""
+    factor, _ = _factor(decision)
+    return f"{with_verb(decision.winners, 'sustains', 'sustain')} {factor} as much as a leader that batches alone."
 
 
 def batching_condition(batch_sizes: Iterable[int | None]) -> str:
@@ -94,6 +98,13 @@ def _doubt(decision: Decision, rate: Callable[[float], str]) -> str:
     name = max(decision.ranked, key=lambda name: high[name] - low[name])
     if math.isinf(high[name]):
         return f"no load saturated {display_name(name)}"
-    if any(low[name] < ops[other] < high[name] for other in decision.ranked if other != name):
-        return f"{whose([name])} {rate(ops[name])} is uncertain ({rate(low[name])} to {rate(high[name])})"
-    return "the lead is within the model's uncertainty"
+    others = [other for other in decision.ranked if other != name]
+    if not any(low[name] < ops[other] < high[name] for other in others):
+        return "the lead is within the model's uncertainty"
+    rivals = names_of(others) if len(others) == 1 else "the others"
+    theirs = _span([ops[other] for other in others], rate)
+    return f"{display_name(name)} reaches {_span([low[name], high[name]], rate)}, and {rivals} {theirs}"
+
+
+def _span(ops: Sequence[float], rate: Callable[[float], str]) -> str:
+    return " to ".join(dict.fromkeys((rate(min(ops)), rate(max(ops)))))

@@ -101,7 +101,7 @@ def failover_best_case(manifest: Manifest) -> list[str]:
         return []
     evidence = "a real implementation can take much longer"
     if any("execution_order" in options for options in manifest.options.values()):
-        evidence = "in two real EPaxos implementations, a stalled hot key also stopped other keys"
+        evidence = "in three real EPaxos implementations, a stalled hot key could stop other keys too"
     return [f"Failover times are a best case: {evidence}."]
 
 

@@ -14,6 +14,7 @@ from consensus_bench.report.answers.answer import Answer, names_of
 from consensus_bench.report.answers.downtime import downtime_clauses, timeout_clauses
 from consensus_bench.report.answers.downtime_causes import downtime_causes, thrifty_causes
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
+from consensus_bench.report.answers.real_code import failover_caveats
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import with_local_reads
 from consensus_bench.report.common.conditions import run_lines
@@ -90,7 +91,8 @@ def _conclusions_of_faults(run: FailoverResults, faults: list[str]) -> list[str]
         by_verdict.setdefault(fault_answer(run, fault).text, []).append(fault)
     verdicts = [f"With {' or '.join(same)}: {text}" for text, same in by_verdict.items()]
     causes = [cause for fault in faults for cause in _setting_causes(run, fault)]
-    return [*verdicts, *dict.fromkeys(causes)]
+    caveats = [caveat for fault in faults for caveat in fault_answer(run, fault).caveats]
+    return [*verdicts, *dict.fromkeys([*causes, *caveats])]
 
 
 def concluded_faults(run: FailoverResults) -> list[str]:
@@ -193,7 +195,10 @@ def fault_answer(run: FailoverResults, fault: str) -> Answer:
     """Return the verdict on ``fault``, with its causes."""
     text = fault_conclusion(run, fault) or "No protocol can be ranked."
     causes = filter(None, [*fault_causes(run, fault), client_timeout_cause(run, fault)])
-    return Answer("failover", _decision(run, fault), text, {"fault": fault}, tuple(causes))
+    decision = _decision(run, fault)
+    is_crash = run.definition(fault).kind == "crash"  # real code was measured under no other fault
+    caveats = failover_caveats(run.recorded, decision) if is_crash else ()
+    return Answer("failover", decision, text, {"fault": fault}, tuple(causes), caveats=caveats)
 
 
 @remembered

@@ -117,7 +117,8 @@ def _opening(run: FailoverResults) -> Section:
     section.cards = [_card(run, fault) for fault in concluded_faults(run)]
     if not run.recorded.violations:  # otherwise it is a warning
         section.setup.append(safety_verdict(run))
-    section.setup += failover_best_case(run.recorded)
+    if not any(fault_answer(run, fault).caveats for fault in concluded_faults(run)):
+        section.setup += failover_best_case(run.recorded)
     return section
 
 

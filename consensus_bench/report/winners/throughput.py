@@ -94,18 +94,11 @@ def _tiers(maxima: Mapping[str, Capacity], error: float, *, at_any_site: bool = 
 
 
 def _why_no_winner(choices: Sequence[Mapping[str, Capacity]], error: float) -> Kind:
-    highest = max(choices[0].values(), key=lambda each: (each.ops, each.is_rough))
-    if highest.is_rough:
-        return "uncertain"
+    """The order depends on the options only if some choice of them has a winner. Otherwise the best choice counts."""
+    best, *others = choices
+    if any(leaders_in(_tiers(choice, error)) for choice in others):
+        return "depends on options"
 
-    ahead = [_near_the_top(choice, error) for choice in choices]
-    ties = [len(names) == len(choice) for names, choice in zip(ahead, choices, strict=True)]
-    if all(ties):
-        return "tie"
-    has_one_order = not any(ties) and all(names == ahead[0] for names in ahead)
-    return "uncertain" if has_one_order else "depends on options"
-
-
-def _near_the_top(maxima: Mapping[str, Capacity], error: float) -> list[str]:
-    top = max(each.ops for each in maxima.values())
-    return [name for name, each in maxima.items() if (1 + error) * each.ops >= top and not each.is_rough]
+    top = max(each.ops for each in best.values())
+    is_tie = all((1 + error) * each.ops >= top and not each.is_rough for each in best.values())
+    return "tie" if is_tie else "uncertain"

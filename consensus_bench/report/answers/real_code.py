@@ -1,0 +1,40 @@
+"""Says how real implementations of EPaxos differ, where a verdict favours its model (docs/validation.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.winners.decision import Decision
+
+
+def best_cases(manifest: Manifest, protocols: Iterable[str]) -> list[str]:
+    """Select the simulated protocols that execute commands sooner than the code of EPaxos' authors does."""
+    names = []
+    for name in () if manifest.live else protocols:
+        options = manifest.options_of(name)
+        if options.get("execution_order") == "pairwise" and options.get("waits_for") != "rows":
+            names.append(name)
+    return names
+
+
+def latency_caveats(manifest: Manifest, winners: Iterable[str]) -> tuple[str, ...]:
+    """Name the model of real code if the best case of EPaxos is among the ``winners``."""
+    if not any(_is_epaxos(manifest, name) for name in best_cases(manifest, winners)):
+        return ()
+    return ("This EPaxos is a best case; the preset epaxos-imdea models real code.",)
+
+
+def failover_caveats(manifest: Manifest, decision: Decision) -> tuple[str, ...]:
+    """Say what conflicts do to real code if EPaxos has no downtime although the workload has some."""
+    workload = manifest.workload
+    has_conflicts = workload.reads < 1 and (workload.conflict > 0 or workload.keys != "conflict")
+    serving = [name for name, ms in decision.values["median"].items() if not ms]
+    if manifest.live or not has_conflicts or not any(_is_epaxos(manifest, name) for name in serving):
+        return ()
+    return ("In three real implementations, a stalled hot key could stop other keys too.",)
+
+
+def _is_epaxos(manifest: Manifest, protocol: str) -> bool:
+    """A label can be any name, but only EPaxos has both of these options."""
+    return {"execution_order", "rules"} <= manifest.options_of(protocol).keys()

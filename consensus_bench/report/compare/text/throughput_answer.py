@@ -1,0 +1,77 @@
+"""The answer on a comparison's estimated maxima. It rests on rows that the scorecard shows."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from consensus_bench.report.answers.answer import Answer
+from consensus_bench.report.answers.bottlenecks import operation_name, short_causes
+from consensus_bench.report.answers.throughput import lone_leader_verdict, maximum_verdict
+from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima, printed_maxima
+from consensus_bench.report.compare.samples.decisions import deciding_choice, decision_among, throughput_decision
+from consensus_bench.report.compare.samples.option_choices import Choice, followers_batch, searches_by_choice
+from consensus_bench.report.compare.text.rows import throughput_cell
+from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.winners.decision import Decision
+from consensus_bench.report.winners.throughput import ANY_OPTIONS, decide_throughput
+
+_CONDITIONS: Final[dict[Choice, str]] = {
+    "configured": "As configured",
+    "unbatched": "Without batching",
+    "thrifty": "With thrifty quorums and no batching",
+    "batched": "With batching and clients at the leader",
+}
+
+
+def maximum_answer(run: ComparisonFolder) -> Answer:
+    """The causes explain the row on which the verdict rests."""
+    decision = throughput_decision(run)
+    choice = deciding_choice(run)
+    if choice:
+        searches = searches_by_choice(run)[choice]
+        text = _conditional_verdict(run, choice, decision_among(run, searches))
+        causes = _causes(run, explained_maxima(searches, run.protocols))
+        return Answer("throughput", decision, text, {"options": "best"}, causes, (_end_of_lead(run, choice),))
+
+    if decision.kind == "not ranked":
+        text = _unranked_verdict(run, decision)
+    else:
+        text = maximum_verdict(decision, throughput_cell, has_reads=run.recorded.workload.reads > 0)
+    is_about_best = decision.leaders.get(ANY_OPTIONS) == ()
+    return Answer(
+        "throughput", decision, text, {"options": "best"}, _causes(run, printed_maxima(run, best=is_about_best))
+    )
+
+
+def _conditional_verdict(run: ComparisonFolder, choice: Choice, decision: Decision) -> str:
+    leaderless = {*run.recorded.leaderless} & {*decision.ranked}
+    if choice == "batched" and {*decision.winners} == leaderless:
+        return lone_leader_verdict(decision)
+    return maximum_verdict(decision, condition=_CONDITIONS[choice])
+
+
+def _end_of_lead(run: ComparisonFolder, choice: Choice) -> str:
+    """Name the option with which the lead under ``choice`` ends, or else refer to the best options."""
+    forwarded = decision_among(run, run.capacity[run.capacity["variant"] == "forwarded"])
+    when = "With the best options"
+    if choice == "batched" and followers_batch(run, "best") and not forwarded.winners:
+        when = "If followers batch for the leader too"
+    elif choice in ("unbatched", "thrifty") and forwarded.tiers and not forwarded.winners:
+        when = "With batching"
+    return f"{when}, no protocol clearly leads."
+
+
+def _unranked_verdict(run: ComparisonFolder, decision: Decision) -> str:
+    """Give the first row's values, which the causes explain."""
+    given = decide_throughput({name: each.capacity for name, each in printed_maxima(run).items()}).values
+    if given["maximum"].keys() != decision.values["maximum"].keys():
+        return maximum_verdict(decision, throughput_cell)
+    text = maximum_verdict(replace(decision, values=given), throughput_cell)
+    return text if given == decision.values else f"{text.removesuffix('.')} before tuning."
+
+
+def _causes(run: ComparisonFolder, maxima: dict[str, ExplainedMaximum]) -> tuple[str, ...]:
+    led = [name for name in maxima if name not in run.recorded.leaderless]
+    return tuple(short_causes(maxima, operation_name(maxima, run.recorded.workload.reads), led))
