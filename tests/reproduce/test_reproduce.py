@@ -52,7 +52,8 @@ def simulated(*cases: dict[str, Any], **keys: Any) -> list[float | None]:
 @pytest.mark.parametrize(
     ("case", "expected"),
     [
-        ({}, {"commit_p50_ms@VA": 170, "execute_p99_ms": 241, "throughput_ops@CA": 1000 / 85, "read_p50_ms": None}),
+        ({}, {"commit_p50_ms@VA": 170, "execute_p99_ms": 241, "throughput_ops@CA": 1000 / 85, "read_p50_ms": None,
+              "sites_mean_ms": (85 + 170 + 241) / 3}),
         slow_if(True, {"operations_per_client": 8,
                        "scenario": {"warmup": 0, "protocols": ["epaxos"], "workload": {"conflict": 0}}},
                 {"execute_mean_ms": (85 + 85 + 90) / 3, "fast_path_percent": 100}),

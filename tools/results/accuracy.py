@@ -185,7 +185,17 @@ def table_by_system() -> str:
     """Return the table of docs/validation.md, with a row for each comparison."""
     rows = [_hashicorp(blind=True), _hashicorp(blind=False), _etcd(), _etcd_stalls()]
     rows += [*_authors_code(), *_independent_failover(), *_published()]
-    return table(("System", "Measured", "Blind", *_CATEGORIES), rows, texts=3)
+    return f"{table(('System', 'Measured', 'Blind', *_CATEGORIES), rows, texts=3)}\n\n{_outlier_note()}"
+
+
+def _outlier_note() -> str:
+    remaining = worst_without_outliers()
+    clauses = [
+        f"{100 * remaining[code_base]:.0f} % for the {column.lower()} of {protocol} without {code_base}"
+        for (protocol, column), (code_base, _) in _OUTLIERS.items()
+    ]
+    note = f"Each of the README's three worst errors is due to one code base. The worst is {joined(clauses)}."
+    return textwrap.fill(note, 120)
 
 
 def _simulated_protocol(run: Reproduction, value: Value) -> str:
@@ -264,7 +274,7 @@ def summary_cell(errors: Sequence[float | None]) -> str:
 
 
 def table_by_protocol() -> str:
-    """Return the README's table, which pools all comparisons of a protocol, and a note on what dominates it."""
+    """Return the README's table, which pools all comparisons of a protocol, and a note on its latencies."""
     errors = errors_by_protocol()
     rows = [
         [protocol, *(summary_cell(errors.get((protocol, column), [])) for column in _CATEGORIES)]
@@ -272,12 +282,9 @@ def table_by_protocol() -> str:
     ]
     pooled = table(("Protocol", *(f"{column} error" for column in _CATEGORIES)), rows, texts=1 + len(_CATEGORIES))
 
-    remaining = worst_without_outliers()
-    percents = [f"{100 * each:.0f}" for each in remaining.values()]
     medians = published_latency_medians()
     note = (
-        f"One code base causes each of the three worst errors: without {joined([*remaining])}, they are "
-        f"{joined(percents)} %. Most latencies were measured in virtual time; against published ones alone, the "
+        "Most latencies were measured in virtual time; against published ones alone, the "
         f"median errors are {100 * min(medians.values()):.0f} to {100 * max(medians.values()):.0f} % "
         f"(Raft: {100 * medians['Raft']:.0f} %)."
     )

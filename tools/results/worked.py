@@ -88,8 +88,8 @@ def _leaderless() -> dict[str, str]:
 
     curve = (
         f"On a key with {_first_rate_behind('mean_ms'):g} writes per second, EPaxos' mean exceeds Raft's. Its p99 "
-        f"already does with {_first_rate_behind('p99_ms'):g}. EPaxos wins the example because few operations touch "
-        "the hot key."
+        f"exceeds Raft's from {_first_rate_behind('p99_ms'):g} per second. EPaxos wins the example because few "
+        "operations touch the hot key."
     )
     decision = (
         "**Here EPaxos is worth it, if the replicas must stay at these sites.** An operation takes "

@@ -12,8 +12,8 @@ from consensus_bench.report.memo import remembered
 from consensus_bench.report.winners.decision import ESTIMATE_ERROR
 from consensus_bench.report.winners.throughput import Capacity
 
-Choice: TypeAlias = Literal["best", "configured", "unbatched", "thrifty", "batched"]
-"""With "batched", clients send to the leader. With "thrifty", nothing is batched."""
+Choice: TypeAlias = Literal["best", "configured", "unbatched", "thrifty", "batched", "forwarded"]
+"""All but the first two are variants of the search (docs/throughput.md#estimates)."""
 
 
 @remembered
@@ -32,6 +32,7 @@ def searches_by_choice(run: ComparisonFolder) -> dict[Choice, Frame]:
         "unbatched": searches[variant == "unbatched"],
         "thrifty": searches[(variant == "thrifty") | ((variant == "unbatched") & ~has_thrifty)],
         "batched": searches[variant == "batched"],
+        "forwarded": searches[variant == "forwarded"],
     }
 
 

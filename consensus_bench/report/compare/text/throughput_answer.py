@@ -10,7 +10,7 @@ from consensus_bench.report.answers.answer import Answer
 from consensus_bench.report.answers.bottlenecks import operation_name, short_causes
 from consensus_bench.report.answers.throughput import lone_leader_verdict, maximum_verdict
 from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima, printed_maxima
-from consensus_bench.report.compare.samples.decisions import deciding_choice, decision_among, throughput_decision
+from consensus_bench.report.compare.samples.decisions import choice_decision, deciding_choice, throughput_decision
 from consensus_bench.report.compare.samples.option_choices import Choice, followers_batch, searches_by_choice
 from consensus_bench.report.compare.text.rows import throughput_cell
 from consensus_bench.report.load import ComparisonFolder
@@ -22,6 +22,7 @@ _CONDITIONS: Final[dict[Choice, str]] = {
     "unbatched": "Without batching",
     "thrifty": "With thrifty quorums and no batching",
     "batched": "With batching and clients at the leader",
+    "forwarded": "With batching at every replica",
 }
 
 
@@ -31,7 +32,7 @@ def maximum_answer(run: ComparisonFolder) -> Answer:
     choice = deciding_choice(run)
     if choice:
         searches = searches_by_choice(run)[choice]
-        text = _conditional_verdict(run, choice, decision_among(run, searches))
+        text = _conditional_verdict(run, choice, choice_decision(run, choice))
         causes = _causes(run, explained_maxima(searches, run.protocols))
         return Answer("throughput", decision, text, {"options": "best"}, causes, (_end_of_lead(run, choice),))
 
@@ -54,7 +55,7 @@ def _conditional_verdict(run: ComparisonFolder, choice: Choice, decision: Decisi
 
 def _end_of_lead(run: ComparisonFolder, choice: Choice) -> str:
     """Name the option with which the lead under ``choice`` ends, or else refer to the best options."""
-    forwarded = decision_among(run, run.capacity[run.capacity["variant"] == "forwarded"])
+    forwarded = choice_decision(run, "forwarded")
     when = "With the best options"
     if choice == "batched" and followers_batch(run, "best") and not forwarded.winners:
         when = "If followers batch for the leader too"

@@ -64,7 +64,7 @@ def with_searches(
         ({"unbatched": 17, "thrifty": 30, "tuned": 130}, 1.0, (["epaxos"], "lead")),
         ({"unbatched": 17, "thrifty": 30, "tuned": 130}, 1.2, ([], "uncertain")),
         ({"unbatched": 17, "thrifty": 20, "tuned": 130}, 1.0, (["epaxos"], "best")),
-        ({"unbatched": 17, "thrifty": 20, "tuned": 130}, 1.2, ([], "options")),
+        ({"unbatched": 17, "thrifty": 20, "tuned": 130}, 1.2, ([], "uncertain")),
         slow_if(True, {"unbatched": 17, "thrifty": 30, "tuned": 85}, 1.0, ([], "options")),
         slow_if(True, {"unbatched": 37}, 1.0, (["raft"], "best")),  # a library that batches by itself
         slow_if(True, {"unbatched": 15, "thrifty": 20, "tuned": 90}, 1.0, ([], "tie")),
@@ -317,7 +317,7 @@ def test_a_row_that_changes_after_it_was_printed_is_corrected(run: ComparisonFol
 def test_the_default_output_fits_a_terminal() -> None:
     print_summary(REFERENCE, Console(file=(out := StringIO()), width=80))
     lines = out.getvalue().splitlines()
-    assert len(lines) + len(["Report", "Next"]) <= 32 and max(map(len, lines)) <= 80
+    assert len(lines) + len(["Report", "Next"]) <= 36 and max(map(len, lines)) <= 80
 
 
 @pytest.mark.slow
@@ -374,5 +374,5 @@ def test_the_setup_says_when_epaxos_is_the_best_case(
 
 
 def test_the_report_calls_its_failover_times_a_best_case() -> None:
-    [caveat] = [card.caption for card in opening(load(REFERENCE)).cards if "best case" in card.caption]
-    assert "EPaxos" in caveat
+    [card] = [card for card in opening(load(REFERENCE)).cards if "best case" in card.caption]
+    assert card.key == "failover" and "real implementations" in card.exceptions

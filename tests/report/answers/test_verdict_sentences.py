@@ -1,0 +1,207 @@
+"""Each decision gets the claim that its samples support. The expected numbers are worked out by hand."""
+
+import math
+from types import SimpleNamespace
+
+import pytest
+
+from consensus_bench.report.answers.answer import Answer
+from consensus_bench.report.answers.downtime import downtime_clauses, downtime_verdict
+from consensus_bench.report.answers.latency import latency_exception, latency_verdict
+from consensus_bench.report.answers.real_code import failover_caveats, latency_caveats
+from consensus_bench.report.answers.throughput import (
+    batching_condition,
+    lone_leader_verdict,
+    maximum_verdict,
+    target_verdict,
+)
+from consensus_bench.report.winners.downtime import decide_downtime
+from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency
+from consensus_bench.report.winners.throughput import Capacity, decide_throughput
+
+INF = math.inf
+ANY = Standing()
+
+
+def statistic(name, values, spread=0.0):
+    ms = dict(zip("abc", values, strict=False))
+    seeds = {each: {1: ms[each] * (1 - spread * n), 2: ms[each] * (1 + spread * n)} for n, each in enumerate(ms)}
+    return Latencies(name, ms, seeds)
+
+
+def latency(means, tails=None, standing=ANY, spread=0.0):
+    return decide_latency(statistic("mean", means, spread), tails and statistic("p99", tails, spread), standing)
+
+
+def available(a, b, growing=()):
+    seeds = {"a": {1: a, 2: a}, "b": {1: b, 2: 2 * a - b if growing is None else b}}
+    return Standing(availability={"a": a, "b": b}, availability_by_seed=seeds, growing=growing or ())
+
+
+@pytest.mark.parametrize(
+    ("decision", "text"),
+    [
+        (latency([60, 100]), "a is faster here: its mean is 40 % lower."),
+        (latency([60, 100, 102]), "a is faster here: its mean is 40 % lower."),
+        (latency([90, 136, 100]), "a is faster here: its mean is 10 % lower than that of c."),
+        (latency([79, 80, 100]), "a and b are faster here: their mean is 20 % lower."),
+        (latency([100, 100], [150, 200]), "a is faster here: its p99 is 25 % lower."),
+        (latency([60, INF]), "a is faster here."),
+        (latency([60, 60, 100], [100, 300, 200]), "a is faster here: its p99 is 50 % lower than that of c."),
+        (latency([102, 100]), "a and b tie here, at a mean of 100 to 102 ms."),
+        (latency([100, 100]), "a and b tie here, at a mean of 100 ms."),
+        (latency([60, 100], [300, 200]), "Here, a has the lower mean, b the lower p99."),
+        (latency([80, 100], spread=0.5), "No protocol is clearly faster here."),
+        (latency([60]), "a's mean latency here is 60 ms."),
+        (latency([60, 90], standing=available(0.5, 1)), "b has the highest availability (responses within 1 s)."),
+        (latency([60, 90], standing=available(0.6, 0.5, None)), "No clear winner: the lead in availability needs"),
+        (latency([60, 90], standing=Standing(left_out={"a": "stale reads"})), "Not comparable: the mean latency"),
+        (latency([60, 90], standing=Standing(left_out={"a": "saturated"})), "Not ranked: the mean latency"),
+    ],
+)
+def test_a_verdict_on_latency(decision, text):
+    assert latency_verdict(decision, "here").startswith(text)
+
+
+@pytest.mark.parametrize(
+    ("decision", "text"),
+    [
+        (latency([150, 100], [200, 200]), "Here, a's mean is 50 % higher."),
+        (latency([110, 100], [100, 200]), "Here, a's mean is 10 % higher, but its p99 is still lower."),
+        (latency([150, 100, 130]), "Here, a's mean is 50 % higher than that of b."),
+        (latency([150, 100, 75]), "Here, a's mean is 100 % higher than that of c."),
+        (latency([INF, 100]), "b is faster here."),
+        (latency([100, 100]), "a and b tie here, at a mean of 100 ms."),
+    ],
+)
+def test_an_exception_says_how_far_the_usual_winner_falls_behind(decision, text):
+    assert latency_exception(latency([60, 100]), decision, "here") == text
+
+
+@pytest.mark.parametrize("usual", [latency([100, 100, 100]), latency([60, 60, 100])])
+def test_without_one_usual_winner_an_exception_is_a_verdict(usual):
+    decision = latency([150, 150, 100])
+    assert latency_exception(usual, decision, "here") == latency_verdict(decision, "here")
+
+
+def maxima(*values):
+    """Each value is a maximum, or a maximum with its range."""
+    found = (value if isinstance(value, tuple) else (value,) * 3 for value in values)
+    return {name: Capacity(*each) for name, each in zip("abc", found, strict=False)}
+
+
+def throughput(*values, others=()):
+    return decide_throughput(maxima(*values), other_options=[maxima(*each) for each in others])
+
+
+@pytest.mark.parametrize(
+    ("decision", "text"),
+    [
+        (throughput(180, 100, 101), "With these options, a sustains 1.8× the throughput of b and c."),
+        (throughput(180, 60, 100), "With these options, a sustains 1.8× the throughput of c."),
+        (throughput(206, 200, 100), "With these options, a and b sustain 2.0× the throughput of c."),
+        (throughput((200, 200, INF), 100), "With these options, a sustains at least 2.0× the throughput of b."),
+        (throughput(200, 0), "Only a sustains any load under these conditions."),
+        (throughput(200, 100, others=[(20, 10)]), "a has the highest throughput whatever the options."),
+        (throughput(200, 100, others=[(10, 10)]), "a has the highest throughput with the best options."),
+        (throughput(100, 100, others=[(20, 10)]), "No clear winner: the order depends on the options."),
+        (throughput(102, 100, others=[(10, 10)]), "a and b tie, at 100/s to 102/s with the best options."),
+        (throughput(100, 100), "a and b tie, at 100/s."),
+        (throughput((170, 120, 240), 140), "No clear winner: a reaches 120/s to 240/s, and b 140/s."),
+        (throughput(140, 141, (170, 120, 240)), "No clear winner: c reaches 120/s to 240/s, and the others 140/s to"),
+        (throughput((170, 142, 240), 140), "No clear winner: the lead is within the model's uncertainty."),
+        (throughput((100, 100, INF), 140), "No clear winner: no load saturated a."),
+        (throughput(100), "a's maximum throughput is 100/s."),
+        (throughput((100, 100, INF)), "a's highest load served is 100/s."),
+    ],
+)
+def test_a_verdict_on_throughput(decision, text):
+    assert maximum_verdict(decision).startswith(text)
+
+
+def test_a_verdict_on_throughput_names_its_conditions():
+    decision = throughput(180, 100, 90)
+    assert lone_leader_verdict(decision) == "a sustains 1.8× as much as a leader that batches alone."
+    assert target_verdict(decision) == "With these options, a meets the target at the highest load."
+    assert target_verdict(throughput(100, 100)) == maximum_verdict(throughput(100, 100))
+    conditions = [batching_condition(sizes) for sizes in ([1, 1], [1, 100], [None])]
+    assert conditions == ["Without batching", "With these options", "With these options"]
+
+    always, at_best = (throughput(200, 100, others=[other]) for other in ((20, 10), (10, 10)))
+    assert maximum_verdict(always, has_reads=True).endswith(" with these read modes.")
+    assert maximum_verdict(at_best, has_reads=True).endswith(" with these read modes, once tuned.")
+
+
+def downtime(*times, trials=9, left_out=()):
+    samples = {name: ms if isinstance(ms, list) else [ms] * trials for name, ms in zip("abc", times, strict=False)}
+    return decide_downtime(samples, spread_ms=1000, left_out=dict(left_out))
+
+
+@pytest.mark.parametrize(
+    ("decision", "text"),
+    [
+        (downtime(0, 1800), "Only a keeps serving after a crash, but it stalls on the key."),
+        (downtime(0, 0, 1800), "Only a and b keep serving after a crash, but they stall on the key."),
+        (downtime(0), "After a crash, a has no downtime, but it stalls on the key."),
+        (downtime(1000, 1800), "After a crash, a recovers first, in 1.0 s."),
+        (downtime(1800, 1880), "After a crash, a and b tie at 1.8 to 1.9 s."),
+        (downtime(1000, 1400, trials=1), "After a crash, a and b take 1.0 to 1.4 s, which these trials cannot"),
+        (downtime(2000, 1000, trials=1), "After a crash, b is down for 1.0 s and a for 2.0 s, but the trials vary"),
+        (downtime(INF, INF), "After a crash, a and b do not recover."),
+        (downtime([1500] * 60, [1500] * 50 + [4000] * 10), "After a crash, a and b tie at 1.5 s, but b has more long"),
+        (downtime(500, 1100, left_out={"a": "client timeout"}), "After a crash, a recovers first"),
+        (downtime(3000, 1100, left_out={"a": "client timeout"}), "After a crash, b is down for 1.1 s."),
+        (downtime(500, 1100, left_out={"a": "saturated"}), "After a crash, b is down for 1.1 s."),
+        (downtime(500, left_out={"a": "client timeout"}), "After a crash, no protocol can be ranked."),
+    ],
+)
+def test_a_verdict_on_downtime(decision, text):
+    assert downtime_verdict(decision, exception="on the key").startswith(text)
+
+
+def test_a_verdict_on_downtime_says_what_was_timed():
+    assert downtime_verdict(downtime(0, 1800), only_writes=True) == "Only a keeps serving writes after a crash."
+    waits = downtime_verdict(downtime(1800, 1000), is_wait=True)
+    assert waits == "After a crash, b makes operations wait for 1.0 s; a makes operations wait for 1.8 s."
+    clauses = downtime_clauses(downtime(1800, INF, 0), {"b": "no quorum"})
+    assert clauses == ["b does not recover: no quorum", "c has no downtime", "a is down for 1.8 s"]
+
+
+@pytest.mark.parametrize(
+    ("means", "ending"),
+    [
+        ([60, 100], ", but a tolerates fewer failures"),
+        ([100, 100], ", but a tolerates fewer failures"),
+        ([100, 60], ""),
+    ],
+)
+def test_a_weaker_protocol_is_named_unless_it_loses(means, ending):
+    assert Answer("latency", latency(means), "Text.").qualified(["a"]).as_data()["text"] == f"Text{ending}."
+
+
+EPAXOS = {"rules": "corrected", "execution_order": "pairwise"}
+
+
+def manifest(options, live=False, **workload):
+    workload = SimpleNamespace(**{"keys": "conflict", "conflict": 2, "reads": 0} | workload)
+    return SimpleNamespace(live=live, workload=workload, options_of={"a": options, "b": {}}.get)
+
+
+@pytest.mark.parametrize(
+    ("recorded", "on_latency", "on_failover"),
+    [
+        (manifest(EPAXOS), 1, 1),
+        (manifest(EPAXOS, conflict=0.5, reads=0.9), 1, 1),
+        (manifest(EPAXOS, conflict=0), 1, 0),
+        (manifest(EPAXOS, conflict=0, keys="zipfian"), 1, 1),
+        (manifest(EPAXOS, reads=1), 1, 0),
+        (manifest(EPAXOS, live=True), 0, 0),
+        (manifest(EPAXOS | {"waits_for": "rows"}), 0, 1),
+        (manifest(EPAXOS | {"execution_order": "published"}), 0, 1),
+        (manifest({"execution_order": "pairwise"}), 0, 0),  # Atlas
+    ],
+)
+def test_real_code_is_mentioned_where_the_model_of_epaxos_wins(recorded, on_latency, on_failover):
+    assert len(latency_caveats(recorded, ["a"])) == on_latency
+    assert len(failover_caveats(recorded, downtime(0, 1800))) == on_failover
+    assert latency_caveats(recorded, ["b"]) == failover_caveats(recorded, downtime(1800, 0)) == ()

@@ -1,0 +1,76 @@
+"""A verdict on throughput follows from the rows below it, and names the option on which the order depends."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from consensus_bench.report import load
+from consensus_bench.report.compare.text.rows import _throughput
+from consensus_bench.report.compare.text.throughput_answer import maximum_answer
+from consensus_bench.report.memo import remembering
+
+REFERENCE = Path(__file__).parents[4] / "results/reference"
+DEPENDS = "depends on options"
+RATES = ["max_throughput_ops", "low_ops", "high_ops"]
+
+
+def scaled(configured="unbatched", **factors):
+    """The default comparison, with EPaxos' estimates multiplied by a factor per variant."""
+    run = load(REFERENCE)
+    searches = run.capacity
+    for variant, factor in factors.items():
+        searches.loc[(searches["protocol"] == "epaxos") & (searches["variant"] == variant), RATES] *= factor
+    searches["as_configured"] = (searches["variant"] == configured).astype(int)
+    return run
+
+
+@remembering()
+def answer_and_rows(run):
+    return maximum_answer(run), {row.label.strip(): row.leaders for row in _throughput(run)}
+
+
+def test_the_default_states_the_lead_over_a_leader_that_batches_alone():
+    answer, rows = answer_and_rows(scaled())
+    assert (answer.decision.kind, answer.winners) == (DEPENDS, ())
+    assert re.findall(r"[\d.]+×", answer.text) == [f"{84_878 / 46_810:.1f}×"]
+    assert re.findall(r"(\d+) µs", answer.causes[0]) == ["21", "12"]
+    assert answer.exceptions[0].startswith("If followers batch")
+    assert rows == {
+        "without batching": (),
+        "batched, clients at the leader": ("epaxos",),
+        "best options: followers batch too": (),
+    }
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("configured", "labels"),
+    [
+        ("forwarded", ["as configured: followers batch too", "batched, clients at the leader"]),
+        ("batched", ["batched, clients at the leader"]),
+    ],
+)
+def test_a_user_who_batches_sees_whether_followers_do(configured, labels):
+    _, rows = answer_and_rows(scaled(configured))
+    assert [*rows] == [*labels, "best options: followers batch too"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("factors", "kind", "opening", "ending", "led_rows"),
+    [
+        ({"tuned": 2}, "win", "EPaxos has", "", ["with batching"]),
+        ({"batched": 0.55}, "tie", "Multi-Paxos, Raft and EPaxos tie", "", []),
+        ({"batched": 0.55, "thrifty": 2}, DEPENDS, "With thrifty", "With batching", ["unbatched, thrifty quorums"]),
+        ({"batched": 0.55, "unbatched": 2}, DEPENDS, "Without batching", "With batching", ["without batching"]),
+        ({"forwarded": 0.5}, DEPENDS, "EPaxos sustains", "With the best", ["batched, clients at the leader"]),
+    ],
+)
+def test_only_the_row_with_the_stated_lead_is_added(factors, kind, opening, ending, led_rows):
+    answer, rows = answer_and_rows(scaled(**factors))
+    assert answer.decision.kind == kind
+    assert answer.text.startswith(opening) and "".join(answer.exceptions).startswith(ending)
+    assert bool(answer.exceptions) == bool(ending)
+    assert [label for label in rows if rows[label]] == led_rows
+    assert len(rows) == len({"without batching", *led_rows} - {"with batching"}) + 1
