@@ -62,7 +62,7 @@ def with_searches(
     ("epaxos", "spread", "expected"),
     [
         ({"unbatched": 17, "thrifty": 30, "tuned": 130}, 1.0, (["epaxos"], "lead")),
-        ({"unbatched": 17, "thrifty": 30, "tuned": 130}, 1.2, ([], "uncertain")),
+        ({"unbatched": 17, "thrifty": 30, "tuned": 130}, 1.2, ([], "options")),
         ({"unbatched": 17, "thrifty": 20, "tuned": 130}, 1.0, (["epaxos"], "best")),
         ({"unbatched": 17, "thrifty": 20, "tuned": 130}, 1.2, ([], "uncertain")),
         slow_if(True, {"unbatched": 17, "thrifty": 30, "tuned": 85}, 1.0, ([], "options")),
