@@ -1,0 +1,234 @@
+"""Trials that are written down instead of simulated, so that every measurement and table has a known value."""
+
+import json
+from math import inf
+from types import SimpleNamespace
+
+import pytest
+from model_system import FOUR_SITES, ROUND, probe
+from msgspec.structs import astuple, replace
+from operation_tables import GET, MS, every, joined, operations
+
+from consensus_bench.experiments.failover.downtime import downtime_ms
+from consensus_bench.experiments.failover.ending import Ending, is_cut_short
+from consensus_bench.experiments.failover.key_stalls import key_stalls_ms, needs_more_stalls
+from consensus_bench.experiments.failover.run import run_trials
+from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial, write_failover
+from consensus_bench.experiments.failover.trial import TrialResult, cost, fault_delay_ms, trials
+from consensus_bench.experiments.runs.checkpoints import Checkpoints
+from consensus_bench.experiments.runs.measure import ANSWERED, Result
+from consensus_bench.experiments.runs.runner import silent
+from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Diagnosis, Injected
+from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
+from consensus_bench.verification import Check
+
+GIVEN = ROUND | {"duration": 11, "at": 3, "workload": {"rate": 30}}
+
+
+def site(number, *outages, after_ms=100):
+    """Responses come every 100 ms, except during the ``outages``. One that ends at None lasts."""
+    resumed = [0, *(end for _, end in outages)]
+    parts = [every(100, start, begin) for start, (begin, _) in zip(resumed, outages, strict=False)]
+    parts += [operations([begin], [end]) for begin, end in outages]
+    table = joined(*parts, every(after_ms, 11_000 if resumed[-1] is None else resumed[-1], 11_000))
+    table[:, :2] = number
+    return table
+
+
+def measured(
+    *sites,
+    fault="crash:leader@3",
+    log=((3000, 11_000, "A"),),
+    suspicions=(),
+    elections=((0, 0),),
+    group_elections=(),
+    **changes,
+):
+    """Return a trial and its impact. All times are in ms."""
+    [trial] = trials(prepare_failover(GIVEN | {"faults": [fault]} | changes))
+    exact = parse_fault(fault)
+    trial = replace(trial, settings=replace(trial.settings, faults=(exact,)))
+    events = {"suspicions": suspicions, "elections": elections, "group_elections": group_elections}
+    world = SimpleNamespace(**{name: [(ms * MS, *rest) for ms, *rest in each] for name, each in events.items()})
+    world.settings = trial.settings
+    world.fault_log = [
+        Injected(start * MS, end * MS, exact.kind, at, TOOK_EFFECT, fault_line(exact)) for start, end, at in log
+    ]
+    world.diagnosis = Diagnosis("no majority")
+    return trial, cost(world, joined(*sites), trial.sites)
+
+
+def columns(trial, impact, *names):
+    """The cells of ``failover.csv`` for the sites A, B, C and all."""
+    return [[row[FAILOVER.index(name)] for row in rows_of_trial(trial, impact)] for name in names]
+
+
+def failed_over():
+    sites = site(0, (3000, 5500), after_ms=250), site(1, (3000, 4800)), site(2, (3000, 4900), after_ms=200)
+    elections = [(0, 0), (2000, 0), (4500, 1), (9000, 1), (9500, 2)]
+    return measured(*sites, suspicions=[(999, 2), (1000, 2), (2999, 1), (4200, 1)], elections=elections)
+
+
+def test_every_table_of_a_leader_crash(tmp_path, golden):
+    trial, impact = failed_over()
+    expected = {
+        "downtime_ms": [2500, 1800, 1900, 1800], "other_sites_ms": [None, 1800, 1900, 1900],
+        "other_sites_wait_ms": [None, 1800, 1900, 1900], "detect_ms": [1200] * 4, "last_leader_ms": [1500] * 4,
+        "elect_ms": [1800] * 4, "leader_changes": [2] * 4, "majority_lost": [0] * 4, "end_state": ["recovered"] * 4,
+        "lost_replica": [1, 0, 0, 0],
+    }  # fmt: skip
+    assert dict(zip(expected, columns(trial, impact, *expected), strict=True)) == expected
+    assert (impact.false_alarms, impact.false_elections, impact.new_leader, impact.stopped) == (2, 1, 2, ("A",))
+    assert impact.timeline["A"] == [9, 10, 10, 1, 0, 2, 4, 4, 4, 4, 4]
+
+    numbers = replace(probe(1).numbers, faults=[Injected(3000 * MS, 11_000 * MS, "crash", "A", TOOK_EFFECT, "")])
+    planned = [replace(trial, key=str(seed), seed=seed) for seed in (1, 2, 3, 4)]
+    impacts = {
+        "1": impact,
+        "2": replace(impact, detect_ms=1100.0, elect_ms=None),
+        "3": replace(impact, detect_ms=1300.0),
+    }
+    write_failover(
+        tmp_path, planned, {key: TrialResult(Result(key, [], numbers), each) for key, each in impacts.items()}
+    )
+    summary = {
+        row["metric"]: [*row.values()][-4:] for row in read_csv(tmp_path / "summary.csv") if row["site"] == "ALL"
+    }
+    assert (summary["detect"], summary["elect"]) == (["3", "1200.0", "1300.0", "1300.0"], ["3", "1800.0", "", ""])
+    tables = [
+        (tmp_path / f"{name}.csv").read_text().splitlines()[:5]
+        for name in ("failover", "outages", "faults", "timeline")
+    ]
+    golden("known_trial.txt", "".join(f"{line}\n" for lines in tables for line in lines))
+
+
+@pytest.mark.parametrize(
+    ("gap_ms", "usual_ms", "after_ms", "expected"),
+    [(149, 50, None, 0), (150, 50, None, 150), (1098, 50, 999, 0), (1099, 50, 999, 1099), (1050, 50, 1000, 1050)],
+)
+def test_downtime_exceeds_an_ordinary_gap_by_100_ms(gap_ms, usual_ms, after_ms, expected):
+    assert downtime_ms(gap_ms, usual_ms, after_ms) == expected
+
+
+@pytest.mark.parametrize(
+    ("stopped", "changes", "is_lost"),
+    [([(3000, 11_000, "A"), (3000, 11_000, "B")], {}, 1), ([(3000, 11_000, "A"), (3000, 10_999, "B")], {}, 0),
+     ([(3000, 11_000, "A,D")], FOUR_SITES, 1), ([(3000, 11_000, "A,D")], FOUR_SITES | {"learners": ["D"]}, 0)],
+)  # fmt: skip
+def test_a_site_that_stays_down_has_a_cause_and_takes_the_trial_down(stopped, changes, is_lost):
+    found = measured(site(0, (3000, None)), site(1), site(2), log=stopped, **changes)
+    assert columns(*found, "downtime_ms", "end_state", "cause", "majority_lost") == [
+        [inf, 0, 0, 0], ["down", "recovered", "recovered", "down"], ["no majority", None, None, "no majority"],
+        [is_lost] * 4,
+    ]  # fmt: skip
+
+
+def test_a_backlogged_trial_has_the_rates_of_the_sites_that_are_not_down():
+    due = range(3000, 11_000, 100)
+    queueing = joined(every(100, 0, 3000, site=1), operations(due, [2 * ms - 2900 for ms in due], site=1))
+    trial, impact = measured(site(0, (3000, None)), queueing, site(2, (3000, None)))
+    assert astuple(impact.ending) == ("backlogged", 5, 10)
+    assert columns(trial, impact, "end_state", "recovered_ms") == [["down", "backlogged"] * 2, [None] * 4]
+
+
+@pytest.mark.parametrize(
+    ("outage_ms", "elected", "expected"),
+    [(2000, [], 0), (2001, [], 1), (3999, [], 1), (4000, [], 0), (3000, [(5000, 1)], 1), (3000, [(5100, 1)], 0)],
+)
+def test_an_outage_lasts_until_a_link_heals_if_it_ends_within_a_second_and_no_election_explains_it(
+    outage_ms, elected, expected
+):
+    sites = site(0), site(1), site(2, (3000, 3000 + outage_ms))
+    found = measured(*sites, fault="partition:C|A,B@3+3", log=[(3000, 6000, "C | A,B")], elections=[(0, 0), *elected])
+    assert columns(*found, "until_healed") == [[0, 0, expected, 0]]
+
+
+def test_a_repeated_fault_reports_the_failover_of_its_longest_outage():
+    sites = [site(number, (3000, 4000), (6000, 8000), (9000, 9500)) for number in range(3)]
+    events = {"suspicions": [(3500, 1), (7500, 2), (9200, 0)], "elections": [(0, 0), (3900, 1), (7700, 2), (9400, 0)]}
+    log = [(at, at + 1000, name) for at, name in ((3000, "A"), (6000, "B"), (9000, "C"))]
+    _, impact = measured(*sites, fault="crash:leader@3+1,every=3s", log=log, **events)
+    assert (impact.detect_ms, impact.last_leader_ms, impact.elect_ms, impact.leader_changes) == (1500, 1700, 2000, 3)
+
+
+def test_several_groups_are_measured_by_their_elections_and_the_longest_wait():
+    elections = [(0, 0, 0), (0, 1, 0), (2000, 1, 0), (4100, 0, 1), (4400, 1, 2), (6000, 0, 1), (7000, 0, 2)]
+    trial, impact = measured(
+        site(0), site(1, (3000, 4500)), site(2), group_elections=elections, protocols=["raft+groups"]
+    )
+    assert (impact.last_leader_ms, impact.leader_changes, impact.false_elections, impact.elect_ms) == (1400, 3, 1, None)
+    assert columns(trial, impact, "downtime_ms", "longest_wait_ms") == [[None] * 4, [100, 1500, 100, 1500]]
+
+
+def test_with_local_reads_only_writes_end_the_downtime_of_the_other_sites():
+    reads = every(100, 0, 11_000, site=1, kind=GET)
+    found = measured(
+        site(0), site(1, (3000, 4500)), reads, site(2), options={"raft": {"reads": "local"}}, workload={"reads": 0.5}
+    )
+    assert columns(*found, "downtime_ms", "other_sites_ms") == [[0, 0, 0, 0], [None, 1500, 0, 1500]]
+    assert found[1].outages["B"].delayed_share is None, "a closed loop issues nothing to delay"
+
+
+def leaderless(held_ms, **changes):
+    waiting = joined(site(1), operations([3000], [3100 + held_ms], committed=[3100], site=1))
+    return measured(site(0), waiting, site(2), suspicions=[(3400, 1)], protocols=["epaxos"], **changes)
+
+
+@pytest.mark.parametrize(("held_ms", "stall_ms"), [(500, 0), (501, 601)])
+def test_a_key_has_stalled_if_it_was_held_for_half_a_timeout(held_ms, stall_ms):
+    assert key_stalls_ms(*leaderless(held_ms)) == {"B": stall_ms, "C": 0, "ALL": stall_ms}
+
+
+@pytest.mark.parametrize(
+    ("conflict", "stalls", "calm", "needs_more"),
+    [(10, 5, 24, True), (10, 5, 25, False), (10, 4, 26, True), (10, 3, 0, False), (9, 4, 6, False)],
+)
+def test_a_busy_key_needs_30_trials_and_5_stalls(conflict, stalls, calm, needs_more):
+    stalled, unhurt = (leaderless(ms, workload={"conflict": conflict}) for ms in (900, 0))
+    assert needs_more_stalls([stalled] * stalls + [unhurt] * calm) is needs_more
+
+
+@pytest.mark.parametrize(
+    ("rise_ms", "state", "settle_s", "expected"),
+    [(8000, "recovered", 2, False), (10_000, "recovered", 2, True), (9000, "recovered", 2, False),
+     (8000, "slower", 1, True), (8000, "slower", 0.9, False)],
+)  # fmt: skip
+def test_a_trial_is_cut_short_if_its_last_two_halves_differ(rise_ms, state, settle_s, expected):
+    [trial] = trials(prepare_failover(GIVEN))
+    table = joined(every(100, 0, rise_ms), every(100, rise_ms, 11_000, 500))
+    assert is_cut_short(Ending(state), table, trial.settings, settle_s) is expected
+
+
+@pytest.mark.parametrize(
+    ("changes", "spread_ms", "weight"),
+    [({}, 1000, 330), ({"at": 9.5}, 750, 330), ({"method": 1, "workload": {}}, 100, 3 * 4 / 0.15 * 11)],
+)
+def test_a_fault_is_spread_over_a_timeout_or_half_of_the_time_that_is_left(changes, spread_ms, weight):
+    [trial] = trials(prepare_failover(GIVEN | changes))
+    delay_ms = trial.settings.faults[0].time_ns("at") / MS - 1000 * (GIVEN | changes)["at"]
+    assert (delay_ms, trial.weight) == pytest.approx((fault_delay_ms(1, 1) * spread_ms, weight))
+
+
+@pytest.mark.parametrize(
+    ("usual_ms", "odd_ms", "count"), [(2000, 2200, 10), (2000, 2201, 20), (500, 600, 10), (500, 601, 20)]
+)
+def test_trials_are_added_until_the_median_is_within_10_percent_or_100_ms(usual_ms, odd_ms, count, tmp_path):
+    """Two of the first ten trials are longer, which sets the upper end of their confidence interval."""
+    setup = prepare_failover(GIVEN | {"seeds": 10, "precision": 10})
+    usual, odd = (measured(site(0), site(1, (3000, 3000 + ms)), site(2))[1] for ms in (usual_ms, odd_ms))
+    checks = {3: [Check(ANSWERED, "not decided", 1, "late")], 15: [Check("agreement", "violated", 1, "twice")]}
+
+    def work(trial, parts, _stop):
+        verdict = Result(trial.key, checks.get(trial.seed, []), None)
+        parts.save(trial.key, TrialResult(verdict, odd if trial.seed < 3 else usual), site(0)[:1])
+
+    with Checkpoints(tmp_path, {}, "", TrialResult) as parts:
+        done = run_trials(setup, setup.scenario, silent, parts, work)
+    assert (done.runs, done.manifest["leaders"], done.manifest["struck_nobody"]) == (count, {"raft": "A"}, [])
+    assert done.manifest["undecided"] == [f"raft, seed 3, crash-leader: {ANSWERED}: late"]
+    assert [
+        "--seed 15" in each.replay and "--precision" not in each.replay for each in done.manifest["violations"]
+    ] == [True] * (count > 10)
+    assert [row["seed"] for row in json.loads((tmp_path / "checks.json").read_text())] == [3, 15][: count // 10]

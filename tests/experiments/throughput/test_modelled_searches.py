@@ -1,0 +1,104 @@
+"""Whole searches against a system with known limits. The golden files list every run that they ask for."""
+
+import pytest
+from model_system import ROUND, Model, run_line
+from msgspec.structs import replace
+
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.runs import measure
+from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.experiments.throughput.findings import Findings
+from consensus_bench.experiments.throughput.run import run_throughput, searches
+from consensus_bench.experiments.throughput.settings import make_throughput
+from consensus_bench.experiments.throughput.tables import write_capacity
+from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.experiments.throughput.variants import by_protocol
+
+BATCHED = 1e6 / (10 + 150 / 100)
+MAXIMUM = "max_throughput_ops"
+EPAXOS = {"protocols": ["epaxos"]}
+UNIFORM = EPAXOS | {"workload": {"keys": "uniform"}}
+
+
+def with_options(**options):
+    return {"options": {"*": options}}
+
+
+def each_variant(plain, batched, resource, if_batched=None):
+    found = dict.fromkeys(("unbatched", "thrifty"), (plain, resource))
+    return found | dict.fromkeys(("batched", "forwarded", "tuned"), (batched, if_batched or resource))
+
+
+ESTIMATES = {
+    "cpu": ({}, Model(), each_variant(6250, BATCHED, "CPU")),
+    "window": (with_options(window=200), Model(), each_variant(4000, 4000, "window")),  # 200 / 50 ms
+    "wide-window": (with_options(window=2000), Model(), each_variant(6250, 40_000, "CPU", "window")),
+    "own-batches": (with_options(batch_size=10) | {"route": "leader"}, Model(), each_variant(6250, 40_000, "CPU")),
+    "hidden-limit": ({}, Model(limit_ops=3000), each_variant(3000, 3000, "unexplained")),
+    # 2 % of the estimate, halved until it is at most 50 ops/s
+    "hot-key": (EPAXOS, Model(key_ops=50), each_variant(6250 / 4, BATCHED / 64, "hot key")),
+    # half of the first level that collapses, 85 % of 6,250 ops/s
+    "livelock": (UNIFORM, Model(livelock_ops=4000), each_variant(2650, 2650, "hot key")),
+    "method-1": ({"method": 1}, Model(), {"unbatched": (6250, "CPU"), "batched": (BATCHED, "CPU")}),
+}  # fmt: skip
+SEARCHES = {
+    "cpu": ({}, Model(), {MAXIMUM: 6250, "cpu_us_per_op": 320, "busiest_cpu_us_per_op": 160, "at_leader": 1}),
+    "slo": ({"slo": {"p99_ms": 500}}, Model(), {MAXIMUM: 3700, "saturation_ops": 6250}),  # 60 % busy
+    "lag": ({"load_rates": []}, Model(lag_ops=2000), {"keep_up_ops": 1960, "all_up_to_date": 0}),
+    # Nothing shows that more than the highest sustained probe is served.
+    "collapse": (with_options(batch_size=10), Model(overloaded_share=0.5), {MAXIMUM: 40_000 / 1.0665**0.5}),
+    "small-window": (with_options(window=10) | {"load_rates": []}, Model(), {MAXIMUM: 200, "in_flight_limit": 10}),
+    "lasting-fault": ({"faults": ["crash:A@1+5", "slow-cpu:B@1.2+0.3"]}, Model(), {MAXIMUM: 6250, "at_leader": 0}),
+    "transient-fault": (with_options(batch_size=10) | {"faults": ["crash:C@1+0.2"]}, Model(), {MAXIMUM: 40_000}),
+}  # fmt: skip
+
+
+def record(findings, folder):
+    write_capacity(folder, findings)
+    lines = [run_line(run) for each in findings for run in each.runs]
+    return "\n".join([*lines, *((folder / f"{name}.csv").read_text() for name in ("capacity", "probes", "lag"))])
+
+
+@pytest.mark.parametrize("name", ESTIMATES)
+def test_each_variant_of_a_comparison_finds_the_limit(name, golden, tmp_path):
+    changes, model, expected = ESTIMATES[name]
+    [task] = by_protocol(scorecard_searches(prepare(make_scenario(ROUND | changes))))
+    findings = task.findings(model)
+    found = {each.search.variant: (each.capacity.ops, each.capacity.resource) for each in findings}
+    assert found == {
+        variant: (pytest.approx(ops, rel=0.005), resource) for variant, (ops, resource) in expected.items()
+    }
+    golden(f"searches/estimate-{name}.txt", f"{task.key} weight={task.weight:.6g}\n{record(findings, tmp_path)}")
+
+
+@pytest.mark.parametrize("name", SEARCHES)
+def test_a_search_finds_the_limit(name, golden, tmp_path):
+    changes, model, expected = SEARCHES[name]
+    [search] = searches(prepare(make_throughput(ROUND | changes)))
+    text = record([Findings(replace(search, checks_lag=True), model)], tmp_path)
+    [row] = read_csv(tmp_path / "capacity.csv")
+    assert {column: float(row[column]) for column in expected} == pytest.approx(expected, rel=0.025)
+    golden(f"searches/{name}.txt", f"{search.key} weight={search.weight:.6g}\n{text}")
+
+
+@pytest.mark.usefixtures("unedited_checkout")
+@pytest.mark.parametrize("faults", [[], ["crash:A@0"]])
+def test_the_command_averages_its_seeds_and_sweeps_the_given_loads(faults, monkeypatch, tmp_path):
+    models = {1: Model(limit_ops=2000), 2: Model(limit_ops=3001, lag_ops=2500)}
+    monkeypatch.setattr(measure, "measure", lambda run, _: (models[run.seed](run), None))
+    run_throughput(
+        prepare(make_throughput(ROUND | {"seeds": 2, "load_rates": [100, 900], "faults": faults, "out": str(tmp_path)}))
+    )
+
+    [row] = read_csv(tmp_path / "throughput.csv")
+    assert [*row.values()] == ["raft", "2500.5", "unexplained", "unexplained", "", "320.0", "160.0", "2500.5", "0"]
+    assert [(row["seed"], float(row["offered_ops"])) for row in read_csv(tmp_path / "load.csv")] == [
+        ("1", 100),
+        ("1", 900),
+    ]
+    found = [
+        (row["keep_up_ops"] != "", row["successor"], row["unserved_sites"])
+        for row in read_csv(tmp_path / "capacity.csv")
+    ]
+    assert found == [(lags, "B" * len(faults), "A" * len(faults)) for lags in (False, True)]
