@@ -79,4 +79,9 @@ def run_line(run):
     values += [f"{s.profile.receive_us:.4g} us", s.route, *(f"{f.kind}@{f.at}+{f.duration}" for f in s.faults)]
     options = ("batch_size", "batch_ms", "window", "heartbeat_ms", "thrifty")
     values += [f"{name}={s.options[name]:.6g}" for name in options if name in s.options]
+    if run.lead_in:
+        values += [f"light={run.lead_in.rate:g}/s until={run.lead_in.until_s:.6g} silent={run.lead_in.silent}"]
+        values += [f"timeout={s.client_timeout_ms:g}"]
+    if run.key.startswith("key-"):
+        values += [f"{name}={getattr(s.workload, name):.3g}" for name in ("conflict", "reads", "swaps", "size")]
     return " ".join(values) + (f" weight={run.weight:.4g}" if run.weight else "")

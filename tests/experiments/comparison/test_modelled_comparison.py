@@ -11,15 +11,19 @@ from operation_tables import GET, MS, PUT, every, joined, operations
 
 from consensus_bench.experiments.comparison import leader_crash
 from consensus_bench.experiments.comparison.best_sites import SiteSearch
-from consensus_bench.experiments.comparison.published_order import published_runs
+from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, BY_SITE
+from consensus_bench.experiments.comparison.network_minimum import network_minima
+from consensus_bench.experiments.comparison.published_order import published_runs, with_published_order
 from consensus_bench.experiments.comparison.run import early_scorecard, run_prepared
 from consensus_bench.experiments.comparison.scorecard import SAMPLES, SAMPLES_FILE, write_scorecard
 from consensus_bench.experiments.comparison.workloads import alternatives, with_rotated_keys
 from consensus_bench.experiments.config.resolve import prepare, topology_of
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.metrics.by_kind import latencies_by_kind
+from consensus_bench.experiments.metrics.causes import Samples
 from consensus_bench.experiments.metrics.weighted import weighted_in_run
 from consensus_bench.experiments.runs import measure
+from consensus_bench.experiments.runs.bounds import bounds_of
 from consensus_bench.experiments.runs.measure import Result, window_of
 from consensus_bench.experiments.runs.tables import read_csv, write_csv
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
@@ -135,6 +139,9 @@ def test_every_table_has_the_values_of_the_formulas(monkeypatch, tmp_path, golde
     parts = [float(means["raft"][f"{name}_ms"]) for name in ("total", "distance", "detour", "conflicts", "other")]
     assert parts == pytest.approx([400 / 3, 140 / 3, 80 / 3, 0, 260 / 3])
     assert (float(means["epaxos"]["conflicts_ms"]), float(means["swift-raft"]["own_conflicts_ms"])) == (10, 10)
+    limited = [(row["where"], row["p50_ms"]) for row in BY_SITE.rows(tmp_path) if row["protocol"] == "raft"]
+    assert limited == [("A", "120.0"), ("B", "120.0"), ("C", "160.0")]
+    assert [row["count"] for row in BY_PROTOCOL.rows(tmp_path)] == ["300"] * 3
     for name in ("scorecard", "workloads", "causes", "crash", "crash_trials", "crash_timeline"):
         golden(f"modelled/{name}.csv", (tmp_path / f"{name}.csv").read_text())
 
@@ -171,6 +178,23 @@ def test_the_planned_runs(name, golden):
         load += [f"leader={s.first_leader} timeout={s.client_timeout_ms:g} settle={first.settle_s}"]
         lines.append(f"{1 + len(rest)} x {run_line(first)}\n    {placed} {' '.join(load)}\n")
     golden(f"modelled/plan-{name}.txt", "".join(lines))
+
+
+def test_the_published_order_is_all_that_its_sweep_changes():
+    setup = planned(protocols=["raft", "epaxos"], conflict_levels=[0, 50])
+    found = [(run.protocol, run.level, run.settings.options) for run in published_runs(setup)]
+    assert found == [("epaxos", 50, {"execution_order": "published"})]
+    assert with_published_order(setup).scenario.options == {"epaxos": {"execution_order": "published"}}
+
+
+@pytest.mark.parametrize(("fastest_ms", "expected"), [(83.9, 80), (84, None), (76.1, 80), (76, None)])
+def test_the_path_through_an_unplanned_leader_must_be_confirmed_within_5_percent(fastest_ms, expected):
+    """From C, a write takes 60 ms to reach A and return, and A needs 20 ms for its majority."""
+    setup = planned(client_sites=["C"], leader="B")
+    ms = np.array([fastest_ms] * 3 + [500] * 17)
+    samples = Samples(np.zeros(20), ms > 0, ms < 0, ms < 0, ms, ms)
+    found = network_minima(setup, setup.entries[0], bounds_of(setup, setup.entries[0]), 0, samples)
+    assert (found and found[0].write.ms) == expected
 
 
 def test_the_runs_with_rotated_keys_change_only_those():

@@ -10,8 +10,9 @@ import pytest
 
 import consensus_bench
 from consensus_bench.api.scenarios import Source
+from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.command_line import command_line
-from consensus_bench.experiments.failover.scenario import Failover
+from consensus_bench.experiments.failover.scenario import Failover, make_failover
 from consensus_bench.experiments.runs.run_folder import Interrupted
 
 SMALL = {"sites": "Virginia,Ohio,Oregon", "protocols": ["raft", "epaxos"], "rate": 15, "client_timeout": 500, "jobs": 1}
@@ -69,3 +70,27 @@ def test_only_imprecise_medians_get_more_trials_also_after_an_interruption(tmp_p
     [scene, *_] = consensus_bench.view(whole, protocols=["raft"], seed=counts["raft"]).scenes
     assert "RequestVote" in [leg.text for leg in scene.panels[0].path]
     assert pd.read_csv(whole / "outages.csv")["duration_s"].median() < 8
+
+
+@pytest.mark.parametrize(
+    ("valid", "invalid"),
+    [({"at": 1.1}, {"at": 1}), ({"at": 18.9}, {"at": 19}),
+     ({"faults": "crash:leader@1.1"}, {"faults": "crash:leader@1"}),
+     ({"faults": "crash:leader@18.9"}, {"faults": "crash:leader@19"}), ({"restart_after": 0.5}, {"restart_after": 0}),
+     ({"restart_after": 14.9}, {"restart_after": 15})],
+)  # fmt: skip
+def test_a_fault_lies_between_the_warm_up_and_the_last_second(valid, invalid) -> None:
+    assert make_failover({"duration": 20} | valid).duration == 20
+    with pytest.raises(ConfigError, match=r"between the end of the warm-up|below 15 s"):
+        make_failover({"duration": 20} | invalid)
+
+
+@pytest.mark.parametrize(
+    ("given", "duration", "most_trials"),
+    [({"at": 10}, 20, 100), ({"at": 12.5, "precision": 5}, 23, 400),
+     ({"at": 8, "restart_after": 7, "precision": 50}, 25, 100),
+     ({"faults": "crash:leader@5+595", "precision": 1}, 610, 1000), ({"faults": "crash:leader@5+596"}, 20, 100)],
+)  # fmt: skip
+def test_a_late_fault_lengthens_the_trials_and_a_finer_precision_allows_more(given, duration, most_trials) -> None:
+    scenario = Source({}).settings(Failover, given)
+    assert (scenario.duration, scenario.most_trials) == (duration, most_trials)

@@ -9,12 +9,12 @@ from model_system import FOUR_SITES, ROUND, probe
 from msgspec.structs import astuple, replace
 from operation_tables import GET, MS, every, joined, operations
 
-from consensus_bench.experiments.failover.downtime import downtime_ms
+from consensus_bench.experiments.failover.downtime import downtime_ms, downtime_of
 from consensus_bench.experiments.failover.ending import Ending, is_cut_short
 from consensus_bench.experiments.failover.key_stalls import key_stalls_ms, needs_more_stalls
 from consensus_bench.experiments.failover.run import run_trials
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial, write_failover
+from consensus_bench.experiments.failover.tables import FAILOVER, OF_WRITES, rows_of_trial, write_failover
 from consensus_bench.experiments.failover.trial import TrialResult, cost, fault_delay_ms, trials
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import ANSWERED, Result
@@ -22,6 +22,7 @@ from consensus_bench.experiments.runs.runner import silent
 from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Diagnosis, Injected
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
+from consensus_bench.simulation.groups.fault_writes import FIRST_KEY
 from consensus_bench.verification import Check
 
 GIVEN = ROUND | {"duration": 11, "at": 3, "workload": {"rate": 30}}
@@ -97,6 +98,8 @@ def test_every_table_of_a_leader_crash(tmp_path, golden):
         row["metric"]: [*row.values()][-4:] for row in read_csv(tmp_path / "summary.csv") if row["site"] == "ALL"
     }
     assert (summary["detect"], summary["elect"]) == (["3", "1200.0", "1300.0", "1300.0"], ["3", "1800.0", "", ""])
+    limited = [(row["where"], row["write_unavailable_ms"]) for row in OF_WRITES.rows(tmp_path)]
+    assert (len(limited), limited[1]) == (9, ("B, crash-leader, seed 1", "1800.0"))
     tables = [
         (tmp_path / f"{name}.csv").read_text().splitlines()[:5]
         for name in ("failover", "outages", "faults", "timeline")
@@ -131,6 +134,7 @@ def test_a_backlogged_trial_has_the_rates_of_the_sites_that_are_not_down():
     trial, impact = measured(site(0, (3000, None)), queueing, site(2, (3000, None)))
     assert astuple(impact.ending) == ("backlogged", 5, 10)
     assert columns(trial, impact, "end_state", "recovered_ms") == [["down", "backlogged"] * 2, [None] * 4]
+    assert (impact.outages["B"].after_ms, impact.outages["B"].write_after_ms) == (None, None)
 
 
 @pytest.mark.parametrize(
@@ -160,6 +164,17 @@ def test_several_groups_are_measured_by_their_elections_and_the_longest_wait():
     )
     assert (impact.last_leader_ms, impact.leader_changes, impact.false_elections, impact.elect_ms) == (1400, 3, 1, None)
     assert columns(trial, impact, "downtime_ms", "longest_wait_ms") == [[None] * 4, [100, 1500, 100, 1500]]
+
+
+@pytest.mark.parametrize(("answered_ms", "last_leader_ms"), [(5000, 1100), (None, inf)])
+def test_the_write_to_an_affected_group_shows_whether_it_serves_again(answered_ms, last_leader_ms):
+    write = operations([3000], [answered_ms], site=1, key=FIRST_KEY)
+    events = {"group_elections": [(0, 0, 0), (4100, 0, 1)], "elections": [(0, 0), (4100, 1)]}
+    _, impact = measured(site(0), site(1), site(2), write, protocols=["raft+groups"], **events)
+    found = impact.outages["B"]
+    assert (impact.elect_ms, impact.election_rounds, impact.new_leader) == (None, None, None)
+    assert (impact.last_leader_ms, found.ongoing, found.failed) == (last_leader_ms, answered_ms is None, 0)
+    assert downtime_of(found) == (2000 if answered_ms else inf)
 
 
 def test_with_local_reads_only_writes_end_the_downtime_of_the_other_sites():

@@ -183,3 +183,10 @@ def test_sites_count_by_their_shares_in_each_percentile():
     expected = {f"sites_{name}_ms": pytest.approx(ms) for name, ms in expected.items()}
     assert weighted_over_runs([(table, run)] * 2, [3, 1]) == {"count": 600, **expected}
     assert {name: weighted_in_run(table, run, "execute", [3, 1])[name] for name in expected} == expected
+
+
+@pytest.mark.parametrize("latency_ms", [10, 1500])
+def test_a_burst_of_arrivals_that_all_take_as_long_is_no_backlog(latency_ms):
+    table = joined(every(20, 0, 7000, latency_ms), every(2, 7000, 11_000, latency_ms))
+    found = backlog(table, window(2000, 11_000))
+    assert (found.grows, found.completed_ops) == (False, found.arrived_ops)

@@ -30,6 +30,9 @@ def each_variant(plain, batched, resource, if_batched=None):
     return found | dict.fromkeys(("batched", "forwarded", "tuned"), (batched, if_batched or resource))
 
 
+GROUPS = {"protocols": ["raft+groups"]} | with_options(groups=2)
+LOCAL_READS = {"workload": {"reads": 0.6, "swaps": 0.1, "size": 99}} | with_options(reads="local")
+PRESET = {"unbatched": (6250, "CPU"), "batched": (BATCHED, "CPU"), "forwarded": (BATCHED, "CPU")}
 ESTIMATES = {
     "cpu": ({}, Model(), each_variant(6250, BATCHED, "CPU")),
     "window": (with_options(window=200), Model(), each_variant(4000, 4000, "window")),  # 200 / 50 ms
@@ -40,6 +43,10 @@ ESTIMATES = {
     "hot-key": (EPAXOS, Model(key_ops=50), each_variant(6250 / 4, BATCHED / 64, "hot key")),
     # half of the first level that collapses, 85 % of 6,250 ops/s
     "livelock": (UNIFORM, Model(livelock_ops=4000), each_variant(2650, 2650, "hot key")),
+    "timeout-of-batches": (with_options(batch_size=10, batch_ms=0.1), Model(), each_variant(6250, 40_000, "CPU")),
+    "groups": (GROUPS, Model(), each_variant(6250, BATCHED, "CPU")),
+    "local-reads": (LOCAL_READS, Model(), each_variant(6250, BATCHED, "CPU")),
+    "preset": ({"protocols": ["raft-etcd"]}, Model(), PRESET),
     "method-1": ({"method": 1}, Model(), {"unbatched": (6250, "CPU"), "batched": (BATCHED, "CPU")}),
 }  # fmt: skip
 SEARCHES = {
@@ -50,6 +57,8 @@ SEARCHES = {
     "collapse": (with_options(batch_size=10), Model(overloaded_share=0.5), {MAXIMUM: 40_000 / 1.0665**0.5}),
     "small-window": (with_options(window=10) | {"load_rates": []}, Model(), {MAXIMUM: 200, "in_flight_limit": 10}),
     "lasting-fault": ({"faults": ["crash:A@1+5", "slow-cpu:B@1.2+0.3"]}, Model(), {MAXIMUM: 6250, "at_leader": 0}),
+    "quick-clients": ({"faults": ["crash:A@1"], "client_timeout_ms": 100}, Model(), {MAXIMUM: 6250}),
+    "patient-clients": ({"faults": ["crash:A@0"], "client_timeout_ms": 60_000}, Model(), {MAXIMUM: 6250}),
     "transient-fault": (with_options(batch_size=10) | {"faults": ["crash:C@1+0.2"]}, Model(), {MAXIMUM: 40_000}),
 }  # fmt: skip
 
@@ -69,6 +78,7 @@ def test_each_variant_of_a_comparison_finds_the_limit(name, golden, tmp_path):
     assert found == {
         variant: (pytest.approx(ops, rel=0.005), resource) for variant, (ops, resource) in expected.items()
     }
+    assert task.urgent is (name == "local-reads"), "only estimates without a sweep come first"
     golden(f"searches/estimate-{name}.txt", f"{task.key} weight={task.weight:.6g}\n{record(findings, tmp_path)}")
 
 

@@ -1,11 +1,11 @@
 """Both sides of each threshold that names a winner, and the whole decision of each rule."""
 
 from math import inf, nan
+from operator import attrgetter
 from statistics import fmean
 
 import pandas as pd
 import pytest
-from msgspec.structs import astuple
 
 from consensus_bench.report.winners.downtime import decide_downtime
 from consensus_bench.report.winners.latency import (
@@ -15,6 +15,7 @@ from consensus_bench.report.winners.latency import (
     decide_latency,
     deciding_statistic,
     latency_tiers,
+    outcome,
     tail_for,
     tail_name,
 )
@@ -29,6 +30,10 @@ LEFT_OUT = {"x": "saturated"}
 
 def by_seed(**values):
     return {name: dict(enumerate(own)) for name, own in values.items()}
+
+
+def fields(decision):
+    return attrgetter("kind", "tiers", "values", "leaders", "margins", "left_out", "samples")(decision)
 
 
 def statistic(name, **ms):
@@ -74,11 +79,17 @@ def test_the_whole_decision_on_latency():
     means = statistic("mean", c=[200] * 3, b=[100] * 2, a=[100] * 2, x=[1])
     tails = statistic("p99", c=[800] * 3, b=[400] * 2, a=[300] * 2, x=[1])
     decision = decide_latency(means, tails, Standing(left_out=LEFT_OUT))
-    assert astuple(decision) == (
+    assert fields(decision) == (
         "win", (("a",), ("b",), ("c",)), {"mean": means.ms, "p99": tails.ms}, {"mean": ("b", "a"), "p99": ("a",)},
         {"mean": 0.5, "p99": 0.25}, LEFT_OUT, 2,
     )  # fmt: skip
     assert deciding_statistic(decision) == tail_name(decision) == "p99"
+
+
+@pytest.mark.parametrize(("peer_ms", "winners"), [(95, ["a"]), (94.9, [])])
+def test_an_unconfirmed_tail_does_not_put_a_protocol_ahead_of_a_faster_peer(peer_ms, winners):
+    means, tails = pd.Series({"a": 100, "b": peer_ms, "c": 200}), pd.Series({"a": 300, "b": 400, "c": 300})
+    assert outcome(means, ["a", "b"], tails, []).winners == winners
 
 
 def test_a_percentile_needs_ten_operations_above_it():
@@ -107,6 +118,7 @@ def test_a_lead_in_availability(a, b, tiers):
         ([500] * 5, [599] * 5, "tie"), ([500] * 5, [600] * 5, "win"),  # 100 ms
         ([9501] * 5, [10_000] * 5, "tie"), ([9499] * 5, [10_000] * 5, "win"),  # 5 %
         ([500], [600], "tie"), ([500], [601], "uncertain"), ([9001], [10_000], "tie"), ([8999], [10_000], "uncertain"),
+        ([1400] * 10, [1400] * 5 + [9000] * 5, "tie"),  # a tail is no lead
         ([400, 500], [1500, 1600], "uncertain"), ([400, 500], [1501, 1600], "win"),  # few trials need the spread
         ([100, 200, 300, 400, 500], [500, 600, 700, 800, 900], "uncertain"),  # five need separate ranges
         ([100, 200, 300, 400, 500], [501, 600, 700, 800, 900], "win"),
@@ -125,11 +137,11 @@ def test_a_lead_in_downtime(a, b, kind):
 def test_the_whole_decision_on_downtime():
     trials = {"a": [1000] * 20, "b": [1000] * 15 + [3000] * 5, "c": [4000] * 10, "x": [0]}
     values = {"median": {"a": 1000, "b": 1000, "c": 4000, "x": 0}, "long outages": {"b": 0.25}}
-    assert astuple(decide_downtime(trials, spread_ms=1000, left_out=LEFT_OUT)) == (
+    assert fields(decide_downtime(trials, spread_ms=1000, left_out=LEFT_OUT)) == (
         "win", (("a", "b"), ("c",)), values, {"median": ("a", "b")}, {"median": 0.75}, LEFT_OUT, 10,
     )  # fmt: skip
     alone = decide_downtime({"a": [900], "x": [0]}, spread_ms=1000, left_out=LEFT_OUT)
-    assert astuple(alone) == ("not ranked", (), {"median": {"a": 900, "x": 0}}, {}, {}, LEFT_OUT, 0)
+    assert fields(alone) == ("not ranked", (), {"median": {"a": 900, "x": 0}}, {}, {}, LEFT_OUT, 0)
 
 
 def exactly(**ops):
@@ -161,9 +173,9 @@ def test_the_whole_decision_on_throughput():
     values = {"maximum": {"b": 300, "a": 400, "x": 900}, "low": {"b": 290, "a": 390, "x": 8}}
     values["high"] = {"b": 310, "a": 410, "x": 999}
     decision = decide_throughput(maxima, left_out=LEFT_OUT)
-    assert astuple(decision) == ("win", A_WINS, values, {"maximum": ("a",)}, {"maximum": 0.25}, LEFT_OUT, 2)
+    assert fields(decision) == ("win", A_WINS, values, {"maximum": ("a",)}, {"maximum": 0.25}, LEFT_OUT, 2)
     unlike = {"x": "library"}
-    assert astuple(decide_throughput(maxima, left_out=unlike)) == ("not ranked", (), values, {}, {}, unlike, 0)
+    assert fields(decide_throughput(maxima, left_out=unlike)) == ("not ranked", (), values, {}, {}, unlike, 0)
 
 
 @pytest.mark.parametrize(
