@@ -39,9 +39,9 @@ result.scores.round(1).T
 [(each["metric"], each["where"], each["kind"], each["winners"]) for each in result.winners]
 
 # %%
-figure, panels = plt.subplots(1, 3, figsize=(13, 3.5), layout="constrained")
+figure, panels = plt.subplots(3, figsize=(8, 9), layout="constrained", gridspec_kw={"hspace": 0.1})
 for metric, axes in zip(["latency", "throughput", "failover"], panels, strict=True):
-    result.plot(metric, ax=axes)
+    result.plot(metric, ax=axes).set_title(metric.capitalize(), loc="left", fontweight="bold")
 plt.show()
 
 # %% [markdown]
@@ -72,8 +72,10 @@ plt.show()
 # Under Raft, a client pays the round trip to the leader. Under EPaxos, the nearest replica leads its command.
 
 # %%
-by_site = ops.pivot_table("latency_ms", "city", "protocol", "median", observed=True)
-by_site.plot.barh(figsize=(7, 3.5), xlabel="median latency, ms", ylabel="").invert_yaxis()
+ops.pivot_table("latency_ms", "city", "protocol", "median", observed=True).round(1)
+
+# %%
+result.plot("latency_by_site", ax=plt.subplots(figsize=(7, 3.5), layout="constrained")[1])
 plt.show()
 
 # %% [markdown]
@@ -95,6 +97,29 @@ searches.groupby(["options", "protocol"], observed=True)[["max_throughput_ops", 
 # %%
 times = result.downtimes().groupby("protocol", observed=True)[["downtime_ms", "hot_key_ms", "fault_site_ms"]]
 times.agg(lambda ms: np.nanquantile(ms, 0.5, method="inverted_cdf")).round()
+
+# %% [markdown]
+# ### What happened in Raft's worst crash?
+#
+# Each row has the phases of its trial, in ms since the crash. The worst trials detect the crash as soon as the others
+# do. They lose their time in the election: after a split vote, the candidates wait for another timeout and round.
+
+# %%
+crashes = result.downtimes().query("protocol == 'raft'").set_index("seed")
+phases = ["detect_ms", "election_start_ms", "last_leader_ms", "elect_ms", "downtime_ms"]
+crashes.groupby("election_rounds")[phases].median().assign(trials=crashes.value_counts("election_rounds")).round()
+
+# %%
+worst = crashes.nlargest(1, "downtime_ms")
+worst[["election_rounds", *phases]].round()
+
+# %% [markdown]
+# `view` reruns that trial. Its critical path shows where the time went, and the player (`trial` in a cell of its own)
+# steps through the messages.
+
+# %%
+trial = consensus_bench.view(result, protocols="raft", fault="crash-leader", seed=worst.index[0])
+trial.critical_paths.query("end_ms - start_ms > 20").round()
 
 # %% [markdown]
 # ## A sweep: how many conflicts can EPaxos afford?
