@@ -34,6 +34,8 @@ def maximum_verdict(
         return without_ranking(decision, "highest load served" if is_open else "maximum throughput", ops, rate)
     if decision.kind == "depends on options":
         return "No clear winner: the order depends on the options."
+    if decision.follows_successor:
+        return "No clear winner: the gap may come from the new leaders' sites, which chance picks; raise --runs."
     if decision.kind == "uncertain":
         return f"No clear winner{options}: {_doubt(decision, rate)}."
     if decision.kind == "tie":

@@ -3,6 +3,7 @@
 import pandas as pd
 import pytest
 
+from consensus_bench.report.answers.throughput import maximum_verdict
 from consensus_bench.report.common.capacities import capacities
 from consensus_bench.report.winners.throughput import decide_throughput
 
@@ -23,3 +24,4 @@ def test_the_successors_site_wins_nothing(ours, theirs, kind, follows_successor)
     searches = pd.DataFrame(rows, columns=["protocol", "successor", "max_throughput_ops"])
     decision = decide_throughput(capacities(searches, ["a", "b"]))
     assert (decision.kind, decision.follows_successor) == (kind, follows_successor)
+    assert ("--runs" in maximum_verdict(decision)) == follows_successor

@@ -12,6 +12,8 @@ from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.report import load
 from consensus_bench.report.compare.samples.recovery import OWN_WORKLOAD, silenced_by_workload
 from consensus_bench.report.compare.samples.workloads import by_workload, choices_tables
+from consensus_bench.report.compare.text.conclusions import answers
+from consensus_bench.report.compare.text.crash_verdict import crash_answers
 from consensus_bench.report.compare.text.deviations import deviation_lines, sweep_deviation_lines
 from consensus_bench.report.compare.text.rows import _failover, _throughput
 from consensus_bench.report.memo import remembering
@@ -59,8 +61,25 @@ def rows_on(run, topic):
     return {row.key: row for row in {"failover": _failover, "throughput": _throughput}[topic](run)}
 
 
+@pytest.mark.parametrize(
+    ("own", "medians", "keeps_serving"),
+    [
+        ({"epaxos": [0, 0, 700], "raft": [1300] * 3}, {"raft": 1300, "epaxos": 0}, True),
+        ({"epaxos": [1970, 1744, 465], "raft": [1400] * 3}, {"raft": 1400, "epaxos": 1744}, False),
+        ({"epaxos": [0, 0, 1900], "raft": [1400] * 3}, {"raft": 1400, "epaxos": 0}, False),
+    ],
+)
+def test_a_protocol_that_stalls_under_the_workload_does_not_keep_serving(own, medians, keeps_serving, tmp_path) -> None:
+    with remembering():
+        [answer] = crash_answers(compared(tmp_path, own=own))
+    assert answer.decision.values["median"] == medians
+    assert ("keeps serving" in answer.text) == (not answer.exceptions) == keeps_serving
+
+
 def test_a_row_keeps_its_label_when_the_others_are_missing(tmp_path) -> None:
-    alone = rows_on(compared(tmp_path, INTERRUPTED), "failover")
+    run = compared(tmp_path, INTERRUPTED)
+    assert "crashed site's interrupted writes" in crash_answers(run)[0].text
+    alone = rows_on(run, "failover")
     assert [*alone] == [CRASHED]
     assert alone[CRASHED].label == rows_on(compared(tmp_path), "failover")[CRASHED].label
 
@@ -125,5 +144,7 @@ def test_each_block_states_its_own_deviations(tmp_path) -> None:
         "The surviving sites were measured with unshared keys.",
         "The crashed site was measured with later=true.",
     )
+    with remembering():
+        assert answers(run)[-1].exceptions[-3:] == deviation_lines(run, "failover")
     assert sweep_deviation_lines(run, "load") == ("The load sweep was measured without the listed faults.",)
     assert sweep_deviation_lines(run, "load", "conflict") == ("The sweeps were measured without the listed faults.",)
