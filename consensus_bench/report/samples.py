@@ -104,8 +104,11 @@ def printed_searches(searches: Frame) -> Frame:
     return pd.concat([configured, searches.merge(best[["protocol", "variant"]]).assign(options="best")])
 
 
-def crash_times(samples: Frame) -> Frame:
-    """Put the crash trials of each seed in ``scorecard_samples.csv`` side by side."""
+def crash_times(samples: Frame, *, is_complete: bool = True) -> Frame:
+    """Put the crash trials of each seed in ``scorecard_samples.csv`` side by side.
+
+    The crashed site stands in for the surviving ones only if the run ``is_complete``, and so is known to have none.
+    """
     other_sites, crashed_site, contended = RECOVERIES
     wait, contended_wait = WAITS
     samples = samples.reindex(columns=["protocol", "seed", "metric", "value"])
@@ -113,7 +116,7 @@ def crash_times(samples: Frame) -> Frame:
     times = trials.pivot(index=["protocol", "seed"], columns="metric", values="value")
     return times.assign(
         fault="crash:leader",
-        downtime_ms=times.get(other_sites if other_sites in times else crashed_site),
+        downtime_ms=times.get(crashed_site if is_complete and other_sites not in times else other_sites),
         fault_site_ms=times.get(crashed_site),
         hot_key_ms=times.get(contended_wait if wait in times else contended),
         longest_wait_ms=times.get(wait),

@@ -10,9 +10,11 @@ from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import Deviation
 from consensus_bench.report.common.formatting import joined, plural
+from consensus_bench.report.compare.samples.option_choices import searches_by_choice
 from consensus_bench.report.compare.samples.recovery import has_surviving_sites
-from consensus_bench.report.compare.samples.searches import best_variants, has_estimates
+from consensus_bench.report.compare.samples.searches import has_estimates
 from consensus_bench.report.compare.samples.workloads import by_workload
+from consensus_bench.report.compare.text.rows import printed_choices
 from consensus_bench.report.load import ComparisonFolder
 
 _LEFT_OUT: Final = {"faults": "the listed faults", "nemesis": "the random faults", "processes": "the user processes"}
@@ -43,13 +45,13 @@ def _throughput_parts(run: ComparisonFolder) -> _Parts:
     """Only the variants that give a printed value matter."""
     if not has_estimates(run):
         return {"The peak was": _of(run, "load")}
-    searches = run.capacity[run.capacity["as_configured"] == 1]
-    configured = dict(zip(searches["protocol"], searches["variant"], strict=True))
-    variants = {"The first row was": configured, "The highest estimate was": best_variants(run) or configured}
-    return {
-        subject: [each for each in run.recorded.deviations if by_protocol.get(each.protocol) == each.measures]
-        for subject, by_protocol in variants.items()
-    }
+    parts = {}
+    for choice, (_, label) in printed_choices(run).items():
+        ops = searches_by_choice(run)[choice].groupby(["protocol", "variant"])["max_throughput_ops"].mean()
+        printed = {*ops.groupby("protocol").idxmax()}
+        own = [each for each in run.recorded.deviations if (each.protocol, each.measures) in printed]
+        parts[f'The row "{label.strip()}" was'] = own
+    return parts
 
 
 def _failover_parts(run: ComparisonFolder) -> _Parts:

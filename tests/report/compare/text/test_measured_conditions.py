@@ -17,8 +17,10 @@ from consensus_bench.report.compare.text.crash_verdict import crash_answers
 from consensus_bench.report.compare.text.deviations import deviation_lines, sweep_deviation_lines
 from consensus_bench.report.compare.text.rows import _failover, _throughput
 from consensus_bench.report.memo import remembering
+from consensus_bench.report.readers import ComparisonRun
 
 SURVIVING, CRASHED, HOT = RECOVERIES
+MANIFEST = run_folder.manifest(("raft", "epaxos"), 2)
 INTERRUPTED = {("raft", CRASHED): [1300] * 3, ("epaxos", CRASHED): [1600] * 3}
 FINISHED = INTERRUPTED | {
     ("raft", SURVIVING): [1200, 1250, 1300, 1350, 2000],
@@ -32,7 +34,7 @@ def compared(folder, trials=FINISHED, own=None, best=("tuned", "tuned"), deviati
     """``own`` has the surviving sites' downtimes in the closed-loop trials."""
     fields = ("measures", "protocol", "setting", "used")
     stored = [dict(zip(fields, each, strict=True)) for each in deviations]
-    run = load(run_folder.write(folder, crash={"clients": 2}, deviations=stored, **manifest))
+    run = ComparisonRun(run_folder.write(folder), MANIFEST | dict(crash={"clients": 2}, deviations=stored, **manifest))
 
     rows = []
     for (name, metric), times in trials.items():
@@ -82,6 +84,13 @@ def test_a_row_keeps_its_label_when_the_others_are_missing(tmp_path) -> None:
     alone = rows_on(run, "failover")
     assert [*alone] == [CRASHED]
     assert alone[CRASHED].label == rows_on(compared(tmp_path), "failover")[CRASHED].label
+
+
+@pytest.mark.parametrize(("is_complete", "downtimes"), [(False, []), (True, [1300] * 3 + [1600] * 3)])
+def test_an_interrupted_run_has_no_downtime_for_the_surviving_sites(is_complete, downtimes, tmp_path) -> None:
+    trials = compared(tmp_path, INTERRUPTED, complete=is_complete).downtimes()
+    assert [*trials["downtime_ms"].dropna()] == downtimes
+    assert [*trials["fault_site_ms"]] == [1300] * 3 + [1600] * 3
 
 
 @pytest.mark.parametrize(
@@ -137,7 +146,7 @@ def test_each_block_states_its_own_deviations(tmp_path) -> None:
     assert deviation_lines(run, "latency") == ()
     assert deviation_lines(run, "throughput") == (
         "Measured without the listed faults.",
-        "The highest estimate was measured with route=nearest.",
+        'The row "with batching" was measured with route=nearest.',
     )
     assert deviation_lines(run, "failover") == (
         "Measured without the listed faults, and with 1,250 ops/s or 2 closed-loop clients per site.",
