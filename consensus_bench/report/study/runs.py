@@ -8,7 +8,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from consensus_bench.experiments.metrics.by_kind import prefixed
+from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed
 from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN
 from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.checkpoints import read_manifest
@@ -92,7 +92,8 @@ class StudyRuns(Folder):
 
     def _weighted(self, column: str) -> str:
         """Return the column in which the sites count by their shares, if the study has it and does not vary them."""
-        weighted = f"sites_{column}"
+        kind, _, statistic = column.partition("_")
+        weighted = prefixed(kind, f"sites_{statistic}") if kind in OPERATION_KINDS else f"sites_{column}"
         is_stored = weighted in self.results and self.results[weighted].count() > 0
         return weighted if is_stored and self.recorded.shares is not None else column
 

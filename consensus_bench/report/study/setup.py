@@ -34,7 +34,7 @@ def setup_lines(study: StudyRuns) -> list[str]:
         settings = study_setup(heading, study.recorded, study.varied, study.folder)
         return [" ".join(["Simulated.", *places, settings]), *role_lines(study.recorded), *stale]
 
-    shared = _manifest(study, stored)
+    shared = shared_manifest(study)
     has_faults = not _FAULTS.isdisjoint(study.varied)
     sites, *others = run_lines(shared, load=_varied_load(study, stored), has_faults=has_faults)
     if not shared.sites:
@@ -43,8 +43,12 @@ def setup_lines(study: StudyRuns) -> list[str]:
     return [sites, *others, *_tested_fault(study, shared), *_cluster(study, shared), *reads, *stale, f"{heading}."]
 
 
-def _manifest(study: StudyRuns, stored: Mapping[str, Any]) -> Manifest:
-    """Give each varied setting a value that the command's lines do not mention."""
+def shared_manifest(study: StudyRuns) -> Manifest:
+    """Return the manifest of the study's command, in which what varies has a value that no line mentions."""
+    stored = study.manifest.get("setup")
+    if not stored:
+        return Manifest()
+
     workload: dict[str, Any] = {"conflict": Scenario().workload.conflict, "reads": math.nan, "zipf_constant": math.nan}
     workload |= stored["workload"]
     if not {"name", "keys"} <= workload.keys():

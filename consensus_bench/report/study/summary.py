@@ -39,7 +39,8 @@ def summary(study: StudyValues) -> list[str]:
 
     doubts = [*_possible_costs(grid, answers), *tail_notes(study)]
     causes = [*_timeouts(study), *_causes(study, answers)]
-    return [*trial_notes(study), *_saturation(study), *claims, *doubts, *causes]
+    caveats = dict.fromkeys(caveat for answer in answers.values() for caveat in answer.caveats)
+    return [*trial_notes(study), *_saturation(study), *claims, *doubts, *causes, *caveats]
 
 
 def _leaders(study: StudyValues, answers: _Answers) -> dict[str, _Leaders]:

@@ -96,6 +96,13 @@ def test_percentiles_are_weighted_by_site_and_reads_are_not_commits(tmp_path: Pa
     assert {measure.metric for measure in found.measures} == {"execute"}
 
 
+def test_the_percentiles_of_reads_and_writes_are_weighted_by_site(tmp_path):
+    rows = [(5, "raft", 1, site, "execute", 1.0, 9, 9, 30.0, 45.0) for site in ("a", "ALL")]
+    columns = "x protocol seed site metric mean_ms read_count write_count write_p50_ms write_sites_p50_ms"
+    found = study(tmp_path, "study", columns, rows)
+    assert found.by_combination(found.scored["write_p50_ms"]).tolist() == [45.0]
+
+
 def test_the_setup_names_only_the_settings_that_differ_from_their_defaults(tmp_path: Path) -> None:
     profile = msgspec.to_builtins(find_profile("m5-large")) | {"fsync_ms": 15.0}
     scenario = {"profile": profile, "route": "nearest", "workload": {"size": 4096}, "options": {"*": {"thrifty": True}}}
