@@ -267,7 +267,7 @@ def test_the_report_of_a_throughput_search(tmp_path: Path) -> None:
     assert numbers(section.text[0]) == [2.0]
     assert "Raft: the CPU at a" in section.text[1] and "EPaxos: the network at b" in section.text[2]
     assert CliRunner().invoke(command, [str(tmp_path)], catch_exceptions=False).exit_code == 0
-    assert (tmp_path / "report.html").read_text("utf-8").count("<svg") == 3
+    assert (tmp_path / "report.html").read_text("utf-8").count("<svg") == 4
 
 
 @pytest.mark.slow
