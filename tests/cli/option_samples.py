@@ -371,6 +371,7 @@ MODES = {
         "plot",
         {
             "folder": ["{studied}"],
+            "charts": [None],  # only other runs have them; see test_paper.py
             "--x": ["conflict"],
             "--y": [None, "throughput_ops"],
             "--by": [None, "clients"],
