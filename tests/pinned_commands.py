@@ -20,6 +20,9 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Rectangle
 
 import consensus_bench
+from consensus_bench.cli import running
+from consensus_bench.experiments.runs.runner import silent
+from consensus_bench.experiments.study import estimate
 from tools.combinations import forked
 from tools.combinations.checks import Check
 from tools.combinations.generate import Command
@@ -223,8 +226,16 @@ def disagreements(name, out, terminal):
             yield f"{output} claims a lead outside its answers: {CLAIM.search(rest)[0]}"
 
 
+def ignore_wall_time():
+    """A slow machine must not add lines of progress, or change a study's estimate of its duration."""
+    running.log_progress = lambda **_: silent
+    running._LONG_PHASE_S = 3600
+    estimate._duration = lambda _: "a few seconds"
+
+
 def main(name, folder):
     forked.warm_up()
+    ignore_wall_time()
     describe_saved_figures()
     out = Path(folder, "out")
     terminal, problems = run(name, out)
