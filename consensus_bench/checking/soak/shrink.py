@@ -5,12 +5,13 @@ Each pass removes faults and then simplifies the other settings. Every attempt i
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Any, Final, TypeVar
 
 import msgspec
 
 from consensus_bench.checking.harness.shrinking import ddmin
+from consensus_bench.checking.soak.healthy_sites import ISOLATED_LEASEHOLDER
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.simulation.faults.kinds import ClockDrift
@@ -85,6 +86,8 @@ def _fewer_clients(scenario: Scenario, budget: _Budget) -> Scenario:
         return msgspec.structs.replace(scenario, client_sites=sites)
 
     scenario = at(smallest(scenario.client_sites, lambda subset: bool(subset) and budget.fails(at(subset))))
+    if scenario.name == ISOLATED_LEASEHOLDER:  # within one region, a closed loop would multiply the operations
+        return scenario
     for changes in ({"rate": 0.0}, {"clients": 2}, {"clients": 1}, {"size": 16}, {"reads": 0.0}):
         if changes.get("clients", 0) <= scenario.workload.clients:
             workload = msgspec.structs.replace(scenario.workload, **changes)
@@ -112,15 +115,20 @@ def _reset_settings(scenario: Scenario, budget: _Budget) -> Scenario:
     for name, value in plain.items():
         scenario = _first_failing(scenario, [msgspec.structs.replace(scenario, **{name: value})], budget)
     for label, options in scenario.options.items():
-        for name in options:
-            if name == "clock_drift_bound" and any(isinstance(fault, ClockDrift) for fault in scenario.faults):
-                continue  # even a correct lease fails if the drift exceeds the bound
+        for name in _resettable(scenario, options):
             rest = {key: value for key, value in scenario.options[label].items() if key != name}
             attempt = msgspec.structs.replace(scenario, options={label: rest} if rest else {})
             scenario = _first_failing(scenario, [attempt], budget)
             if not scenario.options:
                 break
     return scenario
+
+
+def _resettable(scenario: Scenario, options: Collection[str]) -> list[str]:
+    """Keep a bound on clock drift, and its leases. Without that bound, the drift would break a correct lease too."""
+    has_drift = any(isinstance(fault, ClockDrift) for fault in scenario.faults)
+    kept = ("reads", "clock_drift_bound") if has_drift and "clock_drift_bound" in options else ()
+    return [name for name in options if name not in kept]
 
 
 def _first_failing(scenario: Scenario, attempts: Iterable[Scenario], budget: _Budget) -> Scenario:

@@ -76,10 +76,11 @@ def test_clocks_never_step_and_drift_within_the_bound():
     assert drifting
 
 
-def test_minimizing_keeps_the_bound_that_allows_the_drift():
+def test_minimizing_keeps_the_bound_that_allows_the_drift_and_the_open_loop():
     [scenario] = scenarios("raft", 1, Fixed(3, {"clock_drift_bound": 0.5}))
     small = shrink(scenario, lambda attempt: any(isinstance(fault, ClockDrift) for fault in attempt.faults))
-    assert small.options == {"raft": {"clock_drift_bound": 0.5}}
+    assert small.options == {"raft": {"reads": "lease", "clock_drift_bound": 0.5}}
+    assert small.workload == scenario.workload
 
 
 @pytest.mark.slow
