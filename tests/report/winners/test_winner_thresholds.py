@@ -19,7 +19,7 @@ from consensus_bench.report.winners.latency import (
     tail_for,
     tail_name,
 )
-from consensus_bench.report.winners.other import highest, lowest, rank
+from consensus_bench.report.winners.other import decide_by, highest, lowest, rank
 from consensus_bench.report.winners.throughput import Capacity, decide_throughput
 
 A_WINS = (("a",), ("b",))
@@ -185,7 +185,7 @@ def test_the_whole_decision_on_throughput():
         ([1], [2], {"lower_bounds": "a"}, TIED, 0), ([1], [2], {"lower_bounds": "b"}, A_WINS, 0.5),
         ([100] * 3, [114, 124, 134], {}, TIED, 0), ([100] * 3, [115, 125, 135], {}, A_WINS, 0.2),
         ([1, 1, 1], [1, 2, 9], {"medians": True}, TIED, 0), ([1, 1, 1], [1.5, 2, 9], {"medians": True}, A_WINS, 0.5),
-        ([1, 1], [1, inf], {}, A_WINS, 1),
+        ([1, 1], [1, inf], {}, A_WINS, 1), ([1, 2, 6], [7, 8, 12], {}, A_WINS, 2 / 3),
     ],
 )  # fmt: skip
 def test_a_lead_in_another_metric(a, b, rule, tiers, lead):
@@ -204,3 +204,25 @@ def test_a_lead_in_another_metric(a, b, rule, tiers, lead):
 )  # fmt: skip
 def test_the_best_value_leads_by_every_margin(rule, b, margins, expected):
     assert rule(pd.Series({"a": 100, "b": b}), *margins) == expected
+
+
+@pytest.mark.parametrize(
+    ("b", "tiers", "kind"), [(111, TIED, "tie"), (112, TIED, "uncertain"), (200, A_WINS, "win"), (9, (), "not ranked")]
+)
+def test_values_of_one_tier_tie_within_10_percent(b, tiers, kind):
+    decision = decide_by("cpu", {"a": 100, "b": b}, tiers)
+    assert (decision.kind, decision.tiers, decision.values) == (kind, tiers, {"cpu": {"a": 100, "b": b}})
+    assert decision.margins == ({"cpu": 0.5} if kind == "win" else {})
+
+
+@pytest.mark.parametrize(("sites", "winners"), [("", ("a",)), ("XY", ("a",)), ("Y", ())])
+def test_a_lead_in_throughput_needs_a_common_successor(sites, winners):
+    a, b = Capacity(9, 9, 9, successors=frozenset("X")), Capacity(1, 1, 1, successors=frozenset(sites))
+    decision = decide_throughput({"a": a, "b": b})
+    assert (decision.winners, decision.follows_successor) == (winners, not winners)
+
+
+@pytest.mark.parametrize(("x_ms", "ranked"), [(999, ["a", "b", "x"]), (1000, ["a", "b"])])
+def test_a_protocol_that_is_ahead_in_spite_of_its_client_timeout_is_ranked(x_ms, ranked):
+    trials = {"a": [1000], "b": [1000], "x": [x_ms]}
+    assert decide_downtime(trials, spread_ms=1000, left_out={"x": "client timeout"}).ranked == ranked
