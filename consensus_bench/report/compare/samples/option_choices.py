@@ -41,6 +41,16 @@ def maxima_of(run: ComparisonFolder, searches: Frame) -> dict[str, Capacity]:
     return capacities(searches, run.protocols, rough=limited_by_key(searches))
 
 
+def backfires(run: ComparisonFolder, choice: Choice) -> bool:
+    """Whether an option that the user did not choose lowers a protocol's throughput. Nobody would run it that way."""
+    searches = searches_by_choice(run)
+    if choice in ("best", "configured"):
+        return False
+    plain = maxima_of(run, searches["unbatched"])
+    tuned = maxima_of(run, searches[choice])
+    return any((1 + ESTIMATE_ERROR) * tuned[name].ops < plain[name].ops for name in plain.keys() & tuned.keys())
+
+
 def followers_batch(run: ComparisonFolder, choice: Choice) -> bool:
     """Whether every leader that was searched both ways owes its estimate with ``choice`` to its followers' batches."""
     searches = run.capacity[~run.capacity["protocol"].isin(run.recorded.leaderless)]

@@ -10,6 +10,7 @@ import run_folder
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.report import load
+from consensus_bench.report.compare.samples.decisions import throughput_decision
 from consensus_bench.report.compare.samples.recovery import OWN_WORKLOAD, silenced_by_workload
 from consensus_bench.report.compare.samples.workloads import by_workload, choices_tables
 from consensus_bench.report.compare.text.conclusions import answers
@@ -106,7 +107,9 @@ def test_an_interrupted_run_has_no_downtime_for_the_surviving_sites(is_complete,
 def test_the_users_workload_gets_a_row_if_it_silences_a_site(own, silenced, tmp_path) -> None:
     run = compared(tmp_path, own=own)
     assert silenced_by_workload(run) == silenced
-    row = rows_on(run, "failover").get(OWN_WORKLOAD)
+    rows = rows_on(run, "failover")
+    assert rows[SURVIVING].best == (None if "epaxos" in silenced else "epaxos")
+    row = rows.get(OWN_WORKLOAD)
     assert bool(row) == bool(silenced)
     assert all(row.values[name] == own[name][1] for name in silenced)
 
@@ -129,6 +132,17 @@ def test_a_row_needs_thirty_writes(count, read_percent, is_shown, tmp_path) -> N
         workload="best_reads", read_percent=read_percent, reads="lease", leader="", **times
     )
     assert ("best_reads" in [row.key for row in by_workload(run)]) == bool(choices_tables(run)) == is_shown
+
+
+@pytest.mark.parametrize(("unbatched_ops", "kind"), [(900.0, "tie"), (600.0, "depends on options")])
+def test_an_option_that_slows_a_protocol_gives_its_rival_no_lead(unbatched_ops, kind, tmp_path) -> None:
+    run = compared(tmp_path)
+    searches = run.capacity
+    ops = searches["max_throughput_ops"].mask(searches["batch_size"] == 1, unbatched_ops)
+    ops = ops.mask((searches["protocol"] == "raft") & (searches["variant"] == "batched"), 590.0)
+    run.capacity = searches.assign(max_throughput_ops=ops, low_ops=ops, high_ops=ops)
+    with remembering():
+        assert throughput_decision(run).kind == kind
 
 
 def test_each_block_states_its_own_deviations(tmp_path) -> None:
