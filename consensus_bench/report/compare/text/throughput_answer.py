@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from consensus_bench.report.answers.answer import Answer
+from consensus_bench.report.answers.answer import Answer, names_of
 from consensus_bench.report.answers.bottlenecks import operation_name, short_causes
 from consensus_bench.report.answers.throughput import lone_leader_verdict, maximum_verdict
 from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima, printed_maxima
@@ -73,6 +73,13 @@ def _unranked_verdict(run: ComparisonFolder, decision: Decision) -> str:
     return text if given == decision.values else f"{text.removesuffix('.')} before tuning."
 
 
+def _without_batching(run: ComparisonFolder) -> tuple[str, ...]:
+    """Name the protocols that are ranked against others' batches, but cannot batch themselves."""
+    names = [name for name in throughput_decision(run).ranked if "batch_size" not in run.recorded.options_of(name)]
+    has_batches = "batch_size" in run.capacity and run.capacity["batch_size"].gt(1).any()
+    return (f"Batching is not implemented for {names_of(names)}.",) if names and has_batches else ()
+
+
 def _causes(run: ComparisonFolder, maxima: dict[str, ExplainedMaximum]) -> tuple[str, ...]:
     led = [name for name in maxima if name not in run.recorded.leaderless]
-    return tuple(short_causes(maxima, operation_name(maxima, run.recorded.workload.reads), led))
+    return (*short_causes(maxima, operation_name(maxima, run.recorded.workload.reads), led), *_without_batching(run))
