@@ -1,0 +1,419 @@
+"""Each cell, frame and chart has the right statistic, protocol, site and unit. known_runs.py explains the values."""
+
+import math
+import re
+
+import known_runs as known
+import numpy as np
+import pandas as pd
+import pytest
+from known_runs import EU, US
+from matplotlib.collections import LineCollection
+from matplotlib.figure import Figure
+from matplotlib.patches import StepPatch
+
+from consensus_bench.report.answers.bottlenecks import operation_name
+from consensus_bench.report.common.maxima import printed_maxima
+from consensus_bench.report.compare.page.opening import opening
+from consensus_bench.report.compare.plots.figures import CHARTS, FIGURES
+from consensus_bench.report.compare.plots.main_charts import failover_groups, latency_groups, throughput_groups
+from consensus_bench.report.compare.plots.metrics import metrics_figure
+from consensus_bench.report.compare.plots.over_time import before_and_after, latency_timeline
+from consensus_bench.report.compare.samples.exclusions import standing_of
+from consensus_bench.report.compare.samples.workloads import by_workload
+from consensus_bench.report.compare.text.causes import cause_sentences
+from consensus_bench.report.compare.text.scorecard import scorecard
+from consensus_bench.report.memo import remembering
+
+NAN = math.nan
+RAFT_S = np.arange(201, 261) / 100
+"""The downtimes of the 60 trials at the surviving site."""
+EPAXOS_S = RAFT_S - 1.5
+SHARES = np.arange(61) / 60
+
+
+@pytest.fixture(scope="module")
+def comparison(tmp_path_factory):
+    with remembering():
+        yield known.write(tmp_path_factory.mktemp("compare"))
+
+
+@pytest.fixture(scope="module")
+def search(tmp_path_factory):
+    sources = (known.throughput, known.capacity, known.load)
+    return known.write(tmp_path_factory.mktemp("throughput"), sources, configured_only, kind="throughput")
+
+
+@pytest.fixture(scope="module")
+def failover(tmp_path_factory):
+    sources = (known.failover, known.outages, known.faults, known.timeline)
+    return known.write(tmp_path_factory.mktemp("failover"), sources, kind="failover")
+
+
+def configured_only(tables):
+    tables["capacity"] = tables["capacity"].query("as_configured == 1")
+
+
+def assert_same(found, expected):
+    assert found.keys() == expected.keys()
+    for name, values in expected.items():
+        np.testing.assert_allclose(found[name], values, atol=1e-9, err_msg=name)
+
+
+def columns(frame):
+    return {name: column.tolist() for name, column in frame.items()}
+
+
+def shown(axes):
+    """The data by label: x and y of a line, the two ends of strokes, the lengths of bars, the heights of stairs."""
+    marks = [(line, line.get_data()) for line in axes.lines]
+    marks += [(bars, bars.datavalues) for bars in axes.containers]
+    marks += [(stairs, stairs.get_data().values) for stairs in axes.patches if isinstance(stairs, StepPatch)]
+    strokes = (each for each in axes.collections if isinstance(each, LineCollection))
+    marks += [(each, np.array(each.get_segments())[:, :, 0].T) for each in strokes]
+
+    found = {}
+    for artist, data in marks:
+        label = artist.get_label() or "_"
+        if np.size(data) and (label.startswith("_: ") or not label.startswith("_")):
+            name = label.removeprefix("_: ")
+            found[name] = np.concatenate([found[name], data], axis=-1) if name in found else np.array(data)
+    return found
+
+
+def check_chart(axes, labels, expected):
+    """Without a y label, y only orders the rows, and is left out."""
+    found = shown(axes)
+    if not axes.get_ylabel():
+        rows = {line.get_label().removeprefix("_: ") for line in axes.lines}
+        found = {name: data[0] if name in rows else data for name, data in found.items()}
+    assert " | ".join(filter(None, (axes.get_xlabel(), axes.get_ylabel()))) == labels
+    assert_same(found, expected)
+
+
+# Comparisons. Raft's mean is 200 + 3 + 40 / 4, and its p99 is 200 + 50 + 16.
+
+
+def test_each_score(comparison):
+    assert_same(columns(comparison.scores), {
+        "commit_p50_ms": [209, 109], "commit_mean_ms": [206, 106], "commit_p99_ms": [259, 159],
+        "execute_mean_ms": [213, 113], "execute_p99_ms": [266, 166],
+        "hot_key_mean_ms": [221, 321], "hot_key_p99_ms": [281, 381],
+        "best_sites_mean_ms": [171, 71], "best_sites_p99_ms": [231, 131],
+        "max_throughput_configured_ops": [10_000, 16_000], "max_throughput_best_ops": [50_000, 80_000],
+        "failover_other_sites_ms": [2300, 800], "failover_other_sites_p95_ms": [2570, 1070],
+        "failover_contended_ms": [4300, 2800], "failover_crashed_site_ms": [3300, 1800],
+    })  # fmt: skip
+
+
+def test_each_line_of_the_scorecard(comparison):
+    assert [[cell.strip() for cell in row if cell] for row in scorecard(comparison).rows] == [
+        ["Latency: mean / p99, at 296 to 396 ops/s"],
+        ["commit latency, 2 % on a hot key", "206 / 259 ms", "106 / 159 ms"],
+        ["response time, 2 % on a hot key", "213 / 266 ms", "113 / 166 ms"],
+        ["25 % on the hot key", "221 / 281 ms", "321 / 381 ms"],
+        ["optimal replica placement", "171 / 231 ms", "71 / 131 ms"],
+        ["Throughput: estimated maximum"],
+        ["without batching", "10k/s", "16k/s"],
+        ["with batching", "50k/s", "80k/s"],
+        ["Failover: downtime after a crash"],
+        ["surviving sites, median / p95", "2.3 / 2.6 s", "0.80 / 1.1 s"],
+        ["writes to the hot key, median", "4.3 s", "2.8 s"],
+        ["interrupted writes, median", "3.3 s", "1.8 s"],
+        ["Safety checks", "passed", "passed"],
+    ]
+
+
+def test_the_scores_of_reads_writes_and_an_outage(tmp_path):
+    def edit(tables):
+        summary = tables["summary"]
+        known.change(summary, "protocol == 'raft'", in_time_share=0.75, unanswered=7, given_up=5, staleness_p99_ms=33)
+
+    options = {"raft": known.OPTIONS | {"reads": "local"}}
+    run = known.write(tmp_path, (known.summary, known.load), edit, workload={"reads": 0.5}, options=options)
+    assert_same(columns(run.scores), {
+        "in_time_share": [0.75, 1], "silence_ms": [204, 104], "site_silence_ms": [240, 140], "unanswered": [7, 0],
+        "given_up": [5, 0], "execute_mean_ms": [213, 113], "execute_p99_ms": [266, 166],
+        "read_p50_ms": [156, 56], "read_mean_ms": [153, 53], "read_p99_ms": [206, 106],
+        "write_p50_ms": [246, 146], "write_mean_ms": [243, 143], "write_p99_ms": [296, 196],
+        "staleness_p99_ms": [33, NAN], "peak_ops": [8400, 13_500],
+    })  # fmt: skip
+
+
+def test_each_operation_has_its_latency_and_weight(comparison):
+    rows = comparison.latencies(weighted=True).query("protocol == 'epaxos'")
+    names = ["site", "kind", "hot_key", "path", "time_s", "latency_ms", "commit_ms", "weight"]
+    assert rows.value_counts(names).loc[lambda counts: counts > 0].to_dict() == {
+        (US, "read", False, "fast", 2.05, 100, 93, 1): 24,
+        (US, "write", True, "slow", 4.05, 130, 123, 1): 24,
+        (EU, "read", False, "fast", 2.05, 140, 133, 1): 8,
+        (EU, "write", True, "slow", 4.05, 170, 163, 1): 8,
+    }
+
+
+def test_sites_count_by_their_shares_and_not_by_their_operations(tmp_path):
+    run = known.write(tmp_path, (known.summary, known.operations), shares={US: 1.0})
+    assert run.latencies(weighted=True).groupby("site").weight.mean().tolist() == pytest.approx([2 / 3, 2])
+    assert run.latencies().groupby("protocol").latency_ms.mean().tolist() == pytest.approx([235, 135], rel=0.01)
+    assert shown(run.plot("distribution", Figure().subplots()))["Raft"][1].tolist() == [0.25, 0.5, 0.75, 1]
+
+
+def test_the_breakdown_starts_from_each_bound(comparison):
+    rows = comparison.breakdown.query("percentile == 'p50'")
+    assert_same(columns(rows.filter(like="_ms").dropna(axis=1)), {
+        "total_ms": [200, 100, 240, 140], "network_ms": [188, 88, 228, 128], "queueing_ms": [5] * 4,
+        "slow_path_ms": [0] * 4, "dependencies_ms": [7] * 4,
+    })  # fmt: skip
+
+
+def test_each_search(comparison, search):
+    rows = comparison.throughputs().query("protocol == 'epaxos'").sort_values("max_throughput_ops")
+    assert rows.drop(columns=["protocol", "bottleneck"]).to_numpy().tolist() == [
+        ["configured", 1, 15_900, 15_500, 16_600],
+        ["configured", 2, 16_100, 15_700, 16_800],
+        ["best", 1, 79_900, 79_500, 80_600],
+        ["best", 2, 80_100, 79_700, 80_800],
+    ]
+    assert search.throughputs()["max_throughput_ops"].tolist() == [9900, 10_100, 15_900, 16_100]
+
+
+@pytest.mark.parametrize(
+    ("kind", "hot_key_ms", "longest_wait_ms"), [("comparison", 4070, NAN), ("failover", NAN, 2470)]
+)
+def test_each_trial(request, kind, hot_key_ms, longest_wait_ms):
+    trials = request.getfixturevalue(kind).downtimes().set_index(["protocol", "seed"]).select_dtypes(float)
+    expected = {
+        "downtime_ms": 2070,
+        "fault_site_ms": 3070,
+        "hot_key_ms": hot_key_ms,
+        "longest_wait_ms": longest_wait_ms,
+    }
+    phases = {
+        "detect_ms": 900,
+        "election_start_ms": 1000,
+        "last_leader_ms": 1500,
+        "elect_ms": 1800,
+        "election_rounds": 1,
+    }
+    assert_same(trials.loc["raft", 7].to_dict(), expected | phases)
+    np.testing.assert_allclose(trials.loc["epaxos", "downtime_ms"], 1000 * EPAXOS_S)
+
+
+def both(x, raft, epaxos):
+    return {"Raft": [x, raft], "EPaxos": [x, epaxos]}
+
+
+def stacked(**ends):
+    """The strokes of stacked bars, from the ends of each part."""
+    edges = [np.zeros_like(next(iter(ends.values()))), *ends.values()]
+    return {name.replace("_", " "): edges[number : number + 2] for number, name in enumerate(ends)}
+
+
+def cdf(offsets, shares):
+    return {"Raft": [np.add(offsets, 200), shares], "EPaxos": [np.add(offsets, 100), shares]}
+
+
+def recovered(extra_s):
+    """The curves start at 0 and continue 8 % beyond the longest trial."""
+    times = {"Raft": RAFT_S + extra_s, "EPaxos": EPAXOS_S + extra_s}
+    return {name: [[0, *s, 1.08 * (2.6 + extra_s)], [*SHARES, 1]] for name, s in times.items()}
+
+
+def served(times_s):
+    return [[-0.15 * 1.08 * 2.6, 0, *times_s, 1.08 * 2.6], [100, *100 * SHARES, 100]]
+
+
+def parts_at(ms):
+    ends = np.array([200, 100, 240, 140]) + ms
+    return stacked(network_minimum=ends - 7, queueing_and_disk=ends - 6, slow_path=ends - 4, dependency_wait=ends)
+
+
+MEDIANS = {"Raft": [[2900, 8400], [216, 316]], "EPaxos": [[4700, 13_500], [116, 216]]}
+TAILS = {"Raft": [[2900, 8400], [266, 366]], "EPaxos": [[4700, 13_500], [166, 266]]}
+ALL_TAILS = np.hstack([*TAILS.values()])
+BY_LOAD = {
+    "load": ("throughput, ops/s | p50 response time, ms", MEDIANS),
+    "load_p99": ("throughput, ops/s | p99 response time, ms", TAILS),
+}
+RATES = [0, 2, 25, 50]  # the scorecard's runs replace the second and the third
+BY_RATE = "operations on the hot key, % | "
+P95 = 2.57 / 2.46  # the trials within 10 % of the p95 take 2.32 to 2.6 s, and their phases are scaled to it
+PHASES = stacked(
+    detection=[1, P95], election=[1.5, 1.5 * P95], first_commit=[1.8, 1.8 * P95], reaching_the_clients=[2.3, 2.57]
+)
+CASES = BY_LOAD | {
+    "latency": (
+        "mean response time, ms",
+        {"quorum": [83, 89, 91, 91], "trip to leader": [110, 110], "other waits": [20] * 4, "conflicts": [4, 210]},
+    ),
+    "throughput": (
+        "throughput, ops/s",
+        {"": [10_000, 16_000, 50_000, 80_000], "range": [[9500, 15_500, 49_500], [10_800, 16_800, 50_800]]},
+    ),  # the last range is under 2 %
+    "failover": ("downtime after a crash, s", {"trial": [*RAFT_S, *EPAXOS_S, *RAFT_S + 2, *EPAXOS_S + 2]}),
+    "latency_by_site": (
+        "response time, ms:\np50 (marker) to p99",
+        {"Raft": [200, 240], "EPaxos": [100, 140], "p50 to p99": [[200, 240, 100, 140], [250, 290, 150, 190]]}
+        | {"lower bound": [[110, 70]] * 2},
+    ),
+    "causes": (
+        "mean response time, ms",
+        stacked(distance=[193, 89, 201, 91], other_waits=[213, 109, 221, 111], conflicts=[213, 113, 221, 321]),
+    ),
+    "causes_tail": (
+        "p99 response time, ms",
+        stacked(distance=[246, 116, 261, 111], other_waits=[266, 136, 281, 131], conflicts=[266, 166, 281, 381]),
+    ),
+    "breakdown": ("p50 response time, ms", parts_at(0)),
+    "breakdown_p99": ("p99 response time, ms", parts_at(50)),
+    "distribution": ("response time, ms | CDF", cdf([0, 30, 40, 70], [3 / 8, 6 / 8, 7 / 8, 1])),
+    "tail": ("response time, ms | CCDF", cdf([0, 30, 40, 70], [1, 5 / 8, 2 / 8, 1 / 8])),
+    "keys": ("response time, ms | CDF", cdf([0, 40], [0.75, 1])),
+    "contended_key": ("response time, ms | CDF", cdf([30, 70], [0.75, 1])),
+    "searches": ("throughput, ops/s", {"Raft": [10e3, 15e3, 40e3, 50e3], "EPaxos": [16e3, 24e3, 64e3, 80e3]}),
+    "cpu": ("CPU time per operation, µs", {"Raft": [80, 240], "EPaxos": [50, 150]}),
+    "messages": ("messages per committed command", {"Raft": [8, 10], "EPaxos": [3, 5]}),
+    "utilization": ("CPU utilization, %", {"Raft": [20, 24], "EPaxos": [10, 14]}),
+    "latency_by_load": ("throughput, ops/s | response time, ms: p50 and p99", MEDIANS | {"p99": ALL_TAILS}),
+    "downtime": ("downtime, s | CDF over trials", recovered(0)),
+    "downtime_contended": ("downtime, s | CDF over trials", recovered(2)),
+    "longest_wait": ("longest wait, s | CDF over trials", recovered(4)),
+    "downtime_by_phase": ("downtime, median and p95, s", PHASES | stacked(not_divided=[0.8, 1.07])),
+    "crash": (
+        "time since the crash, s | availability at surviving sites, %",
+        {"Raft": served(RAFT_S), "EPaxos": served(EPAXOS_S)},
+    ),
+    "conflict": (BY_RATE + "mean response time, ms", both(RATES, [219, 213, 221, 269], [119, 113, 321, 169])),
+    "conflict_p99": (BY_RATE + "p99 response time, ms", both(RATES, [266, 266, 281, 316], [166, 166, 381, 216])),
+    "fast_path": (BY_RATE + "commands on the fast path, %", {"EPaxos": [RATES, [100, 99, 87.5, 75]]}),
+    "timeline": ("time, s | throughput, ops/s", {"Raft": range(440, 460, 2), "EPaxos": range(240, 260, 2)}),
+}  # fmt: skip
+
+
+def test_every_figure_has_a_case():
+    assert FIGURES.keys() - CASES.keys() == {"latency_timeline", "metrics", "world"}  # below, and in test_maps.py
+
+
+def breakdown(protocol):
+    for site in known.SHARES:
+        for name, ms in (("p50", 0), ("p99", 50)):
+            total_ms = known.PROTOCOL[protocol] + known.SITE[site] + ms
+            parts = {"network_ms": total_ms - 7, "queueing_ms": 1, "slow_path_ms": 2, "dependencies_ms": 4}
+            yield {"site": site, "percentile": name, "count": 5000, "slow_share": 0.1, "total_ms": total_ms} | parts
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_each_chart_of_a_comparison(comparison, name, monkeypatch):
+    monkeypatch.setitem(
+        vars(comparison), "breakdown", known.table(breakdown).sort_values("site", ascending=False, kind="stable")
+    )
+    if name == "longest_wait":
+        waits = comparison.scorecard_samples.query("metric == 'failover_other_sites_ms'")
+        waits = waits.assign(metric="failover_longest_wait_ms", value=waits["value"] + 4000)
+        monkeypatch.setattr(comparison, "scorecard_samples", waits)
+
+    axes = Figure().subplots()
+    if name in CHARTS:
+        CHARTS[name].draw(axes, comparison)
+    else:
+        comparison.plot(name, axes)
+    check_chart(axes, *CASES[name])
+
+
+def test_the_numbers_beside_the_first_charts(comparison):
+    groups = [*latency_groups(comparison), *throughput_groups(comparison), *failover_groups(comparison)]
+    assert [(group.heading, *group.columns, *(" ".join(row.cells) for row in group.rows)) for group in groups] == [
+        ("2 % on a hot key", "mean", "p99", "213 266", "113 166"),
+        ("25 % on the hot key", "mean", "p99", "221 281", "321 381"),
+        ("Without batching", "estimate", "10k/s", "16k/s"),
+        ("With batching", "estimate", "50k/s", "80k/s"),
+        ("Surviving sites", "median", "p95", "2.3 s 2.6 s", "0.80 s 1.1 s"),
+        ("Writes to the hot key", "median", "p95", "4.3 s 4.6 s", "2.8 s 3.1 s"),
+    ]
+
+
+def test_each_card_has_its_chart(comparison):
+    assert [card.figure for card in opening(comparison).cards] == ["latency", "throughput", "failover"]
+
+
+def test_a_hot_key_that_the_verdict_names_gets_one_sentence(comparison):
+    _, hot_key, _ = by_workload(comparison)
+    [sentence] = cause_sentences(comparison, hot_key, hot_key.mean, ["raft"])
+    assert re.findall(r"\d+ [\w/]+", sentence) == ["75 writes/s", "111 ms"]
+
+
+def test_latency_over_time_is_in_bins_of_a_fifth_of_a_second(comparison):
+    for axes, ms in zip(latency_timeline(comparison).axes, (200, 100), strict=True):
+        assert_same(shown(axes), {US: [[0.5, 2.1, 4.1], [ms + 500, ms, ms + 30]], EU: [[2.1, 4.1], [ms + 40, ms + 70]]})
+    assert (axes.get_xlabel(), axes.get_ylabel(), axes.get_xlim()) == ("time, s", "mean, ms", (0, 10))
+
+
+def test_latency_before_and_after_a_fault(comparison):
+    table = before_and_after(comparison, known.table(known.faults).astype({"seed": str}))
+    assert [row[2:] for row in table.rows] == [[f"{ms} ms", f"{ms + 30} ms"] for ms in (200, 240, 100, 140)]
+
+
+def test_a_custom_metric_shows_one_seed(comparison, monkeypatch):
+    rows = [(name, seed, 3, "depth", US, ms + seed) for name, ms in known.PROTOCOL.items() for seed in (1, 2)]
+    samples = pd.DataFrame(rows, columns=["protocol", "seed", "time_s", "metric", "site", "value"])
+    monkeypatch.setitem(vars(comparison), "metrics", samples)
+    check_chart(*metrics_figure(comparison).axes, "simulated time, s | depth", both([3], [201], [101]))
+
+
+@pytest.mark.parametrize(("best", "name"), [(False, "unbatched write"), (True, "batched write")])
+def test_a_batch_of_one_is_no_batch(comparison, best, name):
+    assert operation_name(printed_maxima(comparison, best=best), reads=0) == name
+
+
+def test_a_growing_latency_cannot_lead(tmp_path):
+    run = known.write(tmp_path, [known.summary])
+    known.change(run.summary, "protocol == 'epaxos'", sites_p50_ms=math.inf)
+    assert [*standing_of(run).growing] == ["epaxos"]
+
+
+# Throughput searches and failover runs
+
+
+def test_each_score_of_a_search(search):
+    assert_same(columns(search.scores), {
+        "max_throughput_ops": [10_000, 16_000], "p50_ms": [316, 216], "p99_ms": [366, 266],
+        "busiest_cpu_us_per_op": [80, 50], "cpu_us_per_op": [240, 150],
+    })  # fmt: skip
+    assert [row[1:] for row in search.summary_section().headline[0].rows] == [
+        ["10,000/s", "16,000/s"], ["316 ms", "216 ms"], ["366 ms", "266 ms"], ["80 µs", "50 µs"], ["240 µs", "150 µs"],
+    ]  # fmt: skip
+
+
+def test_each_score_of_a_failover_run(failover):
+    assert_same(columns(failover.scores), {
+        "downtime_p50_ms": [2300, 800], "downtime_p95_ms": [2570, 1070], "downtime_max_ms": [2600, 1100],
+        "fault_site_downtime_p50_ms": [3300, 1800], "longest_wait_p50_ms": [2700, 1200], "delayed_share": [0.24, 0.14],
+        "mean_before_ms": [210, 110], "mean_after_ms": [260, 160], "leader_changes": [1.25, NAN], "trials": [60, 60],
+    })  # fmt: skip
+
+
+OTHER_CASES = {
+    ("search", "throughput"): (
+        "throughput, ops/s",
+        {"": [10_000, 16_000], "range": [[9500, 15_500], [10_800, 16_800]]},
+    ),
+    **{("search", name): case for name, case in BY_LOAD.items()},
+    ("failover", "failover"): ("downtime, s", {"trial": [*RAFT_S, *EPAXOS_S, *RAFT_S + 1, *EPAXOS_S + 1]}),
+    ("failover", "outage"): (
+        "downtime at other sites, s | share of trials",
+        {"Raft": [[0, *RAFT_S], SHARES], "EPaxos": [[0, *EPAXOS_S], SHARES]},
+    ),
+    ("failover", "timeline"): ("time since crash-leader, s | throughput, ops/s", CASES["timeline"][1]),
+}
+
+
+@pytest.mark.parametrize(("kind", "name"), OTHER_CASES)
+def test_each_chart_of_the_other_commands(request, kind, name):
+    check_chart(request.getfixturevalue(kind).plot(name, Figure().subplots()), *OTHER_CASES[kind, name])
+
+
+def test_the_phases_of_a_failover_run(failover):
+    assert {("failover", name) for name in failover.drawings()} <= OTHER_CASES.keys()
+    check_chart(*failover.figure("downtime_by_phase").axes, *CASES["downtime_by_phase"])
+    for axes, phase, seconds in zip(failover.figure("phases").axes, ("detect", "elect"), (0.9, 1.8), strict=True):
+        check_chart(axes, f"time to {phase}, s | share of trials", {"Raft": [[0, *[seconds] * 60], SHARES]})
