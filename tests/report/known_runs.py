@@ -27,6 +27,8 @@ KIND = {"": 0, "read_": -60, "write_": 30}
 TRIALS = range(1, 61)
 """The 30th is the median, and the 57th the p95."""
 OUTAGE = {"raft": 2000, "epaxos": 500}
+ELECTION = {"detect_ms": 900, "election_start_ms": 1000, "last_leader_ms": 1500, "elect_ms": 1800, "election_rounds": 1}
+MILESTONES = {"raft": ELECTION, "epaxos": {}}
 VARIANTS = {"unbatched": (1, 1), "thrifty": (1.5, 1), "batched": (4, 100), "tuned": (5, 100)}
 """The factor of the throughput, and the batch size."""
 MAXIMUM = {"raft": 10_000, "epaxos": 16_000}
@@ -96,9 +98,8 @@ def conflict(protocol):
 
 def workloads(protocol):
     """With a hot key, EPaxos is the slower one."""
-    for (workload, extra_ms), seed in product(
-        {"hot_key": 200 * (protocol == "epaxos"), "best_sites": -50}.items(), SEED
-    ):
+    extras_ms = {"hot_key": 200 * (protocol == "epaxos"), "best_sites": -50}
+    for (workload, extra_ms), seed in product(extras_ms.items(), SEED):
         ms = PROTOCOL[protocol] + extra_ms + SEED[seed]
         yield {
             "workload": workload, "seed": seed, "conflict_percent": 25 if workload == "hot_key" else 2, "count": 5000,
@@ -149,31 +150,15 @@ def capacity(protocol):
         }  # fmt: skip
 
 
-def milestones(protocol, seed):
-    """Only Raft holds an election."""
-    times = {
-        "detect_ms": 900,
-        "election_start_ms": 1000,
-        "last_leader_ms": 1500,
-        "elect_ms": 1800,
-        "election_rounds": 1,
-    }
-    return {"seed": seed} | (times if protocol == "raft" else {})
-
-
 def crash_trials(protocol):
     for seed, (name, extra_ms) in product(TRIALS, {"other_sites": 0, "crashed_site": 1000, "contended": 2000}.items()):
         ms = OUTAGE[protocol] + extra_ms + 10 * seed
-        yield milestones(protocol, seed) | {
-            "metric": f"failover_{name}_ms",
-            "downtime_ms": ms,
-            "longest_wait_ms": ms + 400,
-        }
+        times = MILESTONES[protocol] | {"downtime_ms": ms, "longest_wait_ms": ms + 400}
+        yield {"seed": seed, "metric": f"failover_{name}_ms"} | times
 
 
 def scorecard_samples(protocol):
-    for row in crash_trials(protocol):
-        yield {"seed": row["seed"], "metric": row["metric"], "value": row["downtime_ms"]}
+    return (row | {"value": row["downtime_ms"]} for row in crash_trials(protocol))
 
 
 def crash(protocol):
@@ -183,8 +168,7 @@ def crash(protocol):
 
 
 def crash_timeline(protocol):
-    for time_s, share in ((-1, 1), (0, 0), (1, 0.5)):
-        yield {"time_s": time_s, "throughput_ops": share * PROTOCOL[protocol]}
+    yield {"time_s": -1, "throughput_ops": PROTOCOL[protocol]}
 
 
 def scorecard(protocol):
@@ -202,27 +186,12 @@ def throughput(protocol):
     yield next(capacity(protocol)) | {"max_throughput_ops": MAXIMUM[protocol], "saturation_ops": 2 * MAXIMUM[protocol]}
 
 
-MAIN = (summary, operations, timeline, bounds, costs, resources)
-SWEEPS = (
-    load,
-    conflict,
-    workloads,
-    causes,
-    capacity,
-    crash_trials,
-    scorecard_samples,
-    crash,
-    crash_timeline,
-    scorecard,
-)
-
-
 def failover(protocol):
     """The replica in the US crashes, and its clients wait a second longer."""
     for seed, site in product(TRIALS, SITE):
         ms = OUTAGE[protocol] + 10 * seed + 1000 * (site == US)
-        yield milestones(protocol, seed) | {
-            "fault": "crash-leader", "site": site, "downtime_ms": ms, "unavailable_ms": ms + 5, "recovered_ms": ms + 7,
+        yield MILESTONES[protocol] | {
+            "seed": seed, "fault": "crash-leader", "site": site, "downtime_ms": ms, "unavailable_ms": ms + 5,
             "longest_wait_ms": ms + 400, "delayed_share": (PROTOCOL[protocol] + SITE[site]) / 1000, "failed": 0,
             "leader_changes": 1 + (seed > 45), "lost_replica": int(site == US), "end_state": "recovered",
         }  # fmt: skip
@@ -231,14 +200,7 @@ def failover(protocol):
 def outages(protocol):
     for seed, site in product(TRIALS, SITE):
         ms = PROTOCOL[protocol] + SITE[site]
-        yield {
-            "seed": seed,
-            "fault": "crash-leader",
-            "site": site,
-            "before_ms": ms,
-            "after_ms": ms + 50,
-            "duration_s": 10,
-        }
+        yield {"seed": seed, "fault": "crash-leader", "site": site, "before_ms": ms, "after_ms": ms + 50}
 
 
 def faults(protocol):
@@ -246,15 +208,17 @@ def faults(protocol):
         yield {"seed": seed, "fault": "crash-leader", "kind": "crash", "target": US, "start_ms": 3000, "end_ms": 3500}
 
 
+MAIN = (summary, operations, timeline, bounds, costs, resources)
+CRASHES = (crash_trials, scorecard_samples, crash, crash_timeline, scorecard)
+SWEEPS = (load, conflict, workloads, causes, capacity, *CRASHES)
+
+
 def table(rows):
     return pd.DataFrame([{"protocol": protocol} | row for protocol in PROTOCOL for row in rows(protocol)])
 
 
 def write(folder, sources=MAIN + SWEEPS, edit=lambda _: None, **changes):
-    """Write a table per function of ``sources``, and load the folder.
-
-    ``edit`` may change the tables, which it gets by name. ``changes`` are merged into the manifest.
-    """
+    """Write a table per source, after ``edit`` has seen them by name. ``changes`` are merged into the manifest."""
     frames = {rows.__name__: table(rows) for rows in sources}
     edit(frames)
     for name, frame in frames.items():
@@ -281,4 +245,4 @@ def change(frame, where, **values):
     """Overwrite columns in the rows that match the query ``where``."""
     rows = frame.eval(where, engine="python")
     for name, value in values.items():
-        frame[name] = frame[name].mask(rows, value) if name in frame else pd.Series(value, frame.index).where(rows)
+        frame[name] = frame.get(name, pd.Series(float("nan"), frame.index)).mask(rows, value)

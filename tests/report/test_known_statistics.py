@@ -2,20 +2,24 @@
 
 import math
 import re
+from itertools import product
 
 import known_runs as known
+import matplotlib.pyplot as plt
 import numpy as np
 import pandas as pd
 import pytest
-from known_runs import EU, US
+import report_pins
+from known_runs import EU, US, change
 from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
 from matplotlib.patches import StepPatch
+from msgspec import to_builtins
 
 from consensus_bench.report.answers.bottlenecks import operation_name
 from consensus_bench.report.common.maxima import printed_maxima
-from consensus_bench.report.compare.page.opening import opening
-from consensus_bench.report.compare.plots.figures import CHARTS, FIGURES
+from consensus_bench.report.common.style import drawing
+from consensus_bench.report.compare.plots.figures import FIGURES, panel
 from consensus_bench.report.compare.plots.main_charts import failover_groups, latency_groups, throughput_groups
 from consensus_bench.report.compare.plots.metrics import metrics_figure
 from consensus_bench.report.compare.plots.over_time import before_and_after, latency_timeline
@@ -23,25 +27,42 @@ from consensus_bench.report.compare.samples.exclusions import standing_of
 from consensus_bench.report.compare.samples.workloads import by_workload
 from consensus_bench.report.compare.text.causes import cause_sentences
 from consensus_bench.report.compare.text.scorecard import scorecard
+from consensus_bench.report.load import load
 from consensus_bench.report.memo import remembering
+from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 
 NAN = math.nan
+INF = math.inf
+RAFT = "protocol == 'raft'"
+STALE = {"raft": known.OPTIONS | {"reads": "local"}}
 RAFT_S = np.arange(201, 261) / 100
 """The downtimes of the 60 trials at the surviving site."""
 EPAXOS_S = RAFT_S - 1.5
 SHARES = np.arange(61) / 60
 
 
+def breakdown(protocol):
+    """The folder has too few operations for the breakdown of a p99."""
+    for site, name in product(known.SHARES, ("p50", "p99")):
+        total_ms = known.PROTOCOL[protocol] + known.SITE[site] + known.STATISTIC[name]
+        parts = {"network_ms": total_ms - 7, "queueing_ms": 1, "slow_path_ms": 2, "dependencies_ms": 4}
+        yield {"site": site, "percentile": name, "count": 5000, "slow_share": 0.1, "total_ms": total_ms} | parts
+
+
 @pytest.fixture(scope="module")
 def comparison(tmp_path_factory):
+    run = known.write(tmp_path_factory.mktemp("compare"))
+    run.breakdown = known.table(breakdown).sort_values("site", ascending=False, kind="stable")
     with remembering():
-        yield known.write(tmp_path_factory.mktemp("compare"))
+        yield run
 
 
 @pytest.fixture(scope="module")
 def search(tmp_path_factory):
     sources = (known.throughput, known.capacity, known.load)
-    return known.write(tmp_path_factory.mktemp("throughput"), sources, configured_only, kind="throughput")
+    run = known.write(tmp_path_factory.mktemp("throughput"), sources, kind="throughput")
+    run.capacity = run.capacity.query("as_configured == 1")
+    return run
 
 
 @pytest.fixture(scope="module")
@@ -50,8 +71,10 @@ def failover(tmp_path_factory):
     return known.write(tmp_path_factory.mktemp("failover"), sources, kind="failover")
 
 
-def configured_only(tables):
-    tables["capacity"] = tables["capacity"].query("as_configured == 1")
+@pytest.fixture(autouse=True)
+def closing_figures():
+    yield
+    plt.close("all")
 
 
 def assert_same(found, expected):
@@ -126,11 +149,9 @@ def test_each_line_of_the_scorecard(comparison):
 
 def test_the_scores_of_reads_writes_and_an_outage(tmp_path):
     def edit(tables):
-        summary = tables["summary"]
-        known.change(summary, "protocol == 'raft'", in_time_share=0.75, unanswered=7, given_up=5, staleness_p99_ms=33)
+        change(tables["summary"], RAFT, in_time_share=0.75, unanswered=7, given_up=5, staleness_p99_ms=33)
 
-    options = {"raft": known.OPTIONS | {"reads": "local"}}
-    run = known.write(tmp_path, (known.summary, known.load), edit, workload={"reads": 0.5}, options=options)
+    run = known.write(tmp_path, (known.summary, known.load), edit, workload={"reads": 0.5}, options=STALE)
     assert_same(columns(run.scores), {
         "in_time_share": [0.75, 1], "silence_ms": [204, 104], "site_silence_ms": [240, 140], "unanswered": [7, 0],
         "given_up": [5, 0], "execute_mean_ms": [213, 113], "execute_p99_ms": [266, 166],
@@ -159,7 +180,7 @@ def test_sites_count_by_their_shares_and_not_by_their_operations(tmp_path):
 
 
 def test_the_breakdown_starts_from_each_bound(comparison):
-    rows = comparison.breakdown.query("percentile == 'p50'")
+    rows = load(comparison.folder).breakdown.query("percentile == 'p50'")
     assert_same(columns(rows.filter(like="_ms").dropna(axis=1)), {
         "total_ms": [200, 100, 240, 140], "network_ms": [188, 88, 228, 128], "queueing_ms": [5] * 4,
         "slow_path_ms": [0] * 4, "dependencies_ms": [7] * 4,
@@ -177,25 +198,11 @@ def test_each_search(comparison, search):
     assert search.throughputs()["max_throughput_ops"].tolist() == [9900, 10_100, 15_900, 16_100]
 
 
-@pytest.mark.parametrize(
-    ("kind", "hot_key_ms", "longest_wait_ms"), [("comparison", 4070, NAN), ("failover", NAN, 2470)]
-)
-def test_each_trial(request, kind, hot_key_ms, longest_wait_ms):
+@pytest.mark.parametrize(("kind", "hot_key_ms", "wait_ms"), [("comparison", 4070, NAN), ("failover", NAN, 2470)])
+def test_each_trial(request, kind, hot_key_ms, wait_ms):
     trials = request.getfixturevalue(kind).downtimes().set_index(["protocol", "seed"]).select_dtypes(float)
-    expected = {
-        "downtime_ms": 2070,
-        "fault_site_ms": 3070,
-        "hot_key_ms": hot_key_ms,
-        "longest_wait_ms": longest_wait_ms,
-    }
-    phases = {
-        "detect_ms": 900,
-        "election_start_ms": 1000,
-        "last_leader_ms": 1500,
-        "elect_ms": 1800,
-        "election_rounds": 1,
-    }
-    assert_same(trials.loc["raft", 7].to_dict(), expected | phases)
+    expected = {"downtime_ms": 2070, "fault_site_ms": 3070, "hot_key_ms": hot_key_ms, "longest_wait_ms": wait_ms}
+    assert_same(trials.loc["raft", 7].to_dict(), expected | known.ELECTION)
     np.testing.assert_allclose(trials.loc["epaxos", "downtime_ms"], 1000 * EPAXOS_S)
 
 
@@ -294,30 +301,18 @@ def test_every_figure_has_a_case():
     assert FIGURES.keys() - CASES.keys() == {"latency_timeline", "metrics", "world"}  # below, and in test_maps.py
 
 
-def breakdown(protocol):
-    for site in known.SHARES:
-        for name, ms in (("p50", 0), ("p99", 50)):
-            total_ms = known.PROTOCOL[protocol] + known.SITE[site] + ms
-            parts = {"network_ms": total_ms - 7, "queueing_ms": 1, "slow_path_ms": 2, "dependencies_ms": 4}
-            yield {"site": site, "percentile": name, "count": 5000, "slow_share": 0.1, "total_ms": total_ms} | parts
-
-
 @pytest.mark.parametrize("name", CASES)
-def test_each_chart_of_a_comparison(comparison, name, monkeypatch):
-    monkeypatch.setitem(
-        vars(comparison), "breakdown", known.table(breakdown).sort_values("site", ascending=False, kind="stable")
-    )
+def test_each_chart_of_a_comparison(comparison, name, monkeypatch, golden):
     if name == "longest_wait":
         waits = comparison.scorecard_samples.query("metric == 'failover_other_sites_ms'")
         waits = waits.assign(metric="failover_longest_wait_ms", value=waits["value"] + 4000)
         monkeypatch.setattr(comparison, "scorecard_samples", waits)
 
-    axes = Figure().subplots()
-    if name in CHARTS:
-        CHARTS[name].draw(axes, comparison)
-    else:
-        comparison.plot(name, axes)
-    check_chart(axes, *CASES[name])
+    with drawing():
+        figure = panel(comparison, name)
+        check_chart(figure.axes[0], *CASES[name])
+        golden(f"reports/figures/{name}.txt", report_pins.drawn(figure))
+    assert name != "tail" or figure.axes[0].lines[0].get_drawstyle() == "steps-pre"  # 5 / 8 take longer than 200 ms
 
 
 def test_the_numbers_beside_the_first_charts(comparison):
@@ -330,10 +325,6 @@ def test_the_numbers_beside_the_first_charts(comparison):
         ("Surviving sites", "median", "p95", "2.3 s 2.6 s", "0.80 s 1.1 s"),
         ("Writes to the hot key", "median", "p95", "4.3 s 4.6 s", "2.8 s 3.1 s"),
     ]
-
-
-def test_each_card_has_its_chart(comparison):
-    assert [card.figure for card in opening(comparison).cards] == ["latency", "throughput", "failover"]
 
 
 def test_a_hot_key_that_the_verdict_names_gets_one_sentence(comparison):
@@ -367,11 +358,8 @@ def test_a_batch_of_one_is_no_batch(comparison, best, name):
 
 def test_a_growing_latency_cannot_lead(tmp_path):
     run = known.write(tmp_path, [known.summary])
-    known.change(run.summary, "protocol == 'epaxos'", sites_p50_ms=math.inf)
+    change(run.summary, "protocol == 'epaxos'", sites_p50_ms=INF)
     assert [*standing_of(run).growing] == ["epaxos"]
-
-
-# Throughput searches and failover runs
 
 
 def test_each_score_of_a_search(search):
@@ -393,10 +381,7 @@ def test_each_score_of_a_failover_run(failover):
 
 
 OTHER_CASES = {
-    ("search", "throughput"): (
-        "throughput, ops/s",
-        {"": [10_000, 16_000], "range": [[9500, 15_500], [10_800, 16_800]]},
-    ),
+    ("search", "throughput"): ("throughput, ops/s", {"": [10e3, 16e3], "range": [[9500, 15_500], [10_800, 16_800]]}),
     **{("search", name): case for name, case in BY_LOAD.items()},
     ("failover", "failover"): ("downtime, s", {"trial": [*RAFT_S, *EPAXOS_S, *RAFT_S + 1, *EPAXOS_S + 1]}),
     ("failover", "outage"): (
@@ -417,3 +402,51 @@ def test_the_phases_of_a_failover_run(failover):
     check_chart(*failover.figure("downtime_by_phase").axes, *CASES["downtime_by_phase"])
     for axes, phase, seconds in zip(failover.figure("phases").axes, ("detect", "elect"), (0.9, 1.8), strict=True):
         check_chart(axes, f"time to {phase}, s | share of trials", {"Raft": [[0, *[seconds] * 60], SHARES]})
+
+
+# Pins: what has no answer by hand
+
+
+def test_the_page_and_the_terminal(comparison, golden):
+    golden("reports/sweeps.txt", report_pins.texts(comparison))
+
+
+def outage(tables):
+    change(tables["summary"], RAFT, in_time_share=0.9, silence_ms=2500, given_up=3)
+    tables["faults"] = tables["faults"].assign(fault=fault_line(CRASH), outcome="")
+    tables["leaders"] = pd.DataFrame({"protocol": ["raft"], "seed": 1, "time_s": 4.5, "site": US})
+
+
+def overload(tables):
+    change(tables["summary"], f"{RAFT} and site != '{US}'", mean_ms=INF, p99_ms=INF, sites_p99_ms=INF, unanswered=9)
+    change(tables["load"], f"{RAFT} and utilisation > 0.5", saturated=1)
+    change(tables["resources"], RAFT, cpu=1.0)
+
+
+def groups(tables):
+    """The means tie, and there are too few operations for a p99."""
+    tables["summary"] = tables["summary"].assign(mean_ms=213, sites_p90_ms=236, count=500)
+    waits = {"failover_other_sites_ms": "failover_longest_wait_ms"}
+    tables["scorecard_samples"] = tables["scorecard_samples"].replace(waits)
+    tables["scorecard"] = tables["scorecard"].rename(columns=waits).assign(max_throughput_ops=NAN, **NO_DOWNTIMES)
+
+
+CRASH = parse_fault("crash:leader@3+0.5")
+FAULTY = {"faults": [to_builtins(CRASH)]}
+NO_DOWNTIMES = {f"failover_{name}_ms": NAN for name in ("other_sites", "crashed_site", "contended")}
+SHARDED = {"protocols": ["raft=raft+groups", "epaxos"]}
+UNUSUAL = {
+    "reads": ("load", [known.load], {"workload": {"reads": 0.5}, "options": STALE}),
+    "outage": ("timeline latency_timeline", [*known.MAIN, known.faults], {"edit": outage, "scenario": FAULTY}),
+    "overload": ("latency_by_site latency load", [known.resources, known.load], {"edit": overload}),
+    "groups": ("", [known.causes, *known.CRASHES], {"edit": groups, "scenario": SHARDED}),
+}
+
+
+@pytest.mark.parametrize("name", UNUSUAL)
+def test_an_unusual_comparison(name, tmp_path, golden):
+    figures, sources, arguments = UNUSUAL[name]
+    run = known.write(tmp_path, {known.summary, known.bounds, *sources}, **arguments)
+    with remembering(), drawing():
+        drawn = [report_pins.drawn(panel(run, each)) for each in figures.split()]
+        golden(f"reports/{name}.txt", "\n".join([report_pins.texts(run), *drawn]))
