@@ -176,7 +176,7 @@ def test_sites_count_by_their_shares_and_not_by_their_operations(tmp_path):
     run = known.write(tmp_path, (known.summary, known.operations), shares={US: 1.0})
     assert run.latencies(weighted=True).groupby("site").weight.mean().tolist() == pytest.approx([2 / 3, 2])
     assert run.latencies().groupby("protocol").latency_ms.mean().tolist() == pytest.approx([235, 135], rel=0.01)
-    assert shown(run.plot("distribution", Figure().subplots()))["Raft"][1].tolist() == [0.25, 0.5, 0.75, 1]
+    assert shown(panel(run, "distribution").axes[0])["Raft"][1].tolist() == [0.25, 0.5, 0.75, 1]
 
 
 def test_the_breakdown_starts_from_each_bound(comparison):
