@@ -218,7 +218,7 @@ class Search(msgspec.Struct, frozen=True):
 
     def can_extrapolate_to(self, ops: float) -> bool:
         """Whether a maximum of ``ops`` can be inferred from a probe ``with_full_batches``."""
-        mostly_executes = ops * self.setup.profile.execute_us > 1e6 / 2
+        mostly_executes = ops * self.logged_share * self.setup.profile.execute_us > 1e6 / 2
         return ops >= (_STALLING_OPS if mostly_executes else _CHEAP_OPS)
 
     def with_settled_batches(self, settings: Settings) -> Settings:
