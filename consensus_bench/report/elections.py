@@ -3,29 +3,27 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
-from consensus_bench.experiments.elections.resolve import one_way_bounds
 from consensus_bench.experiments.elections.tables import TIMES, read_elections, summary
 from consensus_bench.experiments.metrics.definition import samples_needed
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.runs.typed_manifest import RecordedScenario
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.election_setup import cities_of, election_setup
 from consensus_bench.report.common.folder import Charts, Folder
-from consensus_bench.report.common.formatting import display_name, joined
+from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import Section, Table, print_lines
 from consensus_bench.report.common.style import BOUND, RC, drawing, line, literal_text, save
 from consensus_bench.report.common.write import write_run_report
 from consensus_bench.report.frames import protocol_table
 from consensus_bench.tabular.writing import open_csv
-from consensus_bench.topology import load_topology, topology_names
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -38,10 +36,6 @@ LOG_SPREAD: Final = 15
 """The time axis is logarithmic if the ratio of the longest to the shortest time exceeds this."""
 _PUBLISHED: Final = "published quantiles"
 _CROSS: Final[dict[str, Any]] = {"ls": "", "marker": "x", "ms": 9, "mew": 2.2}
-_START_OF_TIMING: Final = {
-    "last-heartbeat": "Time is measured from the last heartbeat that the followers received",
-    "crash": "Time is measured from the leader's crash (uniformly distributed within a heartbeat interval)",
-}
 _LABELS: Final = {
     "without_leader": "timed out",
     "one_way": "one-way delay (ms)",
@@ -58,18 +52,6 @@ def label(name: str) -> str:
     return _LABELS.get(name, name.replace("_", " "))
 
 
-class _Conditions(msgspec.Struct, frozen=True):
-    """The saved settings that determine the election time, besides the cluster. Times are in ms."""
-
-    election_timeout: tuple[float, float]
-    one_way: str | None = None
-    timer_resolution_ms: float = 0.0
-    logs: str = "equal"
-    vote_write: tuple[float, float] = (0.0, 0.0)
-    candidate_write: tuple[float, float] = (0.0, 0.0)
-    options: dict[str, Any] = {}
-
-
 class ElectionTimes(Folder):
     """A finished election experiment. ``elect_ms`` has each trial's election time, or None if it timed out."""
 
@@ -77,7 +59,7 @@ class ElectionTimes(Folder):
         try:
             manifest: dict[str, Any] = msgspec.json.decode((folder / "manifest.json").read_bytes())
             self.elect_ms = read_elections(folder)
-            self._conditions = msgspec.convert(manifest["scenario"], _Conditions)
+            self._setup = election_setup(Manifest.of(manifest))
         except (OSError, KeyError, TypeError, msgspec.MsgspecError) as error:
             raise ConfigError(f"{folder}: holds no finished election experiment") from error
         super().__init__(folder, manifest)
@@ -91,10 +73,7 @@ class ElectionTimes(Folder):
     @property
     def setup(self) -> str:
         """What was simulated, and what was timed."""
-        scenario = self.recorded.scenario
-        conditions = ", ".join(_named_conditions(self._conditions))
-        timing = f"{_START_OF_TIMING[scenario.since]} until a candidate has a majority"
-        return f"{self._protocol} on {_cluster(scenario)}; {conditions}. {timing}."
+        return f"{self._protocol} on {self._setup}"
 
     @property
     def _protocol(self) -> str:
@@ -127,7 +106,7 @@ class ElectionTimes(Folder):
         scenario = self.recorded.scenario
         numbers = summary(self.elect_ms)
         rows = [[label(name), _format_statistic(value)] for name, value in _supported(numbers).items()]
-        shown = self.recorded.settings | {"protocol": self._protocol, "sites": _cities(scenario)}
+        shown = self.recorded.settings | {"protocol": self._protocol, "sites": cities_of(scenario)}
         settings = [[label(name), _setting(value)] for name, value in shown.items() if value not in (None, [], {}, "")]
         return Section(
             "elections",
@@ -141,48 +120,11 @@ class ElectionTimes(Folder):
         )
 
 
-def _cluster(scenario: RecordedScenario) -> str:
-    cities = _cities(scenario)
-    if not cities:
-        return f"{scenario.servers} servers, {scenario.down} down"
-    survivors = scenario.servers - scenario.down
-    down = f", with {joined(cities[survivors:])} down" if scenario.down else ""
-    return f"{scenario.servers} servers: {joined(cities[:survivors])}{down}"
-
-
-def _named_conditions(conditions: _Conditions) -> Iterator[str]:
-    if conditions.one_way:
-        yield f"one-way delay {_range(one_way_bounds(conditions.one_way))}"
-    yield f"election timeout {_range(conditions.election_timeout)}"
-    if conditions.timer_resolution_ms:
-        yield f"timer resolution {conditions.timer_resolution_ms:g} ms"
-    for name, bounds in (("voter", conditions.vote_write), ("candidate", conditions.candidate_write)):
-        if any(bounds):
-            yield f"{name}'s disk write {_range(bounds)}"
-    yield f"{conditions.logs} logs"
-    if "pre_vote" in conditions.options:
-        yield "PreVote" if conditions.options["pre_vote"] else "no PreVote"
-
-
-def _range(bounds_ms: tuple[float, float]) -> str:
-    return " to ".join(f"{ms:,g}" for ms in dict.fromkeys(bounds_ms)) + " ms"
-
-
 def _supported(numbers: Mapping[str, float | int | None]) -> dict[str, float | int | None]:
     """Leave out the percentiles that are just the maximum, for lack of trials."""
     columns = ("trials", "without_leader", *TIMES)
     named = zip(columns, numbers.items(), strict=True)
     return {name: value for column, (name, value) in named if samples_needed(column) <= (numbers["trials"] or 0)}
-
-
-def _cities(scenario: RecordedScenario) -> list[str]:
-    """Name the sites. The folder stores no topology, so only the cities of a built-in one are known."""
-    name = scenario.topology or DEFAULT_TOPOLOGY
-    sites = scenario.sites or []
-    if not sites or name not in topology_names():
-        return sites
-    topology = load_topology(name)
-    return [site if topology.city(site) == site else f"{topology.city(site)} ({site})" for site in sites]
 
 
 def _setting(value: object) -> str:

@@ -52,7 +52,7 @@ def plan_text(study: Study, runs: list[StudyRun], store: StudyFolder, jobs: int,
     jobs = min(jobs, len(todo))
     part = f"{len(runs):,} of {len(study.runs):,} runs" if len(runs) < len(study.runs) else f"{len(runs):,} runs"
     before = f", {len(runs) - len(todo):,} already finished" if len(todo) < len(runs) else ""
-    grid = f"{len(study.points)} combinations of {', '.join(study.points[0][0])}"
+    grid = f"{len(study.points)} combination{'s' * (len(study.points) > 1)} of {', '.join(study.points[0][0])}"
     processes = f"{jobs} processes" if jobs > 1 else "one process"
     duration = _duration(sum(run.weight for run in todo) / jobs)
     prefix = "at least " if study.data.get("precision") else ""

@@ -7,6 +7,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.experiments.config.resolve import Setup
+from consensus_bench.experiments.elections.resolve import Prepared
 from consensus_bench.experiments.runs.manifest import manifest_settings
 
 _KEPT: Final = (
@@ -25,14 +26,9 @@ class SharedSetup:
         self._places: dict[str, Any] = {}
         self._options: set[tuple[str, str]] = set()
 
-    def add(self, setup: Setup) -> None:
+    def add(self, setup: Setup | Prepared) -> None:
         """Forget the settings in which ``setup`` differs."""
-        recorded = manifest_settings(setup)
-        settings: dict[str, Any] = {key: recorded[key] for key in _KEPT if key in recorded}
-        settings |= {"scenario": setup.scenario.identity(), "leaders": _initial_leaders(setup)}
-        self._places |= recorded["topology"]["sites"]
-        self._options |= {(label, name) for label, options in recorded["options"].items() for name in options}
-
+        settings: dict[str, Any] = {"scenario": setup.identity} if isinstance(setup, Prepared) else self._read(setup)
         known = self._settings or settings
         self._settings = {
             key: _common(value, settings[key]) if key in _TABLES else value
@@ -40,10 +36,15 @@ class SharedSetup:
             if key in _TABLES or settings.get(key) == value
         }
 
+    def _read(self, setup: Setup) -> dict[str, Any]:
+        recorded = manifest_settings(setup)
+        self._places |= recorded["topology"]["sites"]
+        self._options |= {(label, name) for label, options in recorded["options"].items() for name in options}
+        kept = {key: recorded[key] for key in _KEPT if key in recorded}
+        return kept | {"scenario": setup.scenario.identity(), "leaders": _initial_leaders(setup)}
+
     def as_data(self) -> dict[str, Any]:
-        """Return the key "setup" of a study's manifest. It is empty for elections, which have no ``Setup``."""
-        if not self._settings:
-            return {}
+        """Return the key "setup" of a study's manifest."""
         varied = {name for label, name in self._options if name not in self._settings["options"][label]}
         data = self._settings | {"topology": {"sites": self._places}, "varied_options": sorted(varied)}
         return msgspec.json.decode(msgspec.json.encode(data), type=dict[str, Any])

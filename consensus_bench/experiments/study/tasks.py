@@ -357,7 +357,7 @@ def work_at(
     where: str,
     ignored: list[dict[str, str]] | None = None,
     doubts: list[str] | None = None,
-    on_setup: Callable[[Setup], None] = lambda _setup: None,
+    on_setup: Callable[[Setup | Prepared], None] = lambda _setup: None,
 ) -> Iterator[tuple[Point, list[Work]]]:
     """Yield each combination of settings in ``points`` with its tasks. ``data`` is the base scenario.
 
@@ -372,6 +372,8 @@ def work_at(
                 batches = _elections_at(data, point)
                 ignored += [ignored_fields(batch.settings, batch.prepared) for batch in batches[:1]]
                 doubts += [text for batch in batches[:1] for text in batch.prepared.warnings]
+                for batch in batches:
+                    on_setup(batch.prepared)
                 yield point, [*batches]
             except ConfigError as error:
                 raise ConfigError(f"{f'{where}: ' if where else ''}at {format_point(point)}: {error}") from error

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from typing import Final
 
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.answers.answer import names_of, whose, with_verb, without_ranking
+from consensus_bench.report.answers.downtime import span_of
+from consensus_bench.report.common.caveats import OUTAGE_MS
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.page import latency_cell
 from consensus_bench.report.winners.decision import Decision, gap
-from consensus_bench.report.winners.latency import deciding_statistic, tail_name
+from consensus_bench.report.winners.latency import SIMILAR, deciding_statistic, tail_name
 
 _SAME_LEAD: Final = 0.02
 """One margin stands for the leads over several losers if they differ by no more than this."""
+_NOTABLE_GAP_MS: Final = OUTAGE_MS / 2
+"""An operation also takes time before and after a gap, so one that is shorter than an outage can make it late."""
 
 
 def latency_verdict(decision: Decision, where: str = "") -> str:
@@ -63,6 +68,23 @@ def latency_exception(usual: Decision, decision: Decision, where: str) -> str:
     still = f", but its {joined(ahead)} is still lower" if ahead else ""
     excess = f"{100 * (ours_ms / theirs_ms - 1):,.0f} % higher"
     return f"{_opening(where)}{whose(former)} {statistic} is {excess}{than}{still}."
+
+
+def longest_outage(gaps_ms: Mapping[str, float]) -> tuple[str, ...]:
+    """Explain a difference in availability by the protocols' longest gaps in responses, if any is an outage."""
+    gaps = {name: ms for name, ms in gaps_ms.items() if _NOTABLE_GAP_MS <= ms < math.inf}
+    return (f"Under {names_of(gaps)}, no client gets a response for {span_of(gaps.values())}.",) if gaps else ()
+
+
+def price_of_availability(decision: Decision) -> tuple[str, ...]:
+    """Say if the most available protocols are clearly slower than another."""
+    means = {name: ms for name, ms in decision.values["mean"].items() if name in decision.ranked}
+    winners_ms = min((means[name] for name in decision.winners if name in means), default=math.inf)
+    if math.isinf(winners_ms):
+        return ()
+    fastest = min(means, key=means.__getitem__)
+    lead = 1 - means[fastest] / winners_ms
+    return (f"But {whose([fastest])} mean is {100 * lead:.0f} % lower.",) if lead > SIMILAR else ()
 
 
 def _opening(where: str) -> str:

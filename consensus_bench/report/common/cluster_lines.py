@@ -1,4 +1,4 @@
-"""The lines of a setup that point out the number of voters and the read modes."""
+"""The lines of a setup that point out the number of voters, the read modes and a latency target."""
 
 from __future__ import annotations
 
@@ -44,6 +44,12 @@ def read_lines(manifest: Manifest) -> list[str]:
     has_default = any(_logs_by_default(manifest, protocol) for protocol in manifest.protocols)
     could_be_faster = has_default and _READ_MODES["local"] not in modes.values()
     return [f"Reads: {text}.{' For the fastest modes, add --read-by best.' if could_be_faster else ''}"]
+
+
+def target_lines(manifest: Manifest) -> list[str]:
+    """State the latency target of a throughput search, if it has one."""
+    limits = [f"{name} ≤ {ms:g}" for name, ms in manifest.scenario.slo.items()]
+    return [f"Target: {', '.join(limits)}."] if limits else []
 
 
 def _logs_by_default(manifest: Manifest, protocol: str) -> bool:

@@ -2,48 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Any
 
 from consensus_bench.report.answers.bottlenecks import cause_clauses, cost_text, fault_clauses
 from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima
+from consensus_bench.report.frames import split_by
+from consensus_bench.report.memo import remembered
 from consensus_bench.report.study.ranking import Combination
 from consensus_bench.report.study.values import StudyValues
 
 
-def _maxima(study: StudyValues) -> Iterator[tuple[Combination, dict[str, ExplainedMaximum]]]:
-    if study.kind == "throughput":
-        for point, rows in study.results.groupby(study.keys, sort=False) if study.keys else [((), study.results)]:
-            yield point, explained_maxima(rows.drop(columns=study.varied), study.protocols)
+@remembered
+def maxima_of(study: StudyValues) -> dict[Combination, dict[str, ExplainedMaximum]]:
+    """Return each protocol's maximum throughput, by combination. Other kinds of study have none."""
+    searches = split_by(study.results, study.keys) if study.kind == "throughput" else {}
+    return {at: explained_maxima(rows.drop(columns=study.varied), study.protocols) for at, rows in searches.items()}
 
 
 def bottleneck_cells(study: StudyValues) -> dict[Any, str]:
     """Describe the bottleneck of each combination and protocol."""
     cells = {}
-    for point, maxima in _maxima(study):
+    for point, maxima in maxima_of(study).items():
         for protocol, each in maxima.items():
             where = f"{each.resource} at {each.site}" if each.site else each.resource
             cells[*point, protocol] = ": ".join(filter(None, (where, cost_text(each))))
     return cells
 
 
-def causes_of(study: StudyValues) -> dict[Combination, tuple[str, ...]]:
-    """Say in sentences what limits the throughput at each combination."""
-    found = {}
-    for point, maxima in _maxima(study):
-        clauses = [*cause_clauses(maxima, led=maxima), *fault_clauses(maxima)]  # any of them may have a leader
-        found[point] = tuple(f"{clause}." for clause in clauses)
-    return found
-
-
-def limits_of(study: StudyValues) -> dict[Combination, tuple[str, ...]]:
-    """Return the limiting resources and the effects of a fault, by combination. Equal ones need one explanation."""
-    return {
-        point: (*(each.resource for each in maxima.values()), *fault_clauses(maxima))
-        for point, maxima in _maxima(study)
-    }
+def causes_of(maxima: dict[str, ExplainedMaximum]) -> tuple[str, ...]:
+    """Say in sentences what limits the throughput. Any of the protocols may have a leader."""
+    return tuple(f"{clause}." for clause in (*cause_clauses(maxima, led=maxima), *fault_clauses(maxima)))
 
 
 def cause_sentences(study: StudyValues) -> list[str]:
     """Retired: use ``causes_of``. Explain the first combination."""
-    return [*next(iter(causes_of(study).values()), ())]
+    return [sentence for maxima in [*maxima_of(study).values()][:1] for sentence in causes_of(maxima)]

@@ -81,7 +81,7 @@ class Grid(NamedTuple):
     def _stretch(self, values: Sequence[Any], measured: Sequence[Any], *, is_first: bool) -> str:
         """Describe consecutive ``values``. Only the first stretch of a sentence names the setting in full."""
         key = self.keys[self.axis]
-        if not _is_number(values[0]):
+        if not is_number(values[0]):
             return f"with {f'{key} = ' if is_first else ''}{' or '.join(map(setting_text, values))}"
 
         low, high = f"{values[0]:,.9g}", f"{values[-1]:,.9g}"
@@ -106,9 +106,10 @@ class Grid(NamedTuple):
 def _stretches(outcomes: Mapping[Any, _Names]) -> list[tuple[_Names, list[Any]]]:
     """Group neighbouring numbers, or any texts, that have the same outcome. Those without one are left out."""
     order = [*outcomes.values()]
-    values = sorted(outcomes, key=lambda value: value if _is_number(value) else order.index(outcomes[value]))
+    values = sorted(outcomes, key=lambda value: value if is_number(value) else order.index(outcomes[value]))
     return [(names, [*same]) for names, same in groupby(values, outcomes.__getitem__) if names]
 
 
-def _is_number(value: Any) -> bool:
+def is_number(value: Any) -> bool:
+    """Whether the value of a varied setting has an order."""
     return not isinstance(value, str | bool)

@@ -24,9 +24,7 @@ from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.study.former_trials import study_results
 from consensus_bench.report.study.measures import AVAILABILITY, LEADER_CHANGES, Measure, measures_of
 from consensus_bench.report.study.metrics import is_trial_time, uses_medians
-from consensus_bench.report.study.ranking import (
-    Combination,
-)
+from consensus_bench.report.study.ranking import Combination
 from consensus_bench.report.study.results_table import TOO_FAST_SHARE, axes_among, short_runs, varied_columns
 
 
@@ -45,6 +43,8 @@ class StudyRuns(Folder):
         if "fault" in rows and "fault" not in self.varied and rows["fault"].nunique() > 1:
             self.varied.append("fault")
         self.keys = axes_among(rows, self.varied)
+        self.points: list[Combination] = [*rows[self.keys].drop_duplicates().itertuples(index=False, name=None)]
+        self.has_target = bool(self.recorded.settings.get("slo")) or any(key.startswith("slo") for key in self.varied)
         self.protocols: list[str] = list(rows["protocol"].unique())
         self.outages = has_outage(rows)
         self.measures = measures_of(self.kind, rows, self.recorded.leaderless)

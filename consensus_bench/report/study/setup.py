@@ -9,8 +9,9 @@ from typing import Any, Final
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.grid import has_local_reads
-from consensus_bench.report.common.cluster_lines import read_lines, voter_lines
+from consensus_bench.report.common.cluster_lines import read_lines, target_lines, voter_lines
 from consensus_bench.report.common.conditions import run_lines
+from consensus_bench.report.common.election_setup import election_setup
 from consensus_bench.report.common.fault_names import describe_fault
 from consensus_bench.report.common.formatting import Places, joined, plural
 from consensus_bench.report.common.groups import spread_lines
@@ -29,10 +30,12 @@ def setup_lines(study: StudyRuns) -> list[str]:
     heading = f"Study of {joined(study.keys or [study.kind])}; {plural(study.results['seed'].nunique(), 'seed')}"
     stale = [STALE_READS] if has_local_reads(study.recorded.settings) else []
     stored = study.manifest.get("setup")
-    if not stored:  # elections, or a release up to 0.8.0
+    if not stored:  # a release up to 0.8.0
         places = [] if study.kind == "elections" else replica_lines(study.recorded, study.results)
         settings = study_setup(heading, study.recorded, study.varied, study.folder)
         return [" ".join(["Simulated.", *places, settings]), *role_lines(study.recorded), *stale]
+    if study.kind == "elections":
+        return [f"Simulated: {election_setup(Manifest.of(stored))}", f"{heading}."]
 
     shared = shared_manifest(study)
     has_faults = not _FAULTS.isdisjoint(study.varied)
@@ -40,13 +43,14 @@ def setup_lines(study: StudyRuns) -> list[str]:
     if not shared.sites:
         sites = " ".join([sites, *replica_lines(study.recorded, study.results)])
     reads = [] if "reads" in stored["varied_options"] else read_lines(shared)
-    return [sites, *others, *_tested_fault(study, shared), *_cluster(study, shared), *reads, *stale, f"{heading}."]
+    others += [*_tested_fault(study, shared), *_cluster(study, shared), *reads, *stale, *target_lines(shared)]
+    return [sites, *others, f"{heading}."]
 
 
 def shared_manifest(study: StudyRuns) -> Manifest:
     """Return the manifest of the study's command, in which what varies has a value that no line mentions."""
     stored = study.manifest.get("setup")
-    if not stored:
+    if not stored or study.kind == "elections":
         return Manifest()
 
     workload: dict[str, Any] = {"conflict": Scenario().workload.conflict, "reads": math.nan, "zipf_constant": math.nan}
@@ -100,6 +104,9 @@ def _tested_fault(study: StudyRuns, shared: Manifest) -> list[str]:
 def _cluster(study: StudyRuns, shared: Manifest) -> list[str]:
     has_fixed_roles = shared.sites and shared.roles.keys() == study.recorded.roles.keys()
     lines = [*role_lines(shared), *voter_lines(shared)] if has_fixed_roles else role_lines(study.recorded)
-    if shared.has_leader and shared.settings.get("leader") == "none":
+    leader = shared.settings.get("leader", "best") if shared.has_leader else "best"
+    if leader == "none":
         lines.append("With leader=none, each run elects its leader, whose site affects the results.")
+    elif leader != "best" and not shared.sites:  # otherwise the list of sites marks it
+        lines.append(f"Leader: {leader}.")
     return [*lines, *spread_lines(shared)]

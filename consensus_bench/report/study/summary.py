@@ -6,9 +6,11 @@ from collections.abc import Iterator, Mapping
 from typing import Final, TypeAlias
 
 from consensus_bench.report.answers.answer import Answer, names_of, with_verb
+from consensus_bench.report.answers.bottlenecks import fault_clauses
 from consensus_bench.report.answers.downtime import span_of
+from consensus_bench.report.answers.throughput import batching_condition
 from consensus_bench.report.common.verdicts import weaker, with_tolerance
-from consensus_bench.report.study.bottlenecks import limits_of
+from consensus_bench.report.study.bottlenecks import maxima_of
 from consensus_bench.report.study.extents import Grid
 from consensus_bench.report.study.notes import tail_notes, trial_notes
 from consensus_bench.report.study.ranking import Combination, conditions
@@ -18,7 +20,7 @@ from consensus_bench.report.winners.latency import tail_name
 
 _Answers: TypeAlias = Mapping[Combination, Answer]
 _Leaders: TypeAlias = dict[Combination, tuple[str, ...]]
-_WITHOUT_WINNER: Final = {"tie": "The protocols tie", "uncertain": "There is no clear winner"}
+_WITHOUT_WINNER: Final = {"tie": "The protocols tie", "uncertain": "The winner is unclear"}
 _MAX_EXPLAINED: Final = 3
 
 
@@ -30,12 +32,17 @@ def summary(study: StudyValues) -> list[str]:
         [answer] = answers.values()
         return [answer.text, *answer.explanation]
 
-    claims = [f"{clause}." for what, at in _leaders(study, answers).items() if (clause := grid.leads(at, what))]
+    sizes = [each.batch_size for maxima in maxima_of(study).values() for each in maxima.values()]
+    condition = f"{batching_condition(sizes)}, " if sizes else ""
+    claims = [
+        _qualified(study, f"{condition}{clause}.", leaders)
+        for what, leaders in _leaders(study, answers).items()
+        if (clause := grid.leads(leaders, what))
+    ]
     for kind, clause in _WITHOUT_WINNER.items():
-        if points := [point for point, answer in answers.items() if answer.decision.kind == kind]:
-            claims.append(f"{clause}{grid.where(points)}.")
-    if claims:
-        claims[0] = _with_tolerance(study, claims[0])
+        if found := {point: answer.decision for point, answer in answers.items() if answer.decision.kind == kind}:
+            tied = {point: tuple(decision.ranked) for point, decision in found.items() if kind == "tie"}
+            claims.append(_qualified(study, f"{clause}{grid.where(found)}.", tied))
 
     doubts = [*_possible_costs(grid, answers), *tail_notes(study)]
     causes = [*_timeouts(study), *_causes(study, answers)]
@@ -48,7 +55,8 @@ def _leaders(study: StudyValues, answers: _Answers) -> dict[str, _Leaders]:
     if not answers:
         return {}
     if study.kind != "study":
-        return {f"the {study.headline.best}": {point: answer.decision.winners for point, answer in answers.items()}}
+        best = "highest load that meets the target" if study.has_target else study.headline.best
+        return {f"the {best}": {point: answer.decision.winners for point, answer in answers.items()}}
 
     by_statistic: dict[str, _Leaders] = {}
     for point, answer in answers.items():
@@ -67,10 +75,14 @@ def _leaders(study: StudyValues, answers: _Answers) -> dict[str, _Leaders]:
     return found
 
 
-def _with_tolerance(study: StudyValues, sentence: str) -> str:
-    fewer = [weaker(study.tolerates.get(point, {})) for point in study.grid.points]
-    names = [name for name in study.protocols if any(name in each for each in fewer)]
-    return with_tolerance(sentence, names, "" if all(each == names for each in fewer) else " in some combinations")
+def _qualified(study: StudyValues, claim: str, favoured: _Leaders) -> str:
+    """Add which of the ``favoured`` protocols tolerate fewer failures."""
+    is_weaker: dict[str, list[bool]] = {}
+    for point, names in favoured.items():
+        for name in names:
+            is_weaker.setdefault(name, []).append(name in weaker(study.tolerates.get(point, {})))
+    fewer = [name for name, at_each in is_weaker.items() if any(at_each)]
+    return with_tolerance(claim, fewer, "" if all(all(is_weaker[name]) for name in fewer) else " in some combinations")
 
 
 def _possible_costs(grid: Grid, answers: _Answers) -> Iterator[str]:
@@ -129,10 +141,12 @@ def _timeouts(study: StudyValues) -> Iterator[str]:
 
 def _causes(study: StudyValues, answers: _Answers) -> Iterator[str]:
     """Explain the first combination that has causes, and the next few in which a bottleneck is new."""
-    limits = limits_of(study)
+    searched = maxima_of(study)
     found: dict[tuple[str, ...], str] = {}
     for point, answer in answers.items():
         if answer.causes:
             where = conditions(study.keys, point).removeprefix(", ")
-            found.setdefault(limits.get(point, ()), f"With {where}: {' '.join(answer.causes)}")
+            maxima = searched.get(point, {})
+            limits = (*(each.resource for each in maxima.values()), *fault_clauses(maxima))
+            found.setdefault(limits, f"With {where}: {' '.join(answer.causes)}")
     yield from [*found.values()][:_MAX_EXPLAINED]

@@ -376,6 +376,8 @@ def test_one_protocol_gets_the_client_timeout_as_the_cause_of_its_downtime(tmp_p
         ({"vary": {"profile.fsync_ms": [2, 4]}, "profile": {"send_us": 77}}, ["send_us=77"], ["fsync"]),
         ({"vary": {"leader": ["Dublin", "Milan"]}}, ["Dublin, London and Milan"], ["(leader)"]),
         ({"vary": {"sites": ["Paris,Zurich,Milan", "Tokyo,Seoul,Osaka"]}}, ["Simulated."], ["Paris", "Tokyo"]),
+        ({"vary": {"replicas": [3, 5]}}, ["Leader: Dublin."], []),
+        ({"vary": {"size": [1, 2]}, "kind": "throughput", "slo": {"p99_ms": 400}}, ["p99_ms ≤ 400"], []),
         ({"vary": {"fault": ["none", "crash-leader@5"]}}, ["timeout 1 to 2 s"], ["crash"]),
         (
             {"vary": {"raft.election_timeout_ms": ["300,600", "400,800"]}, "faults": ["pause:leader@5"]},
@@ -391,3 +393,52 @@ def test_the_setup_has_the_resolved_settings_that_do_not_vary(given, said, unsai
     columns = f"{' '.join(given['vary'])} protocol seed site metric mean_ms"
     *lines, _ = setup_lines(study(tmp_path, "study", columns, rows, scenario=planned.identity(), setup=planned.setup))
     assert [text for text in (*said, *unsaid) if text in " ".join(lines)] == said
+
+
+@pytest.mark.parametrize(
+    ("vary", "said", "unsaid"),
+    [
+        ({"election_timeout_ms": ["150,200", "150,300"]}, ["5 servers, 1 down", "30 to 40 ms", "heartbeat"], ["150"]),
+        ({"logs": ["equal", "staggered"]}, ["300 to 600 ms", "--since"], ["logs", "heartbeat", "crash"]),
+        ({"replicas": [3, 5]}, ["equal logs"], ["servers"]),
+    ],
+)
+def test_a_study_of_elections_has_the_setup_of_that_command(vary, said, unsaid, tmp_path):
+    planned = prepare_study({"kind": "elections", "seeds": [1], "vary": vary})
+    rows = [(*point.values(), "raft", 1, 1.0) for point, _ in planned.points]
+    columns = f"{' '.join(vary)} protocol seed p50_ms"
+    found = study(tmp_path, "elections", columns, rows, scenario=planned.identity(), setup=planned.setup)
+    assert [text for text in (*said, *unsaid) if text in setup_lines(found)[0]] == said
+
+
+@pytest.mark.parametrize(("atlas_ms", "is_qualified"), [(50.0, True), (200.0, False)])
+def test_the_summary_names_a_lower_fault_tolerance_only_of_a_leader(atlas_ms, is_qualified, tmp_path):
+    rows = [
+        (x, name, 1, site, "execute", ms, failures)
+        for x, site in product((1, 2), ("a", "ALL"))
+        for name, ms, failures in (("raft", 100.0, 2), ("atlas", atlas_ms, 1))
+    ]
+    found = study(tmp_path, "study", "x protocol seed site metric mean_ms tolerated_failures", rows)
+    texts = [*found.answer(), *(each["text"] for each in found.winners)]
+    assert ["fewer failures" in text for text in texts] == [is_qualified] * 3
+
+
+@pytest.mark.parametrize(("unanswered", "gap"), [(0, [6.6]), (3, [])])
+def test_a_lead_in_availability_has_its_cause_and_its_price(unanswered, gap, tmp_path):
+    measured = {"raft": (100.0, 0.5, 6600.0, unanswered), "epaxos": (200.0, 1.0, 90.0, 0)}
+    rows = [(x, name, 1, site, "execute", *measured[name]) for x, name, site in product((1, 2), measured, ("a", "ALL"))]
+    found = study(tmp_path, "study", "x protocol seed site metric mean_ms in_time_share silence_ms unanswered", rows)
+    causes = " ".join(found.winners[0]["causes"])
+    assert numbers(causes) == [*gap, 50]
+    assert causes in " ".join(found.answer())
+
+
+@pytest.mark.parametrize("slo", [{}, {"p99_ms": 400}])
+def test_a_lead_in_throughput_keeps_the_conditions_of_its_search(slo, tmp_path):
+    ops = {"raft": 1000.0, "epaxos": 3000.0}
+    rows = [(x, name, 1, ops[name], "CPU at a", 1.0, 1) for x, name in product((1, 2), ops)]
+    columns = "x protocol seed max_throughput_ops bottleneck cpu_us_per_op batch_size"
+    found = study(tmp_path, "throughput", columns, rows, scenario={"kind": "throughput", "slo": slo})
+    for text in (found.answer()[0], found.winners[0]["text"]):
+        assert ("target" in text) == bool(slo)
+        assert slo or text.startswith("Without batching")
