@@ -11,7 +11,7 @@ EACH_RELEASE := reference notebook plan reproduce failover reads groups protecti
 	map worked
 # These take hours, or measure real systems. They keep the version that measured them.
 DATED := break-even live speed soak track-record explored state-counts libraries hashicorp sensitivity capacity \
-	sustained
+	sustained needless-elections
 RESULTS := $(EACH_RELEASE) $(DATED)
 
 .PHONY: results release-results outdated elections quepaxa throughput conflicts $(RESULTS)
@@ -156,6 +156,10 @@ capacity: $(STAMP) ## The accuracy of the throughput search, in docs/throughput.
 
 sustained: $(STAMP) ## The reference's batched estimates at full scale, in docs/throughput.md
 	$(GENERATE).sustained $(ARGS)
+	$(RECORD)
+
+needless-elections: $(STAMP) ## The elections that plan estimates from a disk's stalls, against long simulations
+	$(GENERATE).needless_elections
 	$(RECORD)
 
 # These subclass or inspect the protocols, so they need the uncompiled code even after `make fast`.

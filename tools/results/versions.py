@@ -30,6 +30,7 @@ PAGES: Final = {
     "live": ["live/live.md"],
     "liveness": ["liveness/liveness.md"],
     "map": ["map/map.md"],
+    "needless-elections": ["needless-elections/elections.md"],
     "protection": ["protection/protection.md"],
     "reads": ["reads/reads.md"],
     "reference": ["reference/report.md"],

@@ -6,14 +6,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from consensus_bench.experiments.config.measured_disks import profile_keys, read_measurement
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.placement.etcd_timeout import choose, estimate
 from consensus_bench.experiments.placement.stall_evidence import DAY
 from consensus_bench.inputs.disks.stalls import Stalls
-from consensus_bench.simulation.world import World
+from tools.results.needless_elections import LONG_TAIL, counted_and_estimated
 
 BOUNDS = [0.001 * 2**power for power in range(14)]
 
@@ -114,31 +110,6 @@ def test_longer_timeouts_cause_fewer_elections_and_estimates_lie_in_their_range(
     for each in (short, long):
         low, high = each.elections_per_day_range
         assert low - 1e-9 <= each.elections_per_day <= high < math.inf
-
-
-def counted_and_estimated(above: dict[float, float], timeout_ms: int, voters: int, seconds: float):
-    """Simulate ``raft-etcd`` on disks of whose fsyncs the shares ``above`` take longer than each bound."""
-    lines = [f'etcd_wal_fsync_seconds_bucket{{le="{bound}"}} {1e6 * (1 - share)}\n' for bound, share in above.items()]
-    measurement = read_measurement("".join(lines) + 'etcd_wal_fsync_seconds_bucket{le="+Inf"} 1e6\n')
-    scenario = {
-        "sites": [f"us-east-1:{voters}"],
-        "protocols": ["raft-etcd"],
-        "profile": profile_keys(measurement),
-        "workload": {"rate": 10},
-        "options": {"*": {"heartbeat_ms": timeout_ms / 10, "election_timeout_ms": [timeout_ms, 2 * timeout_ms]}},
-        "duration": seconds,
-    }
-    world = World(plan(prepare(make_scenario(scenario)))[0].settings)
-    world.run()
-    fsyncs_per_s = sum(machine.disk.fsyncs for machine in world.machines) / voters / seconds
-    world.close()
-    found = estimate([measurement.stalls[0]._replace(seconds=1e6 / fsyncs_per_s)], timeout_ms, 1, voters)
-    return len(world.elections) - 1, [
-        each * seconds / DAY for each in (found.elections_per_day, *found.elections_per_day_range)
-    ]
-
-
-LONG_TAIL = {0.002: 1, 0.004: 0.01, 0.256: 0.01, 0.512: 0.006, 1.024: 0.003, 2.048: 0.001, 4.096: 0}
 
 
 @pytest.mark.slow
