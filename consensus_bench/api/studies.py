@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from html import escape
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, Unpack, overload
+from typing import TYPE_CHECKING, Any, Literal, TypedDict, Unpack, overload
 
 from msgspec.structs import replace
 
@@ -25,6 +25,7 @@ from consensus_bench.experiments.upgrades.scenarios import print_note
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.style import svg
 from consensus_bench.report.compare.plots.figures import RunWithFigures
+from consensus_bench.report.memo import remembering
 from consensus_bench.report.paper import PaperLook, RunPlots, plot_run
 from consensus_bench.report.readers import kind_of
 from consensus_bench.report.study.curves import Curves, PlotSpec
@@ -96,11 +97,26 @@ class Plot(Curves):
         return svg(self.figure()) + "".join(f"<p>{escape(line)}</p>" for line in self.findings())
 
 
+class _PlotOptions(TypedDict, total=False):
+    y: str
+    by: str
+    where: Mapping[str, Any] | None
+    site: str
+    metric: Literal["execute", "commit"]
+    ratio_to: str
+    labels: Mapping[str, str] | None
+    width: float
+    font_size: float
+    out: str | Path | None
+
+
 @overload
-def plot(folder: str | os.PathLike[str], x: str, **options: Any) -> Plot: ...
+def plot(folder: str | os.PathLike[str], x: str, **options: Unpack[_PlotOptions]) -> Plot: ...
 @overload
-def plot(folder: str | os.PathLike[str], **options: Any) -> Plot | RunPlots: ...
-@accepts_flag_names  # type: ignore[misc]  # the overloads leave the keywords open for the flags' names
+def plot(
+    folder: str | os.PathLike[str], *, charts: str | Sequence[str] = (), **options: Unpack[_PlotOptions]
+) -> Plot | RunPlots: ...
+@accepts_flag_names
 def plot(
     folder: str | os.PathLike[str],
     x: str = "",
@@ -122,8 +138,8 @@ def plot(
     A comparison, a throughput search, a failover run or elections give their usual charts and their main table, or the
     ``charts`` that you name. ``site`` selects one site's CDF, and ``where`` one ``fault`` or ``kind`` of operation.
 
-    A study gives the measure ``y`` against ``x``, a varied setting or another measure. ``y`` may be any column of
-    ``scores``, and defaults to the mean latency, the max throughput or the downtime, by the kind of study.
+    A study gives the measure ``y`` against ``x``, a varied setting or another measure. ``y`` is a column of its
+    table or else of ``scores``, and defaults to the mean latency, the max throughput or the downtime.
     ``by`` names a second varied setting; each of its values gets a line. ``where`` selects one value for each of the
     other varied settings. If ``x`` is a measure, such as "throughput_ops", one setting remains to vary along a line.
     If ``out`` is given, the figure is written there as PDF, SVG and PNG, with a LaTeX table and a CSV file.
@@ -177,34 +193,26 @@ def _check_math(labels: Mapping[str, str]) -> None:
             raise ConfigError(f"--label {name}={text}: the text between dollar signs is not valid math") from None
 
 
+@remembering()
 def _plot_run(path: Path, names: list[str], spec: PlotSpec, look: PaperLook, out: Path | None) -> RunPlots:
     run = load(path)
     assert isinstance(run, Folder)
     if spec.x and not names and spec.x in run.drawings():
         names = [spec.x]
         spec = replace(spec, x="")
-    for flag, is_given in (
-        ("--x", spec.x),
-        ("--y", spec.y),
-        ("--by", spec.by),
-        ("--ratio-to", spec.ratio_to),
-        ("--metric", spec.metric != "execute"),
-    ):
+    of_studies = {"--x": spec.x, "--y": spec.y, "--by": spec.by, "--ratio-to": spec.ratio_to}
+    for flag, is_given in (*of_studies.items(), ("--metric", spec.metric != "execute")):
         if is_given:
-            raise ConfigError(
-                f"{flag}: only for a study; the charts of {path} are {', '.join(run.drawings()) or 'none'}"
-            )
+            charts = ", ".join(run.drawings()) or "none"
+            raise ConfigError(f"{flag}: only for a study; the charts of {path} are {charts}")
 
     found = plot_run(run, names, {**spec.where, **({"site": spec.site} if spec.site else {})}, look, out)
     protocols = [*run.scores.index.unique("protocol")] if look.labels else []
     for name in look.labels:
         if name not in protocols:
             print_note(f"--label {name} is not used; this run has {', '.join(protocols)}")
-    if (
-        isinstance(run, RunWithFigures)
-        and any("-load" in name for name in found.charts)
-        and run.load["seed"].nunique() == 1
-    ):
+    has_curves = any("-load" in name for name in found.charts)
+    if has_curves and isinstance(run, RunWithFigures) and run.load["seed"].nunique() == 1:
         print_note("the load curves have one run per load; for error bars, repeat it with --runs 5 --sweep-runs 5")
     for warning in run.summary_section().warnings:
         print_note(warning)

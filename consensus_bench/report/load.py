@@ -450,7 +450,7 @@ def load(folder: str | PathLike[str]) -> ComparisonFolder:
     path = Path(folder)
     manifest = path / "manifest.json"
     if not manifest.is_file():
-        raise ConfigError(f"{path}: not a run folder (no manifest.json); give the output folder of compare")
+        raise ConfigError(f"{path}: not a run folder (no manifest.json); give the output folder of a command")
     try:
         data = json.loads(manifest.read_text(encoding="utf-8"))
     except ValueError as error:

@@ -29,7 +29,6 @@ from consensus_bench.report.compare.plots import figures
 from consensus_bench.report.failover import charts as failover
 from consensus_bench.report.failover.conclusions import fault_table, fault_title
 from consensus_bench.report.frames import Frame
-from consensus_bench.report.memo import remembering
 from consensus_bench.report.readers import FailoverRun, kind_of
 from consensus_bench.report.study.export import write_frame
 
@@ -49,6 +48,9 @@ _BAR_INCHES: Final = 0.18
 _HANDLE_LENGTH: Final = 2.6
 """A legend's lines are long enough to show their dashes, which identify them in greyscale."""
 _HATCHES: Final = ("", "////", "....", "xxxx", "\\\\\\\\", "----", "||||")
+
+_ADVICE: Final = re.compile(r"[.;](?: [^.;]*)? --(?!nemesis)[a-z](?:[^.;]|\.\S)*")
+"""A clause that names a flag is advice for the user, and not for a paper's reader."""
 
 
 class RunChart(NamedTuple):
@@ -96,7 +98,6 @@ class PaperLook(NamedTuple):
     labels: Mapping[str, str]
 
 
-@remembering()
 def plot_run(
     run: Folder, names: Sequence[str], options: Mapping[str, str], look: PaperLook, out: Path | None
 ) -> RunPlots:
@@ -229,7 +230,7 @@ def _main_table(run: Folder, fault: str, labels: Mapping[str, str]) -> Table | N
         marks.append("Values with ≈ are uncertain.")
     caption = " ".join(filter(None, [*conditions, table.caption, table.footnote, *marks, *section.warnings]))
     columns = [WithMath(name) if name in labels.values() else name for name in table.columns]
-    return replace(table, caption=caption, columns=columns)
+    return replace(table, caption=_ADVICE.sub("", caption), columns=columns)
 
 
 def _write(found: RunPlots, run: Folder, out: Path, labels: Mapping[str, str]) -> tuple[Path, ...]:

@@ -156,7 +156,9 @@ def test_mypy_knows_the_tables_and_rejects_misspelled_ones(tmp_path):
         "failover().timeline",
     ]
     valid += ["throughput().capacity", "study().results", "load('x').scorecard", "load('x', 'study')"]
+    valid += ["plot('x', 'rate', width=3).points"]
     misspelled = ["compare().scorcard", "failover().outage", "elections().result", "load('x').sumary"]
+    misspelled += ["plot('x', 'rate', widht=3)", "plot('x', width='3')"]
     lines = ["import consensus_bench as cb", "from typing import assert_type", "from pandas import DataFrame"]
     lines += [f"assert_type(cb.{each}, DataFrame)" for each in valid]
     lines += [f"cb.{each}" for each in misspelled]

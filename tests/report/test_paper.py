@@ -21,6 +21,7 @@ from consensus_bench.report.common.latex import WithMath, needs_both_columns, ta
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.row_chart import ChartRow, RowGroup, Segment, draw_rows
 from consensus_bench.report.compare.plots import charts
+from consensus_bench.report.paper import _ADVICE, PaperLook, plot_run
 from consensus_bench.report.study.sections import StudyReport
 
 RESULTS = Path(__file__).parents[2] / "results"
@@ -33,8 +34,8 @@ def table_of(protocols, cell, label="Latency at 85 % of the maximum, median"):
 
 
 def test_a_sites_cdf_has_its_operations_and_a_label_keeps_the_colour(tmp_path):
-    run = consensus_bench.load(run_folder.write(tmp_path))
-    found = consensus_bench.plot(run, site="eu-west-1", labels={"raft": "Ours"})
+    run = consensus_bench.load(run_folder.write(tmp_path, protocols=("raft",), seeds=1))
+    found = plot_run(run, [], {"site": "eu-west-1"}, PaperLook(3.3, 8, {"raft": "Ours"}), None)
     [chart] = found.charts.values()
     ms = chart.points.query("line == 'Ours'").set_index("CDF")["response time in eu-west-1, ms"]
     operations = run.operations.query("protocol == 'raft' and site == 'eu-west-1' and measured")
@@ -108,6 +109,19 @@ def test_a_table_escapes_its_text_and_marks_the_best_value():
     text = tabular(table_of(["a_b", WithMath(r"$\alpha$ 5%")], "≥ 98 / ~203 µs", "$x$"), ["two\nlines"])
     assert text.startswith("% two lines\n") and r"& a\_b & $\alpha$ 5\% \\" in text
     assert r"\quad \$x\$ & \textbf{$\geq$ 98} / $\approx$203 $\mu$s & $\geq$ 98 / " in text
+
+
+@pytest.mark.parametrize(
+    ("text", "caption"),
+    [
+        ("Reads: in the log. For the fastest modes, add --read-by best. 0.5 s.", "Reads: in the log. 0.5 s."),
+        ("X would batch; add --set X.batch_size=100. Next.", "X would batch. Next."),
+        ("It adds 1.5 ms. --set workload.private_keys=9 avoids that.", "It adds 1.5 ms."),
+        ("Faults. Random: the 9 kinds of --nemesis safe; n=2.", "Faults. Random: the 9 kinds of --nemesis safe; n=2."),
+    ],
+)
+def test_a_caption_keeps_the_facts_and_drops_advice_on_flags(text, caption):
+    assert _ADVICE.sub("", text) == caption
 
 
 def test_a_wrapped_pair_keeps_its_best_value_and_a_number_its_unit():

@@ -7,10 +7,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
 import pandas as pd
-from matplotlib.container import ErrorbarContainer
 
 from consensus_bench.report.common.hover import Annotations
-from consensus_bench.report.common.plotted import Plotted, one_line
+from consensus_bench.report.common.plotted import Plotted, error_bars_in, one_line
 from consensus_bench.report.frames import Frame
 
 if TYPE_CHECKING:
@@ -42,8 +41,7 @@ def chart_data(figure: Figure) -> Frame:
 
 
 def _marks(axes: Any) -> Iterator[tuple[Any, dict[str, float]]]:
-    errors = {each.lines[0]: each for each in axes.containers if isinstance(each, ErrorbarContainer)}
-    whiskers = {artist for each in errors.values() for artist in (*each.lines[1], *each.lines[2])}
+    errors, whiskers = error_bars_in(axes)
     for line in axes.lines:
         if line not in whiskers and line.get_transform() == axes.transData:
             yield from ((line, point) for point in _points(line, errors.get(line)))

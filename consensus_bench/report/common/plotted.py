@@ -56,6 +56,12 @@ def one_line(text: str) -> str:
     return " ".join(re.sub(r"(?<=\w-)\n", "", text).split())
 
 
+def error_bars_in(axes: Any) -> tuple[dict[Any, Any], set[Any]]:
+    """Return the error bars of each line that has some, and the caps and stems of all."""
+    errors = {each.lines[0]: each for each in axes.containers if isinstance(each, ErrorbarContainer)}
+    return errors, {artist for each in errors.values() for artist in (*each.lines[1], *each.lines[2])}
+
+
 class _Scale:
     """Formats the coordinates of one axis: as the name of a category, as a percentage or as a number."""
 
@@ -98,14 +104,7 @@ class Plotted:
     def readings(self) -> Iterator[Reading]:
         """Yield the finite values within the limits of the axes. Reference lines such as ``axvline`` have none."""
         axes = self._axes
-        errors = {}
-        whiskers = set()
-        for container in axes.containers:
-            if isinstance(container, ErrorbarContainer):
-                line, caps, stems = container.lines
-                errors[line] = container
-                whiskers.update([*caps, *stems])
-
+        errors, whiskers = error_bars_in(axes)
         spans = [span for bars in self._bars for span in self._bar_spans(bars)]
         for artist in axes.get_children():
             if artist in whiskers or not artist.get_visible():

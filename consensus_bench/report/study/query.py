@@ -85,9 +85,11 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
     if spec.site:
         spec = replace(spec, site=_site(spec.site, frame, manifest))
         frame = _with_site_values(frame)
-    spec = replace(spec, scores=_scores_among(study, spec))
+    scores = {_plotted_name(study, name): each for name, each in study.scored.items()}
+    derived = {name: scores[name] for name in (spec.x, spec.y) if name in scores and name not in frame}
+    spec = replace(spec, scores=derived)
     frame = frame.assign(**{name: _score(study, frame, each, spec.site) for name, each in spec.scores.items()})
-    _validate(frame, keys, spec, [*study.scored])
+    _validate(frame, keys, spec, [*scores])
     if "metric" in frame:
         frame = frame[frame["metric"] == spec.metric]
     for key, value in spec.where.items():
@@ -107,11 +109,8 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
         found = _against_metric(folder, manifest, frame, keys, spec)
 
     notes = [*found.notes, *(each.note for each in departures.values())]
-    notes += [
-        f"{name} is that of the report; --site ALL selects the stored column for all sites at once"
-        for name in spec.scores
-        if name in study.results
-    ]
+    renamed = [name for name in columns if name in study.scored and f"site_{name}" in scores]
+    notes += [f"the column {name} of scores is site_{name} here" for name in renamed]
     if saturated := _saturated_places(found):
         notes.append(f"saturated, and drawn at the top: {'; '.join(saturated)}")
     if omitted := _omitted(found, found.across or found):
@@ -128,29 +127,11 @@ def _only_axis(study: StudyRuns, spec: PlotSpec) -> str:
     return varying[0]
 
 
-def _scores_among(study: StudyRuns, spec: PlotSpec) -> dict[str, Measure]:
-    """Return the measures behind those of ``x`` and ``y`` that are in ``scores`` and are not stored as they are.
-
-    If a stored column has the same name, a site or a metric selects that.
-    """
-    found = {}
-    for name in filter(study.scored.__contains__, (spec.x, spec.y)):
-        measure = study.scored[name]
-        if name not in study.results:
-            if spec.metric != "execute" and measure.metric != spec.metric:
-                raise ConfigError(f"--metric {spec.metric}: contradicts {name}")
-            found[name] = measure
-        elif not spec.site and spec.metric == "execute" and _differs_from_stored(study, name):
-            found[name] = measure
-    return found
-
-
-def _differs_from_stored(study: StudyRuns, name: str) -> bool:
-    """Whether ``scores`` has other values than the stored column ``name`` in the rows for all sites."""
-    rows = study.results
-    rows = rows[rows["site"] == "ALL"] if "site" in rows else rows
-    rows = rows[rows["metric"] == "execute"] if "metric" in rows else rows
-    return not _score(study, rows, study.scored[name], "").astype(float).equals(rows[name].astype(float))
+def _plotted_name(study: StudyRuns, name: str) -> str:
+    """Return the name that selects a column of ``scores``. A stored column of the same name keeps its definition."""
+    if name not in study.results:
+        return name
+    return f"site_{name}" if study.scored[name].sites == "max" else study.weighted(name)
 
 
 def _score(study: StudyRuns, frame: Frame, measure: Measure, site: str) -> Series:
@@ -297,6 +278,9 @@ def _doubts(frame: Frame, spec: PlotSpec) -> list[str]:
         if places := _places(few, spec.x):
             notes.append(f"too few operations for {spec.y}, fewer than {least:,}, at {under_each(places)}")
 
+    if "all_up_to_date" in frame and (places := _places(frame[frame["all_up_to_date"].eq(0)], spec.x)):
+        notes.append(f"only a quorum keeps up with the maximum throughput at {under_each(places)}")
+
     if BELOW_BOUND_COLUMN in frame:
         shares = frame.groupby(point)[BELOW_BOUND_COLUMN].transform("mean")
         for protocol, place in _places(frame[shares >= TOO_FAST_SHARE], spec.x).items():
@@ -395,6 +379,9 @@ def _validate(frame: Frame, keys: Sequence[str], spec: PlotSpec, scores: Sequenc
     for flag, key in (("--by", spec.by), *(("--where", key) for key in spec.where)):
         if key and key not in keys:
             raise ConfigError(f"{flag} {key}: does not vary in this study{did_you_mean(key, keys)}")
+    for name, measure in spec.scores.items():
+        if spec.metric not in ("execute", measure.metric):
+            raise ConfigError(f"--metric {spec.metric}: contradicts {name}")
     if spec.by == spec.x:
         raise ConfigError(f"--by {spec.by}: is already on the x axis")
     if spec.y not in measures:

@@ -87,10 +87,10 @@ class StudyRuns(Folder):
             return mean_by_share(rows, measure.column, rows["site"].map(self.recorded.shares or {}).fillna(1), by)
         if measure.sites == "max":
             rows = rows[rows["given_up"] == 0]  # clients that crashed with their site have no downtime
-        groups = rows.groupby(by, sort=False)[self._weighted(measure.column)]
+        groups = rows.groupby(by, sort=False)[self.weighted(measure.column)]
         return groups.max() if measure.sites == "max" else groups.first()
 
-    def _weighted(self, column: str) -> str:
+    def weighted(self, column: str) -> str:
         """Return the column in which the sites count by their shares, if the study has it and does not vary them."""
         kind, _, statistic = column.partition("_")
         weighted = prefixed(kind, f"sites_{statistic}") if kind in OPERATION_KINDS else f"sites_{column}"

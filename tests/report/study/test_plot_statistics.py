@@ -125,7 +125,7 @@ def test_a_name_of_scores_selects_its_metric_and_weights(tmp_path, site):
     assert [{*values} for values in found] == ([{202}, {192}] if site else [{122}, {112}])
 
 
-def test_a_name_that_is_also_stored_has_the_value_of_scores(tmp_path):
+def test_a_stored_column_keeps_its_definition_and_that_of_scores_has_a_prefix(tmp_path):
     """Downtimes are nearest-rank medians of the worst-hit site. All sites at once are down for less."""
     rows = [
         {"at": 1, "protocol": "raft", "seed": seed, "fault": "crash", "site": site, "given_up": 0, "failed": 0}
@@ -136,8 +136,10 @@ def test_a_name_that_is_also_stored_has_the_value_of_scores(tmp_path):
     (tmp_path / "results").mkdir()
     pd.DataFrame(rows).to_parquet(tmp_path / "results" / "1-of-1.parquet")
     (tmp_path / "manifest.json").write_text(json.dumps({"kind": "study", "scenario": {"kind": "failover"}}))
-    found = [consensus_bench.plot(tmp_path, y="downtime_ms", site=site).points for site in ("", "ALL")]
-    assert [[*points["downtime_ms"]] for points in found] == [[201], [46]]
+    stored = consensus_bench.plot(tmp_path, "at", y="downtime_ms")
+    worst = consensus_bench.plot(tmp_path, "at", y="site_downtime_ms")
+    assert (*stored.points["downtime_ms"], *worst.points["site_downtime_ms"]) == (46, 201)
+    assert "site_downtime_ms" in stored.notes[-1] and not worst.notes
     assert [*StudyReport(tmp_path).scores["downtime_ms"]] == [201]
 
 
@@ -172,3 +174,19 @@ def test_a_saturated_load_is_drawn_at_the_top(tmp_path):
 def test_a_percentile_of_too_few_operations_is_named(tmp_path, count, notes):
     study(tmp_path, sites_p99_ms=300.0, p99_ms=300.0, count=count)
     assert len(consensus_bench.plot(tmp_path, y="execute_p99_ms").notes) == notes
+
+
+def test_a_stored_percentile_of_reads_stays_unweighted_and_a_hint_names_the_weighted_one(tmp_path):
+    study(tmp_path, read_count=900, write_count=900, read_p50_ms=5.0, read_sites_p50_ms=7.0)
+    assert {*consensus_bench.plot(tmp_path, "clients", y="read_p50_ms").points["read_p50_ms"]} == {5}
+    with pytest.raises(consensus_bench.ConfigError, match=r"mean 'read_sites_p50_ms'\?"):
+        consensus_bench.plot(tmp_path, y="read_median")
+
+
+def test_a_maximum_with_lagging_replicas_is_named(tmp_path):
+    rows = {"size": [16, 65536], "protocol": "raft", "seed": 1, "max_throughput_ops": [490.0, 673.0]}
+    (tmp_path / "results").mkdir()
+    pd.DataFrame(rows | {"all_up_to_date": [1, 0]}).to_parquet(tmp_path / "results" / "1-of-1.parquet")
+    (tmp_path / "manifest.json").write_text(json.dumps({"kind": "study", "scenario": {"kind": "throughput"}}))
+    [note] = consensus_bench.plot(tmp_path).notes
+    assert note.endswith("size = 65536")
