@@ -82,7 +82,7 @@ class DiffResult(msgspec.Struct, frozen=True):
         check_choice("measure", name, measures)
         bars = measures[name].set_index([*self.changes[0].where])[["before", "after"]]
         with literal_text():
-            greys = ["#b4bcc4", "#444c55"]  # colours stand for protocols
+            greys: list[Any] = ["#b4bcc4", "#444c55"]  # colours stand for protocols
             axes: Axes = bars.replace(math.inf, math.nan).plot.barh(ax=ax, xlabel=name, color=greys)
             for column, drawn in zip(bars, axes.containers[-2:], strict=True):
                 for value, bar in zip(bars[column], drawn, strict=True):
