@@ -284,8 +284,8 @@ def table_by_protocol() -> str:
 
     medians = published_latency_medians()
     note = (
-        "Most latencies were measured in virtual time; against published ones alone, the "
-        f"median errors are {100 * min(medians.values()):.0f} to {100 * max(medians.values()):.0f} % "
-        f"(Raft: {100 * medians['Raft']:.0f} %)."
+        "Most latencies come from real code on a simulated network. Against published latencies alone, the "
+        f"median errors are {100 * min(medians.values()):.0f} to {100 * max(medians.values()):.0f} %, "
+        f"and Raft's is {100 * medians['Raft']:.0f} %."
     )
     return f"{pooled}\n\n{textwrap.fill(note, 120)}"
