@@ -37,11 +37,12 @@ def milestones(
     timeout_ms: float,
     rtt_ms: float = 0.0,
     timeouts_needed: int = 1,
+    loyal_ms: float = 0.0,
 ) -> Milestones:
     """Measure the first election in ``period``, which begins with a fault.
 
     ``timeout_ms`` is the shortest election timeout, and ``rtt_ms`` the longest round trip between replicas. Every
-    campaign is refused until ``timeouts_needed`` replicas suspect the leader.
+    campaign is refused for ``loyal_ms`` after the fault, and until ``timeouts_needed`` followers suspect the leader.
     """
 
     def since_fault_ms(at_ns: int | None) -> float | None:
@@ -59,9 +60,9 @@ def milestones(
 
     campaign_ms = 2 * rtt_ms + _PROCESSING_SHARE * timeout_ms  # a PreVote and a vote
     start_ns = _last_campaign_ns(before, winner, old_leader, campaign_ms)
-    if start_ns is not None and (start_ns, winner) in before:  # not a hand-over
-        refused_until_ns = _suspected_by_ns(before, timeouts_needed) - rtt_ms * NS_PER_MS
-        contenders = [(at_ns, by) for at_ns, by in campaigns if at_ns >= refused_until_ns]
+    if campaigns and start_ns is not None and (start_ns, winner) in before:  # not a hand-over
+        refused_until_ns = max(_suspected_by_ns(campaigns, timeouts_needed), period.start + loyal_ms * NS_PER_MS)
+        contenders = [(at_ns, by) for at_ns, by in campaigns if at_ns >= refused_until_ns - rtt_ms * NS_PER_MS]
         start_ns = _first_split_vote_ns(contenders, start_ns, timeout_ms, campaign_ms) or start_ns
 
     return Milestones(

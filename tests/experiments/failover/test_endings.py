@@ -136,6 +136,7 @@ def test_a_second_round_needs_a_second_timeout(suspicions_ms: list[tuple[int, in
         pytest.param([(1500, 2), (1550, 3), (2400, 1)], 1, 2400, id="the winner's first timeout"),
         pytest.param([(1100, 2), (1150, 3), (2400, 1)], 3, 2400, id="sticky followers refuse both"),
         pytest.param([(500, 4), (1100, 2), (1150, 3), (2400, 1)], 3, 1100, id="sticky followers split"),
+        pytest.param([(500, 0), (1100, 2), (1150, 3), (2400, 1)], 3, 2400, id="the old leader is no sticky follower"),
         pytest.param([(550, 0), (600, 2), (2400, 1)], 1, 2400, id="the leader steps down early"),
         pytest.param([(1100, 2), (1150, 3), (2400, 1), (2450, 0)], 1, 1100, id="it steps down during the campaign"),
         pytest.param([(1100, 2), (1150, 3), (2500, 0)], 1, 2500, id="it hands over"),

@@ -71,6 +71,22 @@ def test_the_wait_after_a_leader_steps_down_is_no_election(tmp_path: Path) -> No
     assert 0 < trial["last_leader_ms"] - trial["election_start_ms"] < 20
 
 
+@pytest.mark.parametrize(
+    ("protocol", "options"),
+    [
+        ("multi-paxos", {"reads": "lease", "lease_ms": 2500}),
+        ("raft", {"replica_timeouts_ms": [2500, 3000, 500, 520, 500, 520, 2500, 3000, 2500, 3000]}),
+    ],
+)
+def test_campaigns_that_loyal_followers_refuse_are_no_election(tmp_path: Path, protocol: str, options: dict) -> None:
+    settings = {"sites": ["us-east-1:5"], "leader": "us-east-1a", "clients": 1, "think_ms": 500, "options": options}
+    if protocol == "multi-paxos":
+        settings |= {"sites": ["us-east-1", "us-west-2", "eu-west-1", "ap-northeast-1"], "leader": "us-east-1"}
+    trials = run(tmp_path, protocols=[protocol], runs=2, **settings).failover
+    assert (trials["detect_ms"] < 2000).all()
+    assert trials["election_start_ms"].between(2100, trials["last_leader_ms"]).all()
+
+
 def test_the_phases_add_up_to_the_quantile() -> None:
     trials = pd.concat([crashes("raft", 9), crashes("raft", 1, 1600)], ignore_index=True)
     assert [*phases_at(trials, 0.5)] == pytest.approx([1200, 300, 100, 200])
