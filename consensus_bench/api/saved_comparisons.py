@@ -12,9 +12,12 @@ from consensus_bench.experiments.config.scenario import Scenario, make_scenario,
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.metrics.latency import NS_PER_S
 from consensus_bench.experiments.study.settings import StudyOptions
+from consensus_bench.inputs.notices import warn_once
 
 _SWEEPS: Final = ("load_rates", "conflict_levels")
 _CLUSTER: Final = ("topology", "table", "sites")
+_EVENTS: Final = ("nemesis", "processes")
+_NOT_IN_ELECTIONS: Final = ("election_timeout_ms", "reads", "follower_reads", "lease_ms")
 
 
 def taken_by(kind: type[Config], data: Mapping[str, Any], overrides: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -25,13 +28,20 @@ def taken_by(kind: type[Config], data: Mapping[str, Any], overrides: Mapping[str
     command = overrides.get("kind") if is_study else kind.command
 
     if command == "failover":
-        return _for_failover(data)
+        return _for_failover(_without_events(data, command))
     if command == "elections":
         kept = _for_elections(data, overrides.get("protocol") or overrides.get("protocols"), is_study)
         return kept if is_study else {"protocol": kept.pop("protocols")[0], **kept}
     if command == "throughput" and is_study:  # the search chooses the load, and its number of runs is fixed
-        return merged({key: value for key, value in data.items() if key != "precision"}, {"workload": {"rate": 0}})
+        kept = {key: value for key, value in _without_events(data, command).items() if key != "precision"}
+        return merged(kept, {"workload": {"rate": 0}})
     return data
+
+
+def _without_events(data: Mapping[str, Any], command: str) -> dict[str, Any]:
+    for key in filter(data.get, _EVENTS):
+        warn_once(f"{command} runs without the scenario's {key}")
+    return {key: value for key, value in data.items() if key not in _EVENTS}
 
 
 def _for_failover(data: Mapping[str, Any]) -> dict[str, Any]:
@@ -64,8 +74,9 @@ def _for_elections(data: Mapping[str, Any], wanted: Any, runs_several: bool) -> 
     options = {display_name(spec): dict(compared.options.get(labels.get(spec, ""), {})) for spec in specs}
     options["*"] = dict(compared.options.get("*", {}))
     first = data.get("defaults", {}).get(labels.get(specs[0]), {}) | options["*"] | options[display_name(specs[0])]
-    for table in options.values():
-        table.pop("election_timeout_ms", None)
+    usable = {name for spec in specs for name in find_protocol(spec).options_type.__struct_fields__}
+    usable -= {*_NOT_IN_ELECTIONS}
+    options = {label: {name: table[name] for name in table if name in usable} for label, table in options.items()}
 
     kept = {key: data[key] for key in _CLUSTER if key in data}
     if compared.zone_rtt_ms != Scenario().zone_rtt_ms:

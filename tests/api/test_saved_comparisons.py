@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from consensus_bench.api import saved_comparisons
 from consensus_bench.api.kinds import experiment
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
@@ -46,6 +47,9 @@ def test_the_default_comparison_is_accepted(command, overrides):
         {"duration": 3, "no_sweeps": True},
         {"load_rates": [100], "conflict_levels": [0, 50], "precision": 5},
         {"faults": ["lossy-link:all@0,rate=0.01", "crash:follower@3"], "rate": 50},
+        {"nemesis": {"kinds": ["crash"]}},
+        {"protocols": ["raft+groups", "raft"], "groups": 3},
+        {"protocols": ["raft"], "read_percent": 90, "read_by": "lease"},
         {"protocols": ["epaxos", "raft"], "options": {"epaxos": {"thrifty": True}, "election_timeout_ms": [400, 800]}},
     ],
 )
@@ -69,6 +73,13 @@ def test_a_fault_from_the_start_becomes_the_background_of_failover(tmp_path):
     found = saved(tmp_path, faults=["lossy-link:all@0,rate=0.01"]).settings(Failover, {})
     assert [fault.kind for fault in found.background] == ["lossy-link"]
     assert [fault.kind for fault in found.faults] == ["crash"]
+
+
+def test_failover_says_that_it_drops_the_random_faults(tmp_path, monkeypatch):
+    warnings = []
+    monkeypatch.setattr(saved_comparisons, "warn_once", warnings.append)
+    assert saved(tmp_path, nemesis={"kinds": ["crash"]}).settings(Failover, {}).nemesis is None
+    assert ["nemesis" in text for text in warnings] == [True]
 
 
 def test_elections_keep_the_sites_and_the_options_of_their_protocol(tmp_path):
