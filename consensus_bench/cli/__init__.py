@@ -65,7 +65,7 @@ CHECKING = (*_GROUPS["Checking"],)
 _OUTPUT_FLAGS = [f"--{name}" for name in OUTPUT_SETTINGS]
 _IN_ASCII = {
     "±": "+-", "≤": "<=", "≥": ">=", "≈": "~", "→": "->", "∞": "inf", "µ": "u", "─": "-", "€": "EUR", "£": "GBP",
-    "¥": "JPY", "\N{MULTIPLICATION SIGN}": "x", "\N{MINUS SIGN}": "-", "\N{EN DASH}": "-",
+    "μ": "u", "¥": "JPY", "\N{MULTIPLICATION SIGN}": "x", "\N{MINUS SIGN}": "-", "\N{EN DASH}": "-",
 }  # fmt: skip
 EXIT_STATUSES = {
     0: "The command succeeded and found no violation. `liveness` also exits with 0 if it finds a livelock, and "

@@ -238,6 +238,10 @@ def _reporting_os_errors(path: Path) -> Iterator[None]:
         yield
     except OSError as error:
         raise write_error(path, error) from error
+    except Exception as error:
+        if lacks_space(error.__context__):  # Matplotlib fails again as it closes a PDF file
+            raise write_error(path, error.__context__) from error
+        raise
 
 
 def lacks_space(error: BaseException | None) -> TypeGuard[OSError]:
@@ -250,5 +254,5 @@ def write_error(path: Path | None, error: OSError, advice: str = "") -> ConfigEr
     where = "the output" if path is None else f"out '{path}':"
     cause = os.strerror(error.errno) if error.errno else str(error)
     if lacks_space(error):
-        advice = "make room and repeat the command, which resumes: finished runs are kept"
+        advice = "make room and repeat the command, which resumes from any saved runs"
     return ConfigError("; ".join(filter(None, (f"{where} cannot be written: {cause}", advice))))

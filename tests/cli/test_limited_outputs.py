@@ -6,6 +6,7 @@ import io
 import os
 import shlex
 import sys
+import zlib
 from pathlib import Path
 
 import numpy as np
@@ -78,6 +79,17 @@ def test_a_lack_of_space_is_no_internal_error_in_any_command(code, status, monke
 def test_a_staged_file_that_does_not_fit_says_how_to_resume():
     with pytest.raises(ConfigError, match=r"'page'.* resumes"), output.writing(Path("page")):
         failing(errno.ENOSPC)()
+
+
+def test_an_error_that_follows_from_a_full_disk_says_how_to_resume():
+    def write_and_close():
+        try:
+            failing(errno.ENOSPC)()
+        finally:
+            raise zlib.error("inconsistent stream state")
+
+    with pytest.raises(ConfigError, match=r"'figures'.* resumes"), output.writing(Path("figures")):
+        write_and_close()
 
 
 def test_a_table_that_is_cut_short_names_the_cause():
