@@ -95,7 +95,8 @@ def _phrase(deviation: Deviation) -> str:
     if name == "load" and "rate" in used:
         return f"{rounded(used['rate'])} ops/s"
     if name == "load" and "clients" in used:
-        return f"{plural(used['clients'], 'closed-loop client')} per site"
+        think = f"{rounded(used['think_ms'])} ms of" if used["think_ms"] else "no"
+        return f"{plural(used['clients'], 'closed-loop client')} per site ({think} think time)"
     if name in KEY_SETTINGS and deviation.measures == RECOVERIES[0]:
         return "unshared keys"
     if name == "workload.reads" and not used:

@@ -163,7 +163,7 @@ def test_each_block_states_its_own_deviations(tmp_path) -> None:
         'The row "with batching" was measured with route=nearest.',
     )
     assert deviation_lines(run, "failover") == (
-        "Measured without the listed faults, and with 1,250 ops/s or 2 closed-loop clients per site.",
+        "Measured without the listed faults, and with 1,250 ops/s or 2 closed-loop clients per site (no think time).",
         "The surviving sites were measured with unshared keys.",
         "The crashed site was measured with later=true.",
     )
