@@ -169,7 +169,9 @@ def test_mypy_knows_the_tables_and_rejects_misspelled_ones(tmp_path):
     environment = os.environ | {"MYPYPATH": os.pathsep.join([str(tmp_path), str(Path(__file__).parents[2])])}
     checked = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
     errors = [line.split(":")[1] for line in checked.stdout.splitlines() if re.match(r"<string>:\d+: error", line)]
-    assert [lines[int(number) - 1] for number in errors] == lines[-len(misspelled) :], checked.stdout + checked.stderr
+    assert [lines[int(number) - 1] for number in dict.fromkeys(errors)] == lines[-len(misspelled) :], (
+        checked.stdout + checked.stderr
+    )
 
 
 @pytest.mark.slow
