@@ -150,11 +150,11 @@ sensitivity: $(STAMP) ## The scorecard under other settings, with its verdicts i
 	$(GENERATE).sensitivity $(ARGS)
 	$(RECORD)
 
-capacity: $(STAMP) ## The accuracy of the throughput search, in docs/throughput.md
+capacity: $(STAMP) ## The accuracy of the throughput search
 	$(GENERATE).capacity --record $(ARGS)
 	$(RECORD)
 
-sustained: $(STAMP) ## The reference's batched estimates at full scale, in docs/throughput.md
+sustained: $(STAMP) ## The reference's batched estimates at full scale
 	$(GENERATE).sustained $(ARGS)
 	$(RECORD)
 

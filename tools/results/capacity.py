@@ -5,7 +5,7 @@ estimate of ``consensus-bench compare`` is compared with that search.
 
     python -m tools.results.capacity [--slowdown 10] [CASE ...]
 
-Prints a row per case, and updates it in docs/throughput.md.
+Prints a row per case, and updates it in results/capacity.
 Exit status 1 if a search is off by more than 5 % or an estimate by more than 10 %.
 """
 
@@ -30,8 +30,9 @@ from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.experiments.throughput.tasks import BATCH_SIZE, BATCHED_WINDOW, Findings, Search
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.world import World
-from tools.results.pages import ROOT, replace_block, table
+from tools.results.pages import RESULTS, replace_block, table
 
+PAGE: Final = RESULTS / "capacity/capacity.md"
 CASES: Final[dict[str, tuple[str, dict[str, Any], dict[str, Any]]]] = {
     "multi-paxos": ("multi-paxos", {}, {}),
     "raft": ("raft", {}, {}),
@@ -135,7 +136,7 @@ def main(cases: tuple[str, ...], factor: float | None, record: bool) -> None:
         cells = [case, full.capacity.resource, f"{slowdown:g}", f"{reference:,.0f}", f"{found:,.0f}", f"{error:+.1%}"]
         cells += [str(runs), f"{estimate:,.0f}", f"{deviation:+.1%}"]
         click.echo(" | ".join([*cells, f"{time.process_time() - began:.0f}"]))
-        update_row(ROOT / "docs" / "throughput.md", cells)
+        update_row(PAGE, cells)
     sys.exit(int(missed and not record))
 
 

@@ -1,7 +1,7 @@
 """Check the batched throughput estimates of a comparison at full scale: python -m tools.results.sustained [FOLDER].
 
 Each configuration in ``capacity.csv`` must sustain 90 % of its estimate, but not 115 %. This updates the table
-in docs/throughput.md, and needs several GB of memory. Use the compiled engine.
+in results/sustained, and needs several GB of memory. Use the compiled engine.
 """
 
 from __future__ import annotations
@@ -22,8 +22,9 @@ from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.frames import Row, records
 from consensus_bench.report.load import load
 from consensus_bench.simulation.world import World
-from tools.results.pages import RESULTS, ROOT, replace_block, table
+from tools.results.pages import RESULTS, replace_block, table
 
+PAGE: Final = RESULTS / "sustained/sustained.md"
 _SHARES: Final = (0.9, 1.15)
 _SECONDS: Final = 16
 _RAMP_S: Final = 8
@@ -76,7 +77,7 @@ def main() -> int:
         rows.append([display_name(search["protocol"]), f"`{search['variant']}`", f"{ops:,.0f}", below, above])
         print(*rows[-1], sep=" | ", flush=True)
     columns = ["Protocol", "Variant", "Estimate (ops/s)", *(f"Sustains {100 * share:.0f} %" for share in _SHARES)]
-    replace_block(ROOT / "docs/throughput.md", "sustained", table(columns, rows, 2))
+    replace_block(PAGE, "sustained", table(columns, rows, 2))
     return int(failures > 0)
 
 

@@ -23,6 +23,7 @@ PAGES: Final = {
     "baselines": ["baselines/baselines.md"],
     "break": ["break/report.md"],
     "break-even": ["break-even/report.md"],
+    "capacity": ["capacity/capacity.md"],
     "explored": ["explored/mutants.md"],
     "failover": ["failover/gray.md", "failover/load.md", "failover/leader/report.md"],
     "hashicorp": ["hashicorp/hashicorp.md"],
@@ -38,6 +39,7 @@ PAGES: Final = {
     "soak": [f"soak/{protocol}/summary.md" for protocol in ("multi-paxos", "raft", "epaxos")],
     "speed": ["speed/speed.md"],
     "state-counts": ["explored/counts.md"],
+    "sustained": ["sustained/sustained.md"],
     "track-record": ["soak/track_record.md"],
     "winners": ["winners/winners.md"],
 }
@@ -48,8 +50,6 @@ BLOCKS: Final = {
     ("docs/validation.md", "accuracy"): _ACCURACY,
     ("docs/validation.md", "live"): ("live",),
     ("docs/measures.md", "sensitivity"): ("sensitivity",),
-    ("docs/throughput.md", "search"): ("capacity",),
-    ("docs/throughput.md", "sustained"): ("sustained",),
 }
 """The tables elsewhere that use a result which is not regenerated for each release, with all the results they use."""
 _STAMP: Final = r"(?:\n\nMeasured with version .*)?"

@@ -7,7 +7,7 @@ A handler and its writes form one atomic step, because a message that waits for 
 delayed by the network. Messages that do not wait (``send_unsynced``, or sends before the handler's first write) can
 leave even though the write is lost. ``LAGGING`` models this as a disk that stalls until the replica crashes. In that
 mode all writes are lost, and after the first of them only ``send_unsynced`` messages leave the replica.
-docs/exploring.md explains why this is sound.
+The package's docstring explains why this is sound.
 """
 
 from __future__ import annotations
