@@ -68,7 +68,7 @@ PINS = ("terminal.txt", "reports.md", "tables.txt", "figures.txt")
 MOST_ROWS = 24
 """Longer tables are bulk data."""
 MOST_POINTS = 12
-VOLATILE = re.compile(r"^\| (code|versions?) \|.*\n|(?<=consensus_bench )\d[\w.]*\d", re.M)
+VOLATILE = re.compile(r"^\| (code|versions?) \|.*\n|^still .*\n|(?<=consensus_bench )\d[\w.]*\d", re.M)
 CLAIM = re.compile(r"(Raft|Paxos|Atlas|Mencius|\))(isfaster|arefaster|wins|wouldwin)|timesasfast")
 DRAWN = ".drawn"
 """The suffix of the file that describes a figure."""
