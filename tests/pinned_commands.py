@@ -23,6 +23,7 @@ import consensus_bench
 from consensus_bench.cli import running
 from consensus_bench.experiments.runs.runner import silent
 from consensus_bench.experiments.study import estimate
+from consensus_bench.report.common.formatting import display_name
 from tools.combinations import forked
 from tools.combinations.checks import Check
 from tools.combinations.generate import Command
@@ -211,11 +212,14 @@ def disagreements(name, out, terminal):
     if command in ("plan", "elections"):  # they rank no protocols
         return
     answers = consensus_bench.load(source if command == "report" else out).winners
-    if command == "study":  # it sums up its combinations in one sentence
-        return
-
     own_workload = [each for each in answers if each["where"].get("workload", "execute") == "execute"]
     sentences = [text for each in own_workload for text in (each["text"], *each["exceptions"], *each["caveats"])]
+    if command == "study":  # one sentence sums up its combinations
+        summary = re.search(r"^.* the (lower|lowest|highest) .*", read(out / "report.md"), re.M)[0]
+        sentences = [summary, *(text for each in answers for text in each["caveats"])]
+        named = {name for each in answers for name in each["winners"]}
+        yield from (f"the summary lacks the winner {name}" for name in named if display_name(name) not in summary)
+
     outputs = {"the terminal": terminal} | {file: read(out / file) for file in ("report.md", "report.html")}
     for output, text in outputs.items():
         rest = plain(text)

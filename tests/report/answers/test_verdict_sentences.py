@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from consensus_bench.report.answers.answer import Answer
-from consensus_bench.report.answers.downtime import downtime_clauses, downtime_verdict
+from consensus_bench.report.answers.downtime import downtime_clauses, downtime_verdict, timeout_clauses
 from consensus_bench.report.answers.latency import latency_exception, latency_verdict
 from consensus_bench.report.answers.real_code import failover_caveats, latency_caveats
 from consensus_bench.report.answers.throughput import (
@@ -49,7 +49,8 @@ def available(a, b, growing=()):
         (latency([60, INF]), "a is faster here."),
         (latency([60, 60, 100], [100, 300, 200]), "a is faster here: its p99 is 50 % lower than that of c."),
         (latency([102, 100]), "a and b tie here, at a mean of 100 to 102 ms."),
-        (latency([100, 100]), "a and b tie here, at a mean of 100 ms."),
+        (latency([100, 101, 103]), "a, b and c tie here, at a mean of 100 to 103 ms."),
+        (latency([20, 100]), "a is faster here: its mean is 80 % lower."),
         (latency([60, 100], [300, 200]), "Here, a has the lower mean, b the lower p99."),
         (latency([80, 100], spread=0.5), "No protocol is clearly faster here."),
         (latency([60]), "a's mean latency here is 60 ms."),
@@ -84,6 +85,13 @@ def test_without_one_usual_winner_an_exception_is_a_verdict(usual):
     assert latency_exception(usual, decision, "here") == latency_verdict(decision, "here")
 
 
+@pytest.mark.parametrize(("lower", "other"), [("mean", "p99"), ("p99", "mean")])
+def test_an_unconfirmed_side_of_a_trade_off_is_only_possible(lower, other):
+    statistics = {lower: statistic(lower, [60, 100]), other: statistic(other, [240, 200], spread=0.5)}
+    decision = decide_latency(statistics["mean"], statistics["p99"], ANY)
+    assert latency_verdict(decision) == f"a has the lower {lower}, but may have the higher {other}."
+
+
 def maxima(*values):
     """Each value is a maximum, or a maximum with its range."""
     found = (value if isinstance(value, tuple) else (value,) * 3 for value in values)
@@ -109,6 +117,7 @@ def throughput(*values, others=()):
         (throughput(100, 100), "a and b tie, at 100/s."),
         (throughput((170, 120, 240), 140), "No clear winner: a reaches 120/s to 240/s, and b 140/s."),
         (throughput(140, 141, (170, 120, 240)), "No clear winner: c reaches 120/s to 240/s, and the others 140/s to"),
+        (throughput(200, (150, 100, 230)), "No clear winner: b reaches 100/s to 230/s, and a 200/s."),
         (throughput((170, 142, 240), 140), "No clear winner: the lead is within the model's uncertainty."),
         (throughput((100, 100, INF), 140), "No clear winner: no load saturated a."),
         (throughput(100), "a's maximum throughput is 100/s."),
@@ -163,8 +172,18 @@ def test_a_verdict_on_downtime_says_what_was_timed():
     assert downtime_verdict(downtime(0, 1800), only_writes=True) == "Only a keeps serving writes after a crash."
     waits = downtime_verdict(downtime(1800, 1000), is_wait=True)
     assert waits == "After a crash, b makes operations wait for 1.0 s; a makes operations wait for 1.8 s."
+    assert downtime_verdict(downtime(1000, 1000), is_wait=True).endswith("tie at a longest wait of 1.0 s.")
     clauses = downtime_clauses(downtime(1800, INF, 0), {"b": "no quorum"})
     assert clauses == ["b does not recover: no quorum", "c has no downtime", "a is down for 1.8 s"]
+
+
+def test_a_wait_for_the_client_timeout_comes_with_the_time_to_a_new_leader():
+    both = downtime(3000, 3000, left_out=dict.fromkeys("ab", "client timeout"))
+    waits = "a and b are down for 3.0 s because of the client timeout"
+    assert timeout_clauses(both, {}) == [waits]
+    assert timeout_clauses(both, {"a": 1100}) == [f"{waits}, although a has a new leader after 1.1 s"]
+    assert timeout_clauses(both, {"a": 1100, "b": 1100}) == [f"{waits}, although they have a new leader after 1.1 s"]
+    assert timeout_clauses(downtime(3000, 3000), {"a": 1100}) == []
 
 
 @pytest.mark.parametrize(

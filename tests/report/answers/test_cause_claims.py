@@ -1,0 +1,114 @@
+"""The sentences that explain a verdict name the right resource, phase and share of trials."""
+
+import math
+from types import SimpleNamespace
+
+import pandas as pd
+import pytest
+
+from consensus_bench.experiments.throughput.causes import CPU, DISK, NETWORK, Cost
+from consensus_bench.experiments.throughput.search import NOT_SATURATED
+from consensus_bench.report.answers.bottlenecks import full_causes, operation_name, short_causes
+from consensus_bench.report.answers.downtime_causes import downtime_causes, thrifty_causes
+from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
+from consensus_bench.report.common.maxima import ExplainedMaximum
+from consensus_bench.report.winners.throughput import Capacity
+
+
+def maximum(resource=CPU, batch_size=None, **cost):
+    capacity = Capacity(1, 1, 1)
+    return ExplainedMaximum(capacity=capacity, resource=resource, site="x", cost=Cost(**cost), batch_size=batch_size)
+
+
+def cpu(message_us, **cost):
+    return maximum(bottleneck_us_per_op=200, message_us_per_op=message_us, messages_per_op=10, **cost)
+
+
+@pytest.mark.parametrize(
+    ("found", "text"),
+    [
+        (cpu(190, at_leader=1), "CPU of the leader in x, with 200 µs per write, nearly all for its 10 messages."),
+        (cpu(150), "CPU in x, with 200 µs per write, 150 µs of it for its 10 messages."),
+        (cpu(None), "CPU in x, with 200 µs per write."),
+        (maximum(DISK, bytes_per_op=2048 * 1024), "disk in x, with 2,048 KB stored per write."),
+        (maximum(NETWORK, bytes_per_op=4096), "network in x, with 4 KB sent per write."),
+        (maximum(NETWORK, fills_tcp_window=1), "network (both NIC and TCP window) in x."),
+    ],
+)
+def test_a_bottleneck_has_its_place_and_its_cost(found, text):
+    assert full_causes({"a": found}, "write") == [f"Bottleneck of a: the {text}"]
+
+
+def test_each_protocol_has_its_own_bottleneck():
+    maxima = {"a": maximum(NOT_SATURATED), "b": cpu(1, at_leader=1), "c": maximum(DISK), "d": maximum(NETWORK)}
+    assert short_causes(maxima, "write", led=["b"]) == [
+        "No load saturated a.",
+        "The CPU limits b: 200 µs per write at the leader.",
+        "The disk limits c.",
+        "The network limits d.",
+    ]
+    assert short_causes({"a": cpu(1)}, "write") == ["The CPU is the limit: 200 µs per write at the busiest replica."]
+
+
+@pytest.mark.parametrize(
+    ("sizes", "reads", "name"),
+    [([1, 1], 0, "unbatched write"), ([2, 9], 0.5, "batched operation"), ([1, 9], 0, "write"), ([None], 0, "write")],
+)
+def test_a_cost_is_called_batched_only_if_it_is_for_all(sizes, reads, name):
+    assert operation_name({str(n): maximum(batch_size=size) for n, size in enumerate(sizes)}, reads) == name
+
+
+def crashes(protocol, detect_ms, election_ms, rounds=1):
+    elected_ms = detect_ms + election_ms
+    ends = {"last_leader_ms": elected_ms, "elect_ms": elected_ms + 100, "downtime_ms": elected_ms + 200}
+    return pd.DataFrame({"protocol": protocol, "detect_ms": detect_ms, "election_rounds": rounds, **ends}, range(9))
+
+
+@pytest.mark.parametrize(
+    ("slower", "losses"),
+    [
+        (crashes("b", 1300, 2300, rounds=3), "2.0 s on repeated elections"),
+        (crashes("b", 2400, 1300, rounds=None), "1.2 s on detecting the crash and 1.0 s on the election"),
+    ],
+)
+def test_a_slower_protocol_loses_its_time_in_the_largest_phases(slower, losses):
+    trials = pd.concat([crashes("a", 1200, 300), slower], ignore_index=True).astype({"election_rounds": float})
+    assert downtime_causes(trials, 1000)[1:] == [f"Against a, b loses {losses}."]
+
+
+def test_thrifty_quorums_do_not_explain_an_outage_without_an_end():
+    manifest = SimpleNamespace(leaderless=["a"], options_of=lambda _: {"thrifty": True})
+    assert [len(thrifty_causes(manifest, {"a": ms})) for ms in (500, math.inf)] == [1, 0]
+
+
+@pytest.mark.parametrize(
+    ("states", "sentences"),
+    [
+        (["recovered", "down"], ["a was still down at the end in 1 of 2 trials."]),
+        (["down", "down"], []),
+        (["recovered", "slower"], ["a stays slower than before the fault, in 1 of 2 trials."]),
+    ],
+)
+def test_an_ending_of_some_trials_is_counted(states, sentences):
+    assert ending_sentences(pd.DataFrame({"protocol": "a", "end_state": states})) == sentences
+
+
+@pytest.mark.parametrize(
+    ("first", "second"), [(["recovered"] * 2, ["recovered", "slower"]), (["recovered", "slower"], ["slower"] * 2)]
+)
+def test_half_of_the_trials_are_not_most(first, second):
+    assert misleading_medians(pd.DataFrame({"protocol": ["a", "a", "b", "b"], "end_state": first + second})) == {}
+
+
+@pytest.mark.parametrize(
+    ("usual_ms", "stalled_ms", "ending"),
+    [
+        (0, 1900, "for 2.0 s; the others had no downtime."),
+        (1000, 1900, "for 2.0 s; the others had a gap of 1.0 s."),
+        (0, 900, "for 2.0 s."),
+        (1500, 1900, None),
+    ],
+)
+def test_a_stopped_key_is_set_against_the_other_trials(usual_ms, stalled_ms, ending):
+    trials = pd.DataFrame({"protocol": "a", "key_stall_ms": [0, 2000], "other_sites_ms": [usual_ms, stalled_ms]})
+    assert stall_sentences(trials) == ([f"a stopped a key in 1 of 2 trials, {ending}"] if ending else [])
