@@ -27,6 +27,7 @@ def counted_and_estimated(
     """Simulate ``raft-etcd`` on disks of whose fsyncs the shares ``above`` take longer than each bound."""
     lines = [f'etcd_wal_fsync_seconds_bucket{{le="{bound}"}} {1e6 * (1 - share)}\n' for bound, share in above.items()]
     measurement = read_measurement("".join(lines) + 'etcd_wal_fsync_seconds_bucket{le="+Inf"} 1e6\n')
+    assert measurement is not None
     scenario = {
         "sites": [f"us-east-1:{voters}"],
         "protocols": ["raft-etcd"],
