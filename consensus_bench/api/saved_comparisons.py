@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from consensus_bench.contract.registry import display_name, find_protocol, has_groups, split_entry
@@ -35,19 +35,25 @@ def taken_by(kind: type[Config], data: Mapping[str, Any], overrides: Mapping[str
     if command == "throughput" and is_study:  # the search chooses the load, and its number of runs is fixed
         kept = {key: value for key, value in _without_events(data, command).items() if key != "precision"}
         return merged(kept, {"workload": {"rate": 0}})
+    if command == "throughput" and not overrides.get("faults"):
+        return _without_events(data, command, ("faults", *_EVENTS))
     return data
 
 
-def _without_events(data: Mapping[str, Any], command: str) -> dict[str, Any]:
-    for key in filter(data.get, _EVENTS):
+def _without_events(data: Mapping[str, Any], command: str, keys: Sequence[str] = _EVENTS) -> dict[str, Any]:
+    for key in filter(data.get, keys):
         warn_once(f"{command} runs without the scenario's {key}")
-    return {key: value for key, value in data.items() if key not in _EVENTS}
+    return {key: value for key, value in data.items() if key not in keys}
 
 
 def _for_failover(data: Mapping[str, Any]) -> dict[str, Any]:
     """Drop the sweeps, and times that leave no room for the fault. Faults that begin in the warm-up are background."""
     compared = make_scenario(data)
     kept = {key: value for key, value in data.items() if key not in (*_SWEEPS, "faults")}
+    if compared.name == Scenario().name:
+        kept.pop("name", None)
+    if compared.workload.think_ms == compared.default_think_ms() > 0:  # clients would notice an outage late
+        kept = merged(kept, {"workload": {"think_ms": 0.0}})
 
     warmup_ns = compared.warmup * NS_PER_S
     background = [fault for fault in compared.faults if fault.at and fault.time_ns("at") <= warmup_ns]

@@ -10,6 +10,7 @@ from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
 from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import Failover
+from consensus_bench.experiments.throughput.settings import Throughput
 from consensus_bench.live.scenario import prepare_live
 
 REFERENCE = Path(__file__).parents[2] / "results/reference/scenario.toml"
@@ -75,11 +76,20 @@ def test_a_fault_from_the_start_becomes_the_background_of_failover(tmp_path):
     assert [fault.kind for fault in found.faults] == ["crash"]
 
 
-def test_failover_says_that_it_drops_the_random_faults(tmp_path, monkeypatch):
+@pytest.mark.parametrize(
+    ("kind", "key", "value"), [(Failover, "nemesis", {"kinds": ["crash"]}), (Throughput, "faults", ["slow-cpu:all@0"])]
+)
+def test_a_command_says_which_faults_it_drops(kind, key, value, tmp_path, monkeypatch):
     warnings = []
     monkeypatch.setattr(saved_comparisons, "warn_once", warnings.append)
-    assert saved(tmp_path, nemesis={"kinds": ["crash"]}).settings(Failover, {}).nemesis is None
-    assert ["nemesis" in text for text in warnings] == [True]
+    assert not getattr(saved(tmp_path, **{key: value}).settings(kind, {}), key)
+    assert [key in text for text in warnings] == [True]
+
+
+@pytest.mark.parametrize(("given", "think_ms"), [({}, 0), ({"think_ms": 30}, 30)])
+def test_failover_takes_no_name_or_think_time_that_compare_chose(given, think_ms, tmp_path):
+    found = saved(tmp_path, read_percent=90, read_by="local", **given).settings(Failover, {})
+    assert (found.name, found.workload.think_ms) == ("failover", think_ms)
 
 
 def test_elections_keep_the_sites_and_the_options_of_their_protocol(tmp_path):
