@@ -135,7 +135,7 @@ def test_an_interrupted_soak_resumes(tmp_path: Path, monkeypatch: pytest.MonkeyP
     with pytest.raises(Interrupted):
         run_soak(Soak(protocol="raft", runs=4), tmp_path / "soak", jobs=1)
     outcome = run_soak(Soak(protocol="raft", runs=4), tmp_path / "soak", jobs=1)
-    assert done == [1, 1, 0, 2, 3, 3, 4, 4], "all seeds but 2 have a liveness scenario too"
+    assert done == [1, 1, 0, 2, 2, 3, 3, 4, 4], "each seed has a liveness scenario too"
     assert outcome.summary == uninterrupted.summary
     assert (tmp_path / "soak" / "runs.csv").read_bytes() == (tmp_path / "whole" / "runs.csv").read_bytes()
     assert run_soak(Soak(protocol="raft", runs=4), tmp_path / "soak", jobs=1).reused
