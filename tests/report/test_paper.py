@@ -15,6 +15,7 @@ from released import invoke, unpack
 
 import consensus_bench
 from consensus_bench import ConfigError
+from consensus_bench.report.common import style
 from consensus_bench.report.common.chart_data import chart_data
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.latex import WithMath, needs_both_columns, tabular
@@ -194,3 +195,15 @@ def test_the_outputs_typeset_on_a_page_with_two_columns(tmp_path):
     ]
     column_inches = 229.5 / 72.27
     assert min(sizes) * column_inches / compared.charts["compare-load"].figure.get_figwidth() >= 7
+
+
+@pytest.mark.parametrize(("width", "count"), [(0.3, 1), (3.3, 0)])
+def test_a_figure_that_is_too_narrow_gets_one_warning_that_names_the_flag(width, count, tmp_path, monkeypatch, recwarn):
+    said = []
+    monkeypatch.setattr(style, "warn_once", said.append)
+    monkeypatch.setattr(Figure, "savefig", lambda *_, **__: None)
+    figure = Figure(figsize=(width, 2), layout="constrained")
+    figure.subplots().set_ylabel("ms")
+    style.save_for_paper(figure, tmp_path / "chart")
+    assert ["--width" in text for text in said] == [True] * count
+    assert not [each for each in recwarn if "layout" in str(each.message)]

@@ -42,6 +42,13 @@ def latency_verdict(decision: Decision, where: str = "") -> str:
     if not winners:
         return f"No protocol is clearly faster{suffix}."
 
+    tail = tail_name(decision)
+    peers = [name for name in decision.leaders["mean"] if name not in winners]
+    if peers and not decision.leaders.get(tail):
+        slower = [name for name in decision.ranked if name not in decision.leaders["mean"]]
+        doubt = f"{with_verb(peers, 'keeps', 'keep')} up in the mean, but may have the higher {tail}"
+        return f"{with_verb(winners, 'is', 'are')} faster than {names_of(slower)}{suffix}; {doubt}."
+
     claim = f"{with_verb(winners, 'is', 'are')} faster{suffix}"
     lead = _lead(decision)
     owner = "its" if len(winners) == 1 else "their"

@@ -17,6 +17,7 @@ from consensus_bench.inputs.notices import warn_once
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
+    from matplotlib.layout_engine import LayoutEngine
 
 # The colour-blind safe palette of Okabe and Ito (2008). Markers distinguish the lines in greyscale.
 PALETTE: Final = ("#0072B2", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#000000")
@@ -201,13 +202,22 @@ def save_for_paper(figure: Figure, path: Path) -> list[Path]:
     with literal_text(RC | {"pdf.fonttype": 42}):
         engine = figure.get_layout_engine()
         if engine:  # otherwise each savefig call draws twice
-            engine.execute(figure)
+            _lay_out(figure, engine)
             figure.set_layout_engine(None)
         for file, metadata in zip(written, undated.values(), strict=True):
             figure.savefig(file, metadata=metadata, dpi=300)
         figure.set_layout_engine(engine)
         warn_of_missing_glyphs(figure)
     return written
+
+
+def _lay_out(figure: Figure, engine: LayoutEngine) -> None:
+    with warnings.catch_warnings():
+        warnings.filterwarnings("error", message="constrained_layout not applied")
+        try:
+            engine.execute(figure)
+        except UserWarning:
+            warn_once("the labels do not fit the figure and are cut off; raise --width or lower --font-size")
 
 
 def _pin_axis_labels(figure: Figure) -> None:

@@ -442,3 +442,11 @@ def test_a_lead_in_throughput_keeps_the_conditions_of_its_search(slo, tmp_path):
     for text in (found.answer()[0], found.winners[0]["text"]):
         assert ("target" in text) == bool(slo)
         assert slo or text.startswith("Without batching")
+
+
+def test_the_safety_checks_are_not_the_headline_of_a_study_without_a_ranking(tmp_path):
+    rows = [(x, "raft", 1, site, "execute", *[100.0 * x] * 4) for x in (1, 2) for site in ("eu-west-1", "ALL")]
+    found = study(tmp_path, "study", "x protocol seed site metric mean_ms p99_ms p50_ms throughput_ops", rows)
+    sections = {section.key: section for section in found.sections()}
+    assert sections["checks"].result and not sections["answer"].result
+    assert sections["answer"].headline[0].rows == [["1", "100 ms"], ["2", "200 ms"]]

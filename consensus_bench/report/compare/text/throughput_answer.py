@@ -30,7 +30,7 @@ def maximum_answer(run: ComparisonFolder) -> Answer:
     """The causes explain the row on which the verdict rests."""
     decision = throughput_decision(run)
     choice = deciding_choice(run)
-    if choice:
+    if choice and not decision.winners:
         searches = searches_by_choice(run)[choice]
         text = _conditional_verdict(run, choice, choice_decision(run, choice))
         causes = _causes(run, explained_maxima(searches, run.protocols))
@@ -41,9 +41,9 @@ def maximum_answer(run: ComparisonFolder) -> Answer:
     else:
         text = maximum_verdict(decision, throughput_cell, has_reads=run.recorded.workload.reads > 0)
     is_about_best = decision.leaders.get(ANY_OPTIONS) == ()
-    return Answer(
-        "throughput", decision, text, {"options": "best"}, _causes(run, printed_maxima(run, best=is_about_best))
-    )
+    causes = _causes(run, printed_maxima(run, best=is_about_best))
+    exceptions = (_conditional_verdict(run, choice, choice_decision(run, choice)),) if choice else ()
+    return Answer("throughput", decision, text, {"options": "best"}, causes, exceptions)
 
 
 def _conditional_verdict(run: ComparisonFolder, choice: Choice, decision: Decision) -> str:

@@ -74,3 +74,15 @@ def test_only_the_row_with_the_stated_lead_is_added(factors, kind, opening, endi
     assert bool(answer.exceptions) == bool(ending)
     assert [label for label in rows if rows[label]] == led_rows
     assert len(rows) == len({"without batching", *led_rows} - {"with batching"}) + 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("batched", "factors"), [(1, ["1.8×"]), (0.55, [])])
+def test_a_shared_win_shows_the_option_that_orders_the_winners(batched, factors):
+    run = scaled(batched=batched)
+    slow = run.capacity["protocol"] == "multi-paxos"
+    run.capacity = run.capacity[~slow | (run.capacity["variant"] == "unbatched")]
+    answer, rows = answer_and_rows(run)
+    assert answer.winners == ("raft", "epaxos")
+    assert re.findall(r"[\d.]+×", "".join(answer.exceptions)) == factors
+    assert len(rows) == 2 + len(factors)

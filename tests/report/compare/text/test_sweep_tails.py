@@ -1,0 +1,23 @@
+"""A statement on a sweep's p99 claims only the levels that were measured."""
+
+import known_runs as known
+import pytest
+
+from consensus_bench.report.compare.text.lead_limits import unranked_tails
+
+
+@pytest.mark.parametrize(
+    ("levels", "text"),
+    [
+        ([100, 200, 100, 200], "Up to 200 ops/s, the p99 is 266 to 366 ms under Raft; 166 to 266 ms under EPaxos."),
+        (
+            [100, 200, 150, 300],
+            "Up to 200 ops/s, the p99 is 266 to 366 ms under Raft; 166 ms (only measured at 150 ops/s) under EPaxos.",
+        ),
+        ([100, 100, 100, 300], "At 100 ops/s, the p99 is 266 to 366 ms under Raft; 166 ms under EPaxos."),
+    ],
+)
+def test_a_single_level_is_not_given_as_a_range(levels, text, tmp_path):
+    run = known.write(tmp_path, (known.summary, known.load))
+    run.load["offered_ops"] = levels
+    assert unranked_tails(run, "load") == [text]
