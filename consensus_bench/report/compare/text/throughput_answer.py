@@ -9,9 +9,15 @@ from msgspec.structs import replace
 from consensus_bench.report.answers.answer import Answer, names_of
 from consensus_bench.report.answers.bottlenecks import operation_name, short_causes
 from consensus_bench.report.answers.throughput import lone_leader_verdict, maximum_verdict
+from consensus_bench.report.common.formatting import under_each
 from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima, printed_maxima
 from consensus_bench.report.compare.samples.decisions import choice_decision, deciding_choice, throughput_decision
-from consensus_bench.report.compare.samples.option_choices import Choice, followers_batch, searches_by_choice
+from consensus_bench.report.compare.samples.option_choices import (
+    Choice,
+    by_cpu_cost,
+    followers_batch,
+    searches_by_choice,
+)
 from consensus_bench.report.compare.text.rows import throughput_cell
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.winners.decision import Decision
@@ -34,7 +40,9 @@ def maximum_answer(run: ComparisonFolder) -> Answer:
         searches = searches_by_choice(run)[choice]
         text = _conditional_verdict(run, choice, choice_decision(run, choice))
         causes = _causes(run, explained_maxima(searches, run.protocols))
-        return Answer("throughput", decision, text, {"options": "best"}, causes, (_end_of_lead(run, choice),))
+        return Answer(
+            "throughput", decision, text, {"options": "best"}, causes, (_end_of_lead(run, choice), *_doubts(run))
+        )
 
     if decision.kind == "not ranked":
         text = _unranked_verdict(run, decision)
@@ -43,7 +51,7 @@ def maximum_answer(run: ComparisonFolder) -> Answer:
     is_about_best = decision.leaders.get(ANY_OPTIONS) == ()
     causes = _causes(run, printed_maxima(run, best=is_about_best))
     exceptions = (_conditional_verdict(run, choice, choice_decision(run, choice)),) if choice else ()
-    return Answer("throughput", decision, text, {"options": "best"}, causes, exceptions)
+    return Answer("throughput", decision, text, {"options": "best"}, causes, (*exceptions, *_doubts(run)))
 
 
 def _conditional_verdict(run: ComparisonFolder, choice: Choice, decision: Decision) -> str:
@@ -62,6 +70,12 @@ def _end_of_lead(run: ComparisonFolder, choice: Choice) -> str:
     elif choice in ("unbatched", "thrifty") and forwarded.tiers and not forwarded.winners:
         when = "With batching"
     return f"{when}, no protocol clearly leads."
+
+
+def _doubts(run: ComparisonFolder) -> tuple[str, ...]:
+    """Give the values that a lead must survive besides the printed ones."""
+    cells = {name: throughput_cell(ops) for name, ops in by_cpu_cost(run).items()}
+    return (f"The highest estimates are rough: the CPU costs allow {under_each(cells)}.",) if cells else ()
 
 
 def _unranked_verdict(run: ComparisonFolder, decision: Decision) -> str:

@@ -13,6 +13,7 @@ from consensus_bench.report.memo import remembering
 REFERENCE = Path(__file__).parents[4] / "results/reference"
 DEPENDS = "depends on options"
 RATES = ["max_throughput_ops", "low_ops", "high_ops"]
+COST = "bottleneck_us_per_op"
 
 
 def scaled(configured="unbatched", **factors):
@@ -21,6 +22,7 @@ def scaled(configured="unbatched", **factors):
     searches = run.capacity
     for variant, factor in factors.items():
         searches.loc[(searches["protocol"] == "epaxos") & (searches["variant"] == variant), RATES] *= factor
+        searches.loc[(searches["protocol"] == "epaxos") & (searches["variant"] == variant), COST] /= factor
     searches["as_configured"] = (searches["variant"] == configured).astype(int)
     return run
 
@@ -86,3 +88,16 @@ def test_a_shared_win_shows_the_option_that_orders_the_winners(batched, factors)
     assert answer.winners == ("raft", "epaxos")
     assert re.findall(r"[\d.]+×", "".join(answer.exceptions)) == factors
     assert len(rows) == 2 + len(factors)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("protocol", "cost_factor", "allowed"), [("epaxos", 2, "k/s under EPaxos"), ("raft", 0.5, "200k/s")]
+)
+def test_a_lead_must_survive_the_load_that_the_cpu_cost_allows(protocol, cost_factor, allowed):
+    run = scaled(tuned=2)
+    searches = run.capacity
+    searches.loc[(searches["protocol"] == protocol) & (searches["variant"] == "tuned"), COST] *= cost_factor
+    answer, _ = answer_and_rows(run)
+    assert answer.winners != ("epaxos",)
+    assert allowed in "".join(answer.exceptions)
