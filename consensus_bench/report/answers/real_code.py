@@ -32,7 +32,7 @@ def failover_caveats(manifest: Manifest, decision: Decision) -> tuple[str, ...]:
     serving = [name for name, ms in decision.values["median"].items() if not ms]
     if manifest.live or not has_conflicts or not any(_is_epaxos(manifest, name) for name in serving):
         return ()
-    return ("In three real implementations, a stalled hot key could stop other keys too.",)
+    return ("In three real EPaxos implementations, a stalled hot key could stop other keys.",)
 
 
 def _is_epaxos(manifest: Manifest, protocol: str) -> bool:

@@ -134,7 +134,7 @@ def test_a_verdict_on_throughput(decision, text):
 
 def test_a_verdict_on_throughput_names_its_conditions():
     decision = throughput(180, 100, 90)
-    assert lone_leader_verdict(decision) == "a sustains 1.8× as much as a leader that batches alone."
+    assert lone_leader_verdict(decision) == "a sustains 1.8× as much as a leader that does all the batching."
     assert target_verdict(decision) == "With these options, a meets the target at the highest load."
     assert target_verdict(throughput(100, 100)) == maximum_verdict(throughput(100, 100))
     conditions = [batching_condition(sizes) for sizes in ([1, 1], [1, 100], [None])]
