@@ -25,7 +25,7 @@ UNUSUAL = {
     "warmup": 3,
     "seed": 7,
     "size": 999,
-    "rate": 77,
+    "rate": 777,
     "conflict": 7,
     "read_percent": 30,
     "heartbeat": 70,

@@ -79,7 +79,7 @@ _METHODS: Final[Mapping[str, _Method]] = {
 }
 
 
-class DerivedRun(NamedTuple):
+class _DerivedRun(NamedTuple):
     """A run, the row or sweep that it ``measures``, and what it changes by design."""
 
     measures: str
@@ -87,24 +87,24 @@ class DerivedRun(NamedTuple):
     method: _Method
 
 
-def derived(measures: str, runs: Iterable[Run]) -> list[DerivedRun]:
+def derived(measures: str, runs: Iterable[Run]) -> list[_DerivedRun]:
     """Label ``runs``. If nothing is declared for what they measure, all their differences count."""
-    return [DerivedRun(measures, run, _METHODS.get(measures, {})) for run in runs]
+    return [_DerivedRun(measures, run, _METHODS.get(measures, {})) for run in runs]
 
 
-def derived_by_search(found: Findings) -> Iterator[DerivedRun]:
+def derived_by_search(found: Findings) -> Iterator[_DerivedRun]:
     """Label the runs of a search with its variant, and those of its load sweep with "load"."""
     for run in found.runs:
         if run.purpose == "load":
             yield from derived("load", [run])
         elif run in found.key_runs:
-            yield DerivedRun(found.search.variant, run, _KEY_CHECK)
+            yield _DerivedRun(found.search.variant, run, _KEY_CHECK)
         else:
             is_slowed = run.level != run.settings.workload.rate
-            yield DerivedRun(found.search.variant, run, _SLOWED if is_slowed else _SEARCH)
+            yield _DerivedRun(found.search.variant, run, _SLOWED if is_slowed else _SEARCH)
 
 
-def find_deviations(main: Iterable[Run], runs: Iterable[DerivedRun]) -> list[Deviation]:
+def find_deviations(main: Iterable[Run], runs: Iterable[_DerivedRun]) -> list[Deviation]:
     """Return the distinct, undeclared differences of ``runs`` from their protocol's run among ``main``."""
     chosen = {run.protocol: _chosen(run.settings) for run in main}
     found: list[Deviation] = []

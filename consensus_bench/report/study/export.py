@@ -24,10 +24,10 @@ _WHOLE_NUMBERS_FROM: Final = 10_000
 def latex(found: Curves, labels: Mapping[str, str]) -> str:
     """Render the curves as a LaTeX table, which needs the booktabs package."""
     caption = _heading(found, found.spec.y, labels)
-    return tabular(curves_table(found, labels), [f"{caption}: {found.estimate}", *found.notes])
+    return tabular(_curves_table(found, labels), [f"{caption}: {found.estimate}", *found.notes])
 
 
-def curves_table(found: Curves, labels: Mapping[str, str]) -> Table:
+def _curves_table(found: Curves, labels: Mapping[str, str]) -> Table:
     """Tabulate the curves with a row per value of x, and a column per protocol or, if x is a metric, per metric.
 
     The rows are grouped by the value of ``by``, or else by the line that has no column.
