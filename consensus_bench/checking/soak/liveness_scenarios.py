@@ -37,6 +37,7 @@ from consensus_bench.checking.soak.scenarios import (
     draw_varied,
     read_modes,
     valid_sizes,
+    with_correct_clocks,
 )
 from consensus_bench.checking.soak.world import BOUND_S
 from consensus_bench.contract.registry import display_name, find_protocol
@@ -45,8 +46,6 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.simulation.faults import AnyFault
 from consensus_bench.simulation.faults.kinds import (
     ChangeMembers,
-    ClockDrift,
-    ClockSkew,
     CorruptRecord,
     Crash,
     Partition,
@@ -212,7 +211,7 @@ def _leases(builder: _ScenarioBuilder) -> Scenario | None:
         base,
         workload=msgspec.structs.replace(base.workload, reads=0.6, swaps=0.2),
         options={builder.label: options | {name: value for name, value in leases.items() if name in known}},
-        faults=tuple(fault for fault in base.faults if not isinstance(fault, ClockSkew | ClockDrift)),
+        faults=with_correct_clocks(base.faults),
     )
 
 

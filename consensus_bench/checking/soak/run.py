@@ -21,8 +21,9 @@ from consensus_bench.checking.soak.healthy_sites import check_healthy_sites, pat
 from consensus_bench.checking.soak.pairs import Combination, combination
 from consensus_bench.checking.soak.read_kinds import served_kinds
 from consensus_bench.checking.soak.slow_seeds import Activity
-from consensus_bench.checking.soak.world import SoakWorld
+from consensus_bench.checking.soak.world import BOUND_S, SoakWorld
 from consensus_bench.contract import Position
+from consensus_bench.contract.registry import find_protocol, parse_options
 from consensus_bench.contract.text import Explained
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
@@ -38,7 +39,7 @@ if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
 
 DRAIN_S: Final = 120.0
-"""How long clients wait for outstanding responses after the load ends."""
+"""How long clients wait for outstanding responses after the load ends, unless the liveness deadline is later."""
 
 
 class Verdict(Explained, frozen=True, omit_defaults=True):
@@ -138,8 +139,10 @@ def record(scenario: Scenario) -> Recording:
 
 
 def _world(scenario: Scenario, settings: Settings) -> SoakWorld:
-    world = SoakWorld(msgspec.structs.replace(settings, drain_s=DRAIN_S))
-    world.patience_ns = patience_ns(scenario, world.options)
+    patience = patience_ns(scenario, parse_options(find_protocol(settings.protocol), settings.options))
+    drain_s = max(DRAIN_S, BOUND_S + patience / SECOND_NS)
+    world = SoakWorld(msgspec.structs.replace(settings, drain_s=drain_s))
+    world.patience_ns = patience
     return world
 
 

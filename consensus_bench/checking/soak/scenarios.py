@@ -40,7 +40,7 @@ from consensus_bench.contract.registry import (
 from consensus_bench.experiments.config.roles import has_role
 from consensus_bench.experiments.config.scenario import MAX_SEED, MIN_REPLICAS, Scenario
 from consensus_bench.simulation.faults import AnyFault
-from consensus_bench.simulation.faults.kinds import Crash, Partition
+from consensus_bench.simulation.faults.kinds import ClockDrift, ClockSkew, Crash, Partition
 from consensus_bench.simulation.faults.targets import parse_selector, size_of
 from consensus_bench.simulation.randomness import plain_stream
 from consensus_bench.simulation.workload import Workload
@@ -130,6 +130,7 @@ def draw(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario:
         return draw(protocol, seed, Fixed(plain_stream(seed, "soak", "size").choice(sizes), fixed.options))
     random = plain_stream(seed, "soak", "setting")
     leader = random.choice(("best", "best", "none", random.choice(sites)))
+    faults = draw_faults(found, seed, sites, options, timing, rough, variant)
     return Scenario(
         name=f"soak-{label}-{seed}",
         topology=topology.name,
@@ -149,8 +150,13 @@ def draw(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario:
         load_rates=(),
         conflict_levels=(),
         options={label: options} if options else {},
-        faults=draw_faults(found, seed, sites, options, timing, rough, variant),
+        faults=with_correct_clocks(faults) if options.get("reads") == "lease" else faults,
     )
+
+
+def with_correct_clocks(faults: Sequence[AnyFault]) -> tuple[AnyFault, ...]:
+    """Remove the clock faults. Each steps a clock, at the latest when it ends, which breaks even a correct lease."""
+    return tuple(fault for fault in faults if not isinstance(fault, ClockSkew | ClockDrift))
 
 
 def draw_options(protocol: type[Replica], seed: int, size: int, settings: dict[str, Any]) -> dict[str, Any]:
@@ -418,11 +424,11 @@ def read_modes(protocol: type[Replica]) -> tuple[str, ...]:
 
 
 def _reads(protocol: type[Replica], drawn: float) -> str:
-    """Pick a read mode that does not rely on clocks, since random scenarios include clock faults."""
+    """Pick a read mode that does not rely on clocks, if there is one, so that the scenario can have clock faults."""
     if drawn < _LOCAL_READS and "local" in read_modes(protocol):
         return "local"
     modes = [mode for mode in read_modes(protocol) if mode not in ("lease", "local")]
-    return modes[int(drawn * len(modes))] if modes else "log"
+    return modes[int(drawn * len(modes))] if modes else read_modes(protocol)[0]
 
 
 def within_fault_model(scenario: Scenario) -> bool:

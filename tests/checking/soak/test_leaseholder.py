@@ -6,8 +6,8 @@ from checking_helpers import ROOT
 from consensus_bench.checking.soak.campaign import DEFAULT_RUNS
 from consensus_bench.checking.soak.gaps import not_checked
 from consensus_bench.checking.soak.liveness_scenarios import EVERY, draw_liveness
-from consensus_bench.checking.soak.run import Verdict, run_scenario
-from consensus_bench.checking.soak.scenarios import Fixed
+from consensus_bench.checking.soak.run import DRAIN_S, Verdict, run_scenario
+from consensus_bench.checking.soak.scenarios import Fixed, draw
 from consensus_bench.checking.soak.shrink import shrink
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.runs.tables import read_csv
@@ -16,6 +16,8 @@ from consensus_bench.simulation.faults.kinds import ClockDrift, ClockSkew
 KIND = "isolated-leaseholder"
 UNSERVED = "reads that no scenario served"
 VARIANTS = """
+from typing import Literal
+
 from consensus_bench.contract import HandOver
 from consensus_bench.protocols.raft import Raft
 
@@ -30,6 +32,13 @@ class WithoutTransfers(Endless):
 class Leaderless(Raft):
     has_leader = False
     repairs_disks = False
+
+class LeaseOptions(Raft.options_type, frozen=True, kw_only=True):
+    reads: Literal["lease"] = "lease"
+    check_quorum: bool = True
+
+class OnlyLeases(Raft):
+    options_type = LeaseOptions
 """
 KILLED = [row for row in read_csv(ROOT / "results/soak/track_record.csv") if row["in"] == KIND]
 
@@ -74,6 +83,26 @@ def test_clocks_never_step_and_drift_within_the_bound():
             bound = scenario.options["multi-paxos"]["clock_drift_bound"]
             assert 1 + 0.9 * bound < max(rates) / min(rates) <= 1 + bound
     assert drifting
+
+
+def test_lease_reads_remove_only_the_clock_faults_of_a_random_scenario():
+    faults = draw("raft", 1, Fixed(3, {"reads": "index"})).faults
+    others = tuple(fault for fault in faults if not isinstance(fault, ClockDrift | ClockSkew))
+    assert others != faults
+    assert draw("raft", 1, Fixed(3, {"reads": "lease"})).faults == others
+
+
+def test_a_protocol_may_have_only_lease_reads(variants):
+    scenario = draw(f"{variants}:OnlyLeases", 1, Fixed(3))
+    prepare(scenario)
+    assert not any(isinstance(fault, ClockDrift | ClockSkew) for fault in scenario.faults)
+
+
+@pytest.mark.slow
+def test_a_run_with_long_timeouts_waits_for_the_retries_of_clients():
+    verdict = run_scenario(draw_liveness("raft-etcd", 5, Fixed(None, {"election_timeout_ms": (10_000.0, 20_000.0)})))
+    assert (verdict.property, verdict.unanswered) == ("", 0)
+    assert verdict.longest_wait_ms > 1000 * DRAIN_S
 
 
 def test_minimizing_keeps_the_bound_that_allows_the_drift_and_the_open_loop():
