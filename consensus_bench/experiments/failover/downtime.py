@@ -10,7 +10,6 @@ import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.failover.phases import is_old_retry
 from consensus_bench.experiments.metrics.by_kind import is_of_kind
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, Window, column
 from consensus_bench.experiments.metrics.outage import DELAYED_NS, Outage, trial_gaps
@@ -81,12 +80,15 @@ def _downtime_in(table: Table, events: TrialEvents, usual_ms: float | None, afte
 
 
 def _longest_gap(table: Table, events: TrialEvents) -> range:
-    """Return the longest gap after the fault. During a failover, the response to an old retry does not end one."""
+    """Return the longest gap after the fault. During a failover, the response to a retry does not end one.
+
+    A replica repeats a result without a leader, and a leader whose disk stalls still commits some later operations.
+    """
     import numpy as np
 
     begin, end = trial_gaps(table, events.window, events.fault_ns)
+    response_ns = column(table, "answered_ns")[column(table, "attempts") > 1]
     for failover in events.failovers:
-        response_ns = column(table, "answered_ns")[is_old_retry(table, failover.start)]
         early_ns = response_ns[(response_ns >= failover.start) & (response_ns < failover.stop)]
         joints = np.flatnonzero((end[:-1] == begin[1:]) & np.isin(end[:-1], early_ns))
         begin, end = np.delete(begin, joints + 1), np.delete(end, joints)

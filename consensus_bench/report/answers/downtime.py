@@ -102,9 +102,11 @@ def _clause(protocols: Sequence[str], times: Sequence[float], is_wait: bool) -> 
         return f"{names} {'makes operations wait' if is_wait else 'is down'} for {span_of(times)}"
     if are_alike(times):
         return f"{names} tie at {'a longest wait of ' if is_wait else ''}{span_of(times)}"
-    if 0 < _FAR_APART * min(times) < max(times):
-        (quickest_ms, quickest), *others = sorted(zip(times, protocols, strict=True))
-        each = [_clause([quickest], [quickest_ms], is_wait)]
+    if _FAR_APART * min(times) < max(times):
+        serving = [name for name, ms in zip(protocols, times, strict=True) if not ms]
+        (quickest_ms, quickest), *others = sorted(zip(times, protocols, strict=True))[len(serving) :]
+        each = [f"{with_verb(serving, 'has', 'have')} no downtime in most trials"] if serving else []
+        each.append(_clause([quickest], [quickest_ms], is_wait))
         each += [f"{names_of([name])} for {outage_text(ms)}" for ms, name in others]
         return f"{joined(each)}, but the trials vary too much or are too few to rank them"
     return f"{names} take {span_of(times)}, which these trials cannot tell apart"

@@ -91,6 +91,11 @@ def test_the_response_to_an_old_retry_splits_the_gap_but_not_the_downtime() -> N
     assert (found.unavailable_ms, found.downtime_ms, found.write_downtime_ms) == (1000, 1900, 1900)
 
 
+def test_nor_does_the_response_to_a_retry_of_an_operation_from_after_the_fault() -> None:
+    rows = table([*steady(100, 0, 4100), (4100, 5000), (5000, 5900), *steady(100, 5900, 20_000)], retried=(4100,))
+    assert measured(rows, elected_ms=5800).downtime_ms == 1800
+
+
 def test_an_old_retry_after_the_failover_ends_the_downtime() -> None:
     rows = table([*steady(100, 0, 3900), (3900, 7000), *steady(100, 7000, 20_000)], retried=(3900,))
     assert measured(rows, elected_ms=5800).downtime_ms == 3100
