@@ -79,7 +79,7 @@ def stall_sentences(trials: Frame, opening: str = "") -> list[str]:
         if len(stalled):
             time = outage_text(median_trial(stalled["key_stall_ms"]))
             text = f"{opening}{display_name(name)} stopped a key in {len(stalled)} of {len(own)} trials, for {time}"
-            if _has_two_downtimes(own):
+            if _has_two_downtimes(own) and others["other_sites_ms"].max() < math.inf:
                 usual_ms = median_trial(others["other_sites_ms"])
                 text += f"; the others had {f'a gap of {outage_text(usual_ms)}' if usual_ms else 'no downtime'}"
             sentences.append(f"{text}.")

@@ -48,7 +48,9 @@ def maximum_verdict(
 def lone_leader_verdict(decision: Decision) -> str:
     """Word the win of all protocols without a leader, over leaders that get each request from its client."""
     factor, _ = _factor(decision)
-    return f"{with_verb(decision.winners, 'sustains', 'sustain')} {factor} as much as a leader that does all the batching."
+    return (
+        f"{with_verb(decision.winners, 'sustains', 'sustain')} {factor} as much as a leader that does all the batching."
+    )
 
 
 def batching_condition(batch_sizes: Iterable[int | None]) -> str:

@@ -193,7 +193,8 @@ def _client_sites(manifest: Manifest) -> Iterator[str]:
     weights = {city(site): shares.get(site, 1.0) for site in clients}
     if len(set(weights.values())) > 1:
         assignments = [f"{name}={weight:.3g}" for name, weight in weights.items()]
-        yield f"weights {_first_few(assignments)}"
+        scope = " for latency, but equal loads" if manifest.kind == "throughput" else ""
+        yield f"weights {_first_few(assignments)}{scope}"
     for site, other in manifest.settings.get("reroute", {}).items():
         yield f"{city(site)} retries at {city(other)}"
 
