@@ -375,4 +375,4 @@ def test_the_setup_says_when_epaxos_is_the_best_case(
 
 def test_the_report_calls_its_failover_times_a_best_case() -> None:
     [card] = [card for card in opening(load(REFERENCE)).cards if "best case" in card.caption]
-    assert card.key == "failover" and "real implementations" in card.exceptions
+    assert card.key == "failover" and "real EPaxos implementations" in card.exceptions
