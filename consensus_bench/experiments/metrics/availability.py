@@ -131,11 +131,16 @@ def whole_gaps(table: Table, window: Window, clipped: tuple[Table, Table]) -> tu
 def _serves_to_the_end(table: Table, window: Window) -> bool:
     """Whether the window's last second has requests, and all of them got their responses in it.
 
-    An older request may still wait for its client's timeout. That is no gap: the site is quiet for lack of load.
+    An older request may still wait for its client's timeout. That is no gap: the site is quiet for lack of load. While
+    some clients wait like that, as at a crashed replica, it is enough that others are served.
     """
     due_ns = column(table, "due_ns")
-    latest = table[(due_ns > window.end_ns - SLO_NS) & (due_ns < window.end_ns)]
-    return bool(len(latest) and ending_ns(latest).max() < window.end_ns)
+    is_old = due_ns <= window.end_ns - SLO_NS
+    is_latest = ~is_old & (due_ns < window.end_ns)
+    has_ended = ending_ns(table) < window.end_ns
+    if not has_ended[is_old].all():
+        return bool(has_ended[is_latest].any())
+    return bool(is_latest.any() and has_ended[is_latest].all())
 
 
 def silence_ms(run: SiteRun) -> float:

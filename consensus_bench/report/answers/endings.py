@@ -81,7 +81,9 @@ def stall_sentences(trials: Frame, opening: str = "") -> list[str]:
             text = f"{opening}{display_name(name)} stopped a key in {len(stalled)} of {len(own)} trials, for {time}"
             if _has_two_downtimes(own) and others["other_sites_ms"].max() < math.inf:
                 usual_ms = median_trial(others["other_sites_ms"])
-                text += f"; the others had {f'a gap of {outage_text(usual_ms)}' if usual_ms else 'no downtime'}"
+                worst_ms = others["other_sites_ms"].max()
+                gap = f"a gap of {outage_text(usual_ms)}" if usual_ms else f"gaps of up to {outage_text(worst_ms)}"
+                text += f"; the others had {gap if worst_ms else 'no downtime'}"
             sentences.append(f"{text}.")
     return sentences
 

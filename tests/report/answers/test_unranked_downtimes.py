@@ -18,3 +18,8 @@ def test_a_range_does_not_hide_who_has_no_downtime():
 def test_a_trial_that_ends_in_an_outage_is_not_among_those_without_downtime():
     trials = {"protocol": "a", "key_stall_ms": [3000, 0, 0], "other_sites_ms": [math.inf, 0, math.inf]}
     assert stall_sentences(pd.DataFrame(trials)) == ["a stopped a key in 1 of 3 trials, for 3.0 s."]
+
+
+def test_nor_is_one_with_a_short_gap():
+    trials = {"protocol": "a", "key_stall_ms": [1900, 0, 0], "other_sites_ms": [1900, 0, 490]}
+    assert stall_sentences(pd.DataFrame(trials))[0].endswith("the others had gaps of up to 0.49 s.")
