@@ -11,6 +11,7 @@ import re
 import tomllib
 from typing import Final, TypeAlias
 
+from consensus_bench.report.common.formatting import joined
 from tools.results.compress import overwrite
 from tools.results.pages import RESULTS, ROOT
 
@@ -88,7 +89,7 @@ def _sentence(record: Record, names: tuple[str, ...]) -> str:
     if len(by_version) == 1:
         return f"Measured with version {_described(record[names[0]])}."
     listed = [f"{version} ({', '.join(results)})" for version, results in by_version.items()]
-    return f"Measured with version {' and '.join(listed)}."
+    return f"Measured with version {joined(listed)}."
 
 
 def _with_sentence_below(text: str, line: str, sentence: str) -> str:
