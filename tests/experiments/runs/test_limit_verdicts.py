@@ -19,6 +19,12 @@ def test_the_direction_is_declared_and_not_guessed_from_the_name(better, expecte
     assert judge("retried_share", Metric("", better), 0.5, *rows) == [expected]
 
 
+@pytest.mark.parametrize(("better", "bound"), [("lower", "maximum"), ("higher", "minimum")])
+def test_a_verdict_says_which_kind_of_bound_its_limit_is(better, bound):
+    table = Measurements({"share": Metric("", better)}, lambda _: [{"protocol": "raft", "share": 0.4}])
+    assert [each.bound for each in verdicts(Path(), [Limit("", "share", 0.5)], [table])] == [bound]
+
+
 def test_a_percentile_needs_one_sample_above_it():
     names = ("mean_ms", "max_ms", "p10_ms", "p50_ms", "p95_ms", "commit_p99_ms", "p999_ms")
     assert [*map(samples_needed, names)] == [0, 0, 2, 2, 20, 100, 1000]
