@@ -48,6 +48,12 @@ def maxima_of(run: ComparisonFolder, searches: Frame) -> dict[str, Capacity]:
     return capacities(widened, run.protocols, rough=limited_by_key(searches))
 
 
+@remembered
+def maxima_by_choice(run: ComparisonFolder) -> dict[Choice, dict[str, Capacity]]:
+    """Return each protocol's highest estimate for each choice."""
+    return {choice: maxima_of(run, searches) for choice, searches in searches_by_choice(run).items()}
+
+
 def by_cpu_cost(run: ComparisonFolder) -> dict[str, float]:
     """Return the highest loads that the CPU costs allow, if any is far from its protocol's highest estimate."""
     searches = run.capacity
@@ -70,20 +76,21 @@ def _cpu_factors(searches: Frame) -> Series:
 
 def backfires(run: ComparisonFolder, choice: Choice) -> bool:
     """Whether an option that the user did not choose lowers a protocol's throughput. Nobody would run it that way."""
-    searches = searches_by_choice(run)
     if choice in ("best", "configured"):
         return False
-    plain = maxima_of(run, searches["unbatched"])
-    tuned = maxima_of(run, searches[choice])
+    maxima = maxima_by_choice(run)
+    plain = maxima["unbatched"]
+    tuned = maxima[choice]
     return any((1 + ESTIMATE_ERROR) * tuned[name].ops < plain[name].ops for name in plain.keys() & tuned.keys())
 
 
+@remembered
 def followers_batch(run: ComparisonFolder, choice: Choice) -> bool:
     """Whether every leader that was searched both ways owes its estimate with ``choice`` to its followers' batches."""
     searches = run.capacity[~run.capacity["protocol"].isin(run.recorded.leaderless)]
     alone = maxima_of(run, searches[searches["variant"] == "batched"])
     forwarded = maxima_of(run, searches[searches["variant"] == "forwarded"])
-    chosen = maxima_of(run, searches_by_choice(run)[choice])
+    chosen = maxima_by_choice(run)[choice]
 
     leaders = alone.keys() & forwarded.keys() & chosen.keys()
     gains = [min(forwarded[name].ops, chosen[name].ops) > (1 + ESTIMATE_ERROR) * alone[name].ops for name in leaders]

@@ -29,6 +29,7 @@ from consensus_bench.report.compare.text.lead_limits import LeadLimits, brackets
 from consensus_bench.report.compare.text.rows import corrected_rows, score_rows, throughput_cell
 from consensus_bench.report.compare.text.scorecard import setup_lines
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.memo import remembering
 
 REFERENCE = Path(__file__).parents[4] / "results/reference"
 OTHER_SITES = "failover_other_sites_ms"
@@ -239,6 +240,7 @@ def test_a_lead_at_the_best_options_is_stated_after_three_other_sentences(run: C
     assert last.causes == ("The TCP window limits Raft.", "The disk limits EPaxos.")
 
 
+@remembering()
 def test_each_sweep_is_described_in_its_own_section() -> None:
     run = load(REFERENCE)
     results = {part.key: " ".join([part.result, *part.text]) for part in sections(run)}
@@ -252,6 +254,7 @@ def test_each_sweep_is_described_in_its_own_section() -> None:
     assert all(name in results[key] for key in ("sites", "load") for name in ("Raft", "EPaxos"))
 
 
+@remembering()
 def test_the_report_gives_the_settings_of_the_crash_trials() -> None:
     [failover] = (part for part in sections(load(REFERENCE)) if part.key == "failover")
     assert re.findall(r"\d+(?:\.\d+)?", failover.notes[1]) == ["1", "2", "0.5", "75", "9", "9", "75", "9"]
@@ -373,6 +376,7 @@ def test_the_setup_says_when_epaxos_is_the_best_case(
     assert any("best case" in text for text in opening(run).text) == is_best_case
 
 
+@remembering()
 def test_the_report_calls_its_failover_times_a_best_case() -> None:
     [card] = [card for card in opening(load(REFERENCE)).cards if "best case" in card.caption]
     assert card.key == "failover" and "real EPaxos implementations" in card.exceptions
