@@ -68,7 +68,7 @@ def test_the_command_prints_the_pairs_never_reached(tmp_path: Path, monkeypatch:
     printed = CliRunner().invoke(command, arguments, standalone_mode=False, catch_exceptions=False).stdout
     with (tmp_path / "soak" / "pairs.csv").open(encoding="utf-8", newline="") as file:
         counts = {(row["setting"], row["fault"]): int(row["scenarios"]) for row in csv.DictReader(file)}
-    assert set(counts.values()) == {0, 1, 2}
+    assert set(counts.values()) == {0, 1, 2, 3}  # of two random scenarios and two named ones
     summary = (tmp_path / "soak" / "summary.md").read_text(encoding="utf-8")
     for fault, settings in never_reached(counts).items():
         line = f"{fault} with {', '.join(settings)}"
