@@ -19,6 +19,7 @@ from consensus_bench.report.throughput import Throughput, next_command
         (1200, "CPU at us-east-1", "local", set(), False),
     ],
 )
+@pytest.mark.slow
 def test_only_a_clear_and_comparable_maximum_is_marked(tmp_path, epaxos_ops, raft_limit, raft_reads, best, has_verdict):
     options = {"raft": {"reads": raft_reads}, "epaxos": {}}
     workload = run_folder.manifest((), 1)["workload"] | {"reads": 0.5}

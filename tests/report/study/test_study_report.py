@@ -434,6 +434,7 @@ def test_a_lead_in_availability_has_its_cause_and_its_price(unanswered, gap, tmp
 
 
 @pytest.mark.parametrize("slo", [{}, {"p99_ms": 400}])
+@pytest.mark.slow
 def test_a_lead_in_throughput_keeps_the_conditions_of_its_search(slo, tmp_path):
     ops = {"raft": 1000.0, "epaxos": 3000.0}
     rows = [(x, name, 1, ops[name], "CPU at a", 1.0, 1) for x, name in product((1, 2), ops)]

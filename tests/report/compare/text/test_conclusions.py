@@ -183,6 +183,7 @@ def test_a_lead_in_another_workload_must_exceed_a_tie(
     assert rows["best_sites_mean_ms"].leaders == leaders
 
 
+@pytest.mark.slow
 def test_only_workloads_with_another_outcome_get_a_sentence(run: ComparisonFolder) -> None:
     with_workloads(run, hot_key=(70, 71), best_reads=(70, 35), best_sites=(50, 100))
     found = on_latency(run)
@@ -208,6 +209,7 @@ def with_tails(run: ComparisonFolder, count: int, **tails: tuple[float, list[flo
         ((112, 104), [290, 420, 350], (), ["EPaxos"]),
     ],
 )
+@pytest.mark.slow
 def test_a_workload_is_decided_by_its_mean_and_its_tail(
     run: ComparisonFolder, means: tuple[float, float], epaxos_ms: list[float], winners: Any, named: list[str]
 ) -> None:
@@ -231,6 +233,7 @@ def test_one_seed_confirms_no_lead_in_the_tail(tmp_path: Path) -> None:
     assert [each.winners for each in conclusions(run) if each.topic == "latency"] == [()]
 
 
+@pytest.mark.slow
 def test_a_lead_at_the_best_options_is_stated_after_three_other_sentences(run: ComparisonFolder) -> None:
     with_workloads(run, hot_key=(70, 71), best_reads=(70, 35))
     with_searches(run, {"unbatched": 12, "tuned": 12.5}, {"unbatched": 13, "tuned": 25})
@@ -255,6 +258,7 @@ def test_each_sweep_is_described_in_its_own_section() -> None:
 
 
 @remembering()
+@pytest.mark.slow
 def test_the_report_gives_the_settings_of_the_crash_trials() -> None:
     [failover] = (part for part in sections(load(REFERENCE)) if part.key == "failover")
     assert re.findall(r"\d+(?:\.\d+)?", failover.notes[1]) == ["1", "2", "0.5", "75", "9", "9", "75", "9"]
@@ -334,6 +338,7 @@ def test_the_first_lines_give_the_load_the_value_size_and_the_election_timeout()
     assert (first.split(":")[0], re.findall(r"\d+", first + second)) == ("Simulated", ["10", "16", "1", "2"])
 
 
+@pytest.mark.slow
 def test_the_crashed_site_is_labelled_by_what_its_trials_time() -> None:
     assert "interrupted" in {row.key: row.label for row in score_rows(load(REFERENCE))}["failover_crashed_site_ms"]
 
@@ -355,6 +360,7 @@ def test_a_mean_over_seeds_does_not_tie_if_the_hot_key_limits_one_of_them(run: C
     assert throughput_leaders(run) == ([], "uncertain")
 
 
+@pytest.mark.slow
 def test_only_the_cell_that_the_hot_key_limits_is_marked() -> None:
     run = load(REFERENCE)
     is_batched = (run.capacity["protocol"] == "epaxos") & (run.capacity["batch_size"] > 1)
@@ -377,6 +383,7 @@ def test_the_setup_says_when_epaxos_is_the_best_case(
 
 
 @remembering()
+@pytest.mark.slow
 def test_the_report_calls_its_failover_times_a_best_case() -> None:
     [card] = [card for card in opening(load(REFERENCE)).cards if "best case" in card.caption]
     assert card.key == "failover" and "real EPaxos implementations" in card.exceptions

@@ -115,6 +115,7 @@ def test_the_users_workload_gets_a_row_if_it_silences_a_site(own, silenced, tmp_
 
 
 @pytest.mark.parametrize(("best", "says_batching"), [(("tuned", "batched"), True), (("thrifty", "tuned"), False)])
+@pytest.mark.slow
 def test_an_unbatched_estimate_is_not_labelled_as_batched(best, says_batching, tmp_path) -> None:
     row = rows_on(compared(tmp_path, best=best), "throughput")["max_throughput_best_ops"]
     assert row.label.strip() == ("with batching" if says_batching else "with the best options")
@@ -135,6 +136,7 @@ def test_a_row_needs_thirty_writes(count, read_percent, is_shown, tmp_path) -> N
 
 
 @pytest.mark.parametrize(("unbatched_ops", "kind"), [(900.0, "tie"), (600.0, "depends on options")])
+@pytest.mark.slow
 def test_an_option_that_slows_a_protocol_gives_its_rival_no_lead(unbatched_ops, kind, tmp_path) -> None:
     run = compared(tmp_path)
     searches = run.capacity
