@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 _MOST_BANDS: Final = 3
-"""The ranges of more protocols than this cannot be told apart on the same axes."""
+"""With more protocols than this on the same axes, their shaded ranges hide each other."""
 
 
 def trial_groups(run: FailoverResults, fault: str) -> list[RowGroup]:
