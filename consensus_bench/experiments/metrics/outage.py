@@ -248,11 +248,12 @@ def _gaps(table: Table, window: Window, fault_ns: int) -> _Gaps:
 def trial_gaps(table: Table, window: Window, fault_ns: int) -> tuple[Table, Table]:
     """Return the starts and ends of the gaps between responses in a trial.
 
-    An outage that is evident by the end of the window stops there, and counts as ongoing. One that begins too late for
-    that runs to the next response.
+    An outage that is evident by the end of the window stops there, and counts as ongoing. If it is not yet evident, or
+    if the site was still served in the second half of the time since the fault, it runs to the next response.
     """
     clipped = response_gaps(table, window)
-    if _ends_in_outage(*clipped, fault_ns):
+    begin, _ = clipped
+    if _ends_in_outage(*clipped, fault_ns) and begin[-1] < (fault_ns + window.end_ns) // 2:
         return clipped
     whole = whole_gaps(table, window, clipped)
     return whole if _ends_in_outage(*whole, fault_ns) else clipped

@@ -132,6 +132,15 @@ def test_a_second_outage_just_before_the_end_runs_to_the_next_response() -> None
     assert (impact.unavailable_ms, impact.ongoing) == (3500, False)
 
 
-def test_an_outage_that_is_evident_at_the_end_is_a_lower_bound() -> None:
-    impact = outage(table([*closed_loop(100, 0, 18 * S), (18 * S, 24 * S)]), WINDOW, FAULT)
-    assert (impact.unavailable_ms, impact.ongoing) == (3000, True)
+@pytest.mark.parametrize(
+    ("begin_ms", "response_ns", "expected"),
+    [
+        (13_400, 24 * S, (7600, True)),  # the site was not served in the second half
+        (13_500, 24 * S, (10_500, False)),
+        (18_000, 24 * S, (6000, False)),
+        (18_000, NEVER, (3000, True)),
+    ],
+)
+def test_an_outage_at_the_end_is_a_lower_bound_unless_it_began_late_and_ended(begin_ms, response_ns, expected):
+    impact = outage(table([*closed_loop(100, 0, begin_ms * MS), (begin_ms * MS, response_ns)]), WINDOW, FAULT)
+    assert (impact.unavailable_ms, impact.ongoing) == expected
