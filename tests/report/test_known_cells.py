@@ -380,6 +380,13 @@ def test_each_score_of_a_failover_run(failover):
     })  # fmt: skip
 
 
+@pytest.mark.parametrize(("tolerates", "named"), [({"raft": 1, "epaxos": 2}, "Raft"), ({"raft": 2, "epaxos": 2}, None)])
+def test_a_weaker_protocol_has_a_sentence_of_its_own_after_the_order(tmp_path, tolerates, named):
+    sources = (known.failover, known.outages, known.faults, known.timeline)
+    [answer] = known.write(tmp_path, sources, kind="failover", tolerates=tolerates).winners
+    assert re.findall(r"\. (\w+) tolerates", answer["text"]) == ([named] if named else [])
+
+
 OTHER_CASES = {
     ("search", "throughput"): ("throughput, ops/s", {"": [10e3, 16e3], "range": [[9500, 15_500], [10_800, 16_800]]}),
     **{("search", name): case for name, case in BY_LOAD.items()},

@@ -10,7 +10,7 @@ from consensus_bench.experiments.metrics.election_spread import election_spread_
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.tables import ALL
-from consensus_bench.report.answers.answer import Answer, names_of
+from consensus_bench.report.answers.answer import Answer, names_of, with_verb
 from consensus_bench.report.answers.downtime import downtime_clauses, timeout_clauses
 from consensus_bench.report.answers.downtime_causes import downtime_causes, thrifty_causes
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
@@ -46,7 +46,6 @@ from consensus_bench.report.common.verdicts import (
     not_recovering,
     notable_tolerance,
     weaker,
-    with_tolerance,
 )
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, split_by
@@ -218,6 +217,7 @@ def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str
     sentences = [opening + sentence for sentence in ending_sentences(whole)]
     sentences.append(_order(run, fault, opening))
     sentences += stall_sentences(whole, opening)
+    sentences += _less_tolerant(run, fault)
     return " ".join(filter(None, sentences))
 
 
@@ -294,8 +294,14 @@ def _order(run: FailoverResults, fault: str, opening: str) -> str:
         return f"{opening}{sentence}."
     if others or where != "other sites":  # otherwise all clients are at such sites
         opening = f"{opening}{'at' if opening else 'At'} {where}, "
+    return f"{opening}{sentence}."
+
+
+def _less_tolerant(run: FailoverResults, fault: str) -> list[str]:
+    """Name the protocols that recover, but tolerate fewer failures than a rival."""
+    medians = _medians(run, fault)
     fewer = [name for name in weaker(run.recorded.tolerates) if medians.get(name, math.inf) < math.inf]
-    return with_tolerance(f"{opening}{sentence}.", fewer)
+    return [f"{with_verb(fewer, 'tolerates', 'tolerate')} fewer failures than the rest."] if fewer else []
 
 
 def _headline_downtimes(run: FailoverResults, fault: str) -> Frame:
