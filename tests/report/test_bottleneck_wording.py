@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pandas as pd
+import pytest
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.answers.bottlenecks import fault_notes, full_causes, short_causes
@@ -44,6 +46,16 @@ def test_an_unexplained_limit_and_a_search_without_costs_claim_no_more() -> None
     unexplained, plain = full_causes(maxima(search("raft", "unexplained"), search("epaxos")))
     assert "cannot explain" in unexplained
     assert plain == "Bottleneck of EPaxos: the CPU."
+
+
+@pytest.mark.parametrize(
+    ("ops", "message_us", "batch_size", "shares"),
+    [(1600, 100, 100, ["80"]), (1800, 100, 100, []), (1600, 250, 100, []), (1600, 100, 1, [])],
+)
+def test_a_cpu_that_executes_batches_is_said_not_to_be_full(ops, message_us, batch_size, shares):
+    row = search("raft", ops=ops, bottleneck_us_per_op=500, message_us_per_op=message_us, batch_size=batch_size)
+    [cause] = full_causes(maxima(row))
+    assert re.findall(r"(\d+) %", cause) == shares
 
 
 def test_every_successor_and_unserved_site_is_named() -> None:

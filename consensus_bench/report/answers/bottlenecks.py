@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Final, TypeAlias
 
 from consensus_bench.experiments.throughput.causes import DISK, NETWORK
-from consensus_bench.experiments.throughput.search import LATENCY_TARGET, NO_LOAD, NOT_SATURATED, UNEXPLAINED
+from consensus_bench.experiments.throughput.search import BUSY, LATENCY_TARGET, NO_LOAD, NOT_SATURATED, UNEXPLAINED
 from consensus_bench.report.answers.answer import names_of
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.maxima import ExplainedMaximum
@@ -95,7 +95,17 @@ def _limit(maximum: ExplainedMaximum, operation: str, named: Callable[[str], str
         is_nearly_all = cost.message_us_per_op >= _NEARLY_ALL * cost.bottleneck_us_per_op
         share = "nearly all" if is_nearly_all else f"{_figure(cost.message_us_per_op)} µs of it"
         text += f", {share} for its {_figure(cost.messages_per_op or 0)} messages"
-    return text
+    return text + _stalls(maximum)
+
+
+def _stalls(maximum: ExplainedMaximum) -> str:
+    """Explain a CPU that limits the load although it is not full, if it mostly executes batches."""
+    cost_us = maximum.cost.bottleneck_us_per_op or 0
+    busy = maximum.capacity.ops * cost_us / 1e6
+    mostly_executes = 2 * (maximum.cost.message_us_per_op or 0) < cost_us
+    if busy < BUSY and mostly_executes and (maximum.batch_size or 1) > 1:
+        return f"; it is only {100 * busy:.0f} % busy, because replicas wait for each other to execute their batches"
+    return ""
 
 
 def cost_text(maximum: ExplainedMaximum, operation: str = "operation") -> str:
