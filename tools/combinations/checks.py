@@ -20,7 +20,7 @@ _JUNK: Final = re.compile(
 )
 _RIGHT_REFUSAL: Final = re.compile(
     r"reads' = \w+: choose from|cannot be combined with|planner supports only|too few voters|needs a group for each"
-    r"|EPaxos has no leader"
+    r"|EPaxos has no leader|hand-over is not supported by"
 )
 _ANSWERED: Final = (0, 1, 3)
 _RUN_CAP_S: Final = 300

@@ -18,8 +18,8 @@ from tools.results.winner_runs import (
     CLIENTS,
     CONFLICTS,
     DISTANCES_KM,
+    NO_WINNER,
     PROTOCOLS,
-    TIE,
     TRIALS,
     Cell,
     measure_cell,
@@ -55,7 +55,7 @@ def cells(runs: pd.DataFrame) -> pd.DataFrame:
         tail = pooled["sites_p99_ms"]
         found.append(
             Cell(*cell)._asdict()
-            | {"verdict": TIE if overturned else verdicts[BASE], "base_verdict": verdicts[BASE]}
+            | {"verdict": NO_WINNER if overturned else verdicts[BASE], "base_verdict": verdicts[BASE]}
             | {"overturned_by": overturned, "other_verdict": verdicts.get(overturned, "")}
             | {"margin": 1 - mean["epaxos"] / mean["raft"]}
             | {f"{name}_mean_ms": mean[name] for name in PROTOCOLS}
@@ -70,7 +70,7 @@ def _name(outcome: str) -> str:
 
 def _colours() -> dict[str, str]:
     looks = Looks(PROTOCOLS)
-    return {name: looks.colour(name) for name in reversed(PROTOCOLS)} | {"trade-off": "#F0E442", TIE: "#E6E6E6"}
+    return {name: looks.colour(name) for name in reversed(PROTOCOLS)} | {"trade-off": "#F0E442", NO_WINNER: "#E6E6E6"}
 
 
 def _panel(axes: Axes, found: pd.DataFrame) -> None:
