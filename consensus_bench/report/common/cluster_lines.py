@@ -20,7 +20,10 @@ _READ_MODES: Final = {
 
 def voter_lines(manifest: Manifest) -> list[str]:
     """Point out an even number of voters, which is usually a list of the users' regions."""
-    voters = len(manifest.sites) - len(manifest.sites_with("learners"))
+    voters = len(manifest.sites)
+    learners = manifest.roles.get("learners")
+    if learners and any(name not in learners.missing for name in manifest.protocols):  # the others run a voter there
+        voters -= len(learners.sites)
     has_change = any(fault.get("kind") == CHANGE_MEMBERS for fault in manifest.scenario.faults)
     if voters % 2 or has_change or has_several_groups(manifest):
         return []
