@@ -11,7 +11,7 @@ from blank_figures import skip_rendering
 from rich.console import Console
 
 import consensus_bench
-from consensus_bench.report.common.trials import ended_by_timeout
+from consensus_bench.report.common.trials import ended_by_timeout, usually_timed_out
 from consensus_bench.report.failover.conclusions import (
     answers,
     brief_of,
@@ -60,6 +60,21 @@ def test_the_client_timeout_is_blamed_only_if_it_ends_the_outage(timeout_ms, ele
     assert blames() == is_blamed
     assert blames(crashed=False) == (is_blamed and elect_ms is not None)
     assert not blames(until_healed=1) and not blames(retried=0)
+
+
+@pytest.mark.parametrize(
+    ("downtime_ms", "wait_ms", "is_blamed"),
+    [(2970, 3080, True), (2400, 3080, True), (2399, 3080, False), (2970, 2990, False)],
+)
+def test_late_responses_can_shorten_the_gap_of_clients_that_wait_for_their_timeout(downtime_ms, wait_ms, is_blamed):
+    trial = pd.DataFrame([{"downtime_ms": downtime_ms, "longest_wait_ms": wait_ms, "retried": 4, "crashed": True}])
+    assert ended_by_timeout(trial, "downtime_ms", 3000).item() == is_blamed
+
+
+def test_the_client_timeout_is_blamed_if_it_sets_the_printed_median():
+    rows = [("a", 3300, 1400), ("a", 3600, 3400), ("b", 1900, 1700), ("b", 3300, 1400)]
+    trials = pd.DataFrame(rows, columns=["protocol", "downtime_ms", "elect_ms"]).assign(retried=1)
+    assert usually_timed_out(trials, "downtime_ms", 3000) == ["a"]
 
 
 def test_the_downtime_is_the_median_of_the_worst_other_site(crashed: Path) -> None:
