@@ -54,6 +54,8 @@ class Usage(msgspec.Struct, frozen=True):
     """With several groups, how many the machine leads at the end of the load."""
     groups_hosted: int | None = None
     """With several groups, how many have a replica on the machine."""
+    dependency_cpu: float = 0.0
+    """The part of ``message_cpu`` that is the cost per dependency."""
 
     def limiting(self, resource: str) -> float:
         """Return the utilization of ``resource`` as far as commits wait for it."""
@@ -267,7 +269,8 @@ class FaultFreeWorld(WorldState):
         """Return a row for each replica: four counters, followed by busy times. ``usage`` unpacks them."""
         rows = []
         for m in self.machines:
-            times = [m.cpu_ns(), m.context.message_ns, m.disk.busy_ns, m.disk.transfer_ns]
+            dependency_ns = m.context.dependencies_handled * m.dependency_ns
+            times = [m.cpu_ns(), m.context.message_ns, dependency_ns, m.disk.busy_ns, m.disk.transfer_ns]
             times += [busy_ns for link in m.links for busy_ns in (link.busy_ns, link.window_ns)]
             rows.append([*m.counters()[:3], m.disk.fsyncs, *times])
         return rows
@@ -306,8 +309,16 @@ class FaultFreeWorld(WorldState):
 
     def usage(self) -> list[Usage]:
         """Return each replica's resource usage between the end of the warm-up and the end of the load."""
-        before, after = self._counter_samples
-        seconds = (self.stop_ns - self.warmup_ns) / SECOND_NS
+        _, at_end = self._counter_samples
+        return self._usage_until(self.stop_ns, at_end)
+
+    def usage_so_far(self) -> list[Usage]:
+        """Like ``usage``, during the measured interval of a run."""
+        return self._usage_until(self.env.now, self._counters())
+
+    def _usage_until(self, end_ns: int, after: list[list[int]]) -> list[Usage]:
+        before = self._counter_samples[0]
+        seconds = (end_ns - self.warmup_ns) / SECOND_NS
         usages = []
         for me in range(len(self.machines)):
             used = [end - start for start, end in zip(before[me], after[me], strict=True)]
@@ -322,7 +333,7 @@ class FaultFreeWorld(WorldState):
         """Return the usage of replica ``me``, given by how much its counters grew in ``seconds``."""
         received, sent, sent_bytes, fsyncs, *busy_times_ns = used
         utilizations = [busy_ns / SECOND_NS / seconds for busy_ns in busy_times_ns]
-        cpu, message_cpu, disk, disk_bandwidth, *links_and_windows = utilizations
+        cpu, message_cpu, dependency_cpu, disk, disk_bandwidth, *links_and_windows = utilizations
         links = links_and_windows[0::2]  # each link is followed by its TCP window
         windows = links_and_windows[1::2]
         network_card = sent_bytes * self.machines[me].ps_per_byte / 1000 / SECOND_NS / seconds
@@ -340,4 +351,5 @@ class FaultFreeWorld(WorldState):
             message_cpu=message_cpu,
             tcp_window=max(windows),
             for_quorum=self._for_quorum(me, links, windows),
+            dependency_cpu=dependency_cpu,
         )

@@ -104,6 +104,7 @@ class SimulatorContext(Context):
         "_handlers",
         "_incarnation",
         "_installed_ns",
+        "_is_new_leader",
         "_known_leader",
         "_last_commit_ns",
         "_last_committed",
@@ -147,6 +148,7 @@ class SimulatorContext(Context):
         "_writes",
         "blocked_ns",
         "cpu_free",
+        "dependencies_handled",
         "execution_ns",
         "leader_for",
         "machine",
@@ -203,6 +205,7 @@ class SimulatorContext(Context):
         self._request_types = {kind for kind in world.protocol.handlers if getattr(kind, "is_request", False)}
 
         self.message_ns = self.execution_ns = 0
+        self.dependencies_handled = 0  # in the messages sent and received
         self._received = self._sent = self._sent_bytes = self._executions = 0
         self._fixed_sizes: dict[type, int] = {}
         self._sizers: dict[type, Callable[[Any], int]] = {Relayed: relayed_bytes}
@@ -261,6 +264,7 @@ class SimulatorContext(Context):
         self._writes: list[Effect] | None = None  # the current handler's log record; None until it writes
         self._last_committed: Command | None = None  # None once it has been executed
         self._last_commit_ns = 0
+        self._is_new_leader = False  # from an election to the next commit
         self._request: Command | None = None  # the client request that is being handled
 
         self._applied: Command | None = None  # the latest command executed or read locally
@@ -349,6 +353,7 @@ class SimulatorContext(Context):
         cost = self._receive_ns + event.size * self._byte_ps // 1000 + event.dependencies * self._dependency_ns
         self.cpu_free = (now if now > self.cpu_free else self.cpu_free) + cost
         self.message_ns += cost
+        self.dependencies_handled += event.dependencies
         self._received += 1
         self._writes = None
         handler(self, event.sender.me, message)
@@ -584,6 +589,7 @@ class SimulatorContext(Context):
         self._sent_bytes += size
         cost = self._send_ns + size * self._byte_ps // 1000 + dependencies * self._dependency_ns
         self.message_ns += cost
+        self.dependencies_handled += dependencies
         cpu_free = self.cpu_free + cost
         self.cpu_free = cpu_free
 
@@ -709,6 +715,7 @@ class SimulatorContext(Context):
         self.cpu_free = cpu_free
         self._nic_free = nic_free
         self.message_ns += sent * send_ns
+        self.dependencies_handled += sent * dependencies
         self._sent += sent
         self._sent_bytes += sent * size
 
@@ -760,6 +767,9 @@ class SimulatorContext(Context):
     def commit(self, position: Any, command: Command, decision: Any = None) -> None:
         committed = self._committed  # a stored function is faster to call through a local
         committed(self._me, position, command, decision)
+        if self._is_new_leader:
+            self._is_new_leader = False
+            self.machine.world.first_commits_ns.append(self._now)
         if self._batch_ns and self._batch_input != (self._now, self._received):
             self._batch_input = (self._now, self._received)
             self.cpu_free += self._batch_ns
@@ -1011,4 +1021,6 @@ class SimulatorContext(Context):
         self.machine.cancel_timer(name)
 
     def note(self, fact: str, about: Message | None = None) -> None:
+        if fact == "elected":
+            self._is_new_leader = True
         self.machine.world.note(self._me, self._now, fact, about)

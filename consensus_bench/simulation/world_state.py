@@ -115,6 +115,8 @@ class WorldState(ABC):
         """How often the protocol reported each event, such as "elected", through ``Context.note``."""
         self.elections: list[tuple[int, int]] = []
         """(time in ns, replica) of each election that a replica won."""
+        self.first_commits_ns: list[int] = []
+        """When each of those winners first committed, if it did."""
         self.suspicions: list[tuple[int, int]] = []
         """(time in ns, replica) for each time that a replica suspected the leader (EPaxos: a command leader)."""
         self.listeners: list[Callable[[int, str, Message | None], None]] = []

@@ -47,6 +47,12 @@ def test_bytes_and_dependencies_cost_cpu_at_sender_and_receiver(method: str) -> 
     machines = run_handler(lambda ctx: getattr(ctx, method)(1, Vote((-1, 4, 2))), **costs)
     contents = (66 + 2 + 3 * 8) * 10 + 3 * 2 * US
     assert [machine.cpu_ns() for machine in machines] == [US + contents, 7 * US + contents, 0]
+    assert [machine.context.dependencies_handled for machine in machines] == [3, 3, 0]
+
+
+def test_a_broadcast_counts_its_dependencies_for_each_receiver():
+    machines = run_handler(lambda ctx: ctx.broadcast((1, 2), Vote((-1, 4, 2))), dependency_us=2)
+    assert [machine.context.dependencies_handled for machine in machines] == [6, 3, 3]
 
 
 def test_conflicts_cost_cpu_once_per_batch_and_exclude_noops() -> None:

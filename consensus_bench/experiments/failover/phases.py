@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final, TypeAlias
@@ -38,6 +39,7 @@ def milestones(
     rtt_ms: float = 0.0,
     timeouts_needed: int = 1,
     loyal_ms: float = 0.0,
+    first_commits_ns: Sequence[int] = (),
 ) -> Milestones:
     """Measure the first election in ``period``, which begins with a fault.
 
@@ -68,7 +70,7 @@ def milestones(
     return Milestones(
         detect_ms=detect_ms,
         last_leader_ms=since_fault_ms(elected_ns),
-        elect_ms=since_fault_ms(first_commit_ns(table, period.start, elected_ns)),
+        elect_ms=since_fault_ms(first_commit_ns(table, period.start, elected_ns, first_commits_ns)),
         election_rounds=_rounds(campaigns, winner, timeout_ms),
         election_start_ms=since_fault_ms(start_ns),
     )
@@ -116,13 +118,16 @@ def _rounds(campaigns: _Events, winner: int, timeout_ms: float) -> int:
     return rounds
 
 
-def first_commit_ns(table: Table, fault_ns: int, elected_ns: int) -> int | None:
-    """Return the time of the first commit after an election.
+def first_commit_ns(table: Table, fault_ns: int, elected_ns: int, first_commits_ns: Sequence[int] = ()) -> int | None:
+    """Return when an operation is first committed after an election.
 
-    A replica that repeats a stored result records that moment as both commit and execution. That is no commit.
+    A replica that repeats a stored result records that moment as both commit and execution. That counts only once a new
+    leader commits, at one of ``first_commits_ns``: it may have committed the retry too. A live run has no such record.
     """
     committed_ns = column(table, "committed_ns")
-    is_repeated = is_old_retry(table, fault_ns) & (committed_ns == column(table, "executed_ns"))
+    serves_ns = next((at_ns for at_ns in first_commits_ns if at_ns >= elected_ns), math.inf)
+    is_stored = is_old_retry(table, fault_ns) & (committed_ns == column(table, "executed_ns"))
+    is_repeated = is_stored & (committed_ns < serves_ns)
     after = committed_ns[(committed_ns >= elected_ns) & ~is_repeated]
     return int(after.min()) if len(after) else None
 

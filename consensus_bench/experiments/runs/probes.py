@@ -73,9 +73,13 @@ class Probe(msgspec.Struct, frozen=True):
         is_crowded = max(usage.network_card for usage in self.numbers.usage) > _CROWDED
         return is_crowded and any(lag.grows for lag in self.numbers.lags)
 
-    def speedup_if(self, message_factor: float) -> float:
-        """Return by what factor the capacity would change if messages cost ``message_factor`` times as much CPU."""
-        usage = [replace(u, cpu=u.cpu + (message_factor - 1) * u.message_cpu) for u in self.numbers.usage]
+    def speedup_if(self, message_factor: float = 1.0, dependency_factor: float = 1.0) -> float:
+        """Return by what factor the capacity would change if messages, or only their dependencies, cost that many times
+        as much CPU."""
+        usage = []
+        for used in self.numbers.usage:
+            extra = (message_factor - 1) * used.message_cpu + (dependency_factor - 1) * used.dependency_cpu
+            usage.append(replace(used, cpu=used.cpu + extra))
         return self.utilization / Probe(self.slowdown, replace(self.numbers, usage=usage)).utilization
 
     @property

@@ -42,9 +42,6 @@ CAPACITY: Final = (
 PROBES: Final = ("protocol", "seed", "variant", "slowdown", "offered_ops", "throughput_ops", "utilisation", "saturated")
 LAG: Final = ("protocol", "seed", "variant", "site", "offered_ops", "falls_behind", "cpu", "groups_led")
 CAPACITY_FILES: Final = ("capacity.csv", "probes.csv", "lag.csv")
-_FITTED_FACTOR: Final = 1.5
-"""Messages with dependencies may cost this many times more, or less, CPU than the profile says. On the default profile,
-that spans a fitted cost per dependency from 0 to over twice its value."""
 _NEAR_MAXIMUM: Final = 0.75
 """A probe in which every replica keeps up says so about the maximum only if it offered this share of it."""
 MEASUREMENTS: Final = Measurements(
@@ -143,7 +140,7 @@ def _configuration(findings: Findings) -> Row:
 
 
 def capacity_range(findings: Findings) -> tuple[float, float]:
-    """Return the lowest and highest capacity that the uncertainty of the fitted cost per dependency allows.
+    """Return the capacity if the fitted cost per dependency were twice as high, and if it were 0.
 
     The limit of a hot key lies below the next higher rate of its check.
     """
@@ -153,11 +150,9 @@ def capacity_range(findings: Findings) -> tuple[float, float]:
     if findings.is_limited_by_key and search.variant != "configured":
         return round(found.ops, 1), round(STEP * found.ops, 1)
 
-    has_fitted_cost = search.entry.protocol.decides == "graph" and search.setup.profile.dependency_us
-    if not (has_fitted_cost and found.probe and found.probe.utilization):
-        low = high = found.ops
-    else:
-        low, high = (found.ops * found.probe.speedup_if(factor) for factor in (_FITTED_FACTOR, 1 / _FITTED_FACTOR))
+    low = high = found.ops
+    if found.probe and found.probe.utilization:
+        low, high = (found.ops * found.probe.speedup_if(dependency_factor=factor) for factor in (2, 0))
     return round(low, 1), math.inf if found.resource == NOT_SATURATED else round(high, 1)
 
 

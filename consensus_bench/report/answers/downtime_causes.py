@@ -7,11 +7,11 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.answers.answer import with_verb
+from consensus_bench.report.answers.answer import names_of, with_verb
 from consensus_bench.report.answers.downtime import span_of
 from consensus_bench.report.common.downtime_phases import PHASES, phases_at, phases_of, trials_near
 from consensus_bench.report.common.formatting import display_name, joined
-from consensus_bench.report.common.impact import outage_text
+from consensus_bench.report.common.impact import MIN_EXTRA_GAP_MS, median_trial, outage_text
 from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.winners.downtime import decide_downtime, longer_tails
 
@@ -56,6 +56,18 @@ def thrifty_causes(manifest: Manifest, medians_ms: Mapping[str, float]) -> list[
     if not names:
         return []
     return [f"With thrifty quorums, {with_verb(names, 'waits', 'wait')} for the failed replica before asking others."]
+
+
+def repeated_results(trials: Frame) -> list[str]:
+    """Explain a median downtime that is longer than the gaps between responses, and so than any wait."""
+    names = [
+        name
+        for name, own in split_by(trials, "protocol").items()
+        if MIN_EXTRA_GAP_MS <= median_trial(own["downtime_ms"]) - median_trial(own["unavailable_ms"]) < math.inf
+    ]
+    if not names:
+        return []
+    return [f"Under {names_of(names)}, some retries get a stored result sooner, which does not end the downtime."]
 
 
 def _longest_phases(usual: Mapping[str, Series], event: str) -> Iterator[str]:

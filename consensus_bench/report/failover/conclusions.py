@@ -12,7 +12,7 @@ from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.answers.answer import Answer, names_of, with_verb
 from consensus_bench.report.answers.downtime import downtime_clauses, timeout_clauses
-from consensus_bench.report.answers.downtime_causes import downtime_causes, thrifty_causes
+from consensus_bench.report.answers.downtime_causes import downtime_causes, repeated_results, thrifty_causes
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
 from consensus_bench.report.answers.real_code import failover_caveats
 from consensus_bench.report.common.brief import Brief
@@ -37,7 +37,7 @@ from consensus_bench.report.common.impact import (
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.presets import saturated_without
 from consensus_bench.report.common.roles import role_lines
-from consensus_bench.report.common.trials import SATURATES, ended_by_timeout, median_elections_ms, ready_when_elected
+from consensus_bench.report.common.trials import SATURATES, median_elections_ms, ready_when_elected, usually_timed_out
 from consensus_bench.report.common.verdicts import (
     MISSED,
     TOLERATED,
@@ -237,7 +237,7 @@ def fault_causes(run: FailoverResults, fault: str) -> list[str]:
 
     event = "crash" if run.definition(fault).kind == "crash" else "fault"
     phases = downtime_causes(trials[~is_cut_off], election_spread_ms(run.recorded.options.values()), event)
-    return [*_isolation(run, fault, unexplained), *phases, *_setting_causes(run, fault)]
+    return [*_isolation(run, fault, unexplained), *phases, *_setting_causes(run, fault), *repeated_results(trials)]
 
 
 def _setting_causes(run: FailoverResults, fault: str) -> list[str]:
@@ -311,14 +311,13 @@ def _headline_downtimes(run: FailoverResults, fault: str) -> Frame:
 
 
 def _timed_out(run: FailoverResults, rows: Frame) -> list[str]:
-    """Return the protocols under which a client timeout ends most outages of the sites in ``rows``."""
+    """Return the protocols under which a client timeout ends the usual outage of the sites in ``rows``."""
     if not len(rows):
         return []
     measure, _ = outage_measure(rows)
     trials = worst_per_trial(rows, measure)
-    is_by_timeout = ended_by_timeout(trials, measure, run.recorded.scenario.client_timeout_ms)
-    shares = is_by_timeout.groupby(trials["protocol"]).mean()
-    return [name for name in run.protocols if shares.get(name, 0) > 0.5]
+    found = usually_timed_out(trials, measure, run.recorded.scenario.client_timeout_ms)
+    return [name for name in run.protocols if name in found]
 
 
 def _causes(run: FailoverResults, fault: str) -> dict[str, str]:

@@ -11,7 +11,7 @@ from fault_worlds import loaded_settings
 
 from consensus_bench.experiments.failover.downtime import TrialEvents, with_downtimes
 from consensus_bench.experiments.failover.ending import ending_of
-from consensus_bench.experiments.failover.phases import milestones
+from consensus_bench.experiments.failover.phases import first_commit_ns, milestones
 from consensus_bench.experiments.metrics.end_state import end_state
 from consensus_bench.experiments.metrics.latency import Window
 from consensus_bench.experiments.metrics.outage import Outage, outage
@@ -158,3 +158,10 @@ def test_the_election_starts_with_the_winning_campaign_or_a_split_vote(
     found = milestones(suspicions, elections, table([(4100, 6800)]), period, 1000, 100, timeouts_needed)
     assert found.election_start_ms == start_ms
     assert found.detect_ms == (since_fault_ms[0][0] if since_fault_ms else None)
+
+
+@pytest.mark.parametrize(("first_commits_ms", "expected_ms"), [((), 6400), ((100, 6100), 6400), ((100, 6000), 6000)])
+def test_the_response_to_a_retry_is_a_commit_once_the_new_leader_commits(first_commits_ms, expected_ms):
+    rows = table([(3900, 6000), (6000, 6400)], retried=(3900,))
+    first_commits_ns = [ms * MS for ms in first_commits_ms]
+    assert first_commit_ns(rows, FAULT, 5800 * MS, first_commits_ns) == expected_ms * MS

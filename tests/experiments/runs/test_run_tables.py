@@ -184,7 +184,8 @@ def test_the_verdict_on_a_probe(found, busiest, saturated, inconclusive):
 
 
 def test_the_rates_and_costs_of_a_probe():
-    found = probe(80, cpu=0.8, message_cpu=0.6)
+    found = probe(80, cpu=0.8, message_cpu=0.6, dependency_cpu=0.2)
+    assert [found.speedup_if(dependency_factor=factor) for factor in (0, 2)] == approx([0.8 / 0.6, 0.8 / 1.0])
     assert (found.offered_ops, found.served_ops, found.cpu_us_per_op) == (1000, 800, approx([100, 800]))
     assert found.speedup_if(0.5) == approx(0.8 / (0.2 + 0.3))
     shed = [probe(network_card=0.5, link=link, for_quorum={"link": 0}).sheds_replicas for link in (0.5, 0.6)]

@@ -110,13 +110,14 @@ def test_throughput_collapses_below_half_of_an_earlier_one(served, cpu, slowdown
 
 @pytest.mark.parametrize(
     ("protocol", "resource", "variant", "expected"),
-    [("raft", "CPU", "tuned", (1000, 1000)), ("epaxos", "CPU", "tuned", (714.3, 1363.6)),  # 1 / (0.2 + 0.8 * 1.5)
+    [("raft", "CPU", "tuned", (1000, 1000)), ("epaxos", "CPU", "tuned", (833.3, 1250)),  # 1 / (1 ± 0.2)
      ("raft", "not saturated", "tuned", (1000, inf)), ("raft", "hot key", "tuned", (1000, 2000)),
      ("raft", "hot key", "configured", (1000, 1000))],
 )  # fmt: skip
 def test_the_range_of_a_maximum(protocol, resource, variant, expected):
     search = replace(planned(profile={"dependency_us": 1}, protocols=[protocol]), variant=variant)
-    capacity = Capacity(1000.04 if protocol == "raft" else 1000, resource, 0, probe(500, cpu=0.5))
+    found = probe(500, cpu=0.5, dependency_cpu=0.1 if protocol == "epaxos" else 0)
+    capacity = Capacity(1000.04 if protocol == "raft" else 1000, resource, 0, found)
     found = capacity_range(SimpleNamespace(search=search, capacity=capacity, is_limited_by_key=resource == "hot key"))
     assert found == pytest.approx(expected, abs=0.11)
 

@@ -9,7 +9,7 @@ import pytest
 from consensus_bench.experiments.throughput.causes import CPU, DISK, NETWORK, Cost
 from consensus_bench.experiments.throughput.search import NOT_SATURATED
 from consensus_bench.report.answers.bottlenecks import full_causes, operation_name, short_causes
-from consensus_bench.report.answers.downtime_causes import downtime_causes, thrifty_causes
+from consensus_bench.report.answers.downtime_causes import downtime_causes, repeated_results, thrifty_causes
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
 from consensus_bench.report.common.maxima import ExplainedMaximum
 from consensus_bench.report.winners.throughput import Capacity
@@ -112,3 +112,9 @@ def test_half_of_the_trials_are_not_most(first, second):
 def test_a_stopped_key_is_set_against_the_other_trials(usual_ms, stalled_ms, ending):
     trials = pd.DataFrame({"protocol": "a", "key_stall_ms": [0, 2000], "other_sites_ms": [usual_ms, stalled_ms]})
     assert stall_sentences(trials) == ([f"a stopped a key in 1 of 2 trials, {ending}"] if ending else [])
+
+
+@pytest.mark.parametrize(("downtime_ms", "is_explained"), [(2099, False), (2100, True), (float("inf"), False)])
+def test_a_downtime_beyond_the_longest_gap_is_explained(downtime_ms, is_explained):
+    trials = pd.DataFrame([{"protocol": "a", "downtime_ms": downtime_ms, "unavailable_ms": 2000}])
+    assert len(repeated_results(trials)) == is_explained
