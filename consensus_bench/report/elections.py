@@ -211,7 +211,7 @@ def print_elections(folder: Path, console: Console) -> None:
     for name, value in _supported(numbers).items():
         if name in ("trials", "without_leader"):  # the sentence has them
             continue
-        shown = "none" if value is None else _format_statistic(value)
+        shown = "timed out" if value is None else _format_statistic(value)
         if isinstance(value, float):
             shown += " ms"
         print_lines([f"{label(name):<15}{shown:>14}"], console)

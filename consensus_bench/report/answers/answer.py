@@ -13,6 +13,7 @@ from consensus_bench.report.common.verdicts import with_tolerance
 from consensus_bench.report.winners.decision import INCOMPARABLE, Decision
 
 ONE_SEED: Final = "The latency verdict rests on one seed, too few to rank the tail."
+ONE_DRAW: Final = "Chance picks the faults or the leader, so one seed cannot rank the latency; raise --runs."
 
 
 class Answer(msgspec.Struct, frozen=True):

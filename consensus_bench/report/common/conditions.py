@@ -87,17 +87,21 @@ def _nemesis(table: Any) -> str:
     if not isinstance(table, Mapping):
         return str(table)
     kinds = table.get("kinds") or SAFE
-    named = f"the {len(SAFE)} kinds of --nemesis safe" if {*kinds} == {*SAFE} else ", ".join(kinds)
+    named = f"drawn from the {len(SAFE)} kinds of --nemesis safe" if {*kinds} == {*SAFE} else ", ".join(kinds)
     return "; ".join([named, *(_assignment(key, value) for key, value in table.items() if key != "kinds")])
 
 
 def _may_time_out(manifest: Manifest) -> bool:
     """Whether the election timeout can be expected to affect a result."""
     settings = manifest.settings
-    has_crash_trials = manifest.kind == Scenario.command and manifest.scenario.load_rates == "auto"
     may_stall = isinstance(settings.get("profile"), Mapping) and "fsync_percentiles_ms" in settings["profile"]
     is_disturbed = manifest.kind == Failover.command or bool(fault_lines(settings))
-    return has_crash_trials or may_stall or is_disturbed or settings.get("leader") == "none"
+    return _has_scorecard(manifest) or may_stall or is_disturbed or settings.get("leader") == "none"
+
+
+def _has_scorecard(manifest: Manifest) -> bool:
+    """Whether a comparison has its throughput searches and crash trials."""
+    return manifest.kind == Scenario.command and manifest.scenario.load_rates == "auto"
 
 
 def _operations(manifest: Manifest, load: str) -> Iterator[str]:
@@ -193,7 +197,8 @@ def _client_sites(manifest: Manifest) -> Iterator[str]:
     weights = {city(site): shares.get(site, 1.0) for site in clients}
     if len(set(weights.values())) > 1:
         assignments = [f"{name}={weight:.3g}" for name, weight in weights.items()]
-        scope = " for latency, but equal loads" if manifest.kind == "throughput" else ""
+        has_search = manifest.kind == "throughput" or _has_scorecard(manifest)
+        scope = " for latency, but equal loads" if has_search else ""
         yield f"weights {_first_few(assignments)}{scope}"
     for site, other in manifest.settings.get("reroute", {}).items():
         yield f"{city(site)} retries at {city(other)}"

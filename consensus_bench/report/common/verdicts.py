@@ -33,6 +33,13 @@ def responds_early(protocol: str, where: str = "") -> str:
     return f"{display_name(protocol)} is not ranked{where}: it {RESPONDS_EARLY}."
 
 
+def is_left_to_chance(manifest: Manifest, varied: Mapping[str, object] = {}) -> bool:
+    """Whether each seed draws its own faults or leader. ``varied`` are the settings of a study's combination."""
+    settings = {**manifest.settings, **varied}
+    has_nemesis = any(key.partition(".")[0] == "nemesis" and value is not None for key, value in settings.items())
+    return has_nemesis or (settings.get("leader") == "none" and manifest.has_leader)
+
+
 def notable_tolerance(manifest: Manifest) -> dict[str, int]:
     """Return the failures that each protocol tolerates, or nothing if all tolerate a minority of the same voters."""
     minority = (len(manifest.sites) - len(manifest.sites_with("learners")) - 1) // 2

@@ -69,6 +69,8 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     """The protocols whose median latency grows with the run."""
     waiting: Collection[str] = ()
     """The protocols that never answer some operation, so that their latency is a lower bound."""
+    by_chance: bool = False
+    """Whether each seed draws its own faults or leader. One seed then confirms no lead, however large."""
 
     def less_available(self) -> list[str]:
         """Return the protocols that are behind a rival in availability."""
@@ -105,7 +107,7 @@ def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) 
     elif orders["mean"]:
         kind, winners = _by_mean_and_tail(mean, tail, rivals, leaders)
         losers = [name for name in rivals if name not in winners]
-        tiers = (winners, *separate_tiers(losers, partial(_is_faster, mean))) if winners else (tuple(rivals),)
+        tiers = (winners, *separate_tiers(losers, partial(_is_faster, mean, standing))) if winners else (tuple(rivals),)
 
     return Decision(
         kind=kind,
@@ -120,7 +122,7 @@ def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) 
 
 def _are_alike(statistic: Latencies, rivals: list[str]) -> bool:
     ms = [value for name, value in statistic.ms.items() if name in rivals]
-    return not ms or gap(min(ms), max(ms)) <= SIMILAR
+    return not ms or gap(min(ms), max(ms)) <= (SIMILAR if statistic.is_tail else TIE)
 
 
 def _by_mean_and_tail(
@@ -156,7 +158,7 @@ def _is_more_available(standing: Standing, protocol: str, other: str) -> bool:
         return True
     if len(leads) == 1:
         is_far_ahead = 1 - standing.availability[other] > _LUCKY_OUTAGE * (1 - standing.availability[protocol])
-        return is_far_ahead or leads[0] > SIMILAR
+        return (is_far_ahead or leads[0] > SIMILAR) and not standing.by_chance
 
     noise = max(_range(ours.values()), _range(theirs.values()))
     return min(leads) > max(MAX_AVAILABILITY_GAP, _WIDER_RANGES * noise) or interval(leads).low > 0
@@ -170,13 +172,13 @@ def latency_tiers(statistic: Latencies, standing: Standing) -> Tiers:
     if statistic.is_tail and any(len(statistic.by_seed[name]) < 2 for name in rivals):
         return ()
 
-    tiers = separate_tiers(rivals, partial(_is_faster, statistic))
+    tiers = separate_tiers(rivals, partial(_is_faster, statistic, standing))
     barred = {*standing.growing, *standing.waiting, *standing.less_available()}
     return tiers if barred.isdisjoint(leaders_in(tiers)) else ()
 
 
-def _is_faster(statistic: Latencies, protocol: str, other: str) -> bool:
-    """Whether a lead exceeds ``TIE`` and is confirmed. Only the t-test confirms one in a tail."""
+def _is_faster(statistic: Latencies, standing: Standing, protocol: str, other: str) -> bool:
+    """Whether a lead exceeds ``TIE`` and is confirmed. Only the t-test confirms one in a tail, or one by chance."""
     if statistic.ms[protocol] >= (1 - TIE) * statistic.ms[other]:
         return False
     if math.isinf(statistic.ms[other]):
@@ -191,7 +193,8 @@ def _is_faster(statistic: Latencies, protocol: str, other: str) -> bool:
     lows, highs = zip(*pairs, strict=True)
     noise = min(_range(lows), _range(highs))
     is_clear = all(high - low > max(SIMILAR * low, _STEADIER_RANGES * noise) for low, high in pairs)
-    return (is_clear and not statistic.is_tail) or difference(highs, lows).low > 0
+    needs_test = statistic.is_tail or standing.by_chance
+    return (is_clear and not needs_test) or difference(highs, lows).low > 0
 
 
 def _range(values: Collection[float]) -> float:

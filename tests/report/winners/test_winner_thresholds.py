@@ -69,8 +69,8 @@ def test_a_winner_is_less_than_5_percent_behind_in_the_other_statistic(mean, p99
     assert (decision.kind, decision.winners) == (kind, winners)
 
 
-@pytest.mark.parametrize(("b", "kind"), [([90, 131], "tie"), ([90, 133], "uncertain")])
-def test_unconfirmed_latencies_tie_within_10_percent(b, kind):
+@pytest.mark.parametrize(("b", "kind"), [([90, 120], "tie"), ([90, 121], "uncertain")])
+def test_unconfirmed_means_tie_within_5_percent(b, kind):
     means = statistic("mean", a=[100, 100], b=b, x=[1, 1])
     assert decide_latency(means, None, Standing(left_out=LEFT_OUT)).kind == kind
 

@@ -6,7 +6,7 @@ import math
 from collections.abc import Collection
 
 from consensus_bench.experiments.metrics.treatment import load_start_s, missed
-from consensus_bench.report.common.verdicts import injected_rows
+from consensus_bench.report.common.verdicts import injected_rows, is_left_to_chance
 from consensus_bench.report.compare.samples.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.samples.summary import overall
 from consensus_bench.report.compare.samples.too_fast import too_fast
@@ -105,4 +105,5 @@ def standing_of(run: ComparisonFolder) -> Standing:
         availability_by_seed=by_seed,
         growing=growing(run),
         waiting=[*left_waiting(run), *means.index[means.isna()]],
+        by_chance=is_left_to_chance(run.recorded),
     )
