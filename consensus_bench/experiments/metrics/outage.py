@@ -166,8 +166,11 @@ def _steady_window(table: Table, window: Window, fault_ns: int, earliest_ns: int
 
 
 def _answered_within(table: Table, window: Window) -> Table:
+    """If the first response comes after the warm-up, leave out the operations that waited for the first election."""
     response_ns = column(table, "answered_ns")
-    answered: Table = table[(response_ns >= window.start_ns) & (response_ns < window.end_ns)]
+    first_ns = response_ns[response_ns != NEVER].min(initial=window.end_ns)
+    has_waited = (column(table, "due_ns") < window.start_ns) & (first_ns >= window.start_ns)
+    answered: Table = table[(response_ns >= window.start_ns) & (response_ns < window.end_ns) & ~has_waited]
     return answered
 
 

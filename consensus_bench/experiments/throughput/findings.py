@@ -114,7 +114,8 @@ class Findings:
             found = explained(search, found)
             capacity = within_slo(self._probe, found, search.slo) if search.slo else found
             if search.checks_lag and capacity.probe and self.lagging(capacity.probe):
-                self.keep_up_ops = round(highest_passing(self._keeps_up, capacity.probe.offered_ops), 1)
+                lagging_ops = min(capacity.ops, capacity.probe.offered_ops)
+                self.keep_up_ops = round(highest_passing(self._keeps_up, lagging_ops), 1)
             self.capacity = capacity
             self.saturation = found
 

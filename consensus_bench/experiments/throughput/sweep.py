@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from consensus_bench.experiments.config.run_list import Run, plan_run
 from consensus_bench.experiments.runs.probes import Probe
-from consensus_bench.experiments.throughput.plan import Search, Variant
+from consensus_bench.experiments.throughput.plan import RAMP_ROUNDS, Search, Variant
 from consensus_bench.simulation.groups.fault_writes import has_several_groups
 from consensus_bench.simulation.world import Settings
 
@@ -34,6 +34,8 @@ def _with_sweep_timing(search: Search, settings: Settings, pilot: Probe) -> Sett
         least = min(least, max(_SHORTEST_SHARE, 1.1 * latency_s / full_s))
         if search.batch_size > 1:  # batches grow with the queues, which looks like saturation until they settle
             warmup_s = max(warmup_s, search.settings(settings.workload.rate).warmup_s)
+    elif search.setup.scenario.method > 1:  # a backlog from before the first leader is ready drains slowly at high load
+        warmup_s = max(warmup_s, round(2 * RAMP_ROUNDS * search.round_s, 1))
     if search.setup.learners or search.entry.options.get("reads") == "local" or has_several_groups(settings):
         # A few operations are then much slower than most. They must fit into half the run, or count as unbounded.
         writes = pilot.numbers.by_kind.get("write_execute", pilot.numbers.execute)

@@ -144,3 +144,8 @@ def test_a_second_outage_just_before_the_end_runs_to_the_next_response() -> None
 def test_an_outage_at_the_end_is_a_lower_bound_unless_it_began_late_and_ended(begin_ms, response_ns, expected):
     impact = outage(table([*closed_loop(100, 0, begin_ms * MS), (begin_ms * MS, response_ns)]), WINDOW, FAULT)
     assert (impact.unavailable_ms, impact.ongoing) == expected
+
+
+def test_the_latency_before_the_fault_leaves_out_the_wait_for_the_first_election():
+    rows = table([(0, 2400 * MS), *closed_loop(100, 2400 * MS, 21 * S)])
+    assert outage(rows, WINDOW, FAULT).before_ms == 100
