@@ -17,6 +17,7 @@ from consensus_bench.report.winners.decision import Reason
 
 _COLUMNS: Final = [
     "protocol", "end_state", "served_ops", "offered_ops", "before_ms", "after_ms", "key_stall_ms", "other_sites_ms",
+    "leader_changes",
 ]  # fmt: skip
 
 
@@ -30,7 +31,7 @@ def misleading_medians(trials: Frame) -> dict[str, Reason]:
             reasons[name] = "backlogged"
         elif any_recovers and own["end_state"].eq("slower").mean() > 0.5:
             reasons[name] = "stays slower"
-        elif _has_two_downtimes(own):
+        elif _has_two_downtimes(own) or len(_only_with_elections(own)):
             reasons[name] = "stops at times"
     return reasons
 
@@ -72,9 +73,14 @@ def _slowdown(trials: Frame) -> str:
 
 
 def stall_sentences(trials: Frame, opening: str = "") -> list[str]:
-    """Say how often a key stopped, and for how long, if only some trials stop one."""
+    """Say how often a key stopped or the leader was lost, and for how long, if only some trials have that outage."""
     sentences = []
     for name, own in _by_protocol(trials).items():
+        if len(lost := _only_with_elections(own)):
+            time = outage_text(median_trial(lost["other_sites_ms"]))
+            text = f"{opening}{display_name(name)} lost its leader in {len(lost)} of {len(own)} trials"
+            sentences.append(f"{text}, and was down for {time} at other sites; the others had no downtime there.")
+
         stalled, others = _by_stall(own)
         if len(stalled):
             time = outage_text(median_trial(stalled["key_stall_ms"]))
@@ -86,6 +92,14 @@ def stall_sentences(trials: Frame, opening: str = "") -> list[str]:
                 text += f"; the others had {gap if worst_ms else 'no downtime'}"
             sentences.append(f"{text}.")
     return sentences
+
+
+def _only_with_elections(trials: Frame) -> Frame:
+    """Return the trials with a new leader, if they alone have downtime, as when a random fault hits it at times."""
+    elected = trials[trials["leader_changes"] > 0]
+    others = trials[trials["leader_changes"].eq(0)]
+    is_split = 0 < median_trial(elected["other_sites_ms"]) < math.inf and others["other_sites_ms"].max() == 0
+    return elected if is_split else elected[:0]
 
 
 def _by_stall(trials: Frame) -> tuple[Frame, Frame]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import re
 import textwrap
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
@@ -46,12 +46,15 @@ def renamed(labels: Mapping[str, str]) -> Iterator[None]:
         _names.reset(token)
 
 
-def under_each(texts: Mapping[str, str]) -> str:
-    """Combine the protocols' texts, as in "5 ms under Raft and Multi-Paxos; 3 ms under EPaxos"."""
+def under_each(texts: Mapping[str, str], among: Iterable[str] = ()) -> str:
+    """Combine the protocols' texts, as in "5 ms under Raft and Multi-Paxos; 3 ms under EPaxos".
+
+    If they are only some of the protocols ``among`` which the reader compares, they are always named.
+    """
     groups: dict[str, list[str]] = {}
     for protocol, text in texts.items():
         groups.setdefault(text, []).append(display_name(protocol))
-    if len(groups) == 1:
+    if len(groups) == 1 and {*among} <= {*texts}:
         [text] = groups
         return f"{text} under every protocol" if len(texts) > 1 else text
     return "; ".join(f"{text} under {joined(names)}" for text, names in groups.items())

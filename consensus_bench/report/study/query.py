@@ -271,15 +271,16 @@ def _doubts(frame: Frame, spec: PlotSpec) -> list[str]:
         notes.append(f"{spec.y} is a lower bound for {protocol} at {place}: a gap may not have ended")
 
     point = list(filter(None, ("protocol", spec.x, spec.by)))
+    protocols = [display_name(str(name)) for name in frame["protocol"].unique()]
     kind, column = split_kind(spec.column)
     least = MIN_SAMPLES.get(WEIGHTED.get(column, column), 0)
     if "metric" in frame and (count := prefixed(kind, "count")) in frame:
         few = frame[frame.groupby(point)[count].transform("sum") < least]
         if places := _places(few, spec.x):
-            notes.append(f"too few operations for {spec.y}, fewer than {least:,}, at {under_each(places)}")
+            notes.append(f"too few operations for {spec.y}, fewer than {least:,}, at {under_each(places, protocols)}")
 
     if "all_up_to_date" in frame and (places := _places(frame[frame["all_up_to_date"].eq(0)], spec.x)):
-        notes.append(f"only a quorum keeps up with the maximum throughput at {under_each(places)}")
+        notes.append(f"only a quorum keeps up with the maximum throughput at {under_each(places, protocols)}")
 
     if BELOW_BOUND_COLUMN in frame:
         shares = frame.groupby(point)[BELOW_BOUND_COLUMN].transform("mean")

@@ -42,12 +42,22 @@ def summary(study: StudyValues) -> list[str]:
     for kind, clause in _WITHOUT_WINNER.items():
         if found := {point: answer.decision for point, answer in answers.items() if answer.decision.kind == kind}:
             tied = {point: tuple(decision.ranked) for point, decision in found.items() if kind == "tie"}
-            claims.append(_qualified(study, f"{clause}{grid.where(found)}.", tied))
+            subject = _tie_clause(study, tied) if tied else clause
+            claims.append(_qualified(study, f"{subject}{grid.where(found)}.", tied))
 
     doubts = [*_possible_costs(grid, answers), *tail_notes(study)]
     causes = [*_timeouts(study), *_causes(study, answers)]
     caveats = dict.fromkeys(caveat for answer in answers.values() for caveat in answer.caveats)
     return [*trial_notes(study), *_saturation(study), *claims, *doubts, *causes, *caveats]
+
+
+def _tie_clause(study: StudyValues, tied: _Leaders) -> str:
+    """A protocol that is not ranked is no part of a tie."""
+    first, *others = {frozenset(names) for names in tied.values()}
+    if others:
+        return "The ranked protocols tie"
+    names = [name for name in study.protocols if name in first]
+    return _WITHOUT_WINNER["tie"] if len(names) == len(study.protocols) else f"{names_of(names)} tie"
 
 
 def _leaders(study: StudyValues, answers: _Answers) -> dict[str, _Leaders]:

@@ -25,6 +25,8 @@ _RESOLUTION_MS: Final = 100
 """The mean time between a site's requests in a probe trial."""
 _FEW_TRIALS: Final = 4
 """With no more trials than this, two samples of one protocol often lie apart by chance."""
+_LEAST_WITHOUT_DOWNTIME: Final = 3
+"""Fewer trials easily miss an outage that only some crashes cause, such as that of a hot key."""
 _ALIKE: Final = 0.1
 """Medians that are not significantly different are called a tie only within this relative difference."""
 
@@ -76,6 +78,8 @@ def _recovers_sooner(ours: Sequence[float], theirs: Sequence[float], spread_ms: 
     if their_median < our_median + _RESOLUTION_MS or gap(our_median, their_median) < TIE:
         return False
 
+    if our_median == 0 and len(ours) < _LEAST_WITHOUT_DOWNTIME and math.isfinite(their_median):
+        return False
     if our_median == 0 and _sets_apart([ms == 0 for ms in ours], [ms == 0 for ms in theirs]):
         return True
     if math.isinf(their_median) and _sets_apart([*map(math.isfinite, ours)], [*map(math.isfinite, theirs)]):

@@ -1,6 +1,7 @@
 """The sentences that explain a verdict name the right resource, phase and share of trials."""
 
 import math
+import re
 from types import SimpleNamespace
 
 import pandas as pd
@@ -11,6 +12,7 @@ from consensus_bench.experiments.throughput.search import NOT_SATURATED
 from consensus_bench.report.answers.bottlenecks import full_causes, operation_name, short_causes
 from consensus_bench.report.answers.downtime_causes import downtime_causes, repeated_results, thrifty_causes
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
+from consensus_bench.report.common.formatting import under_each
 from consensus_bench.report.common.maxima import ExplainedMaximum
 from consensus_bench.report.winners.throughput import Capacity
 
@@ -118,3 +120,26 @@ def test_a_stopped_key_is_set_against_the_other_trials(usual_ms, stalled_ms, end
 def test_a_downtime_beyond_the_longest_gap_is_explained(downtime_ms, is_explained):
     trials = pd.DataFrame([{"protocol": "a", "downtime_ms": downtime_ms, "unavailable_ms": 2000}])
     assert len(repeated_results(trials)) == is_explained
+
+
+@pytest.mark.parametrize(
+    ("leader_changes", "downtimes_ms", "numbers"),
+    [([1, 0, 1], [6300, 0, 6600], ["2", "3", "6.3"]), ([1, 0, 1], [6300, 200, 6600], []), ([1, 1], [6300, 6600], [])],
+)
+def test_a_fault_that_hits_the_leader_only_at_times_has_no_one_downtime(leader_changes, downtimes_ms, numbers):
+    trials = pd.DataFrame({"protocol": "a", "leader_changes": leader_changes, "other_sites_ms": downtimes_ms})
+    assert re.findall(r"\d[\d.]*", "".join(stall_sentences(trials))) == numbers
+    assert misleading_medians(trials) == ({"a": "stops at times"} if numbers else {})
+
+
+@pytest.mark.parametrize(
+    ("names", "among", "text"),
+    [
+        ("a", "a", "7"),
+        ("a", "ab", "7 under a"),
+        ("ab", "ab", "7 under every protocol"),
+        ("ab", "abc", "7 under a and b"),
+    ],
+)
+def test_a_value_of_only_some_protocols_names_them(names, among, text):
+    assert under_each(dict.fromkeys(names, "7"), among) == text

@@ -101,7 +101,9 @@ def test_a_protocol_rarely_beats_itself(rule, seeds: int) -> None:
 @pytest.mark.parametrize(
     ("ours", "theirs", "kind"),
     [
-        ([0], [1500], "win"),
+        ([0] * 2, [1500] * 2, "uncertain"),
+        ([0] * 3, [1500] * 3, "win"),
+        ([0], [math.inf], "win"),
         ([1500], [math.inf], "win"),
         ([500], [9000], "uncertain"),
         ([0, 1500], [1400, 1600], "uncertain"),

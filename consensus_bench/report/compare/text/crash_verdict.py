@@ -53,7 +53,9 @@ def _silence(run: ComparisonFolder, protocol: str) -> str:
     times = silenced_by_workload(run)[protocol]
     trials = len(trial_downtimes(run, OWN_WORKLOAD)[protocol])
     longest = "for good" if math.inf in times else f"for up to {outage_text(max(times))}"
+    is_down_anyway = downtime_decision(run, _OTHER_SITES).values["median"].get(protocol)
+    longer = "longer than with unshared keys " if is_down_anyway else ""
     return (
         f"Under {names_of([protocol])}, closed-loop clients with this workload stall at a surviving site {longest}, "
-        f"in {len(times)} of {trials} crashes."
+        f"{longer}in {len(times)} of {trials} crashes."
     )

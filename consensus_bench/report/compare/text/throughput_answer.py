@@ -67,9 +67,14 @@ def _end_of_lead(run: ComparisonFolder, choice: Choice) -> str:
     when = "With the best options"
     if choice == "batched" and followers_batch(run, "best") and not forwarded.winners:
         when = "If followers batch for the leader too"
-    elif choice in ("unbatched", "thrifty") and forwarded.tiers and not forwarded.winners:
-        when = "With batching"
+    elif choice in ("unbatched", "thrifty") and _has_no_winner(run, "forwarded"):
+        is_ended_by_thrifty = choice == "unbatched" and _has_no_winner(run, "thrifty")
+        when = "With batching or thrifty quorums" if is_ended_by_thrifty else "With batching"
     return f"{when}, no protocol clearly leads."
+
+
+def _has_no_winner(run: ComparisonFolder, choice: Choice) -> bool:
+    return choice_decision(run, choice).kind in ("tie", "uncertain")
 
 
 def _doubts(run: ComparisonFolder) -> tuple[str, ...]:

@@ -65,7 +65,13 @@ def test_a_user_who_batches_sees_whether_followers_do(configured, labels):
         ({"tuned": 2}, "win", "EPaxos has", "", ["with batching"]),
         ({"batched": 0.55}, "tie", "Multi-Paxos, Raft and EPaxos tie", "", []),
         ({"batched": 0.55, "thrifty": 2}, DEPENDS, "With thrifty", "With batching", ["unbatched, thrifty quorums"]),
-        ({"batched": 0.55, "unbatched": 2}, DEPENDS, "Without batching", "With batching", ["without batching"]),
+        (
+            {"batched": 0.55, "unbatched": 2},
+            DEPENDS,
+            "Without batching",
+            "With batching or thrifty",
+            ["without batching"],
+        ),
         ({"forwarded": 0.5}, DEPENDS, "EPaxos sustains", "With the best", ["batched, clients at the leader"]),
     ],
 )
