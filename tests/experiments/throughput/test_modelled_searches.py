@@ -92,6 +92,17 @@ def test_a_search_finds_the_limit(name, golden, tmp_path):
     golden(f"searches/{name}.txt", f"{search.key} weight={search.weight:.6g}\n{text}")
 
 
+def test_the_load_at_which_all_keep_up_is_below_the_maximum():
+    def hides_its_backlog(run):
+        result = Model(limit_ops=6250, lag_ops=7000)(run)
+        backlog = replace(result.numbers.backlog, grows=run.level > 7800)
+        return replace(result, numbers=replace(result.numbers, backlog=backlog))
+
+    [search] = searches(prepare(make_throughput(ROUND | {"load_rates": []})))
+    found = Findings(replace(search, checks_lag=True), hides_its_backlog)
+    assert found.capacity.ops == pytest.approx(6250) and 6250 / 1.1 < found.keep_up_ops <= 6250
+
+
 @pytest.mark.usefixtures("unedited_checkout")
 @pytest.mark.parametrize("faults", [[], ["crash:A@0"]])
 def test_the_command_averages_its_seeds_and_sweeps_the_given_loads(faults, monkeypatch, tmp_path):

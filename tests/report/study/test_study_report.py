@@ -146,6 +146,13 @@ def test_values_that_too_few_seeds_do_not_separate_are_no_tie(tmp_path: Path) ->
     assert [numbers(text) for text in found.answer()] == [[1], [2]], "the tie, and then the unclear combination"
 
 
+def test_a_tie_leaves_out_a_protocol_that_is_not_ranked(tmp_path):
+    means = {"multi-paxos": 100.0, "raft": 100.0, "epaxos": 50.0}
+    rows = [(x, name, 1, "ALL", "execute", ms, int(name == "epaxos")) for x in (1, 2) for name, ms in means.items()]
+    found = study(tmp_path, "study", "x protocol seed site metric mean_ms below_lower_bound", rows)
+    assert any(text.startswith("Multi-Paxos and Raft tie") for text in found.answer())
+
+
 def test_the_setup_gives_the_workload_in_the_terms_of_its_flags(tmp_path: Path) -> None:
     scenario = {"workload": {"preset": "uniform", "reads": 0.95}}
     found = study(tmp_path, "study", "x protocol seed site metric mean_ms", [], scenario=scenario)
@@ -376,6 +383,8 @@ def test_one_protocol_gets_the_client_timeout_as_the_cause_of_its_downtime(tmp_p
         ({"vary": {"profile.fsync_ms": [2, 4]}, "profile": {"send_us": 77}}, ["send_us=77"], ["fsync"]),
         ({"vary": {"leader": ["Dublin", "Milan"]}}, ["Dublin, London and Milan"], ["(leader)"]),
         ({"vary": {"sites": ["Paris,Zurich,Milan", "Tokyo,Seoul,Osaka"]}}, ["Simulated."], ["Paris", "Tokyo"]),
+        ({"vary": {"conflict": [0, 50]}, "workload": {"size": 16384}}, ["(50 % of the writes return"], []),
+        ({"vary": {"conflict": [0, 50]}, "workload": {"size": 16383}}, ["16,383-byte"], ["old value"]),
         ({"vary": {"replicas": [3, 5]}}, ["Leader: Dublin."], []),
         ({"vary": {"size": [1, 2]}, "kind": "throughput", "slo": {"p99_ms": 400}}, ["p99_ms ≤ 400"], []),
         ({"vary": {"fault": ["none", "crash-leader@5"]}}, ["timeout 1 to 2 s"], ["crash"]),

@@ -79,6 +79,13 @@ def test_a_protocol_that_stalls_under_the_workload_does_not_keep_serving(own, me
     assert ("keeps serving" in answer.text) == (not answer.exceptions) == keeps_serving
 
 
+def test_only_a_protocol_that_is_down_anyway_has_its_longer_stalls_counted(tmp_path):
+    with remembering():
+        [answer] = crash_answers(compared(tmp_path, own={"epaxos": [1970, 1744, 0], "raft": [3000, 1200, 2100]}))
+    found = [("unshared keys" in text, "2 of 3" in text) for text in answer.exceptions]
+    assert found == [(True, True), (False, True)]
+
+
 def test_a_row_keeps_its_label_when_the_others_are_missing(tmp_path) -> None:
     run = compared(tmp_path, INTERRUPTED)
     assert "crashed site's interrupted writes" in crash_answers(run)[0].text
