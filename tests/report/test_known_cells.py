@@ -387,6 +387,18 @@ def test_a_weaker_protocol_has_a_sentence_of_its_own_after_the_order(tmp_path, t
     assert re.findall(r"\. (\w+) tolerates", answer["text"]) == ([named] if named else [])
 
 
+def test_a_protocol_that_the_fault_never_affects_has_no_downtime_in_any_trial(tmp_path):
+    def without_raft(frames):
+        for name in ("failover", "outages", "timeline"):
+            frames[name] = frames[name].query("protocol != 'raft'")
+        seeds = frames["failover"]["seed"].unique()
+        frames["faults"] = frames["faults"].drop(columns="seed").merge(pd.Series(seeds, name="seed"), how="cross")
+
+    sources = (known.failover, known.outages, known.faults, known.timeline)
+    [answer] = known.write(tmp_path, sources, without_raft, kind="failover").winners
+    assert (answer["winners"], answer["samples"]) == (["raft"], 60)
+
+
 OTHER_CASES = {
     ("search", "throughput"): ("throughput, ops/s", {"": [10e3, 16e3], "range": [[9500, 15_500], [10_800, 16_800]]}),
     **{("search", name): case for name, case in BY_LOAD.items()},

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from consensus_bench.experiments.metrics.backlog import backlog
+from consensus_bench.experiments.metrics.backlog import TOLERANCE, backlog
 from consensus_bench.experiments.metrics.latency import NS_PER_S, Window
 
 if TYPE_CHECKING:
@@ -29,12 +29,20 @@ class LoadBeforeFault:
 
     def _sample(self, world: World, fault_ns: int) -> ProcessGenerator:
         yield world.env.before(fault_ns)
-        if any(max(used.cpu, used.network_card) >= _FULL for used in world.usage_so_far()):
+        usage = world.usage_so_far()
+        if any(max(usage[each].cpu, usage[each].network_card) >= _FULL for each in _serving(world)):
             self._full_during = Window(world.warmup_ns, fault_ns)
 
     def exceeded_capacity(self, table: Table) -> bool:
-        """Whether a CPU or NIC was full from the warm-up to the fault, and fewer operations completed than arrived."""
+        """Whether a CPU or NIC was full from the warm-up to the fault, and operations piled up."""
         if self._full_during is None:
             return False
         rates = backlog(table, self._full_during)
-        return rates.completed_ops < rates.arrived_ops
+        return rates.completed_ops < (1 - TOLERANCE) * rates.arrived_ops
+
+
+def _serving(world: World) -> set[int]:
+    """Return the leaders and the clients' nearest replicas. Any other replica may lag without delaying a client."""
+    geography = world.settings.geography
+    nearest = (geography.contacts(site)[0] for site in range(len(geography.clients)))
+    return {*nearest, *(leader for _, leader in world.elections)}

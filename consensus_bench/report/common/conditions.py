@@ -124,7 +124,7 @@ def _swaps(manifest: Manifest) -> str:
     workload = manifest.workload
     if workload.size < _LARGE_BYTES or not workload.swaps or workload.reads == 1:
         return ""
-    return f" ({100 * workload.swaps:g} % of the writes return the old value)"
+    return f" ({100 * workload.swaps / (1 - workload.reads):.0f} % of the writes return the old value)"
 
 
 def basics(manifest: Manifest) -> str:

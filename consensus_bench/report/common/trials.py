@@ -10,8 +10,6 @@ from consensus_bench.report.common.impact import median_trial
 from consensus_bench.report.frames import Frame, Series, split_by
 
 SATURATES: Final = "even before the fault, the load saturates"
-_SHORTEST_SHARE: Final = 0.8
-"""A gap below this share of the client timeout was ended by something else."""
 
 
 def ended_by_timeout(trials: Frame, column: str, timeout_ms: float) -> Series:
@@ -19,12 +17,12 @@ def ended_by_timeout(trials: Frame, column: str, timeout_ms: float) -> Series:
 
     It did if the outage lasted long after the election, or ended with a first retry that could have come earlier.
     Without an election, only the clients of the faulty replica need to retry. Responses that were on their way at the
-    fault can make the gap shorter than the timeout, but not the wait.
+    fault can make the gap one latency shorter than the timeout, but not the wait.
     """
-    rows = trials.reindex(columns=["elect_ms", "retried", "crashed", "until_healed", "longest_wait_ms"])
+    rows = trials.reindex(columns=["elect_ms", "retried", "crashed", "until_healed", "longest_wait_ms", "before_ms"])
     is_late = (trials[column] - rows["elect_ms"]).between(RESUMED_WITHIN_MS, math.inf, inclusive="left")
 
-    is_just_short = trials[column].between(_SHORTEST_SHARE * timeout_ms, timeout_ms, inclusive="left")
+    is_just_short = trials[column].between(timeout_ms - rows["before_ms"], timeout_ms, inclusive="left")
     retry_ms = trials[column].mask(is_just_short, rows["longest_wait_ms"]) - timeout_ms
     needs_no_election = rows["elect_ms"].isna() & rows["crashed"].eq(True)
     was_ready = needs_no_election | (rows["elect_ms"] + retry_ms < timeout_ms)

@@ -1,6 +1,6 @@
 """What all reports share to say which protocols are not ranked or do not recover."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from consensus_bench.experiments.metrics.plausibility import RESPONDS_EARLY
@@ -33,11 +33,12 @@ def responds_early(protocol: str, where: str = "") -> str:
     return f"{display_name(protocol)} is not ranked{where}: it {RESPONDS_EARLY}."
 
 
-def is_left_to_chance(manifest: Manifest, varied: Mapping[str, object] = {}) -> bool:
+def is_left_to_chance(manifest: Manifest, protocols: Iterable[str], varied: Mapping[str, object] = {}) -> bool:
     """Whether each seed draws its own faults or leader. ``varied`` are the settings of a study's combination."""
     settings = {**manifest.settings, **varied}
     has_nemesis = any(key.partition(".")[0] == "nemesis" and value is not None for key, value in settings.items())
-    return has_nemesis or (settings.get("leader") == "none" and manifest.has_leader)
+    has_leader = any(name not in manifest.leaderless for name in protocols)
+    return has_nemesis or (settings.get("leader") == "none" and has_leader)
 
 
 def notable_tolerance(manifest: Manifest) -> dict[str, int]:

@@ -203,8 +203,9 @@ def fault_answer(run: FailoverResults, fault: str) -> Answer:
 @remembered
 def _decision(run: FailoverResults, fault: str) -> Decision:
     left_out: dict[str, Reason] = dict.fromkeys(_timed_out(run, _headline_downtimes(run, fault)), "client timeout")
+    no_downtime = [0.0] * run.injected["seed"].nunique()
     return decide_downtime(
-        _times(run, fault) | {name: [0.0] for name in _unaffected(run, fault)},
+        _times(run, fault) | dict.fromkeys(_unaffected(run, fault), no_downtime),
         spread_ms=election_spread_ms(run.recorded.options.values()),
         left_out=left_out | misleading_medians(_whole_trials(run, fault)) | _unranked(run, fault),
     )

@@ -150,6 +150,8 @@ def _pale(colours: Sequence[str], strength: float) -> str:
 
 def _wording(claim: Claim, evidence: Sequence[Verdict]) -> tuple[str, str]:
     """Return the title and the detail of a region whose cells have the verdicts ``evidence``."""
+    if claim.kind == "tie":  # or a lead that is not confirmed
+        return "No clear winner", ""
     if not claim.first:
         return claim.kind.capitalize(), ""
     first = joined(map(display_name, claim.first))

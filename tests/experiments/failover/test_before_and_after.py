@@ -26,6 +26,13 @@ def test_an_open_loop_that_needs_more_than_the_whole_cpu_is_an_overload(workload
     assert result.cost.overloaded == overloaded
 
 
+def test_a_full_follower_without_clients_is_no_overload():
+    settings = {"client_sites": ["A"], "background": ["slow-cpu:C,factor=500"], "seeds": [2]}
+    trial = trial_of(workload={"rate": 100}, faults=["crash:C"], duration=2.5, **settings)
+    result, _ = run_trial(trial, bool)
+    assert not result.cost.overloaded
+
+
 def test_a_new_leader_first_commits_one_round_trip_after_its_election():
     world = World(trial_of(workload={"clients": 1}, profile="zero", duration=6.0).settings)
     world.run()

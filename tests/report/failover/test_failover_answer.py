@@ -64,11 +64,11 @@ def test_the_client_timeout_is_blamed_only_if_it_ends_the_outage(timeout_ms, ele
 
 @pytest.mark.parametrize(
     ("downtime_ms", "wait_ms", "is_blamed"),
-    [(2970, 3080, True), (2400, 3080, True), (2399, 3080, False), (2970, 2990, False)],
+    [(2970, 3080, True), (2900, 3080, True), (2899, 3080, False), (2970, 2990, False)],
 )
 def test_late_responses_can_shorten_the_gap_of_clients_that_wait_for_their_timeout(downtime_ms, wait_ms, is_blamed):
     trial = pd.DataFrame([{"downtime_ms": downtime_ms, "longest_wait_ms": wait_ms, "retried": 4, "crashed": True}])
-    assert ended_by_timeout(trial, "downtime_ms", 3000).item() == is_blamed
+    assert ended_by_timeout(trial.assign(before_ms=100), "downtime_ms", 3000).item() == is_blamed
 
 
 def test_the_client_timeout_is_blamed_if_it_sets_the_printed_median():

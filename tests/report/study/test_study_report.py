@@ -384,6 +384,7 @@ def test_one_protocol_gets_the_client_timeout_as_the_cause_of_its_downtime(tmp_p
         ({"vary": {"leader": ["Dublin", "Milan"]}}, ["Dublin, London and Milan"], ["(leader)"]),
         ({"vary": {"sites": ["Paris,Zurich,Milan", "Tokyo,Seoul,Osaka"]}}, ["Simulated."], ["Paris", "Tokyo"]),
         ({"vary": {"conflict": [0, 50]}, "workload": {"size": 16384}}, ["(50 % of the writes return"], []),
+        ({"vary": {"clients": [1, 2]}, "workload": {"size": 16384, "reads": 0.5, "swaps": 0.5}}, ["(100 % of the"], []),
         ({"vary": {"conflict": [0, 50]}, "workload": {"size": 16383}}, ["16,383-byte"], ["old value"]),
         ({"vary": {"replicas": [3, 5]}}, ["Leader: Dublin."], []),
         ({"vary": {"size": [1, 2]}, "kind": "throughput", "slo": {"p99_ms": 400}}, ["p99_ms ≤ 400"], []),

@@ -47,4 +47,5 @@ def test_a_lead_in_availability(by_chance, kind):
     ],
 )
 def test_a_nemesis_and_a_free_election_are_chance(settings, varied, has_leader, expected):
-    assert is_left_to_chance(SimpleNamespace(settings=settings, has_leader=has_leader), varied) == expected
+    manifest = SimpleNamespace(settings=settings, leaderless=["epaxos"])
+    assert is_left_to_chance(manifest, ["raft", "epaxos"] if has_leader else ["epaxos"], varied) == expected

@@ -105,5 +105,5 @@ def standing_of(run: ComparisonFolder) -> Standing:
         availability_by_seed=by_seed,
         growing=growing(run),
         waiting=[*left_waiting(run), *means.index[means.isna()]],
-        by_chance=is_left_to_chance(run.recorded),
+        by_chance=is_left_to_chance(run.recorded, run.protocols),
     )
