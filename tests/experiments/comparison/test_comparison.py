@@ -21,10 +21,11 @@ import consensus_bench
 from consensus_bench.cli.compare import command as compare_command
 from consensus_bench.cli.options import changes_from_flags
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.comparison.leader_crash import crash_settings
 from consensus_bench.experiments.comparison.run import as_data, compare
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import load_scenario
+from consensus_bench.experiments.config.scenario import Scenario, load_scenario
 from consensus_bench.experiments.metrics.intervals import interval
 from consensus_bench.experiments.runs import job
 from consensus_bench.experiments.runs import measure as measuring
@@ -155,6 +156,16 @@ def test_the_most_overloaded_cpu_is_the_bottleneck() -> None:
     setup = prepare(small())
     usage = [Usage(cpu, 0.1, 9.0, 0, 0, 0, 0) for cpu in (1.02, 1.07, 1.05)]
     assert _busiest(setup, usage) == (SITES[1], "cpu", 1.0)
+
+
+@pytest.mark.parametrize(("disk", "expected"), [(0.0, ("", "", 0.0)), (0.3, (SITES[0], "disk", 0.3))])
+def test_idle_machines_have_no_bottleneck(disk, expected):
+    assert _busiest(prepare(small()), [Usage(0, 0, disk, 0, 0, 0, 0)] * 3) == expected
+
+
+@pytest.mark.parametrize(("seeds", "probes"), [(3, 75), (8, 200), (9, 200), (100, 300)])
+def test_the_probe_trials_grow_with_the_seeds_up_to_a_limit(seeds, probes):
+    assert crash_settings(Scenario(seeds=tuple(range(seeds))), 100)["probe_trials"] == probes
 
 
 def test_the_manifest_reproduces_the_run(done: RunOutcome) -> None:

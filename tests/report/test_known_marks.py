@@ -1,0 +1,61 @@
+"""What a comparison marks, corrects and draws. known_runs.py explains the values."""
+
+import re
+from io import StringIO
+
+import known_runs as known
+import matplotlib.pyplot as plt
+import pandas as pd
+import pytest
+from known_runs import US
+from rich.console import Console
+
+from consensus_bench.report.compare import write
+from consensus_bench.report.compare.plots.metrics import metrics_figure
+from consensus_bench.report.compare.terminal import print_conclusions
+from consensus_bench.report.compare.text.rows import score_rows
+from consensus_bench.report.memo import remembering
+
+
+@pytest.fixture(scope="module")
+def comparison(tmp_path_factory):
+    with remembering():
+        yield known.write(tmp_path_factory.mktemp("compare"))
+
+
+def test_only_the_block_of_a_changed_row_is_printed_again(comparison):
+    printed = [row for row in score_rows(comparison) if row.topic != "throughput"]
+    out = StringIO()
+    print_conclusions(comparison, Console(file=out, width=80), printed)
+    assert re.findall(r"^[A-Z]{7,}", out.getvalue(), re.MULTILINE) == ["THROUGHPUT"]
+
+
+def test_a_tail_on_which_the_seeds_disagree_is_marked(tmp_path):
+    def with_one_slow_seed(frames):
+        rows = frames["summary"]
+        rows.loc[rows["protocol"].eq("epaxos") & rows["seed"].eq(2), ["p99_ms", "sites_p99_ms"]] *= 2
+
+    with remembering():
+        rows = score_rows(known.write(tmp_path, (known.summary,), with_one_slow_seed))
+    marked = {name for row in rows for name, cell in row.cells.items() if "~" in cell}
+    assert marked == {"epaxos"}
+
+
+def test_a_custom_metric_is_shaded_with_the_faults_of_its_seed(comparison, monkeypatch):
+    samples = pd.DataFrame([{"protocol": "raft", "seed": 1, "time_s": 3, "metric": "depth", "site": US, "value": 7}])
+    faults = known.table(known.faults)
+    faults[["start_ms", "end_ms"]] = faults[["start_ms", "end_ms"]].mul(faults["seed"], axis="rows")
+    monkeypatch.setitem(vars(comparison), "metrics", samples)
+    monkeypatch.setitem(vars(comparison), "faults", faults)
+
+    figure = metrics_figure(comparison)
+    plt.close(figure)
+    assert [(each.get_x(), each.get_width()) for each in figure.axes[0].patches] == [(3, 0.5)]
+
+
+def test_the_report_draws_the_figures_of_its_sections(comparison, monkeypatch, tmp_path):
+    drawn = []
+    monkeypatch.setattr(write, "draw_panels", lambda _run, _stage, names: drawn.extend(names) or {})
+    monkeypatch.setattr(write, "write_run_report", lambda _run, _title, _parts, draw, _out: draw(tmp_path))
+    write.write_report_of(comparison)
+    assert {"latency", "throughput", "failover", "breakdown"} <= {*drawn}
