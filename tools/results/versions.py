@@ -134,7 +134,7 @@ def main() -> None:
     if given.generated:
         _save(after_generating(record, given.generated, given.arguments.strip(), version))
     else:
-        lines = [f"{name:<13} {_described(record[name])}" for name in outdated(record, version)]
+        lines = [f"{name:<18} {_described(record[name])}" for name in outdated(record, version)]
         print("\n".join(lines) or f"version {version} measured every result")
 
 
