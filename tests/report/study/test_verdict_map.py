@@ -173,7 +173,13 @@ def test_the_map_draws_every_kind_of_claim(tmp_path):
     points = [{"x": x, "y": y} for x, y in product((1, 2), kinds)]
     [axes] = verdict_map(write(tmp_path, points, lambda point, _: kinds[point["y"]])).axes
     titles = [text.get_text() for text in axes.texts if text.get_weight() == "bold"]
-    assert titles == ["EPaxos is faster", "Trade-off", "Tie", "Raft is more available", "Too few operations"]
+    assert titles == [
+        "EPaxos is faster",
+        "Trade-off",
+        "No clear winner",
+        "Raft is more available",
+        "Too few operations",
+    ]
 
 
 @pytest.mark.parametrize(("given", "drawn"), [(["300,600", "1000,2000"],) * 2, ([10, 2], [2, 10])])
