@@ -166,7 +166,10 @@ def _steady_window(table: Table, window: Window, fault_ns: int, earliest_ns: int
 
 
 def _answered_within(table: Table, window: Window) -> Table:
-    """If the first response comes after the warm-up, leave out the operations that waited for the first election."""
+    """Select the operations with a response in ``window``.
+
+    If there was none before it, as during a first election, leave out those that were already waiting.
+    """
     response_ns = column(table, "answered_ns")
     first_ns = response_ns[response_ns != NEVER].min(initial=window.end_ns)
     has_waited = (column(table, "due_ns") < window.start_ns) & (first_ns >= window.start_ns)

@@ -25,7 +25,10 @@ def sweep_run(search: Search, rate: float, pilot: Probe) -> Run:
 
 
 def _with_sweep_timing(search: Search, settings: Settings, pilot: Probe) -> Settings:
-    """Shorten a high-rate sweep run, and extend its warm-up to twice the pilot's p95 latency (at most 2 s)."""
+    """Shorten a high-rate sweep run, and extend its warm-up to twice the pilot's p95 latency (at most 2 s).
+
+    The warm-up is as long as a probe's if it follows a search at full scale, or an estimate with batching.
+    """
     latency_s = min((pilot.numbers.execute.p95_ms or 0) / 1000, 1.0)
     warmup_s = max(settings.warmup_s, round(2 * latency_s, 1))
     full_s = settings.duration_s - settings.warmup_s
