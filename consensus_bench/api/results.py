@@ -25,12 +25,14 @@ from consensus_bench.experiments.runs.tables import ALL, read_csv
 from consensus_bench.experiments.study.store import RESULTS
 from consensus_bench.report.common.folder import Analysis, Charts, Folder
 from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.common.notes import Note, as_notes
 from consensus_bench.report.compare.write import write_report_of
 from consensus_bench.report.elections import ElectionTimes, write_election_report
 from consensus_bench.report.failover.sections import write_failover_report
 from consensus_bench.report.latencies import WithLatencies
+from consensus_bench.report.memo import remembering
 from consensus_bench.report.player.stored import read_scenes
-from consensus_bench.report.readers import ComparisonRun, FailoverRun, read_comparison, verdict_notes
+from consensus_bench.report.readers import ComparisonRun, FailoverRun, read_comparison
 from consensus_bench.report.samples import WithDowntimes, WithThroughputs
 from consensus_bench.report.study.sections import StudyReport, write_study_report
 from consensus_bench.report.throughput import Throughput, write_throughput_report
@@ -68,6 +70,11 @@ class BenchmarkResult(RunOutcome, Analysis, frozen=True, dict=True):
         return self.run.winners
 
     @property
+    def notes(self) -> list[Note]:
+        """The conditions, warnings and caveats, each with its ``kind``, ``fact`` and ``advice``."""
+        return self.run.notes
+
+    @property
     def exit_status(self) -> int:
         """The command's exit status: 1 after a violation or an exceeded limit, 3 if a limit is inconclusive, else 0."""
         if self.violations or self.exceeded:
@@ -99,10 +106,15 @@ class BenchmarkResult(RunOutcome, Analysis, frozen=True, dict=True):
             "not_decided": self.undecided,
             "limits": msgspec.to_builtins(list(self.limits)),
         }
-        if warnings := [*manifest.warnings, *verdict_notes(self.folder)]:
-            data["warnings"] = warnings
-        with suppress(ConfigError):  # a copy of a folder may lack the tables that only the verdicts need
+
+        notes = as_notes(manifest.warnings)
+        with suppress(ConfigError), remembering():  # a copy of a folder may lack the tables that only the verdicts need
             data["winners"] = self.winners
+            notes = self.notes
+        if warnings := [str(note) for note in notes if note.kind == "warning"]:
+            data["warnings"] = [*dict.fromkeys(warnings)]
+        data["notes"] = [note.as_data() for note in notes if note.kind != "warning"]
+
         for name in self._json_tables:
             rows = (row for row in read_csv(self.folder / f"{name}.csv") if row.get("seed", ALL) == ALL)
             data[name] = [{key: _json_value(text) for key, text in row.items()} for row in rows]

@@ -214,6 +214,6 @@ def _plot_run(path: Path, names: list[str], spec: PlotSpec, look: PaperLook, out
     has_curves = any("-load" in name for name in found.charts)
     if has_curves and isinstance(run, RunWithFigures) and run.load["seed"].nunique() == 1:
         print_note("the load curves have one run per load; for error bars, repeat it with --runs 5 --sweep-runs 5")
-    for warning in run.summary_section().warnings:
+    for warning in dict.fromkeys(note for note in run.notes if note.kind == "warning"):
         print_note(warning)
     return found

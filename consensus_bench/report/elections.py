@@ -101,6 +101,9 @@ class ElectionTimes(Folder):
         named = zip(("trials", "without_leader", *TIMES), values, strict=True)
         return protocol_table({key: {protocol: math.inf if n is None else n} for key, n in named}, [protocol])
 
+    def setup_lines(self) -> list[str]:
+        return [self.setup]
+
     def summary_section(self) -> Section:
         """Build the report's only section: summary, quantiles and settings."""
         scenario = self.recorded.scenario

@@ -11,6 +11,7 @@ from consensus_bench.experiments.runs.run_folder import DEVIATION_FILE
 from consensus_bench.experiments.runs.tables import ALL, read_csv
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest, RecordedLive
 from consensus_bench.report.common.formatting import Places, display_name
+from consensus_bench.report.common.notes import Note, as_notes
 from consensus_bench.report.common.page import MISSING, Section, Table, number
 
 MIN_TRIALS: Final = 20
@@ -55,22 +56,29 @@ def busy_warning(manifest: AnyManifest) -> str:
         return ""
     lag = max(run.timer_lag_ms for run in busy)
     cpu = max(run.cpu_share for run in busy)
-    return (
+    fact = (
         f"the host was too busy in {len(busy)} of {len(runs)} runs (CPU up to {cpu:.0%}, p90 timer lag up to "
-        f"{lag:.1f} ms), so measured times may be too high. Stop other programs, or reduce --clients, --rate or --jobs"
+        f"{lag:.1f} ms), so measured times may be too high."
     )
+    return Note(fact, "Stop other programs, or reduce --clients, --rate or --jobs")
+
+
+def live_notes(manifest: Manifest) -> list[Note]:
+    """Say what makes the measurements of a live run doubtful."""
+    notes = [Note(f"Warning: {busy.fact}", f"{busy.advice}.") for busy in as_notes([busy_warning(manifest)])]
+    if manifest.live and manifest.kind == "failover" and len(manifest.seeds) < MIN_TRIALS:
+        fact = "Timeouts are random, so these trials are too few to compare medians."
+        notes.append(Note(fact, f"use --runs {MIN_TRIALS} or more."))
+    return notes
 
 
 def _text(manifest: Manifest, live: RecordedLive) -> list[str]:
     violated = dict.fromkeys(f"{each.property} ({display_name(each.protocol)})" for each in manifest.violations)
     text = [f"VIOLATED: {', '.join(violated)}."] if violated else []
-    if warning := busy_warning(manifest):
-        text.append(f"Warning: {warning}.")
+    text += live_notes(manifest)
     text.append(f"Measured on loopback ({live.host}). Simulated with the profile {manifest.profile.name}.")
     if live.etcd:
         text.append(f"etcd {live.etcd} is simulated as Raft (etcd). Its commit latency includes execution.")
-    if manifest.kind == "failover" and len(manifest.seeds) < MIN_TRIALS:
-        text.append(f"Timeouts are random: use --runs {MIN_TRIALS} or more to compare medians.")
     return text
 
 

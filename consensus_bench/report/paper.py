@@ -15,6 +15,7 @@ from consensus_bench.contract.output import check_output, writing
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import filled, renamed
 from consensus_bench.report.common.latex import WithMath, escaped, needs_both_columns, tabular
+from consensus_bench.report.common.notes import Note, facts
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.row_chart import chart_inches
 from consensus_bench.report.common.style import (
@@ -29,7 +30,7 @@ from consensus_bench.report.compare.plots import figures
 from consensus_bench.report.failover import charts as failover
 from consensus_bench.report.failover.conclusions import fault_table, fault_title
 from consensus_bench.report.frames import Frame
-from consensus_bench.report.readers import FailoverRun, kind_of
+from consensus_bench.report.readers import ComparisonRun, FailoverRun, kind_of
 from consensus_bench.report.study.export import write_frame
 
 if TYPE_CHECKING:
@@ -48,9 +49,16 @@ _BAR_INCHES: Final = 0.18
 _HANDLE_LENGTH: Final = 2.6
 """A legend's lines are long enough to show their dashes, which identify them in greyscale."""
 _HATCHES: Final = ("", "////", "....", "xxxx", "\\\\\\\\", "----", "||||")
-
-_ADVICE: Final = re.compile(r"[.;](?: [^.;]*)? --(?!nemesis)[a-z](?:[^.;]|\.\S)*")
-"""A clause that names a flag is advice for the user, and not for a paper's reader."""
+_METRICS: Final = {
+    "throughput": "throughput",
+    "failover": "failover",
+    "crash": "failover",
+    "load": "load",
+    "load_p99": "load",
+    "latency_by_load": "load",
+    "conflict": "conflict",
+}
+"""The metric whose notes a comparison's chart needs, unless it shows the runs that measure latency."""
 
 
 class RunChart(NamedTuple):
@@ -170,7 +178,13 @@ def _chart(run: Folder, name: str, options: Mapping[str, str], look: PaperLook) 
         inches = figures.rows_inches(run.by_kind.get(options.get("kind", ""), run), name) or inches
 
     _fit(figure, 0.85 * inches * look.font_size / 8, look.labels.values())
-    return RunChart(displayable(figure), caption or _axis_caption(figure.axes[0]), chart_data(figure))
+    caption = facts([caption or _axis_caption(figure.axes[0]), *_chart_notes(run, name, options.get("fault", ""))])
+    return RunChart(displayable(figure), caption, chart_data(figure))
+
+
+def _chart_notes(run: Folder, name: str, fault: str) -> list[Note]:
+    metrics = [_METRICS.get(name, "latency")] if isinstance(run, ComparisonRun) else []
+    return [note for note in run.notes if note.concerns(*metrics, fault=fault)]
 
 
 def _axis_caption(axes: Any) -> str:
@@ -220,17 +234,33 @@ def _main_table(run: Folder, fault: str, labels: Mapping[str, str]) -> Table | N
     """Return the table that the command prints. Its caption has the conditions and the warnings."""
     section = run.summary_section()
     table = next(iter([*section.headline, *section.tables]))
+    setup = run.setup_lines() if section.headline else [*section.text, table.caption]
     if isinstance(run, FailoverRun) and fault:
-        table = replace(fault_table(run, fault), caption=f"{table.caption} {fault_title(run, fault)}.")
+        table = fault_table(run, fault)
+        setup.append(fault_title(run, fault))
     if not table.rows:
         return None
-    conditions = [] if section.headline else section.text
-    marks = ["The best values are bold."] if table.best else []
+
+    marks = ["Confirmed leads are bold."] if table.best else []
     if any("~" in cell for row in table.rows for cell in row[table.texts :]):
         marks.append("Values with ≈ are uncertain.")
-    caption = " ".join(filter(None, [*conditions, table.caption, table.footnote, *marks, *section.warnings]))
+    caption = facts([*setup, table.footnote, *marks, *_table_notes(run, fault)])
     columns = [WithMath(name) if name in labels.values() else name for name in table.columns]
-    return replace(table, caption=_ADVICE.sub("", caption), columns=columns)
+    return replace(table, caption=caption, columns=columns)
+
+
+def _table_notes(run: Folder, fault: str) -> list[str]:
+    """A comparison's table has several metrics, so its notes say which one they concern."""
+    notes = [note for note in run.notes if note.concerns(fault=fault)]
+    if not isinstance(run, ComparisonRun):
+        return [*notes]
+
+    sentences: list[str] = [note for note in notes if not note.metric]
+    for metric in ("latency", "throughput", "failover"):
+        text = facts(note for note in notes if note.metric == metric)
+        if text:
+            sentences.append(f"{metric.capitalize()}: {text}")
+    return sentences
 
 
 def _write(found: RunPlots, run: Folder, out: Path, labels: Mapping[str, str]) -> tuple[Path, ...]:

@@ -22,7 +22,7 @@ from consensus_bench.report.common.latex import WithMath, needs_both_columns, ta
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.row_chart import ChartRow, RowGroup, Segment, draw_rows
 from consensus_bench.report.compare.plots import charts
-from consensus_bench.report.paper import _ADVICE, PaperLook, plot_run
+from consensus_bench.report.paper import PaperLook, plot_run
 from consensus_bench.report.study.sections import StudyReport
 
 RESULTS = Path(__file__).parents[2] / "results"
@@ -110,19 +110,6 @@ def test_a_table_escapes_its_text_and_marks_the_best_value():
     text = tabular(table_of(["a_b", WithMath(r"$\alpha$ 5%")], "≥ 98 / ~203 µs", "$x$"), ["two\nlines"])
     assert text.startswith("% two lines\n") and r"& a\_b & $\alpha$ 5\% \\" in text
     assert r"\quad \$x\$ & \textbf{$\geq$ 98} / $\approx$203 $\mu$s & $\geq$ 98 / " in text
-
-
-@pytest.mark.parametrize(
-    ("text", "caption"),
-    [
-        ("Reads: in the log. For the fastest modes, add --read-by best. 0.5 s.", "Reads: in the log. 0.5 s."),
-        ("X would batch; add --set X.batch_size=100. Next.", "X would batch. Next."),
-        ("It adds 1.5 ms. --set workload.private_keys=9 avoids that.", "It adds 1.5 ms."),
-        ("Faults. Random: the 9 kinds of --nemesis safe; n=2.", "Faults. Random: the 9 kinds of --nemesis safe; n=2."),
-    ],
-)
-def test_a_caption_keeps_the_facts_and_drops_advice_on_flags(text, caption):
-    assert _ADVICE.sub("", text) == caption
 
 
 def test_a_wrapped_pair_keeps_its_best_value_and_a_number_its_unit():

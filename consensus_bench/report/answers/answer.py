@@ -9,11 +9,12 @@ from typing import Any, Final, Literal
 import msgspec
 
 from consensus_bench.report.common.formatting import display_name, joined, under_each
+from consensus_bench.report.common.notes import Note, as_notes, notes_among
 from consensus_bench.report.common.verdicts import with_tolerance
 from consensus_bench.report.winners.decision import INCOMPARABLE, Decision
 
 ONE_SEED: Final = "The latency verdict rests on one seed, too few to rank the tail."
-ONE_DRAW: Final = "Chance picks the faults or the leader, so one seed cannot rank the latency; raise --runs."
+ONE_DRAW: Final = Note("Chance picks the faults or the leader, so one seed cannot rank the latency.", "raise --runs.")
 
 
 class Answer(msgspec.Struct, frozen=True):
@@ -32,6 +33,8 @@ class Answer(msgspec.Struct, frozen=True):
     """The workloads or options with which the verdict does not hold."""
     caveats: tuple[str, ...] = ()
     """How real implementations differ from the model."""
+    cited: Decision | None = None
+    """The decision whose values ``text`` cites, if that is not ``decision``."""
 
     @property
     def winners(self) -> tuple[str, ...]:
@@ -53,6 +56,12 @@ class Answer(msgspec.Struct, frozen=True):
         """The sentences that follow the verdict."""
         return (*self.causes, *self.exceptions, *self.caveats)
 
+    @property
+    def notes(self) -> list[Note]:
+        """The caveats, and the causes and exceptions that are notes."""
+        sentences = [*notes_among([*self.causes, *self.exceptions]), *self.caveats]
+        return as_notes(sentences, "caveat", self.metric, self.where.get("fault", ""))
+
     def qualified(self, less_tolerant: Collection[str], where: str = "") -> Answer:
         """Add to the verdict which of the protocols that win or tie are among the ``less_tolerant`` ones."""
         decision = self.decision
@@ -62,14 +71,24 @@ class Answer(msgspec.Struct, frozen=True):
 
     def as_data(self) -> dict[str, Any]:
         """Return the answer and its decision as one object for JSON."""
-        decision = self.decision
-        data = {"metric": self.metric, "where": self.where, "winners": decision.winners, "text": self.text}
+        data = {"metric": self.metric, "where": self.where, "winners": self.winners, "text": self.text}
         data |= {"causes": self.causes, "exceptions": self.exceptions, "caveats": self.caveats}
-        encoded = msgspec.json.encode(data | msgspec.structs.asdict(decision), enc_hook=lambda number: number.item())
-        plain: dict[str, Any] = msgspec.json.decode(encoded)
-        for statistic, values in decision.values.items():  # JSON has no infinity
-            plain["values"][statistic] |= {name: "unbounded" for name, value in values.items() if math.isinf(value)}
-        return plain
+        cited = _decision_data(self.cited or self.decision)
+        data["cited"] = {key: cited[key] for key in ("winners", "values", "margins")}
+        return _plain(data) | _decision_data(self.decision)
+
+
+def _decision_data(decision: Decision) -> dict[str, Any]:
+    data = _plain({"winners": decision.winners, **msgspec.structs.asdict(decision)})
+    for statistic, values in decision.values.items():  # JSON has no infinity
+        data["values"][statistic] |= {name: "unbounded" for name, value in values.items() if math.isinf(value)}
+    return data
+
+
+def _plain(data: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert tuples, notes and NumPy's numbers to the types of JSON."""
+    encoded = msgspec.json.encode(data, enc_hook=lambda value: str(value) if isinstance(value, Note) else value.item())
+    return msgspec.json.decode(encoded, type=dict[str, Any])
 
 
 def names_of(protocols: Iterable[str]) -> str:

@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import display_name, joined
+from consensus_bench.report.common.notes import Note
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.load import ComparisonFolder
 
@@ -21,9 +22,10 @@ FULL_AVAILABILITY: Final = 0.999
 """Reports show availability (the share of operations completed within 1 s) next to latency if it is below this."""
 TOO_SHORT: Final = "run too short"
 NOT_SATURATED: Final = "not saturated"
-COORDINATED_OMISSION: Final = (
+COORDINATED_OMISSION: Final = Note(
     "Warning: closed-loop clients send nothing while they wait, so latency statistics understate outages "
-    "(coordinated omission). Use --rate for an open loop."
+    "(coordinated omission).",
+    "Use --rate for an open loop.",
 )
 
 

@@ -8,6 +8,7 @@ from consensus_bench.experiments.runs.measure import ANSWERED, NO_ERROR
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.experiments.upgrades.folders import this_release
 from consensus_bench.report.common.formatting import display_name, plural
+from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.page import MISSING, Section, Table
 from consensus_bench.report.frames import records, split_by
 from consensus_bench.report.load import ComparisonFolder
@@ -52,7 +53,7 @@ def interrupted(manifest: AnyManifest) -> list[str]:
     advice = "Run the same command to resume."
     if manifest.code.version != this_release():
         advice = f"Release {manifest.code.version} wrote them, so run scenario.toml into a new folder."
-    return [f"Interrupted: the results cover {done} of {planned} runs. {advice}"]
+    return [Note(f"Interrupted: the results cover {done} of {planned} runs.", advice)]
 
 
 def tally(run: ComparisonFolder) -> str:

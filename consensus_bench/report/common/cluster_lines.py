@@ -8,6 +8,7 @@ from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.formatting import under_each
 from consensus_bench.report.common.groups import has_several_groups
 from consensus_bench.report.common.members import CHANGE_MEMBERS
+from consensus_bench.report.common.notes import condition
 
 _READ_MODES: Final = {
     "log": "through the log",
@@ -27,7 +28,8 @@ def voter_lines(manifest: Manifest) -> list[str]:
     has_change = any(fault.get("kind") == CHANGE_MEMBERS for fault in manifest.scenario.faults)
     if voters % 2 or has_change or has_several_groups(manifest):
         return []
-    return [f"{voters} voters tolerate no more failures than {voters - 1}; put user regions in --client-sites."]
+    fact = f"{voters} voters tolerate no more failures than {voters - 1}."
+    return [condition(fact, "put user regions in --client-sites.")]
 
 
 def read_lines(manifest: Manifest) -> list[str]:
@@ -46,7 +48,7 @@ def read_lines(manifest: Manifest) -> list[str]:
     text = distinct.pop() if len(distinct) == 1 else under_each(modes)
     has_default = any(_logs_by_default(manifest, protocol) for protocol in manifest.protocols)
     could_be_faster = has_default and _READ_MODES["local"] not in modes.values()
-    return [f"Reads: {text}.{' For the fastest modes, add --read-by best.' if could_be_faster else ''}"]
+    return [condition(f"Reads: {text}.", "For the fastest modes, add --read-by best." if could_be_faster else "")]
 
 
 def target_lines(manifest: Manifest) -> list[str]:

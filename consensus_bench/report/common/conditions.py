@@ -88,7 +88,7 @@ def _nemesis(table: Any) -> str:
     if not isinstance(table, Mapping):
         return str(table)
     kinds = table.get("kinds") or SAFE
-    named = f"drawn from the {len(SAFE)} kinds of --nemesis safe" if {*kinds} == {*SAFE} else ", ".join(kinds)
+    named = f"drawn from the {len(SAFE)} safe kinds" if {*kinds} == {*SAFE} else ", ".join(kinds)
     return "; ".join([named, *(_assignment(key, value) for key, value in table.items() if key != "kinds")])
 
 

@@ -36,7 +36,7 @@ def election_setup(manifest: Manifest) -> str:
     settings = manifest.settings
     cluster = _cluster(manifest.scenario) if {"servers", "down"} <= settings.keys() else "several clusters"
     conditions = ", ".join(_named_conditions(msgspec.convert(settings, _Conditions)))
-    start = _START_OF_TIMING.get(settings.get("since", ""), "Time is measured from a varied start (--since)")
+    start = _START_OF_TIMING.get(settings.get("since", ""), "Time is measured from a varied start")
     return f"{cluster}; {conditions}. {start} until a candidate has a majority."
 
 

@@ -7,6 +7,7 @@ from typing import Any, Final
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import Places, display_name
+from consensus_bench.report.common.notes import condition
 from consensus_bench.report.frames import Frame, records, split_by
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
@@ -103,7 +104,8 @@ def outcomes(faults: Frame) -> list[str]:
         first = rows.iloc[0]
         preposition = "by" if is_admin[rows.index[0]] else "on"  # an admin command is executed by its target
         what = f"{kind} {preposition} {first['target']} at {first['start_ms'] / 1e3:.3f} s"
-        lines.append(f"{display_name(protocol)}: {what} {_outcome_text(outcome, rows)}")
+        line = f"{display_name(protocol)}: {what} {_outcome_text(outcome, rows)}"
+        lines.append(condition(line) if outcome == TOOK_EFFECT else line)
     return lines
 
 

@@ -12,8 +12,10 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.limits import limit_sections
+from consensus_bench.report.common.notes import Note, as_notes, notes_among
 from consensus_bench.report.common.page import WIDTH, Section, print_section, section_html
 from consensus_bench.report.common.style import PANEL, RC, legend_above, literal_text, svg
+from consensus_bench.report.live import live_notes
 from consensus_bench.report.memo import remembering
 
 if TYPE_CHECKING:
@@ -26,7 +28,7 @@ _COMPLETED: Final = {
     "scores", "latencies", "plot", "figure", "write_report", "folder", "manifest", "ok", "violations", "limits",
     "protocols", "summary", "results", "by_kind", "breakdown", "load", "conflict", "capacity", "costs", "resources",
     "timeline", "metrics", "checks", "faults", "trials", "runs", "values", "best", "deployments", "scenario",
-    "failures", "throughputs", "downtimes", "winners",
+    "failures", "throughputs", "downtimes", "winners", "notes",
 }  # fmt: skip
 """The members that tab completion offers."""
 
@@ -100,6 +102,34 @@ class Folder(Analysis):
         """Each verdict as data, as in ``--json``. It is empty if the command ranks no protocols."""
         return []
 
+    @property
+    @remembering()
+    def notes(self) -> list[Note]:
+        """The conditions, warnings and caveats, each with its ``kind``, ``fact`` and ``advice``."""
+        found = [
+            *(Note("", warning) for warning in self.recorded.warnings),  # they concern flags and files
+            *notes_among(self.setup_lines()),
+            *as_notes(self.summary_section().warnings),
+            *self._metric_notes(),
+            *live_notes(self.recorded),
+        ]
+        return [*{(note, note.metric, note.fault): note for note in found}.values()]
+
+    def setup_lines(self) -> list[str]:
+        """State what was simulated."""
+        return []
+
+    def _metric_notes(self) -> list[Note]:
+        """Return the notes that stand beside a verdict, and so are not among the summary's warnings."""
+        return []
+
+    def _displayed(self) -> Section:
+        """Return the summary, with the warnings that a terminal and a report show before or after it."""
+        section = self.summary_section()
+        on_inputs = [f"Warning: {warning}." for warning in self.recorded.warnings]
+        section.warnings = [*on_inputs, *section.warnings, *live_notes(self.recorded)]
+        return section
+
     def summary_section(self) -> Section:
         """Build the first section of the report, which summarizes the results."""
         raise NotImplementedError
@@ -120,10 +150,10 @@ class Folder(Analysis):
         from rich.console import Console
 
         title = f"{type(self).__name__} in {self.folder}:"
-        section = self.summary_section()
+        section = self._displayed()
         out = StringIO()
         limits = limit_sections(self.recorded)
-        if not (section.headline or limits):
+        if not (section.headline or section.warnings or limits):
             return f"{title} {section.text[0]}"
         for each in (*limits, section):
             print_section(each, Console(file=out, width=WIDTH, force_jupyter=False, color_system=None))
@@ -131,7 +161,7 @@ class Folder(Analysis):
 
     def _repr_html_(self) -> str:
         limits = "".join(section_html(section, {}) for section in limit_sections(self.recorded))
-        section = self.summary_section()
+        section = self._displayed()
         pictures = self.pictures()
         section.result, *section.text = section.text or [""]
         section.figures = [(name, "") for name in pictures]

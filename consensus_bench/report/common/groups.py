@@ -10,6 +10,7 @@ from consensus_bench.experiments.config.resolve import split_entry
 from consensus_bench.experiments.metrics.latency import NS_PER_MS
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.formatting import Places, display_name, joined, plural
+from consensus_bench.report.common.notes import condition
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.frames import Frame, Series, indexed_rows
 
@@ -50,7 +51,8 @@ def spread_lines(manifest: Manifest) -> list[str]:
     spread = [label for label in with_several_groups(manifest) if options[label].get("leaders") == "spread"]
     if not spread:
         return []
-    return [f"Leaders of {joined(map(display_name, spread))}: at all sites. --leaders can put them near the clients."]
+    fact = f"Leaders of {joined(map(display_name, spread))}: at all sites."
+    return [condition(fact, "--leaders can put them near the clients.")]
 
 
 def tolerance_lines(manifest: Manifest) -> list[str]:

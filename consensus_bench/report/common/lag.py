@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from consensus_bench.report.common.capacities import searched_rate
 from consensus_bench.report.common.formatting import Places, display_name, joined, under_each
 from consensus_bench.report.common.maxima import printed_maxima
+from consensus_bench.report.common.notes import as_notes
 from consensus_bench.report.frames import records
 from consensus_bench.report.load import ComparisonFolder
 
@@ -19,7 +20,10 @@ def falling_behind(run: ComparisonFolder) -> list[str]:
     """Return one line on the replicas that fall behind in a comparison, or else at its maximum throughput."""
     if line := _line(run, _flagged(run.resources)):
         return [f"{line}, so only a quorum is up to date."]
+    return [*as_notes(_behind_at_maximum(run), metric="throughput")]
 
+
+def _behind_at_maximum(run: ComparisonFolder) -> list[str]:
     flagged = _flagged(run.lag)
     if flagged and len(run.throughput) and "keep_up_ops" in run.capacity:
         return _with_safe_loads(run, flagged)

@@ -8,6 +8,7 @@ from consensus_bench.contract.registry import split_entry
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.upgrades.system_presets import imitates_system, options_under_load
 from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.notes import Note, as_notes
 from consensus_bench.report.winners.decision import Reason
 
 
@@ -20,7 +21,8 @@ def system_presets(manifest: Manifest) -> dict[str, str]:
 def searched_with(manifest: Manifest, batched: Collection[str]) -> Iterator[str]:
     """Name the options that the searches of the ``batched`` protocols added."""
     for label, option in _left_to_preset(manifest, batched):
-        yield f"The maximum throughput of {display_name(label)} assumes {option}, because the real system batches."
+        fact = f"The maximum throughput of {display_name(label)} assumes {option}, because the real system batches."
+        yield from as_notes([fact], "condition", "throughput")
 
 
 def batching_alone(manifest: Manifest, batched: Collection[str], rivals: Collection[str]) -> dict[str, Reason]:
@@ -34,7 +36,8 @@ def batching_alone(manifest: Manifest, batched: Collection[str], rivals: Collect
 def saturated_without(manifest: Manifest, saturated: Collection[str]) -> Iterator[str]:
     """Name the options that the ``saturated`` protocols lacked in a run that is no search."""
     for label, option in _left_to_preset(manifest, saturated):
-        yield f"{display_name(label)} is saturated, but the real system would batch; add --set {label}.{option}."
+        fact = f"{display_name(label)} is saturated, but the real system would batch."
+        yield Note(fact, f"add --set {label}.{option}.")
 
 
 def _left_to_preset(manifest: Manifest, protocols: Collection[str]) -> Iterator[tuple[str, str]]:

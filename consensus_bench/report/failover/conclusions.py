@@ -34,6 +34,7 @@ from consensus_bench.report.common.impact import (
     site_groups,
     worst_per_trial,
 )
+from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.presets import saturated_without
 from consensus_bench.report.common.roles import role_lines
@@ -63,11 +64,9 @@ _REASONS: Final = {"saturated": SATURATES, "missed by a fault": MISSED}
 def brief_of(run: FailoverResults) -> Brief:
     """Return what the terminal shows by default."""
     faults = run.faults  # first, so that a folder without tables is reported as such
-    sites, load, *disturbances = run_lines(run.recorded)
     concluded = concluded_faults(run)
     if len(faults) == 1:
         [fault] = faults
-        disturbances.insert(0, f"{fault_title(run, fault)}.")
         table = fault_table(run, fault)
         answer = fault_answer(run, fault)
         conclusions = [answer.text, *answer.explanation]
@@ -77,10 +76,18 @@ def brief_of(run: FailoverResults) -> Brief:
     if not run.recorded.violations:
         conclusions.append(safety_verdict(run))
     violated = [safety_verdict(run)] if run.recorded.violations else []
-    setup = "\n".join([sites, load, *role_lines(run.recorded), " ".join(disturbances)]).strip()
+    setup = "\n".join(setup_lines(run))
     return Brief(
         setup, table, [*filter(None, conclusions)], [*violated, *verdict_notes(run, concluded), *warnings_of(run)]
     )
+
+
+def setup_lines(run: FailoverResults) -> list[str]:
+    """State what was simulated. Several faults are named beside their results instead."""
+    sites, load, *disturbances = run_lines(run.recorded)
+    if len(run.faults) == 1:
+        disturbances.insert(0, f"{fault_title(run, run.faults[0])}.")
+    return [*filter(None, [sites, load, *role_lines(run.recorded), " ".join(disturbances)])]
 
 
 def _conclusions_of_faults(run: FailoverResults, faults: list[str]) -> list[str]:
@@ -441,9 +448,10 @@ def warnings_of(run: FailoverResults) -> list[str]:
     """Say what went wrong in the experiment."""
     whole = run.trials[run.trials["site"] == ALL]
     recovered = whole[~whole["ongoing"].eq(True)]
-    text = []
+    text: list[str] = []
     if short := int(recovered["after_ops"].isna().sum()):
-        text.append(f"{short} of {len(whole)} trials ended too soon to measure latency afterwards; raise --duration.")
+        fact = f"{short} of {len(whole)} trials ended too soon to measure latency afterwards."
+        text.append(Note(fact, "raise --duration."))
     failed = recovered[recovered["end_state"].ne("down")].groupby("protocol", sort=False)["failed"].sum()
     if failed.any():
         counted = (f"{display_name(str(name))} {count:,}" for name, count in failed.items() if count)

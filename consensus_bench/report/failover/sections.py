@@ -19,6 +19,7 @@ from consensus_bench.report.common.faults import kind_descriptions, outcomes
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.impact import DOWNTIME
+from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.page import Card, Section, Table, collapsed, print_section, print_table
 from consensus_bench.report.common.roles import leader_notes, new_leader_tables, role_lines
 from consensus_bench.report.common.row_chart import ROW_PANEL
@@ -43,6 +44,7 @@ from consensus_bench.report.failover.conclusions import (
     fault_table,
     fault_title,
     safety_verdict,
+    setup_lines,
     warnings_of,
 )
 from consensus_bench.report.failover.etcd_differences import etcd_caveats
@@ -77,6 +79,12 @@ class FailoverReport(FailoverResults, Folder):
 
     def summary_section(self) -> Section:
         return summary(self)
+
+    def setup_lines(self) -> list[str]:
+        return setup_lines(self)
+
+    def _metric_notes(self) -> list[Note]:
+        return [note for fault in self.faults for note in fault_answer(self, fault).notes]
 
 
 @remembering()

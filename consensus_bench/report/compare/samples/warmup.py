@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from consensus_bench.report.common.caveats import has_outage
 from consensus_bench.report.common.formatting import display_name, joined
+from consensus_bench.report.common.notes import Note
 from consensus_bench.report.load import ComparisonFolder
 
 if TYPE_CHECKING:
@@ -65,8 +66,8 @@ def _verdict(run: ComparisonFolder) -> tuple[str, bool]:
             complaints.append(f"{display_name(protocol)} {complaint}")
 
     if complaints:
-        advice = "increase --warmup and --duration"
-        return f"warm-up too short: measurement starts at {from_s:g} s, but {joined(complaints)}; {advice}", True
+        fact = f"warm-up too short: measurement starts at {from_s:g} s, but {joined(complaints)}"
+        return Note(fact, "increase --warmup and --duration"), True
     if not settled_s:
         return "", False
     return f"warm-up: steady state after {max(settled_s):.2g} s, measurement starts at {from_s:g} s", False

@@ -10,6 +10,7 @@ from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import Deviation
 from consensus_bench.report.common.formatting import joined, plural
+from consensus_bench.report.common.notes import condition
 from consensus_bench.report.compare.samples.option_choices import searches_by_choice
 from consensus_bench.report.compare.samples.recovery import has_surviving_sites
 from consensus_bench.report.compare.samples.searches import has_estimates
@@ -71,7 +72,7 @@ def _sentences(parts: _Parts, opening: str = "Measured") -> tuple[str, ...]:
     for subject, part in parts.items():
         if own := [each for each in part if each.setting not in common]:
             by_opening[f"{subject} measured"] = own
-    return tuple(f"{words} {_clauses(own)}." for words, own in by_opening.items() if own)
+    return tuple(condition(f"{words} {_clauses(own)}.") for words, own in by_opening.items() if own)
 
 
 def _clauses(found: Sequence[Deviation]) -> str:

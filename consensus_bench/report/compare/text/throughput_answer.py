@@ -11,6 +11,7 @@ from consensus_bench.report.answers.bottlenecks import operation_name, short_cau
 from consensus_bench.report.answers.throughput import lone_leader_verdict, maximum_verdict
 from consensus_bench.report.common.formatting import under_each
 from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima, printed_maxima
+from consensus_bench.report.common.notes import Note, condition
 from consensus_bench.report.compare.samples.decisions import choice_decision, deciding_choice, throughput_decision
 from consensus_bench.report.compare.samples.option_choices import (
     Choice,
@@ -38,20 +39,24 @@ def maximum_answer(run: ComparisonFolder) -> Answer:
     choice = deciding_choice(run)
     if choice and not decision.winners:
         searches = searches_by_choice(run)[choice]
-        text = _conditional_verdict(run, choice, choice_decision(run, choice))
+        cited = choice_decision(run, choice)
+        text = _conditional_verdict(run, choice, cited)
         causes = _causes(run, explained_maxima(searches, run.protocols))
-        return Answer(
-            "throughput", decision, text, {"options": "best"}, causes, (_end_of_lead(run, choice), *_doubts(run))
-        )
+        limits = (_end_of_lead(run, choice), *_doubts(run))
+        return Answer("throughput", decision, text, {"options": "best"}, causes, limits, cited=cited)
 
+    cited = decision
     if decision.kind == "not ranked":
-        text = _unranked_verdict(run, decision)
+        cited = _before_tuning(run, decision)
+        text = maximum_verdict(cited, throughput_cell)
+        if cited.values != decision.values:
+            text = f"{text.removesuffix('.')} before tuning."
     else:
         text = maximum_verdict(decision, throughput_cell, has_reads=run.recorded.workload.reads > 0)
     is_about_best = decision.leaders.get(ANY_OPTIONS) == ()
     causes = _causes(run, printed_maxima(run, best=is_about_best))
     exceptions = (_conditional_verdict(run, choice, choice_decision(run, choice)),) if choice else ()
-    return Answer("throughput", decision, text, {"options": "best"}, causes, (*exceptions, *_doubts(run)))
+    return Answer("throughput", decision, text, {"options": "best"}, causes, (*exceptions, *_doubts(run)), cited=cited)
 
 
 def _conditional_verdict(run: ComparisonFolder, choice: Choice, decision: Decision) -> str:
@@ -80,23 +85,22 @@ def _has_no_winner(run: ComparisonFolder, choice: Choice) -> bool:
 def _doubts(run: ComparisonFolder) -> tuple[str, ...]:
     """Give the values that a lead must survive besides the printed ones."""
     cells = {name: throughput_cell(ops) for name, ops in by_cpu_cost(run).items()}
-    return (f"The highest estimates are rough: the CPU costs allow {under_each(cells)}.",) if cells else ()
+    return (Note(f"The highest estimates are rough: the CPU costs allow {under_each(cells)}."),) if cells else ()
 
 
-def _unranked_verdict(run: ComparisonFolder, decision: Decision) -> str:
+def _before_tuning(run: ComparisonFolder, decision: Decision) -> Decision:
     """Give the first row's values, which the causes explain."""
     given = decide_throughput({name: each.capacity for name, each in printed_maxima(run).items()}).values
     if given["maximum"].keys() != decision.values["maximum"].keys():
-        return maximum_verdict(decision, throughput_cell)
-    text = maximum_verdict(replace(decision, values=given), throughput_cell)
-    return text if given == decision.values else f"{text.removesuffix('.')} before tuning."
+        return decision
+    return replace(decision, values=given)
 
 
 def _without_batching(run: ComparisonFolder) -> tuple[str, ...]:
     """Name the protocols that are ranked against others' batches, but cannot batch themselves."""
     names = [name for name in throughput_decision(run).ranked if "batch_size" not in run.recorded.options_of(name)]
     has_batches = "batch_size" in run.capacity and run.capacity["batch_size"].gt(1).any()
-    return (f"Batching is not implemented for {names_of(names)}.",) if names and has_batches else ()
+    return (condition(f"Batching is not implemented for {names_of(names)}."),) if names and has_batches else ()
 
 
 def _causes(run: ComparisonFolder, maxima: dict[str, ExplainedMaximum]) -> tuple[str, ...]:

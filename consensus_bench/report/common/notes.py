@@ -1,0 +1,72 @@
+"""The conditions, warnings and caveats of a result. ``Folder.notes`` lists them for every output."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from copy import copy
+from typing import Literal, Self
+
+_Kind = Literal["warning", "condition", "caveat"]
+
+
+class Note(str):
+    """A ``fact`` about a result, and ``advice`` for whoever can repeat the run. Only the advice may name a flag.
+
+    A "warning" makes a number doubtful. A "condition" says what was simulated or what happened, and a "caveat" how real
+    code differs from the model. A note is also its own text, because released functions return notes as strings.
+    Advice in lower case continues the fact's sentence.
+    """
+
+    fact: str
+    advice: str
+    kind: _Kind
+    metric: str = ""
+    """What it concerns: "latency", "throughput", "failover", the sweep "load" or "conflict", or "" for all."""
+    fault: str = ""
+    """The fault of a failover run that it concerns, or "" for all."""
+
+    def __new__(cls, fact: str, advice: str = "", kind: _Kind = "warning") -> Self:
+        opening = f"{fact.removesuffix('.')};" if fact and advice[:1].islower() else fact
+        note = super().__new__(cls, " ".join(filter(None, [opening, advice])))
+        note.fact = fact
+        note.advice = advice
+        note.kind = kind
+        return note
+
+    def concerns(self, *metrics: str, fault: str = "") -> bool:
+        """Whether it belongs beside the numbers of these ``metrics`` and that ``fault``, by default any."""
+        has_metric = not metrics or self.metric in ("", *metrics)
+        has_fault = not fault or self.fault in ("", fault)
+        return has_metric and has_fault
+
+    def as_data(self) -> dict[str, str]:
+        """Return its fields as one object for JSON."""
+        return {"kind": self.kind, "metric": self.metric, "fault": self.fault, "fact": self.fact, "advice": self.advice}
+
+
+def condition(fact: str, advice: str = "") -> Note:
+    """Return a note that only informs."""
+    return Note(fact, advice, "condition")
+
+
+def as_notes(sentences: Iterable[str], kind: _Kind = "warning", metric: str = "", fault: str = "") -> list[Note]:
+    """Make each sentence a note. One that already is a note keeps the fields that it has."""
+    notes = []
+    for sentence in filter(None, sentences):
+        note = copy(sentence) if isinstance(sentence, Note) else Note(sentence, kind=kind)
+        note.metric = note.metric or metric
+        note.fault = note.fault or fault
+        notes.append(note)
+    return notes
+
+
+def notes_among(sentences: Iterable[str]) -> list[Note]:
+    """Return the lines of a setup or an explanation that must stay with the numbers, which are those that are notes."""
+    return [each for each in sentences if isinstance(each, Note)]
+
+
+def facts(sentences: Iterable[str]) -> str:
+    """Join ``sentences`` for a caption: each once, and without advice."""
+    kept = (" ".join(note.fact.split()) for note in as_notes(sentences) if note.fact)
+    ended = (each if each.endswith(".") else f"{each}." for each in kept)
+    return " ".join(dict.fromkeys(ended))
