@@ -54,7 +54,9 @@ def excerpt(name: str, output: str) -> str:
     if name not in _ROWS:
         return shown
 
-    heading, *rows = shown.splitlines()
+    lines = shown.splitlines()
+    first_row = next(number for number, line in enumerate(lines) if line.lstrip().startswith("Downtime at"))
+    heading, *rows = textwrap.dedent("\n".join(lines[first_row - 1 :])).splitlines()
     kept = [row for row in rows if row.lstrip().startswith(_ROWS[name])]
     require(len(kept) == len(_ROWS[name]), f"the output of {name} has the rows that its page shows")
     return "\n".join([heading, *kept])

@@ -15,6 +15,7 @@ from consensus_bench.report.answers.downtime import downtime_clauses, timeout_cl
 from consensus_bench.report.answers.downtime_causes import downtime_causes, repeated_results, thrifty_causes
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
 from consensus_bench.report.answers.real_code import failover_caveats
+from consensus_bench.report.common.blocks import Block
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import with_local_reads
 from consensus_bench.report.common.conditions import run_lines
@@ -61,25 +62,26 @@ _MOST_ROWS: Final = 10
 _REASONS: Final = {"saturated": SATURATES, "missed by a fault": MISSED}
 
 
+@remembered
+def block_of(run: FailoverResults) -> Block:
+    """Return the verdicts, their causes and the table."""
+    if len(run.faults) != 1:
+        return _block_of_faults(run, concluded_faults(run))
+    [fault] = run.faults
+    answer = fault_answer(run, fault)
+    return Block("failover", [answer.text], answer.explanation, fault_table(run, fault))
+
+
 def brief_of(run: FailoverResults) -> Brief:
     """Return what the terminal shows by default."""
-    faults = run.faults  # first, so that a folder without tables is reported as such
-    concluded = concluded_faults(run)
-    if len(faults) == 1:
-        [fault] = faults
-        table = fault_table(run, fault)
-        answer = fault_answer(run, fault)
-        conclusions = [answer.text, *answer.explanation]
-    else:
-        table = _table_of_faults(run)
-        conclusions = _conclusions_of_faults(run, concluded)
+    block = block_of(run)  # first, so that a folder without tables is reported as such
+    conclusions = [*block.verdicts, *block.explanation]
     if not run.recorded.violations:
         conclusions.append(safety_verdict(run))
     violated = [safety_verdict(run)] if run.recorded.violations else []
     setup = "\n".join(setup_lines(run))
-    return Brief(
-        setup, table, [*filter(None, conclusions)], [*violated, *verdict_notes(run, concluded), *warnings_of(run)]
-    )
+    warnings = [*violated, *verdict_notes(run, concluded_faults(run)), *warnings_of(run)]
+    return Brief(setup, block.table, [*filter(None, conclusions)], warnings)
 
 
 def setup_lines(run: FailoverResults) -> list[str]:
@@ -90,7 +92,7 @@ def setup_lines(run: FailoverResults) -> list[str]:
     return [*filter(None, [sites, load, *role_lines(run.recorded), " ".join(disturbances)])]
 
 
-def _conclusions_of_faults(run: FailoverResults, faults: list[str]) -> list[str]:
+def _block_of_faults(run: FailoverResults, faults: list[str]) -> Block:
     """Faults with the same verdict share it. Only the causes that lie in the settings follow."""
     by_verdict: dict[str, list[str]] = {}
     for fault in faults:
@@ -98,7 +100,7 @@ def _conclusions_of_faults(run: FailoverResults, faults: list[str]) -> list[str]
     verdicts = [f"With {' or '.join(same)}: {text}" for text, same in by_verdict.items()]
     causes = [cause for fault in faults for cause in _setting_causes(run, fault)]
     caveats = [caveat for fault in faults for caveat in fault_answer(run, fault).caveats]
-    return [*verdicts, *dict.fromkeys([*causes, *caveats])]
+    return Block("failover", verdicts, [*dict.fromkeys([*causes, *caveats])], _table_of_faults(run))
 
 
 def concluded_faults(run: FailoverResults) -> list[str]:

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.runs.tables import ALL
-from consensus_bench.report.common.brief import print_brief, print_paragraphs
+from consensus_bench.report.common.blocks import print_block
+from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.caveats import failover_best_case
 from consensus_bench.report.common.checks import VERDICTS, check_label
 from consensus_bench.report.common.downtime_phases import BY_PHASE
@@ -38,6 +39,7 @@ from consensus_bench.report.failover.charts import (
     trial_groups,
 )
 from consensus_bench.report.failover.conclusions import (
+    block_of,
     brief_of,
     concluded_faults,
     fault_answer,
@@ -247,10 +249,12 @@ def _settings(run: FailoverResults) -> Section:
     return Section("settings", "Configuration", text, tables, notes=leader_notes(run.recorded))
 
 
+@remembering()
 def print_failover(folder: Path, console: Console) -> None:
     """Print the scorecard."""
     run = FailoverResults(folder)
-    print_brief(brief_of(run), console)
+    safety = "" if run.recorded.violations else safety_verdict(run)  # a violation is among the warnings
+    print_block(block_of(run), brief_of(run), safety, console)
     for section in live_sections(folder, run.recorded):
         print_section(section, console)
 
