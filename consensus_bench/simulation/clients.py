@@ -365,7 +365,14 @@ class Population:
         else:
             self._issue_next(client, now)
 
-    # The timeout is constant, so deadlines are ordered and only the earliest needs an event.
+    # All requests have the same timeout, so deadlines are ordered and only the earliest needs an event.
+
+    def shorten_timeout(self, timeout_ns: int) -> None:
+        """Use a shorter client timeout from now on, also for the requests in flight."""
+        saved_ns = self.world.client_timeout_ns - timeout_ns
+        self.world.client_timeout_ns = timeout_ns
+        self._deadlines = deque([(at_ns - saved_ns, client, sequence) for at_ns, client, sequence in self._deadlines])
+        self._schedule_deadline(self.world.env.now)
 
     def _schedule_deadline(self, at_ns: int) -> None:
         self.world.env.push(at_ns, Alarm(self._on_deadline))

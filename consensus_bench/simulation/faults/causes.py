@@ -1,14 +1,15 @@
-"""Finds what keeps a cluster from serving its clients at the end of the load."""
+"""Finds what keeps a cluster from serving its clients during a run, and at the end of the load."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Hashable, Iterator, Sequence
-from itertools import combinations
+from itertools import combinations, pairwise
 
 from consensus_bench.contract import LOST, Replica
 from consensus_bench.simulation.fault_free_world import FaultFreeWorld
 from consensus_bench.simulation.faults.effects import Diagnosis
+from consensus_bench.simulation.faults.faulty_link import FaultyLink
 from consensus_bench.simulation.faults.injector import Injector
 
 
@@ -17,13 +18,36 @@ def diagnose(world: FaultFreeWorld, injector: Injector | None) -> Diagnosis:
     too_short = f"the run ends at {world.settings.duration_s:g} s"
     if injector is None:
         return Diagnosis(f"{too_short}, and it has no fault")
-    quorums = _Quorums(world, injector)
+    cut = [link for link in injector.faulty_links if link.impairments.is_cut()]
+    quorums = _Quorums(world, injector, cut)
     causes = [*quorums.losses(), *_unfinished_repairs(world, injector)]
     if not quorums.lost:
         causes += quorums.stranded_clients() or _lasting_faults(injector)
     keys = {number: " ".join(map(_name, entry.keys)) for number, entry in enumerate(injector.entries) if entry.keys}
     cause = "; ".join(causes) or f"{too_short}, although a majority is running"
     return Diagnosis(cause, quorums.lost if quorums.groups > 1 else 0, keys, injector.not_injected())
+
+
+class QuorumLog:
+    """Records when client sites have no path to a working quorum. It leaves the run unchanged."""
+
+    def __init__(self, world: FaultFreeWorld, injector: Injector) -> None:
+        self._changes: list[tuple[int, list[str]]] = []
+        injector.on_change = lambda: self._record(world, injector)
+
+    def _record(self, world: FaultFreeWorld, injector: Injector) -> None:
+        now = world.env.now
+        cut = [link for link in injector.faulty_links if link.impairments.has_cut()]
+        stalled = [machine.me for machine in injector.machines if machine.disk.stalled_until_ns > now]
+        self._changes.append((now, _Quorums(world, injector, cut, stalled).cut_off_sites()))
+
+    def lost_ns(self, site: str, period: range) -> int:
+        """Return for how much of ``period`` a client site had no such path."""
+        lost_ns = 0
+        for (start_ns, sites), (end_ns, _) in pairwise([*self._changes, (period.stop, [])]):
+            if site in sites:
+                lost_ns += max(0, min(end_ns, period.stop) - max(start_ns, period.start))
+        return lost_ns
 
 
 def has_healthy_quorum(world: FaultFreeWorld, injector: Injector | None, since_ns: int) -> bool:
@@ -60,12 +84,14 @@ def _is_weaker(world: FaultFreeWorld) -> bool:
 class _Quorums:
     """Which groups have a quorum of running, connected voters. A protocol without groups is one group."""
 
-    def __init__(self, world: FaultFreeWorld, injector: Injector) -> None:
+    def __init__(
+        self, world: FaultFreeWorld, injector: Injector, cut: Sequence[FaultyLink], stalled: Collection[int] = ()
+    ) -> None:
         self._world = world
         self._injector = injector
         self._running = {machine.me for machine in injector.machines if machine.alive and not machine.paused}
-        cut = [link for link in injector.faulty_links if link.impairments.is_cut()]
-        self._cut = {frozenset((link.origin.replica, link.target.replica)) for link in cut}
+        self._running.difference_update(stalled)
+        self._cut = {_ends(link) for link in cut}
         self.groups = world.groups.layout.count if world.groups else 1
         self._voters = Counter(world.groups.layout.members if world.groups else [injector.voters()])
         self._tolerated = world.protocol.tolerates(world.cluster.size, world.options)
@@ -101,7 +127,7 @@ class _Quorums:
 
     def stranded_clients(self) -> list[str]:
         """Name the sites that have no path to some quorum, or else say what requests at a stopped replica wait for."""
-        cut_off = self._cut_off_sites()
+        cut_off = self.cut_off_sites()
         if cut_off:
             return [f"the clients at {', '.join(cut_off)} are cut off from the majority"]
 
@@ -121,19 +147,24 @@ class _Quorums:
             waiting = f"requests to {sites} wait for the client timeout of {timeout_s:g} s, and get no response"
         return [f"{waiting} before the trial ends at {world.settings.duration_s:g} s"]
 
-    def _cut_off_sites(self) -> list[str]:
+    def cut_off_sites(self) -> list[str]:
         """Return the running client sites that have no path to some quorum."""
         gateways_by_quorum = [self._connected_to(serving) for serving in self._serving.values()]
         cut_off = []
-        for site in self._world.sites:
-            reached = {me for me in self._running if self._world.reachable(site.index, me)}
+        for site, name in zip(self._world.sites, self._injector.client_sites, strict=True):
+            reached = {me for me in self._running if frozenset((name, me)) not in self._cut}
             if site.alive and not all(reached & gateways for gateways in gateways_by_quorum):
-                cut_off.append(self._injector.client_sites[site.index])
+                cut_off.append(name)
         return cut_off
 
     def _connected_to(self, replicas: set[int]) -> set[int]:
         """Return the running replicas that have a peer among ``replicas``."""
         return {me for me in self._running if self._peers(me) & replicas}
+
+
+def _ends(link: FaultyLink) -> frozenset[int | str]:
+    """Identify a replica by its number, and clients by their site."""
+    return frozenset(end.site if end.replica is None else end.replica for end in (link.origin, link.target))
 
 
 def _unfinished_repairs(world: FaultFreeWorld, injector: Injector) -> Iterator[str]:

@@ -27,6 +27,8 @@ class Impairment(msgspec.Struct, eq=False, kw_only=True, metaclass=RenamedFields
     within_ns: int = 0
     """Maximum extra delay of a duplicated or reordered message."""
     hits: int = 0
+    on_switch: Callable[[], None] | None = None
+    """Called after it was applied to some links, or removed from them."""
 
     def extra_delay_ns(self, base_ns: int) -> int:
         """Return the extra delay on a link whose base delay is ``base_ns``."""

@@ -92,6 +92,8 @@ class Injector:
         self.next_election = world.env.event()
         """The event behind ``Simulation.leader_elected``. Its value is the new leader's replica number."""
 
+        self.on_change: Callable[[], None] = lambda: None
+        """Called whenever a replica or a link may have failed or recovered."""
         self.entries: list[LogEntry] = []
         self.unreadable: dict[int, list[Any]] = {}
         """By replica, the damaged keys that it found at its last restart, until it has repaired them."""
@@ -231,6 +233,8 @@ class Injector:
 
         An election also begins the faults that were waiting for a leader to target.
         """
+        if what != ELECTED:
+            self.on_change()
         env = self._env
         for plan in self._plans:
             fault = plan.fault
@@ -369,6 +373,7 @@ class Injector:
             assert isinstance(fault, LinkFault)
             chosen = SelectedLinks(target, self.faulty_links, self.sites, leader, plan.draw, self._learners)
             impairment, undo = inject_into_links(self._world, fault, chosen, end_ns, plan.draw)
+            impairment.on_switch = self.on_change
             entry = LogEntry(now, fault, chosen.text, [undo], impairment=impairment, sites=chosen.sites)
         else:
             entry = self._inject_into_replicas(fault, target, leader, end_ns, plan.draw)

@@ -157,6 +157,8 @@ class _Switch:
             else:
                 link.impairments.remove(self._impairment)
             link.note_cut()
+        if self._impairment.on_switch is not None:
+            self._impairment.on_switch()
 
     def end(self) -> None:
         """Remove the impairment permanently."""
