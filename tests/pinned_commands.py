@@ -5,7 +5,6 @@
 The descriptions go to FOLDER/pins, and test_combinations.py compares them with tests/golden/commands/NAME.
 """
 
-import html
 import re
 import shlex
 import sys
@@ -24,6 +23,7 @@ from consensus_bench.cli import running
 from consensus_bench.experiments.runs.runner import silent
 from consensus_bench.experiments.study import estimate
 from consensus_bench.report.common.formatting import display_name
+from tests.note_outputs import lost_notes, plain
 from tools.combinations import forked
 from tools.combinations.checks import Check
 from tools.combinations.generate import Command
@@ -201,9 +201,12 @@ def run(name, out):
     return check.transcript, check.problems
 
 
-def plain(text):
-    """Drop what differs between formats: tags, escapes and white space."""
-    return re.sub(r"[\s\\]", "", html.unescape(re.sub(r"</?\w[^>]*>", "", text)))
+def missing_notes(name, out, terminal):
+    command, source, *_ = COMMANDS[name].split()
+    if command == "plan":
+        return []
+    reports = {file: read(out / file) for file in ("report.md", "report.html")}
+    return lost_notes(Path(source) if command == "report" else out, terminal, reports)
 
 
 def disagreements(name, out, terminal):
@@ -244,6 +247,7 @@ def main(name, folder):
     out = Path(folder, "out")
     terminal, problems = run(name, out)
     problems += disagreements(name, out, terminal)
+    problems += missing_notes(name, out, terminal)
 
     texts = (
         terminal,

@@ -27,6 +27,9 @@ def command(folders: tuple[str, ...], out: str | None, as_json: bool, quiet: boo
     """
     from consensus_bench.api.deferred_reports import write_folder_report
     from consensus_bench.api.kinds import kind_at
+    from consensus_bench.experiments.config.ignored import warn_of
+    from consensus_bench.experiments.runs.checkpoints import read_manifest
+    from consensus_bench.experiments.runs.typed_manifest import Manifest
     from consensus_bench.report import load, write_comparison
 
     first = Path(folders[0])
@@ -48,7 +51,9 @@ def command(folders: tuple[str, ...], out: str | None, as_json: bool, quiet: boo
     if quiet or len(folders) > 1:
         click.echo(str(path))
         return
+
     kind = kind_at(first)
+    warn_of(Manifest.of(read_manifest(first) or {}).warnings)
     print_folder(first, summary_printer(kind, details))
     suggestion = kind.suggestion(details)
     click.echo(closing_lines(path, suggestion(first)) if suggestion else str(path))

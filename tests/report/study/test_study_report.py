@@ -409,7 +409,7 @@ def test_the_setup_has_the_resolved_settings_that_do_not_vary(given, said, unsai
     ("vary", "said", "unsaid"),
     [
         ({"election_timeout_ms": ["150,200", "150,300"]}, ["5 servers, 1 down", "30 to 40 ms", "heartbeat"], ["150"]),
-        ({"logs": ["equal", "staggered"]}, ["300 to 600 ms", "--since"], ["logs", "heartbeat", "crash"]),
+        ({"logs": ["equal", "staggered"]}, ["300 to 600 ms", "varied start"], ["logs", "heartbeat", "crash"]),
         ({"replicas": [3, 5]}, ["equal logs"], ["servers"]),
     ],
 )

@@ -1,0 +1,58 @@
+"""Looks for each note of a run in every output that shows the numbers concerned."""
+
+import html
+import re
+
+import consensus_bench
+from consensus_bench.api.kinds import kind_at
+from consensus_bench.report.memo import remembering
+from consensus_bench.report.readers import kind_of
+
+FLAG = re.compile(r"--[a-z]\S*")
+SWEEPS = ("load", "conflict")
+CHARTS = {"distribution": "latency", "throughput": "throughput", "failover": "failover"} | {s: s for s in SWEEPS}
+"""The metric that each of these charts of a comparison shows."""
+
+
+def plain(text):
+    """Drop what differs between formats: tags, escapes and white space."""
+    return re.sub(r"[\s\\]", "", html.unescape(re.sub(r"</?\w[^>]*>", "", text)))
+
+
+def captions(run):
+    """Yield the name, the text and the expected notes of each caption for a paper."""
+    kind = kind_of(run.folder)
+    if kind == "study":
+        return
+    for fault in run.faults if kind == "failover" else [""]:
+        notes = [note for note in run.notes if note.fault in ("", fault)]
+        plots = consensus_bench.plot(run.folder, where={"fault": fault} if fault else {})
+        yield "the table", plots.table.caption, [note for note in notes if note.metric not in SWEEPS]
+        for stem, chart in plots.charts.items():
+            metrics = ("", CHARTS.get(stem.split("-")[1]))
+            yield stem, chart.caption, [note for note in notes if kind != "compare" or note.metric in metrics]
+
+
+@remembering()
+def lost_notes(folder, terminal, reports):
+    """Name each note that an output lacks, and each flag in a caption. ``reports`` has their text by file name."""
+    result = kind_at(folder).result(folder=folder)
+    notes = result.notes
+    on_summary = [note for note in notes if note.metric not in SWEEPS]
+    summaries = {"the terminal": terminal, "a REPL": repr(result), "a notebook": result._repr_html_()}
+    data = result.to_dict()
+
+    outputs = [(name, text, on_summary) for name, text in summaries.items()]
+    outputs += [(name, text, notes) for name, text in reports.items()]
+    outputs.append(("warnings", " ".join(data.get("warnings", ())), [note for note in notes if note.kind == "warning"]))
+    informative = [note.fact for note in notes if note.kind != "warning"]
+    outputs.append(("notes", " ".join(each["fact"] for each in data["notes"]), informative))
+
+    problems = [f"a fact has the flag {flag}" for note in notes for flag in FLAG.findall(note.fact)]
+    for name, text, expected in captions(result.run):
+        outputs.append((f"the caption of {name}", text, [note.fact for note in expected]))
+        problems += [f"the caption of {name} has the flag {flag}" for flag in FLAG.findall(text)]
+    for name, text, expected in outputs:
+        shown = plain(text)
+        problems += [f"{name} lacks: {each}" for each in expected if plain(each) not in shown]
+    return problems
