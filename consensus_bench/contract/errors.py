@@ -13,6 +13,10 @@ from consensus_bench.contract.text import Explanation, parts_of
 class ConfigError(ValueError):
     """Invalid user input. The message is one line that names the setting, its location and the fix."""
 
+    def _render_traceback_(self) -> list[str]:
+        """IPython shows these lines in place of the traceback."""
+        return [f"ConfigError: {self}"]
+
 
 class HostError(ConfigError):
     """A host program hangs or breaks the host protocol. This ends the command, because every run would suffer it."""

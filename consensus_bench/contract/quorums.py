@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Any
 
 import msgspec
+
+from consensus_bench.contract.options import option_value
 
 
 class QuorumSizes(msgspec.Struct, frozen=True):
@@ -24,5 +25,4 @@ class QuorumSizes(msgspec.Struct, frozen=True):
 
 def replicas_in(options: Any, role: str) -> tuple[int, ...]:
     """Return the replicas that the option ``role`` lists. A user's protocol may use that name for another setting."""
-    value = options.get(role) if isinstance(options, Mapping) else getattr(options, role, None)
-    return tuple(value) if isinstance(value, list | tuple) else ()
+    return tuple(option_value(options, role, ()))

@@ -10,6 +10,7 @@ import msgspec
 
 from consensus_bench.contract.context import Context
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.contract.options import option_value
 from consensus_bench.contract.quorums import QuorumSizes, replicas_in
 from consensus_bench.contract.state import State
 from consensus_bench.contract.storage import CORRUPT
@@ -210,8 +211,8 @@ class Replica(State, metaclass=ABCMeta):
     def quorum_sizes(cls, size: int, options: Any) -> QuorumSizes:
         """Return the quorum sizes among ``size`` voters. The default is a majority, unless the option ``phase1_quorum``
         or ``phase2_quorum`` is set."""
-        first = getattr(options, "phase1_quorum", 0)
-        second = getattr(options, "phase2_quorum", 0)
+        first = option_value(options, "phase1_quorum", 0)
+        second = option_value(options, "phase2_quorum", 0)
         return QuorumSizes(first or size // 2 + 1, second or size // 2 + 1)
 
     @classmethod
@@ -221,7 +222,7 @@ class Replica(State, metaclass=ABCMeta):
         The default is a minority of the initial voters, or fewer if both quorums and a full voter must remain.
         """
         voters = size - len(replicas_in(options, "learners"))
-        first_members: int = getattr(options, "first_members", 0)
+        first_members: int = option_value(options, "first_members", 0)
         members = first_members or voters
         witnesses = [replica for replica in replicas_in(options, "witnesses") if replica < (first_members or size)]
         quorums = cls.quorum_sizes(voters, options)

@@ -10,6 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import Cluster, Command, Message, ns
+from consensus_bench.contract.quorums import replicas_in
 from consensus_bench.contract.registry import find_protocol, has_groups, make_options
 from consensus_bench.simulation.clock import new_clock
 from consensus_bench.simulation.durable_verifier import DurableVerifier
@@ -68,7 +69,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def learners(self) -> tuple[int, ...]:
         """The replicas that never vote in this run. A protocol without this role runs voters at their sites."""
-        return self.geography.learners if self.options.get("learners") else ()
+        return self.geography.learners if replicas_in(self.options, "learners") else ()
 
     @property
     def has_faults(self) -> bool:

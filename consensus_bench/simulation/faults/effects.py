@@ -40,3 +40,5 @@ class Diagnosis(msgspec.Struct, frozen=True):
     """The storage keys that were corrupted, by position in the fault log."""
     not_injected: dict[str, str] = {}
     """Why a fault never began, by its ``--fault`` spec."""
+    tiny_timeouts: tuple[str, ...] = ()
+    """The user processes that wait for under 1 µs."""

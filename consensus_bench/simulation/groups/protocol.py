@@ -11,6 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError, HandOver, Options, Replica
+from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import GROUPED
 from consensus_bench.contract.replies import refuse_counted_replies
 from consensus_bench.simulation.groups.envelopes import Bundle, InGroup, RequestInGroup, SnapshotInGroup
@@ -20,7 +21,7 @@ from consensus_bench.simulation.groups.multiplexer import Grouped
 _MAX_GROUPS: Final = 5000
 """Every heartbeat is simulated, so this many idle groups already take seconds per simulated second."""
 _MIN_SIZE: Final = 3
-_BY_REPLICA_NUMBER: Final = ("witnesses", "learners", "preferred_leaders", "first_members")
+_BY_REPLICA_NUMBER: Final = {"witnesses": (), "learners": (), "preferred_leaders": (), "first_members": 0}
 
 
 @cache
@@ -55,10 +56,10 @@ def _options_type(base: type[Options]) -> type:
             raise ConfigError(
                 f"group_size = {options.group_size}: must be between {_MIN_SIZE} and the {size} sites, or 0 for all"
             )
-        for role in _BY_REPLICA_NUMBER:
-            if getattr(options, role, None):
+        for role, unset in _BY_REPLICA_NUMBER.items():
+            if option_value(options, role, unset):
                 raise ConfigError(f"{role}: cannot be combined with groups, which --leaders and group_size place")
-        if getattr(options, "replica_timeouts_ms", ()):
+        if option_value(options, "replica_timeouts_ms", ()):
             raise ConfigError("groups have no election timeouts by site")
         base.validate(options, options.group_size or size)
 
