@@ -26,7 +26,7 @@ def downtime_verdict(
     """
     medians = decision.values["median"]
     winners = decision.winners
-    if winners and not is_wait and {*winners} <= {*_in_order(decision)[0]}:
+    if winners and not is_wait:
         times = [medians[name] for name in winners]
         if not any(times):
             serving = "serving writes" if only_writes else "serving"
@@ -46,11 +46,11 @@ def downtime_clauses(
     medians = {name: ms for name, ms in decision.values["median"].items() if name not in decision.left_out}
     down = [name for name, ms in medians.items() if math.isinf(ms)]
     clauses = []
-    for tier in _in_order(decision) or [[*medians]]:
+    for tier in decision.tiers or [(*medians,)]:
         names = [name for name in tier if name not in down]
         times = [medians[name] for name in names]
         if any(times):
-            clauses.append(_clause(names, times, is_wait) + _tail(decision, names))
+            clauses.append(_clause(names, times, is_wait, is_unclear=tier in decision.unclear) + _tail(decision, names))
         elif names:
             clauses.append(f"{with_verb(names, 'has', 'have')} no downtime{_but(names, exception)}")
 
@@ -81,26 +81,11 @@ def _but(protocols: Sequence[str], exception: str) -> str:
     return f", but {'it stalls' if len(protocols) == 1 else 'they stall'} {exception}" if exception else ""
 
 
-def _in_order(decision: Decision) -> list[list[str]]:
-    """Return the tiers in the order of their medians.
-
-    A protocol whose trials vary widely can be unbeaten although a later tier has a lower median. It joins that tier.
-    """
-    medians = decision.values["median"]
-    tiers: list[list[str]] = [[] for _ in decision.tiers]
-    lowest_ms = [min(medians[name] for name in tier) for tier in decision.tiers]
-    for number, tier in enumerate(decision.tiers):
-        for name in tier:
-            quicker = [later for later, ms in enumerate(lowest_ms) if ms < medians[name]]
-            tiers[max([number, *quicker])].append(name)
-    return tiers
-
-
-def _clause(protocols: Sequence[str], times: Sequence[float], is_wait: bool) -> str:
+def _clause(protocols: Sequence[str], times: Sequence[float], is_wait: bool, *, is_unclear: bool = False) -> str:
     names = names_of(protocols)
     if len(protocols) == 1:
         return f"{names} {'makes operations wait' if is_wait else 'is down'} for {span_of(times)}"
-    if are_alike(times):
+    if are_alike(times) and not is_unclear:
         return f"{names} tie at {'a longest wait of ' if is_wait else ''}{span_of(times)}"
     if _FAR_APART * min(times) < max(times):
         serving = [name for name, ms in zip(protocols, times, strict=True) if not ms]

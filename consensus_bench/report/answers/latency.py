@@ -42,13 +42,6 @@ def latency_verdict(decision: Decision, where: str = "") -> str:
     if not winners:
         return f"No protocol is clearly faster{suffix}."
 
-    tail = tail_name(decision)
-    peers = [name for name in decision.leaders["mean"] if name not in winners]
-    if peers and not decision.leaders.get(tail):
-        slower = [name for name in decision.ranked if name not in decision.leaders["mean"]]
-        doubt = f"{with_verb(peers, 'keeps', 'keep')} up in the mean, but may have the higher {tail}"
-        return f"{with_verb(winners, 'is', 'are')} faster than {names_of(slower)}{suffix}; {doubt}."
-
     claim = f"{with_verb(winners, 'is', 'are')} faster{suffix}"
     lead = _lead(decision)
     owner = "its" if len(winners) == 1 else "their"
@@ -106,7 +99,12 @@ def _trade_off(decision: Decision) -> str:
     if by_mean and by_tail:
         return f"{subject} the lower mean, {names_of(by_tail)} the lower {tail}."
     lower, other = ("mean", tail) if by_mean else (tail, "mean")
-    return f"{subject} the lower {lower}, but may have the higher {other}."
+    leaders = by_mean or by_tail
+    ms = decision.values[other]
+    rival_ms = min((ms[name] for name in decision.ranked if name in ms and name not in leaders), default=0.0)
+    behind = [name for name in leaders if ms.get(name, math.inf) > rival_ms]
+    doubt = "may" if len(behind) == len(leaders) else f"{names_of(behind)} may"
+    return f"{subject} the lower {lower}, but {doubt} have the higher {other}."
 
 
 def _lead(decision: Decision) -> str:

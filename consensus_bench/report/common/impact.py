@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
 from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS as MIN_EXTRA_GAP_MS
 from consensus_bench.experiments.failover.downtime import downtime_ms
+from consensus_bench.experiments.failover.stopping import TRIALS_FOR_P95 as TRIALS_FOR_P95
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.latency import rounded
@@ -24,8 +25,6 @@ OTHER_SITES: Final = "  clients at the other sites"
 CRASHED_SITE: Final = "  clients at the crashed site"
 FAULT_SITE: Final = "the fault's site"
 COLUMNS: Final = ("site", "downtime s", "latency before ms", "latency after ms")
-TRIALS_FOR_P95: Final = 60
-"""With fewer trials, less than three lie above the 95th percentile."""
 _WAIT: Final = "longest_wait_ms"
 _Row: TypeAlias = tuple[str, str, Mapping[Any, float], Callable[[float], str]]
 """A key, a label, the values by protocol, and their format."""
@@ -80,8 +79,9 @@ def _downtime_rows(trials: Frame, sites: Sequence[str]) -> Iterator[_Row]:
     worst = worst_per_trial(first, measure)
     key = measure.removesuffix("_ms")
     yield f"{key}_p50_ms", f"{name} at {main}, median", _quantiles(worst, measure, 0.5), outage_text
-    if worst.groupby("protocol").size().min() >= TRIALS_FOR_P95:
-        yield f"{key}_p95_ms", "  p95", _quantiles(worst, measure, 0.95), outage_text
+    often_tried = worst[worst.groupby("protocol")["seed"].transform("size") >= TRIALS_FOR_P95]
+    if len(often_tried):
+        yield f"{key}_p95_ms", "  p95", _quantiles(often_tried, measure, 0.95), outage_text
     yield f"{key}_max_ms", "  worst trial", _quantiles(worst, measure, 1.0), outage_text
     for where, rows in others:
         medians = _quantiles(worst_per_trial(rows, measure), measure, 0.5)
@@ -215,6 +215,16 @@ def after_fault(trials: Frame, column: str, write: Callable[[float], str] = roun
                 return state
         return TOO_SHORT if trials["after_ops"].isna().any() else "no response"
     return write(trials[column].mean())
+
+
+def times_by_seed(trials: Frame, column: str, protocols: Iterable[str]) -> dict[str, dict[int, float]]:
+    """Return ``column`` by protocol and seed, for those of ``protocols`` that have ``trials``."""
+    rows = split_by(trials, "protocol")
+    return {
+        name: dict(zip(map(int, rows[name]["seed"]), rows[name][column], strict=True))
+        for name in protocols
+        if name in rows
+    }
 
 
 def median_trial(values: Series) -> float:

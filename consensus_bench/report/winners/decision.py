@@ -1,4 +1,4 @@
-"""The result of every rule, and the two ways to order protocols by their pairwise leads."""
+"""The result of every rule, and the way to order protocols by their pairwise leads."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from typing import Final, Literal, TypeAlias
 import msgspec
 
 TIE: Final = 0.05
-"""A lead must reach this share of the larger value, and exceed the uncertainty of its measurement. Otherwise the
-protocols tie."""
+"""A lead must reach this share of the larger value, and exceed the uncertainty of its measurement."""
 ESTIMATE_ERROR: Final = 0.15
 """The relative error of the scorecard's maximum throughputs (docs/throughput.md#accuracy)."""
 
@@ -40,6 +39,8 @@ class Decision(msgspec.Struct, frozen=True, kw_only=True):
     """The fewest seeds or trials of a ranked protocol."""
     follows_successor: bool = False
     """Whether a lead does not count, because a fault gave the rivals new leaders at different sites."""
+    unclear: Tiers = ()
+    """In a decision on downtime, the tiers whose protocols are not known to be close, and so do not tie."""
 
     @property
     def winners(self) -> tuple[str, ...]:
@@ -60,7 +61,10 @@ def rivals_among(protocols: Iterable[str], left_out: Mapping[str, Reason]) -> li
 
 
 def unbeaten_tiers(protocols: Iterable[str], beats: Callable[[str, str], bool]) -> Tiers:
-    """Group the protocols that none beats, then those that none of the rest beats, and so on."""
+    """Retired: use ``separate_tiers``, in which a protocol cannot share a win just because its samples vary widely.
+
+    Group the protocols that none beats, then those that none of the rest beats, and so on.
+    """
     rest = list(protocols)
     if not rest:
         return ()

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Mapping, Sequence
-from typing import Final
+from typing import Final, TypeAlias
 
-from consensus_bench.experiments.metrics.intervals import median_interval, quantile
+from consensus_bench.experiments.metrics.intervals import Interval, median_interval, quantile
 from consensus_bench.experiments.metrics.tails import Tail, is_more_frequent, unequal_tails
 from consensus_bench.report.winners.decision import (
     TIE,
@@ -18,7 +18,7 @@ from consensus_bench.report.winners.decision import (
     leaders_in,
     margin,
     rivals_among,
-    unbeaten_tiers,
+    separate_tiers,
 )
 
 _RESOLUTION_MS: Final = 100
@@ -29,25 +29,35 @@ _LEAST_WITHOUT_DOWNTIME: Final = 3
 """Fewer trials easily miss an outage that only some crashes cause, such as that of a hot key."""
 _ALIKE: Final = 0.1
 """Medians that are not significantly different are called a tie only within this relative difference."""
+_PLAUSIBLY_ALIKE: Final = 0.25
+"""A tie also needs the ends of their confidence intervals to lie within this one."""
+_SIGN_LEVEL: Final = 0.005
+"""One-sided. It is strict because the sign test is a second chance to win."""
+_Trials: TypeAlias = Mapping[int, float] | Collection[float]
 
 
 def decide_downtime(
-    trials: Mapping[str, Collection[float]], *, spread_ms: float, left_out: Mapping[str, Reason] = {}
+    trials: Mapping[str, _Trials], *, spread_ms: float, left_out: Mapping[str, Reason] = {}
 ) -> Decision:
     """Rank by the nearest-rank "median". ``spread_ms`` is the width of the widest range of election timeouts.
 
-    A protocol with a longer tail than another of its tier gets the share of its "long outages" as a value.
+    Trials that are given by seed are also compared in pairs. A protocol with a longer tail than another of its tier
+    gets the share of its "long outages" as a value.
     """
-    times = {name: sorted(own) for name, own in trials.items() if own}
+    times = {name: sorted(own.values() if isinstance(own, Mapping) else own) for name, own in trials.items() if own}
     medians = {name: quantile(own, 0.5) for name, own in times.items()}
     left_out = _still_left_out(medians, left_out)
     rivals = rivals_among(times, left_out)
     if all(math.isinf(medians[name]) for name in rivals):
         return Decision(kind="not ranked", values={"median": medians}, left_out={**left_out})
 
-    tiers = unbeaten_tiers(rivals, lambda one, other: _recovers_sooner(times[one], times[other], spread_ms))
+    def beats(one: str, other: str) -> bool:
+        return _recovers_sooner(times[one], times[other], spread_ms, _wins_most_pairs(trials[one], trials[other]))
+
+    tiers = separate_tiers(rivals, beats)
     winners = leaders_in(tiers)
-    without_winner: Kind = "tie" if are_alike([medians[name] for name in rivals]) else "uncertain"
+    unclear = tuple(tier for tier in tiers if not _are_known_alike([times[name] for name in tier], spread_ms))
+    without_winner: Kind = "uncertain" if unclear else "tie"
     return Decision(
         kind="win" if winners else without_winner,
         tiers=tiers,
@@ -56,6 +66,7 @@ def decide_downtime(
         margins={"median": margin(medians, tiers)} if winners else {},
         left_out={**left_out},
         samples=min(len(times[name]) for name in rivals),
+        unclear=unclear,
     )
 
 
@@ -71,7 +82,37 @@ def are_alike(medians: Collection[float]) -> bool:
     return max(medians) - min(medians) <= _RESOLUTION_MS or gap(min(medians), max(medians)) <= _ALIKE
 
 
-def _recovers_sooner(ours: Sequence[float], theirs: Sequence[float], spread_ms: float) -> bool:
+def _are_known_alike(samples: Sequence[Sequence[float]], spread_ms: float) -> bool:
+    """Whether sorted samples have close medians, and not just by luck."""
+    if all(own == samples[0] for own in samples):
+        return True
+    medians = [_plausible_median(own, spread_ms) for own in samples]
+    low = min(each.low for each in medians)
+    high = max(each.high for each in medians)
+    is_narrow = high - low <= _RESOLUTION_MS or gap(low, high) <= _PLAUSIBLY_ALIKE
+    return is_narrow and are_alike([each.mean for each in medians])
+
+
+def _plausible_median(times: Sequence[float], spread_ms: float) -> Interval:
+    """Up to five trials have no confidence interval, so their range stands in, or that of the election timeouts."""
+    median = quantile(times, 0.5)
+    if len(times) == 1:
+        return Interval(median, median - spread_ms / 2, median + spread_ms / 2)
+    _, low, high = median_interval(times)
+    return Interval(median, max(low, times[0]), min(high, times[-1]))
+
+
+def _wins_most_pairs(ours: _Trials, theirs: _Trials) -> bool:
+    """A sign test by seed. A seed gives two variants of one protocol nearly the same timers."""
+    if not (isinstance(ours, Mapping) and isinstance(theirs, Mapping)):
+        return False
+    wins = [ours[seed] < theirs[seed] for seed in ours if seed in theirs and ours[seed] != theirs[seed]]
+    ways = sum(math.comb(len(wins), losses) for losses in range(wins.count(False) + 1))
+    outcomes: int = 2 ** len(wins)
+    return ways / outcomes < _SIGN_LEVEL
+
+
+def _recovers_sooner(ours: Sequence[float], theirs: Sequence[float], spread_ms: float, wins_pairs: bool) -> bool:
     """Compare two sorted samples."""
     our_median = quantile(ours, 0.5)
     their_median = quantile(theirs, 0.5)
@@ -88,10 +129,9 @@ def _recovers_sooner(ours: Sequence[float], theirs: Sequence[float], spread_ms: 
     count = min(len(ours), len(theirs))
     if count <= _FEW_TRIALS:
         return count > 1 and ours[-1] + spread_ms < theirs[0]
-    if _is_mostly_far_longer(theirs, ours, spread_ms):
+    if wins_pairs or _is_mostly_far_longer(theirs, ours, spread_ms):
         return True
-    # Five trials have no confidence interval, so their range stands in.
-    return min(median_interval(ours).high, ours[-1]) < max(median_interval(theirs).low, theirs[0])
+    return _plausible_median(ours, spread_ms).high < _plausible_median(theirs, spread_ms).low
 
 
 def _is_mostly_far_longer(theirs: Sequence[float], ours: Sequence[float], spread_ms: float) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Collection, Mapping
 from functools import partial
+from itertools import combinations
 from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
@@ -71,6 +72,12 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     """The protocols that never answer some operation, so that their latency is a lower bound."""
     by_chance: bool = False
     """Whether each seed draws its own faults or leader. One seed then confirms no lead, however large."""
+    reelected: Collection[str] = ()
+    """The protocols that elect a new leader. Chance picks its site, so the same holds between two of them."""
+
+    def is_up_to_chance(self, protocol: str, other: str) -> bool:
+        """Whether a seed's draws alone can put one of the two far ahead."""
+        return self.by_chance or {protocol, other} <= {*self.reelected}
 
     def less_available(self) -> list[str]:
         """Return the protocols that are behind a rival in availability."""
@@ -103,7 +110,8 @@ def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) 
         leaders["availability"] = leaders_in(tiers)
     elif orders["mean"] and not any(leaders.values()):
         tiers = orders["mean"]
-        kind = "tie" if all(_are_alike(each, rivals) for each in statistics) else "uncertain"
+        is_steady = all(_stay_close(mean, standing, *pair) for pair in combinations(rivals, 2))
+        kind = "tie" if is_steady and all(_are_alike(each, rivals) for each in statistics) else "uncertain"
     elif orders["mean"]:
         kind, winners = _by_mean_and_tail(mean, tail, rivals, leaders)
         losers = [name for name in rivals if name not in winners]
@@ -125,6 +133,23 @@ def _are_alike(statistic: Latencies, rivals: list[str]) -> bool:
     return not ms or gap(min(ms), max(ms)) <= (SIMILAR if statistic.is_tail else TIE)
 
 
+def _stay_close(mean: Latencies, standing: Standing, protocol: str, other: str) -> bool:
+    """Whether two means are ``SIMILAR`` with every seed, or by the confidence interval of their difference."""
+    pairs = _paired(mean, protocol, other)
+    if len(pairs) < 2:
+        return not standing.is_up_to_chance(protocol, other)
+    if all(gap(*pair) <= SIMILAR for pair in pairs):
+        return True
+    _, low, high = difference(*zip(*pairs, strict=True))
+    return max(-low, high) <= SIMILAR * max(mean.ms[protocol], mean.ms[other])
+
+
+def _paired(statistic: Latencies, protocol: str, other: str) -> list[tuple[float, float]]:
+    ours = statistic.by_seed[protocol]
+    theirs = statistic.by_seed[other]
+    return [(ours[seed], theirs[seed]) for seed in ours if seed in theirs and math.isfinite(ours[seed] + theirs[seed])]
+
+
 def _by_mean_and_tail(
     mean: Latencies, tail: Latencies | None, rivals: list[str], leaders: Mapping[str, tuple[str, ...]]
 ) -> tuple[Kind, tuple[str, ...]]:
@@ -138,13 +163,11 @@ def _by_mean_and_tail(
 
 
 def availability_tiers(standing: Standing) -> Tiers:
-    """Separate the most available protocols from the rest. There is no order if the latency of all of them grows."""
+    """Order the protocols by availability. There is no order if the latency of a leader grows, or that of all."""
     rivals = rivals_among(standing.availability, standing.left_out)
-    behind = [name for name in rivals if any(_is_more_available(standing, other, name) for other in rivals)]
-    first = tuple(name for name in rivals if name not in behind and name not in standing.growing)
-    if not first:
-        return ()
-    return (first, tuple(name for name in rivals if name not in first)) if behind else (tuple(rivals),)
+    tiers = separate_tiers(rivals, partial(_is_more_available, standing))
+    growing = {*standing.growing}
+    return tiers if growing.isdisjoint(leaders_in(tiers)) and not growing.issuperset(rivals) else ()
 
 
 def _is_more_available(standing: Standing, protocol: str, other: str) -> bool:
@@ -158,7 +181,7 @@ def _is_more_available(standing: Standing, protocol: str, other: str) -> bool:
         return True
     if len(leads) == 1:
         is_far_ahead = 1 - standing.availability[other] > _LUCKY_OUTAGE * (1 - standing.availability[protocol])
-        return (is_far_ahead or leads[0] > SIMILAR) and not standing.by_chance
+        return (is_far_ahead or leads[0] > SIMILAR) and not standing.is_up_to_chance(protocol, other)
 
     noise = max(_range(ours.values()), _range(theirs.values()))
     return min(leads) > max(MAX_AVAILABILITY_GAP, _WIDER_RANGES * noise) or interval(leads).low > 0
@@ -184,16 +207,14 @@ def _is_faster(statistic: Latencies, standing: Standing, protocol: str, other: s
     if math.isinf(statistic.ms[other]):
         return True
 
-    ours = statistic.by_seed[protocol]
-    theirs = statistic.by_seed[other]
-    pairs = [(ours[seed], theirs[seed]) for seed in ours if seed in theirs and math.isfinite(ours[seed] + theirs[seed])]
+    pairs = _paired(statistic, protocol, other)
     if not pairs:
         return False
 
     lows, highs = zip(*pairs, strict=True)
     noise = min(_range(lows), _range(highs))
     is_clear = all(high - low > max(SIMILAR * low, _STEADIER_RANGES * noise) for low, high in pairs)
-    needs_test = statistic.is_tail or standing.by_chance
+    needs_test = statistic.is_tail or standing.is_up_to_chance(protocol, other)
     return (is_clear and not needs_test) or difference(highs, lows).low > 0
 
 
@@ -251,7 +272,10 @@ def outcome(means: Series, by_mean: list[str], tails: Series, by_tail: list[str]
     winners = [
         name for name in means.index if wins(name, by_mean, tails, by_tail) or wins(name, by_tail, means, by_mean)
     ]
-    peers = [name for name in by_mean if name not in winners]
-    if not by_tail and means[peers].min() < (1 - TIE) * means[winners].max():
-        winners = []  # only an unconfirmed tail would put them ahead of a peer with a lower mean
+
+    def leads(winner: str, loser: str) -> bool:
+        return any(winner in leaders and loser not in leaders for leaders in (by_mean, by_tail))
+
+    if not all(leads(winner, loser) for winner in winners for loser in means.index.difference(winners)):
+        winners = []
     return Outcome("win" if winners else "trade-off" if by_mean or by_tail else "tie", winners, by_mean, by_tail)

@@ -9,12 +9,12 @@ from typing import NamedTuple
 
 from consensus_bench.experiments.metrics.intervals import interval, median_interval
 from consensus_bench.report.frames import Series
-from consensus_bench.report.winners.decision import TIE, Decision, Kind, Tiers, gap, leaders_in, margin, unbeaten_tiers
+from consensus_bench.report.winners.decision import TIE, Decision, Kind, Tiers, gap, leaders_in, margin, separate_tiers
 from consensus_bench.report.winners.latency import SIMILAR
 
 
 class Ranking(NamedTuple):
-    """Groups of tied protocols, best first. ``lead`` is the gap between the first two, relative to the larger value."""
+    """The ``tiers`` of a decision. ``lead`` is the gap between the first two, relative to the larger value."""
 
     tiers: Tiers
     lead: float = 0.0
@@ -35,7 +35,7 @@ def rank(
             return False
         return math.isinf(centres[high]) or _is_above(runs[high], runs[low], medians)
 
-    tiers = unbeaten_tiers(runs, beats)
+    tiers = separate_tiers(runs, beats)
     return Ranking(tiers, margin(centres, tiers))
 
 

@@ -50,7 +50,7 @@ def available(a, b, growing=()):
         (latency([60, 60, 100], [100, 300, 200]), "a is faster here: its p99 is 50 % lower than that of c."),
         (
             decide_latency(statistic("mean", [61, 60, 100]), statistic("p99", [100, 300, 200], 0.4), ANY),
-            "a is faster than c here; b keeps up in the mean, but may have the higher p99.",
+            "Here, a and b have the lower mean, but b may have the higher p99.",
         ),
         (latency([102, 100]), "a and b tie here, at a mean of 100 to 102 ms."),
         (latency([100, 101, 103]), "a, b and c tie here, at a mean of 100 to 103 ms."),

@@ -149,12 +149,11 @@ def test_a_leader_that_keeps_leading_with_a_stalled_disk_is_the_cause(tmp_path) 
 def test_a_verdict_never_lists_a_longer_median_first() -> None:
     times = {"atlas": [560, 570, 570], "raft": [1500, 2200, 3400], "multi-paxos": [1800, 1900, 2000]}
     decision = decide_downtime(times, spread_ms=1000)
-    assert decision.tiers == (("atlas", "raft"), ("multi-paxos",))
+    assert (decision.kind, decision.winners) == ("uncertain", ())
 
-    quickest, others = downtime_clauses(decision)
-    assert "0.57 s" in quickest and "Raft" not in quickest
-    assert "1.9 to 2.2 s" in others
-    assert others in downtime_verdict(decision)
+    [clause] = downtime_clauses(decision)
+    assert clause.index("0.57 s") < clause.index("1.9 s") < clause.index("2.2 s")
+    assert clause in downtime_verdict(decision)
 
 
 def test_a_protocol_that_is_either_quick_or_very_slow_does_not_share_the_lead() -> None:

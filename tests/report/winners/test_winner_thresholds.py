@@ -69,9 +69,17 @@ def test_a_winner_is_less_than_5_percent_behind_in_the_other_statistic(mean, p99
     assert (decision.kind, decision.winners) == (kind, winners)
 
 
-@pytest.mark.parametrize(("b", "kind"), [([90, 120], "tie"), ([90, 121], "uncertain")])
+@pytest.mark.parametrize(
+    ("b", "kind"),
+    [
+        ([100, 110], "tie"), ([100, 111], "uncertain"),
+        ([90, 101], "tie"), ([89.9, 101], "uncertain"),  # each seed within 10 %
+        ([89, 100, 100, 100, 100], "tie"), ([86, 100, 100, 100, 100], "uncertain"),  # or the confidence interval
+        ([112, 100, 100, 100, 100], "tie"), ([114, 100, 100, 100, 100], "uncertain"),
+    ],
+)  # fmt: skip
 def test_unconfirmed_means_tie_within_5_percent(b, kind):
-    means = statistic("mean", a=[100, 100], b=b, x=[1, 1])
+    means = statistic("mean", a=[100] * len(b), b=b, x=[1, 1])
     assert decide_latency(means, None, Standing(left_out=LEFT_OUT)).kind == kind
 
 
@@ -86,10 +94,10 @@ def test_the_whole_decision_on_latency():
     assert deciding_statistic(decision) == tail_name(decision) == "p99"
 
 
-@pytest.mark.parametrize(("peer_ms", "winners"), [(95, ["a"]), (94.9, [])])
-def test_an_unconfirmed_tail_does_not_put_a_protocol_ahead_of_a_faster_peer(peer_ms, winners):
-    means, tails = pd.Series({"a": 100, "b": peer_ms, "c": 200}), pd.Series({"a": 300, "b": 400, "c": 300})
-    assert outcome(means, ["a", "b"], tails, []).winners == winners
+@pytest.mark.parametrize(("by_tail", "winners"), [(["a", "c"], ["a"]), ([], [])])
+def test_an_unconfirmed_tail_does_not_put_a_protocol_ahead_of_a_peer(by_tail, winners):
+    means, tails = pd.Series({"a": 100, "b": 101, "c": 200}), pd.Series({"a": 300, "b": 400, "c": 300})
+    assert outcome(means, ["a", "b"], tails, by_tail).winners == winners
 
 
 def test_a_percentile_needs_ten_operations_above_it():
@@ -117,8 +125,13 @@ def test_a_lead_in_availability(a, b, tiers):
     [
         ([500] * 5, [599] * 5, "tie"), ([500] * 5, [600] * 5, "win"),  # 100 ms
         ([9501] * 5, [10_000] * 5, "tie"), ([9499] * 5, [10_000] * 5, "win"),  # 5 %
-        ([500], [600], "tie"), ([500], [601], "uncertain"), ([9001], [10_000], "tie"), ([8999], [10_000], "uncertain"),
-        ([1400] * 10, [1400] * 5 + [9000] * 5, "tie"),  # a tail is no lead
+        ([500] * 2, [600] * 2, "tie"), ([500] * 2, [601] * 2, "uncertain"),
+        ([100] * 2, [200] * 2, "tie"), ([100] * 2, [200, 201], "uncertain"),  # a tie needs narrow intervals
+        ([1500, 1600], [1500, 2000], "tie"), ([1500, 1600], [1500, 2001], "uncertain"),
+        ([3800], [3900], "tie"), ([3800], [3901], "uncertain"),  # one trial stands for the spread
+        ([9001], [10_000], "tie"), ([8999], [10_000], "uncertain"),
+        # A tail is no lead.
+        ([1400] * 10, [1400] * 5 + [9000] * 5, "uncertain"), ([1400] * 10, [1400] * 9 + [9000], "tie"),
         ([400, 500], [1500, 1600], "uncertain"), ([400, 500], [1501, 1600], "win"),  # few trials need the spread
         ([100, 200, 300, 400, 500], [500, 600, 700, 800, 900], "uncertain"),  # five need separate ranges
         ([100, 200, 300, 400, 500], [501, 600, 700, 800, 900], "win"),
@@ -132,6 +145,19 @@ def test_a_lead_in_availability(a, b, tiers):
 def test_a_lead_in_downtime(a, b, kind):
     decision = decide_downtime({"a": a, "b": b}, spread_ms=1000)
     assert (decision.kind, decision.tiers) == (kind, A_WINS if kind == "win" else TIED)
+
+
+@pytest.mark.parametrize(
+    ("later", "equal", "sooner", "winners"),
+    [(7, 0, 0, ()), (8, 0, 0, ("a",)), (7, 1, 0, ()), (8, 1, 0, ("a",)), (10, 0, 1, ()), (11, 0, 1, ("a",))],
+)
+def test_downtimes_are_paired_by_seed(later, equal, sooner, winners):
+    """The sign test's p-values are 1/128, 1/256, 12/2048 and 13/4096."""
+    delays = [200] * later + [0] * equal + [-10] * sooner
+    a = {seed: 1000 + 100 * seed for seed in range(len(delays))}
+    b = {seed: a[seed] + delays[seed] for seed in reversed(a)}
+    assert decide_downtime({"a": a | {99: 1000}, "b": b}, spread_ms=1000).winners == winners
+    assert decide_downtime({"a": a, "b": [*b.values()]}, spread_ms=1000).winners == ()
 
 
 def test_the_whole_decision_on_downtime():

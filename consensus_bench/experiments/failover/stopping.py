@@ -1,0 +1,49 @@
+"""When a failover experiment with ``--precision`` has enough trials."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from itertools import combinations
+from typing import Final
+
+from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS
+from consensus_bench.experiments.metrics.intervals import MIN_RUNS, Interval, median_interval
+from consensus_bench.experiments.metrics.tails import unequal_tails
+
+TRIALS_FOR_P95: Final = 60
+"""With fewer trials, less than three lie above the 95th percentile."""
+_CLOSE: Final = 0.1
+
+
+def next_count(trials_run: int) -> int:
+    """Return the number of trials at which to decide again."""
+    return trials_run + max(MIN_RUNS, trials_run // 3)
+
+
+def is_precise(downtimes_ms: Sequence[float], percent: float) -> bool:
+    """Whether the median is known within ``percent``, or within the shortest downtime."""
+    median = median_interval(downtimes_ms)
+    tolerance_ms = max(median.mean * percent / 100, MIN_EXTRA_GAP_MS)
+    return median.low == median.high or (math.isfinite(median.high) and median.half <= tolerance_ms)
+
+
+def with_open_tails(downtimes_ms: Mapping[str, Sequence[float]]) -> set[str]:
+    """Return the protocols whose medians may tie, and whose tails are unknown or differ but not yet significantly."""
+    medians = {name: median_interval(own) for name, own in downtimes_ms.items()}
+    recovering = [name for name, median in medians.items() if 0 < median.mean < math.inf]
+
+    undecided = set[str]()
+    for one, other in combinations(recovering, 2):
+        if not _may_tie(medians[one], medians[other]):
+            continue
+        pair = {name: downtimes_ms[name] for name in (one, other)}
+        are_few = min(map(len, pair.values())) < TRIALS_FOR_P95
+        if are_few or any(not tail.is_significant for tail in unequal_tails(pair)):
+            undecided.update(pair)
+    return undecided
+
+
+def _may_tie(one: Interval, other: Interval) -> bool:
+    overlap = one.low <= other.high and other.low <= one.high
+    return overlap or math.isclose(one.mean, other.mean, rel_tol=_CLOSE)
