@@ -32,6 +32,8 @@ SEARCH_ERROR: Final = 0.05
 """The resolution of one search for the maximum throughput. With one seed, a smaller relative change is noise."""
 _LARGE: Final = 0.1
 """A relative change of this size is reported even if the seeds are too few for the test."""
+_WITH_BATCHES: Final = ("max_throughput_batched_ops", "max_throughput_configured_ops", "max_throughput_best_ops")
+"""These estimates may come from a few batches. With one seed, only a ``_LARGE`` change in them is more than noise."""
 _MEAN_LATENCIES: Final = ("mean_ms", "execute_mean_ms")
 _ROUNDING: Final = 1e-6
 """Tables store six decimals, whereas a column that an older folder lacks is computed to full precision."""
@@ -152,7 +154,8 @@ def _means(
         if is_skewed:
             factor = Interval(factor.mean, 0.0, math.inf)
         is_searched = column in OF_THROUGHPUT or BY_PROTOCOL.metrics.get(column) == RATE
-        is_noise = is_searched and len(old) == 1 and abs(factor.mean - 1) < SEARCH_ERROR
+        error = _LARGE if column in _WITH_BATCHES else SEARCH_ERROR
+        is_noise = is_searched and len(old) == 1 and abs(factor.mean - 1) < error
         least = _least_ratio(before, after) if is_latency and measure == column else 0.0
         change = Change(where, measure, fmean(old), fmean(new), factor, least_ratio=least)
         yield change, 1.0 if is_noise else _p_value(old, new)

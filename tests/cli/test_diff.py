@@ -311,3 +311,14 @@ def test_limits_are_checked_per_site(before: Path) -> None:
 def test_invalid_limits_are_rejected(line: str, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
         parse_limits([line], BY_SITE.metrics, ["raft"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("factor", "variants"), [(0.93, [""]), (0.89, ["", "_batched", "_configured", "_best"])])
+def test_an_estimate_with_batches_has_more_noise(tmp_path: Path, factor: float, variants: list[str]) -> None:
+    reference = REFERENCE / "reference"
+    after = shutil.copytree(reference, tmp_path / "after", ignore=shutil.ignore_patterns("figures", "*.parquet"))
+    rows = pd.read_csv(after / "capacity.csv")
+    rows["max_throughput_ops"] *= factor
+    rows.to_csv(after / "capacity.csv", index=False)
+    assert worse(reference, after) == {f"max_throughput{variant}_ops" for variant in variants}

@@ -303,7 +303,7 @@ class Findings:
 
         fills_batches = search.batch_size > 1 and not search.setup.has_several_groups(search.entry)
         if fills_batches and pilot.utilization and as_variant(search, "batched", batch_ms=BATCH_WAIT_MS):
-            full = self._probe_with(search.with_full_batches(guess), confirm=False)
+            full = self._with_full_batches(guess)
             guess = full.offered_ops / full.utilization
 
             commit_ms = pilot.numbers.commit.mean_ms
@@ -318,6 +318,15 @@ class Findings:
 
         capacity = find_capacity(self._slowed_probe, guess, self._ceiling, ESTIMATE_RESOLUTION)
         return self._after_catch_up(capacity)
+
+    def _with_full_batches(self, max_rate: float) -> Probe:
+        """Probe a light load. A few batches can look like a backlog, so repeat it if idle machines seem saturated."""
+        settings = self.search.with_full_batches(max_rate)
+        probe = self._probe_with(settings, confirm=False)
+        is_doubtful = probe.saturated and probe.utilization < _LIGHT_UTILIZATION
+        if is_doubtful and self.search.variant != "configured":  # which only needs a guess
+            return self._probe_with(_extended(settings), confirm=False)
+        return probe
 
     @property
     def _ceiling(self) -> float:

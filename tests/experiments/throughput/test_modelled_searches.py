@@ -9,6 +9,7 @@ from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.experiments.throughput.findings import Findings
+from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS
 from consensus_bench.experiments.throughput.run import run_throughput, searches
 from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.experiments.throughput.tables import write_capacity
@@ -123,3 +124,17 @@ def test_the_command_averages_its_seeds_and_sweeps_the_given_loads(faults, monke
         for row in read_csv(tmp_path / "capacity.csv")
     ]
     assert found == [(lags, "B" * len(faults), "A" * len(faults)) for lags in (False, True)]
+
+
+def test_a_few_batches_that_look_like_a_backlog_do_not_change_the_estimate():
+    def seems_saturated_at_first(run):
+        result = Model()(run)
+        is_short = run.settings.duration_s - run.settings.warmup_s < 2
+        if run.settings.options.get("batch_ms") == BATCH_WAIT_MS and is_short:
+            return replace(result, numbers=replace(result.numbers, backlog=replace(result.numbers.backlog, grows=True)))
+        return result
+
+    [search] = [each for each in scorecard_searches(prepare(make_scenario(ROUND))) if each.variant == "batched"]
+    found = Findings(search, seems_saturated_at_first)
+    assert [probe.saturated for probe in found.probes] == [False, True, False]
+    assert (found.capacity.ops, found.capacity.probe.slowdown) == (pytest.approx(BATCHED), 1)
