@@ -31,12 +31,19 @@ _OPTION_NEEDS: Final[Mapping[str, tuple[str, tuple[object, ...]]]] = {
     "write_before_send": ("thrifty", (False,)),
 }
 """Like ``PREREQUISITES``, for options that random scenarios combine freely."""
+_LEAST_YCSB_SKEW: Final = 0.9
+"""YCSB draws from 10^10 ranks. With a lower constant, the first rank gets about 1 % of the operations or less."""
 
 
 def ignored_settings(setup: Setup) -> dict[str, str]:
     """Return a sentence on each such setting of a scenario, by its key. An entry of a table has the key TABLE.ENTRY."""
     scenario = setup.scenario
     found = ignored_fields(scenario, setup)
+    if setup.workload.keys == "scrambled" and 0 < setup.workload.skew < _LEAST_YCSB_SKEW:
+        found["workload.zipf_constant"] = (
+            f"YCSB's keys are nearly uniform with a Zipfian constant below {_LEAST_YCSB_SKEW}; "
+            "for that skew, use --workload zipf"
+        )
     for table in scenario.declared().values():
         for entry, conditions in table.entry_needs.items():
             name = f"{table.key}.{entry}"

@@ -76,10 +76,8 @@ CONFLICT: Final = (
     "protocol", "seed", "conflict_percent", "metric", "count", "fast_share", "mean_ms", "p50_ms", "p99_ms",
     *variants(_OF_SWEEPS), *_WEIGHTED_OF_SWEEPS,
 )  # fmt: skip
-COSTS: Final = (
-    "protocol", "seed", "commits", "messages_per_commit", "bytes_per_commit", "fsyncs_per_commit",
-    "leader_messages_per_commit",
-)  # fmt: skip
+PER_COMMIT: Final = ("messages_per_commit", "bytes_per_commit", "fsyncs_per_commit", "leader_messages_per_commit")
+COSTS: Final = ("protocol", "seed", "commits", *PER_COMMIT)
 RESOURCES: Final = (
     "protocol",
     "seed",
@@ -357,22 +355,24 @@ def _conflict(done: list[tuple[Run, Numbers]]) -> Iterator[Row]:
 
 
 def _costs(done: list[tuple[Run, Numbers]]) -> Iterator[Row]:
-    """Yield the messages, bytes and fsyncs per commit. Responses to clients count as messages.
+    for run, numbers in done:
+        if numbers.usage:  # a live etcd cluster has no such counters
+            yield (run.protocol, run.seed, numbers.commits, *costs_per_commit(numbers))
+
+
+def costs_per_commit(numbers: Numbers) -> Row:
+    """Return the cells of ``PER_COMMIT``. Responses to clients count as messages.
 
     ``leader_messages_per_commit`` counts what the busiest replica sent and received, so it also applies to EPaxos.
     """
-    for run, numbers in done:
-        usage = numbers.usage
-        commits = numbers.commits
-        if not usage:  # a live etcd cluster has no such counters
-            continue
-        totals = (
-            sum(u.messages_sent for u in usage),
-            sum(u.bytes_sent for u in usage),
-            sum(u.fsyncs for u in usage),
-            max(u.messages_sent + u.messages_received for u in usage),
-        )
-        yield (run.protocol, run.seed, commits, *(total / commits if commits else None for total in totals))
+    usage = numbers.usage
+    totals = (
+        sum(u.messages_sent for u in usage),
+        sum(u.bytes_sent for u in usage),
+        sum(u.fsyncs for u in usage),
+        max(u.messages_sent + u.messages_received for u in usage),
+    )
+    return tuple(total / numbers.commits if numbers.commits else None for total in totals)
 
 
 def _resources(setup: Setup, done: list[tuple[Run, Numbers]]) -> Iterator[Row]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal, InvalidOperation
@@ -25,10 +26,13 @@ from consensus_bench.experiments.config.scenario import (
 )
 from consensus_bench.experiments.config.site_timeouts import BY_SITE
 from consensus_bench.experiments.failover.scenario import Failover, is_failover, resolve_failover
+from consensus_bench.experiments.study.fault_keys import fault_keys, varied_faults
 from consensus_bench.experiments.study.replica_counts import sites_for
 from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
 from consensus_bench.experiments.study.settings import parse_lines as parse_lines
 from consensus_bench.simulation.faults import Nemesis
+from consensus_bench.simulation.faults.kinds import KINDS
+from consensus_bench.simulation.faults.parsing import SHORT
 from consensus_bench.topology import load_topology
 
 Value: TypeAlias = int | float | str
@@ -65,6 +69,8 @@ def _values(key: str, given: Any) -> tuple[Value, ...]:
         text = _text(given)
         separator = ";" if ";" in text or _has_commas(key.rpartition(".")[2]) else ","
         items = [word.strip() for word in text.split(separator) if word.strip()]
+    if key in ("fault", "faults", "background") and any(map(_lists_faults, items)):
+        raise ConfigError(f'vary {key}: separate the values with ";", as in --vary "{key}=none;crash:leader@5"')
     values = [value for word in items for value in _range(key, word) or [_value(word)]]
     if key in ("size", "workload.size"):
         values = [parse_size(value) if isinstance(value, str) else value for value in values]
@@ -75,6 +81,11 @@ def _values(key: str, given: Any) -> tuple[Value, ...]:
         if count > 1:
             raise ConfigError(f"vary {key}: {_text(value)} is given twice")
     return tuple(values)
+
+
+def _lists_faults(text: str) -> bool:
+    """Whether a comma in ``text`` begins another fault, and not a site or a parameter."""
+    return any(word in ("none", *KINDS, *SHORT) for word in re.findall(r",\s*([a-z-]+)(?=[:@,]|$)", text))
 
 
 def _has_commas(name: str) -> bool:
@@ -190,7 +201,7 @@ def setups(
     known: set[str] = set()
     load = cache(load_topology)
     for point in points:
-        for key in point.keys() - known:
+        for key in point.keys() - known - {*fault_keys(point)}:
             _check_key(key, options, kind)
             known.add(key)
         changed: dict[str, Any] = {**data, **NO_SWEEPS}
@@ -198,8 +209,10 @@ def setups(
         if "profile" in point:
             changed["profile"] = rebased(data.get("profile"), point["profile"])
         for key, value in point.items():
-            if key not in ("profile", "replicas"):
+            if key not in ("profile", "replicas", *fault_keys(point)):
                 changed = merged(changed, _change(key, value, kind))
+        if fault_keys(point):
+            changed["faults"] = varied_faults(changed, point, is_trial=is_trial)
         if "replicas" in point:
             cluster = Scenario.of(
                 {key: changed[key] for key in ("topology", "table", "sites") if key in changed}, error_prefix
@@ -243,6 +256,9 @@ def _check_key(key: str, options: Mapping[str, tuple[str, ...]], kind: type[Conf
     if not (setting or key in plain or key in dotted or key.startswith("profile.sites.") or by_site):
         known = dotted if "." in key else plain
         hint = did_you_mean(key, known, "; see the flags of `consensus-bench study --help` and `consensus-bench list`")
+        longer = [name for name in (*plain, *dotted) if f"{name.rpartition('.')[2]}_".startswith(f"{key}_")]
+        if longer:
+            hint = f"; did you mean '{longer[0]}'?"
         raise ConfigError(f"vary {key}: no such setting{hint}")
 
 

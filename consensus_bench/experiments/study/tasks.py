@@ -36,7 +36,7 @@ from consensus_bench.experiments.runs.bounds import WriteQuorum, write_quorum
 from consensus_bench.experiments.runs.manifest import single_run_scenario
 from consensus_bench.experiments.runs.measure import NO_ERROR, measure
 from consensus_bench.experiments.runs.provenance import package_hash, process_digest
-from consensus_bench.experiments.runs.tables import SUMMARY, rows_of_run
+from consensus_bench.experiments.runs.tables import PER_COMMIT, SUMMARY, costs_per_commit, rows_of_run
 from consensus_bench.experiments.study.grid import Point, format_point, setups
 from consensus_bench.experiments.study.lower_bound import below_bound_cell
 from consensus_bench.experiments.throughput import settings as throughput
@@ -174,7 +174,7 @@ class Simulation(msgspec.Struct, frozen=True):
         changes = len(leader_changes(self.run, result)) if has_leader else None
         rows = rows_of_run(self.run, table)
         below_bound = self.quorum and below_bound_cell(self.run.settings, self.quorum, result.numbers.faults, rows)
-        of_run = (_tolerated(self.run.settings), changes, below_bound, cause, faults)
+        of_run = (_tolerated(self.run.settings), changes, below_bound, *costs_per_commit(result.numbers), cause, faults)
         return [(*row, *of_run) for row in rows], result.checks
 
     def shortened(self) -> Work:
@@ -348,7 +348,7 @@ def columns(kind: str) -> tuple[str, ...]:
         failover.KIND: (*FAILOVER, TOLERATED_COLUMN, SPREAD_COLUMN),
         throughput.KIND: (*SEARCH_COLUMNS, TOLERATED_COLUMN, *_EVIDENCE_COLUMNS, *CAUSE),
     }
-    return of_other_kinds.get(kind, (*SUMMARY, TOLERATED_COLUMN, "leader_changes", BELOW_BOUND_COLUMN))
+    return of_other_kinds.get(kind, (*SUMMARY, TOLERATED_COLUMN, "leader_changes", BELOW_BOUND_COLUMN, *PER_COMMIT))
 
 
 def work_at(

@@ -15,6 +15,7 @@ from consensus_bench.experiments.metrics.intervals import MIN_RUNS
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.limits import Limit, verdicts
 from consensus_bench.experiments.runs.run_folder import Interrupted
+from consensus_bench.experiments.runs.tables import SUMMARY
 from consensus_bench.experiments.study import estimate, store
 from consensus_bench.experiments.study.lower_bound import below_bound_cell
 from consensus_bench.experiments.study.replica_counts import sites_for
@@ -196,7 +197,7 @@ def test_the_announced_time_and_space(seconds, jobs, result_bytes, expected):
 
 def test_a_run_is_below_its_lower_bound_only_if_its_sites_are_farther_apart_than_it_shows():
     (run,) = planned(vary=["clients=2"]).runs.values()
-    rows = [row[:-5] for row in result_of(run).rows]
+    rows = [row[: len(SUMMARY)] for row in result_of(run).rows]
     settings = run.work.run.settings
     for stretch, expected in ((1, 0), (1.5, 1)):
         delays = tuple(tuple(math.ceil(stretch * ns) for ns in row) for row in settings.geography.one_way_ns)
@@ -215,3 +216,13 @@ def test_a_run_is_below_its_lower_bound_only_if_its_sites_are_farther_apart_than
 def test_further_replicas_go_to_further_regions_and_then_to_zones(count, given, last):
     sites = sites_for(count, load_topology("aws-2025"), given)
     assert (len(sites), sites[-1]) == (count, last)
+
+
+def test_the_messages_of_an_operation_grow_with_the_replicas():
+    """Each follower gets an entry and acknowledges it, and the client gets a response."""
+    settings = {"protocols": ["raft"], "sites": ["us-east-1:5"], "client_sites": ["us-east-1a"], "leader": "us-east-1a"}
+    settings |= {"workload": {"clients": 1}, "seeds": [1], "duration": 0.4, "warmup": 0.1}
+    study = prepare_study({**settings, "vary": {"replicas": [3, 5]}})
+    rows = [run.work.do(lambda: False)[0][0] for run in study.runs.values()]
+    messages = [row[study.columns.index("messages_per_commit")] for row in rows]
+    assert messages == pytest.approx([2 * 2 + 1, 2 * 4 + 1], rel=0.05)
