@@ -12,9 +12,11 @@ from consensus_bench.report.common.formatting import display_name, joined, under
 from consensus_bench.report.common.notes import Note, as_notes, notes_among
 from consensus_bench.report.common.verdicts import with_tolerance
 from consensus_bench.report.winners.decision import INCOMPARABLE, Decision
+from consensus_bench.report.winners.latency import Standing
 
 ONE_SEED: Final = "The latency verdict rests on one seed, too few to rank the tail."
 ONE_DRAW: Final = Note("Chance picks the faults or the leader, so one seed cannot rank the latency.", "raise --runs.")
+_ONE_ELECTION: Final = Note("One seed ranks neither the tail nor protocols that both change leaders.", "raise --runs.")
 
 
 class Answer(msgspec.Struct, frozen=True):
@@ -89,6 +91,13 @@ def _plain(data: Mapping[str, Any]) -> dict[str, Any]:
     """Convert tuples, notes and NumPy's numbers to the types of JSON."""
     encoded = msgspec.json.encode(data, enc_hook=lambda value: str(value) if isinstance(value, Note) else value.item())
     return msgspec.json.decode(encoded, type=dict[str, Any])
+
+
+def one_seed_note(standings: Collection[Standing]) -> str:
+    """Say what a single seed leaves open."""
+    if any(each.by_chance for each in standings):
+        return ONE_DRAW
+    return _ONE_ELECTION if any(len(each.reelected) > 1 for each in standings) else ONE_SEED
 
 
 def names_of(protocols: Iterable[str]) -> str:

@@ -11,7 +11,7 @@ from consensus_bench.report.answers.answer import names_of, with_verb
 from consensus_bench.report.answers.downtime import span_of
 from consensus_bench.report.common.downtime_phases import PHASES, phases_at, phases_of, trials_near
 from consensus_bench.report.common.formatting import display_name, joined
-from consensus_bench.report.common.impact import MIN_EXTRA_GAP_MS, median_trial, outage_text
+from consensus_bench.report.common.impact import MIN_EXTRA_GAP_MS, median_trial, outage_text, times_by_seed
 from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.winners.downtime import decide_downtime, longer_tails
 
@@ -30,7 +30,8 @@ def downtime_causes(trials: Frame, spread_ms: float, event: str = "crash") -> li
     if not usual:
         return []
     times = {name: by_protocol[name]["downtime_ms"].tolist() for name in usual}
-    quickest = decide_downtime(times, spread_ms=spread_ms).winners or tuple(usual)
+    paired = times_by_seed(trials, "downtime_ms", usual) if "seed" in trials else {}
+    quickest = decide_downtime(paired or times, spread_ms=spread_ms).winners or tuple(usual)
     best = min(quickest, key=lambda name: usual[name].sum())
 
     sentences = [*_longest_phases({name: usual[name] for name in quickest}, event)]

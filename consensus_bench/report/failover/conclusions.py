@@ -33,6 +33,7 @@ from consensus_bench.report.common.impact import (
     overview,
     quantile_cells,
     site_groups,
+    times_by_seed,
     worst_per_trial,
 )
 from consensus_bench.report.common.notes import Note
@@ -182,15 +183,14 @@ def _whole_trials(run: FailoverResults, fault: str) -> Frame:
     return run.trials[(run.trials["fault"] == fault) & (run.trials["site"] == ALL)]
 
 
-def _times(run: FailoverResults, fault: str) -> dict[str, list[float]]:
-    """Return each protocol's sorted downtimes in the main group of sites."""
+def _times(run: FailoverResults, fault: str) -> dict[str, dict[int, float]]:
+    """Return the downtimes in the main group of sites, by protocol and seed."""
     measure, _ = outage_measure(compared_trials(run, fault))
-    by_protocol = split_by(headline_trials(run, fault), "protocol")
-    return {name: sorted(by_protocol[name][measure]) for name in run.protocols if name in by_protocol}
+    return times_by_seed(headline_trials(run, fault), measure, run.protocols)
 
 
 def _medians(run: FailoverResults, fault: str) -> dict[str, float]:
-    return {name: quantile(times, 0.5) for name, times in _times(run, fault).items()}
+    return {name: quantile(sorted(times.values()), 0.5) for name, times in _times(run, fault).items()}
 
 
 def answers(run: FailoverResults) -> list[Answer]:
@@ -212,7 +212,7 @@ def fault_answer(run: FailoverResults, fault: str) -> Answer:
 @remembered
 def _decision(run: FailoverResults, fault: str) -> Decision:
     left_out: dict[str, Reason] = dict.fromkeys(_timed_out(run, _headline_downtimes(run, fault)), "client timeout")
-    no_downtime = [0.0] * run.injected["seed"].nunique()
+    no_downtime = dict.fromkeys(map(int, run.injected["seed"]), 0.0)
     return decide_downtime(
         _times(run, fault) | dict.fromkeys(_unaffected(run, fault), no_downtime),
         spread_ms=election_spread_ms(run.recorded.options.values()),

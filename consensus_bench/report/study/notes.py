@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from consensus_bench.report.answers.answer import ONE_DRAW, ONE_SEED, names_of
+from consensus_bench.report.answers.answer import names_of, one_seed_note
 from consensus_bench.report.answers.endings import ending_sentences, stall_sentences
 from consensus_bench.report.common.formatting import plural
 from consensus_bench.report.common.presets import saturated_without, searched_with
@@ -70,7 +70,7 @@ def evidence_notes(study: StudyValues) -> Iterator[str]:
     rows = study.results
     is_ranked = any(found.at for found in study.rankings.values())
     if study.kind == "study" and is_ranked and rows["seed"].nunique() == 1:
-        yield ONE_DRAW if any(map(study.is_by_chance, study.points)) else ONE_SEED
+        yield one_seed_note(study.standings.values())
     if study.kind == "throughput" and is_ranked and "low_ops" not in rows:
         yield "This folder is from an earlier release, so its ranking ignores the uncertainty of the fitted costs."
     if study.kind == "failover" and "other_sites_ms" not in rows:

@@ -9,6 +9,8 @@ import msgspec
 
 TIE: Final = 0.05
 """A lead must reach this share of the larger value, and exceed the uncertainty of its measurement."""
+PLAUSIBLY_ALIKE: Final = 0.25
+"""Close downtimes or throughputs tie only if the ends of their plausible ranges also lie within this share."""
 ESTIMATE_ERROR: Final = 0.15
 """The relative error of the scorecard's maximum throughputs (docs/throughput.md#accuracy)."""
 

@@ -9,6 +9,7 @@ from typing import Final, TypeAlias
 from consensus_bench.experiments.metrics.intervals import Interval, median_interval, quantile
 from consensus_bench.experiments.metrics.tails import Tail, is_more_frequent, unequal_tails
 from consensus_bench.report.winners.decision import (
+    PLAUSIBLY_ALIKE,
     TIE,
     Decision,
     Kind,
@@ -29,8 +30,6 @@ _LEAST_WITHOUT_DOWNTIME: Final = 3
 """Fewer trials easily miss an outage that only some crashes cause, such as that of a hot key."""
 _ALIKE: Final = 0.1
 """Medians that are not significantly different are called a tie only within this relative difference."""
-_PLAUSIBLY_ALIKE: Final = 0.25
-"""A tie also needs the ends of their confidence intervals to lie within this one."""
 _SIGN_LEVEL: Final = 0.005
 """One-sided. It is strict because the sign test is a second chance to win."""
 _Trials: TypeAlias = Mapping[int, float] | Collection[float]
@@ -89,7 +88,7 @@ def _are_known_alike(samples: Sequence[Sequence[float]], spread_ms: float) -> bo
     medians = [_plausible_median(own, spread_ms) for own in samples]
     low = min(each.low for each in medians)
     high = max(each.high for each in medians)
-    is_narrow = high - low <= _RESOLUTION_MS or gap(low, high) <= _PLAUSIBLY_ALIKE
+    is_narrow = high - low <= _RESOLUTION_MS or gap(low, high) <= PLAUSIBLY_ALIKE
     return is_narrow and are_alike([each.mean for each in medians])
 
 

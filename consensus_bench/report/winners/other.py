@@ -63,7 +63,9 @@ def _is_above(high: Mapping[int, float], low: Mapping[int, float], medians: bool
 
 
 def lowest(values: Series, tolerance: float = 0.0, resolution: float = 0.0) -> str | None:
-    """Return the protocol with the lowest of ``values``, which are indexed by protocol.
+    """Retired: use a decision, which allows for noise.
+
+    Return the protocol with the lowest of ``values``, which are indexed by protocol.
 
     Its lead must exceed both the fraction ``tolerance`` and the amount ``resolution``.
     """
@@ -74,7 +76,10 @@ def lowest(values: Series, tolerance: float = 0.0, resolution: float = 0.0) -> s
 
 
 def highest(values: Series, tolerance: float, at_least: Collection[str] = ()) -> str | None:
-    """Like ``lowest``. The values of the protocols ``at_least`` are lower bounds, which no other value beats."""
+    """Retired: use ``decide_throughput``.
+
+    Like ``lowest``. The values of the protocols ``at_least`` are lower bounds, which no other value beats.
+    """
     ranked = values.dropna().sort_values(ascending=False)
     if len(ranked) < 2 or any(name in at_least for name in ranked.index[1:]):
         return None

@@ -9,11 +9,13 @@ from typing import Final
 import msgspec
 
 from consensus_bench.report.winners.decision import (
+    PLAUSIBLY_ALIKE,
     TIE,
     Decision,
     Kind,
     Reason,
     Tiers,
+    gap,
     leaders_in,
     margin,
     rivals_among,
@@ -100,5 +102,8 @@ def _why_no_winner(choices: Sequence[Mapping[str, Capacity]], error: float) -> K
         return "depends on options"
 
     top = max(each.ops for each in best.values())
-    is_tie = all((1 + error) * each.ops >= top and not each.is_rough for each in best.values())
-    return "tie" if is_tie else "uncertain"
+    are_close = all((1 + error) * each.ops >= top for each in best.values())
+    ends = ([each.low for each in best.values()], [each.high for each in best.values()])
+    ranges_agree = all(gap(min(ops), max(ops)) <= PLAUSIBLY_ALIKE for ops in ends)
+    is_rough = any(each.is_rough for each in best.values())
+    return "tie" if are_close and ranges_agree and not is_rough else "uncertain"

@@ -106,4 +106,5 @@ def standing_of(run: ComparisonFolder) -> Standing:
         growing=growing(run),
         waiting=[*left_waiting(run), *means.index[means.isna()]],
         by_chance=is_left_to_chance(run.recorded, run.protocols),
+        reelected={*run.leader_changes.get("protocol", ())},
     )
