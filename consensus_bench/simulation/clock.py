@@ -5,6 +5,7 @@ The event queue, ``step`` and ``run`` are SimPy's own. The compiled engine repla
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Generator
 from importlib import import_module
 from typing import Any, Final, TypeAlias
@@ -18,6 +19,9 @@ FOREVER_NS: Final = 1 << 60
 """Stands for an infinite delay (37 years)."""
 MAX_EVENTS_PER_MS: Final = 100_000
 """User processes that schedule more events than this in one simulated millisecond are taken to be in a busy loop."""
+_TINY_NS: Final = 1000
+_TINY_SHARE: Final = 0.1
+"""Timeouts that are drawn at random may be tiny by chance, but not this often."""
 _UNITS_HINT: Final = "time is in nanoseconds, so use sim.seconds() or sim.milliseconds()"
 
 ProcessGenerator: TypeAlias = Generator[simpy.Event, Any, Any]
@@ -43,6 +47,8 @@ class Clock(simpy.Environment):
         self._spawned: set[Any] = set()
         self._counted_ms = 0
         self._user_events = 0
+        self._user_timeouts: Counter[str] = Counter()
+        self._tiny_timeouts: Counter[str] = Counter()
 
     @property
     def now(self) -> int:
@@ -66,13 +72,22 @@ class Clock(simpy.Environment):
                 self.abort(event.value)
                 return
         elif self._active_proc not in (None, event) and self._active_proc not in self._spawned:
-            self._count_user_event()
+            self._count_user_event(delay_ns)
         self._insert(event, priority, delay_ns)
 
     def _insert(self, event: Any, priority: int, delay_ns: int) -> None:
         _enqueue(self, event, priority, delay_ns)
 
-    def _count_user_event(self) -> None:
+    def with_tiny_timeouts(self) -> tuple[str, ...]:
+        """Name the user processes that wait for under 1 µs, which suggests that they count in another unit."""
+        counts = self._tiny_timeouts.items()
+        return tuple(name for name, count in counts if count > _TINY_SHARE * self._user_timeouts[name])
+
+    def _count_user_event(self, delay_ns: int) -> None:
+        if delay_ns and self._active_proc is not None:
+            self._user_timeouts[self._active_proc.name] += 1
+            self._tiny_timeouts[self._active_proc.name] += int(delay_ns < _TINY_NS)
+
         now_ms = self.now // 1_000_000
         self._user_events = self._user_events + 1 if now_ms == self._counted_ms else 1
         self._counted_ms = now_ms

@@ -25,7 +25,8 @@ def diagnose(world: FaultFreeWorld, injector: Injector | None) -> Diagnosis:
         causes += quorums.stranded_clients() or _lasting_faults(injector)
     keys = {number: " ".join(map(_name, entry.keys)) for number, entry in enumerate(injector.entries) if entry.keys}
     cause = "; ".join(causes) or f"{too_short}, although a majority is running"
-    return Diagnosis(cause, quorums.lost if quorums.groups > 1 else 0, keys, injector.not_injected())
+    lost_groups = quorums.lost if quorums.groups > 1 else 0
+    return Diagnosis(cause, lost_groups, keys, injector.not_injected(), world.env.with_tiny_timeouts())
 
 
 class QuorumLog:

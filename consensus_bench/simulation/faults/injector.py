@@ -18,6 +18,7 @@ import simpy
 
 from consensus_bench import contract
 from consensus_bench.contract import CORRUPT, LOST, Message
+from consensus_bench.contract.options import option_value
 from consensus_bench.contract.replica import checked_view
 from consensus_bench.simulation.clock import ProcessGenerator
 from consensus_bench.simulation.events import NORMAL, Alarm
@@ -160,7 +161,7 @@ class Injector:
 
     def voters(self) -> tuple[int, ...]:
         """Return the replicas that vote after the membership changes so far."""
-        members = [*range(getattr(self._world.options, "first_members", 0) or len(self.sites))]
+        members = [*range(option_value(self._world.options, "first_members", 0) or len(self.sites))]
         for entry in self.entries:
             if isinstance(entry.fault, ChangeMembers) and entry.outcome == TOOK_EFFECT:
                 members = [self.sites.index(site) for site in entry.fault.sites()]
