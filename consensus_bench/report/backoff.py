@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from consensus_bench.experiments.elections.backoff import Decision, needing_more
-from consensus_bench.report.common.style import BOUND, drawing, line, save
+from consensus_bench.report.common.style import BOUND, drawing, line, save, subplots
 
 MAX_BALLOTS: Final = 40
 MIN_SHARE: Final = 0.0008
@@ -25,12 +25,8 @@ def draw_backoff(
     The left plot is the CDF of the time to decide. The right one is the share of runs that needed more than k ballots.
     ``bounds`` (title -> label -> values for k = 1, 2, ...) holds analytical upper bounds on that share, drawn as dots.
     """
-    import matplotlib.pyplot as plt
-
     with drawing():
-        figure, rows = plt.subplots(
-            len(panels), 2, figsize=(12, 3.5 * len(panels)), layout="constrained", squeeze=False
-        )
+        figure, rows = subplots(len(panels), 2, figsize=(12, 3.5 * len(panels)), layout="constrained", squeeze=False)
         for (left, right), (title, series) in zip(rows, panels.items(), strict=True):
             for number, (label, decisions) in enumerate(series.items()):
                 times_s = sorted(d.chosen_ns / 1e9 for d in decisions if d.chosen_ns is not None)

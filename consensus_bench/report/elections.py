@@ -20,7 +20,16 @@ from consensus_bench.report.common.election_setup import cities_of, election_set
 from consensus_bench.report.common.folder import Charts, Folder
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.page import Section, Table, print_lines
-from consensus_bench.report.common.style import BOUND, RC, drawing, line, literal_text, save
+from consensus_bench.report.common.style import (
+    BOUND,
+    RC,
+    drawing,
+    line,
+    literal_text,
+    name_columns,
+    save,
+    subplots,
+)
 from consensus_bench.report.common.write import write_run_report
 from consensus_bench.report.frames import protocol_table
 from consensus_bench.tabular.writing import open_csv
@@ -176,14 +185,11 @@ def draw_elections(series: _Series, published: _Quantiles, folder: Path, name: s
 
 
 def _distributions(series: _Series, published: _Quantiles, title: str, styles: Iterable[Mapping[str, Any]]) -> Figure:
-    import matplotlib.pyplot as plt
-
     with literal_text(RC):
-        figure, axes = plt.subplots(figsize=(4.6, 3.6), layout="constrained")
+        figure, axes = subplots(figsize=(4.6, 3.6), layout="constrained")
         _draw(axes, series, published, styles)
         axes.set_title(title)
         axes.legend(loc="lower right")
-    plt.close(figure)
     return figure
 
 
@@ -203,6 +209,7 @@ def _draw(axes: Any, series: _Series, published: _Quantiles, styles: Iterable[Ma
         axes.xaxis.set_major_formatter(lambda v, _: f"{v:,.0f}")
         axes.tick_params(which="minor", labelbottom=False)
     axes.set(xlabel="time to elect a leader (ms)", ylabel="share of elections", ylim=(0, 1.02))
+    name_columns(axes, x="time to elect a leader (ms)", y="share of elections")
 
 
 def print_elections(folder: Path, console: Console) -> None:

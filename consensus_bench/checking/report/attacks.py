@@ -106,11 +106,8 @@ def write_attack_report(outcomes: Sequence[AttackResult], folder: Path) -> Path:
 
 
 def _write_report(outcomes: Sequence[AttackResult], folder: Path) -> Path:
-    import matplotlib as mpl
-
     from consensus_bench.checking.harness.trace import write_trace
 
-    mpl.use("Agg")
     drawn: dict[str, str] = {}
     for outcome in outcomes:
         picture = picture_of(outcome.found)

@@ -10,6 +10,7 @@ import pandas as pd
 
 from consensus_bench.report.common.hover import Annotations
 from consensus_bench.report.common.plotted import Plotted, error_bars_in, one_line
+from consensus_bench.report.common.style import column_names
 from consensus_bench.report.frames import Frame
 
 if TYPE_CHECKING:
@@ -19,7 +20,7 @@ _COLUMNS: Final = ("line", "group", "row", "x", "y", "low", "high", "x_low", "x_
 
 
 def chart_data(figure: Figure) -> Frame:
-    """Return a row per point, step or bar. The columns of the coordinates are named like the axes.
+    """Return a row per point, step or bar. The columns of the coordinates are named by ``name_columns``.
 
     ``low`` and ``high`` bound an error bar or a band. A bar or a step extends from ``x_start`` to its x coordinate.
     """
@@ -35,9 +36,8 @@ def chart_data(figure: Figure) -> Frame:
     table = pd.DataFrame(rows, columns=_COLUMNS).round(9)
     table = table.dropna(axis="columns", how="all") if rows else table[["line", "x", "y"]]
     last = figure.axes[-1]
-    return table.rename(
-        columns={"x": one_line(last.get_xlabel()), "y": one_line(last.get_ylabel() or figure.get_supylabel())}
-    )
+    labels = {"x": one_line(last.get_xlabel()), "y": one_line(last.get_ylabel() or figure.get_supylabel())}
+    return table.rename(columns=labels | column_names(last))
 
 
 def _marks(axes: Any) -> Iterator[tuple[Any, dict[str, float]]]:

@@ -12,6 +12,7 @@ from typing import Any, Final
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.impact import TRIALS_FOR_P95, outage_text
+from consensus_bench.report.common.style import name_columns
 from consensus_bench.report.frames import Frame, Series, split_by
 
 PHASES: Final = ("detection", "election", "first commit", "reaching the clients")
@@ -68,8 +69,10 @@ def downtime_by_phase(axes: Any, trials: Frame, protocols: Sequence[str], measur
     axes.grid(axis="y", visible=False)
     longest_s = max(axes.dataLim.x1, 0) or 1  # -inf without bars
     axes.set(xlim=(0, 1.2 * longest_s), ylim=(max(y, 1) - 0.75, -0.75), xlabel=f"median {measure}, s")
+    name_columns(axes, x=f"median {measure}, s")
     if "p95" in labels.values():
         axes.set_xlabel(f"{measure}, median and p95, s")
+        name_columns(axes, x=f"{measure}, median and p95, s")
 
 
 def _draw_bar(axes: Any, y: float, trials: Frame, share: float) -> None:

@@ -54,7 +54,7 @@ class Analysis:
 
     @property
     def scores(self) -> DataFrame:
-        """The printed table as numbers: a row per thing compared, and a column per measure, named with its unit."""
+        """A row per thing compared, and a column per measure, named with its unit. Too few samples give NaN."""
         return self._scores()
 
     @remembering()

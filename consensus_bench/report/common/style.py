@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
-import sys
 import textwrap
 import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from contextvars import ContextVar
 from functools import partial
 from io import BytesIO
 from pathlib import Path
@@ -50,6 +50,7 @@ PANEL: Final[dict[str, Any]] = {"figure.figsize": (4.0, 3.2), "font.size": 9}
 NOT_MEASURED: Final = "not measured"
 _LEGIBLE_POINTS: Final = 7.49
 """Text of this size still has 7 pt if its figure is scaled to a narrow column."""
+_has_own_style: Final = ContextVar("has_own_style", default=False)
 
 
 def look(number: int) -> dict[str, Any]:
@@ -118,12 +119,17 @@ def legend_above(figure: Figure, handle_length: float = 1.6) -> None:
 def literal_text(settings: Mapping[str, Any] | None = None) -> Iterator[None]:
     """Apply Matplotlib ``settings`` and disable math parsing, so that dollar signs in names are drawn literally.
 
+    With ``settings``, even empty ones, Matplotlib's defaults replace the style of the user's program.
     Matplotlib's per-glyph warnings are suppressed in favour of ``warn_of_missing_glyphs``.
     """
     import matplotlib as mpl
 
     params: Any = {"text.parse_math": False, **(settings or {})}
-    with ExitStack() as afterwards, mpl.rc_context(params), warnings.catch_warnings():
+    with ExitStack() as afterwards, mpl.rc_context(), warnings.catch_warnings():
+        if settings is not None and not _has_own_style.get():
+            afterwards.callback(_has_own_style.reset, _has_own_style.set(True))
+            mpl.rcdefaults()
+        mpl.rcParams.update(params)
         warnings.filterwarnings("ignore", message="(?s)Glyph .* missing from|Matplotlib currently does not support")
         try:
             yield
@@ -149,13 +155,44 @@ def warn_of_missing_glyphs(figure: Figure) -> None:
 
 @contextmanager
 def drawing(settings: Mapping[str, Any] | None = None) -> Iterator[None]:
-    """Apply the shared style and select a backend that needs no display."""
-    import matplotlib as mpl
-
-    if "ipykernel" not in sys.modules:  # switching the backend would stop a notebook from showing figures
-        mpl.use("Agg")
+    """Apply the shared style."""
     with literal_text({**RC, **(settings or {})}):
         yield
+
+
+def new_figure(**options: Any) -> Figure:
+    """Create a figure without pyplot, which would open a window and choose the backend of the user's program."""
+    from matplotlib.backends.backend_agg import FigureCanvasAgg
+    from matplotlib.figure import Figure
+
+    figure = Figure(**options)
+    FigureCanvasAgg(figure)
+    return displayable(figure)
+
+
+def subplots(*shape: int, figsize: Any = None, layout: str | None = None, **grid: Any) -> tuple[Figure, Any]:
+    """Like ``pyplot.subplots``, on a ``new_figure``."""
+    figure = new_figure(figsize=figsize, layout=layout)
+    return figure, figure.subplots(*shape, **grid)
+
+
+def figure_inches() -> tuple[float, float]:
+    """Return the width and the height that the current style gives a figure."""
+    import matplotlib as mpl
+
+    width, height = mpl.rcParams["figure.figsize"]
+    return width, height
+
+
+def name_columns(axes: Any, **headers: str) -> None:
+    """Name the coordinates ``x`` and ``y`` in the CSV file of ``plot``. Unlike a label, a released header stays."""
+    column_names(axes).update(headers)
+
+
+def column_names(axes: Any) -> dict[str, str]:
+    """Return the headers that ``name_columns`` gave."""
+    headers: dict[str, str] = vars(axes).setdefault("_column_names", {})
+    return headers
 
 
 def save(figure: Figure, folder: Path, name: str, dpi: int = 150) -> str:
@@ -163,8 +200,6 @@ def save(figure: Figure, folder: Path, name: str, dpi: int = 150) -> str:
 
     The same data give the same bytes.
     """
-    import matplotlib.pyplot as plt
-
     from consensus_bench.report.common.hover import Annotations
 
     folder.mkdir(parents=True, exist_ok=True)
@@ -178,8 +213,11 @@ def save(figure: Figure, folder: Path, name: str, dpi: int = 150) -> str:
         _pin_axis_labels(figure)
         annotations = Annotations(figure)
         document = _svg_document(figure)
-    warn_of_missing_glyphs(figure)
-    plt.close(figure)
+        warn_of_missing_glyphs(figure)
+    if figure.canvas.manager:  # pyplot made it
+        import matplotlib.pyplot as plt
+
+        plt.close(figure)
 
     (folder / f"{name}.svg").write_text(document, encoding="utf-8")
     element = document[document.index("<svg") :]

@@ -14,7 +14,7 @@ from consensus_bench.report.common.faults import FAULT, lanes, with_cities
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.impact import median_trial, mixed_kinds, outage_measure, site_groups, worst_per_trial
 from consensus_bench.report.common.row_chart import ChartRow, RowGroup, chart_inches, draw_rows, trials_row
-from consensus_bench.report.common.style import legend_above
+from consensus_bench.report.common.style import figure_inches, legend_above, name_columns, subplots
 from consensus_bench.report.failover.conclusions import compared_trials, fault_title, headline_trials
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.timeline import Timeline, timeline_of
@@ -48,9 +48,7 @@ def trial_groups(run: FailoverResults, fault: str) -> list[RowGroup]:
 
 def draw_trials(run: FailoverResults, groups: list[RowGroup]) -> Figure:
     """Draw the ``trial_groups`` of a fault."""
-    import matplotlib.pyplot as plt
-
-    figure, axes = plt.subplots(layout="constrained")
+    figure, axes = subplots(layout="constrained")
     figure.set_figheight(chart_inches(groups))
     trial_dots(axes, run, groups)
     return figure
@@ -60,6 +58,7 @@ def trial_dots(axes: Any, run: FailoverResults, groups: list[RowGroup]) -> None:
     """Draw ``trial_groups`` on the given axes."""
     _, measure = outage_measure(run.trials)
     draw_rows(axes, groups, f"{measure.lower()}, s")
+    name_columns(axes, x=f"{measure.lower()}, s")
 
 
 def draw_outage(run: FailoverResults, fault: str) -> Figure:
@@ -85,11 +84,9 @@ def draw_phases(run: FailoverResults, fault: str) -> Figure:
 
 def draw_downtime_by_phase(run: FailoverResults, fault: str) -> Figure:
     """Draw the downtime of the verdict as stacked bars. With several groups, they show the longest wait."""
-    import matplotlib.pyplot as plt
-
     trials = headline_trials(run, fault)
     measure, name = outage_measure(trials)
-    figure, axes = plt.subplots(layout="constrained")
+    figure, axes = subplots(layout="constrained")
     downtime_by_phase(axes, trials.assign(downtime_ms=trials[measure]), run.protocols, name.lower())
     legend_above(figure)
     return figure
@@ -97,9 +94,7 @@ def draw_downtime_by_phase(run: FailoverResults, fault: str) -> Figure:
 
 def _cdfs(run: FailoverResults, shown: dict[str, Series], if_empty: str) -> Figure:
     """Draw a CDF per entry of ``shown``. A curve stays below 1 if the event did not occur in every trial."""
-    import matplotlib.pyplot as plt
-
-    figure, panels = plt.subplots(len(shown), layout="constrained", squeeze=False)
+    figure, panels = subplots(len(shown), layout="constrained", squeeze=False)
     for axes, (title, times) in zip(panels.flat, shown.items(), strict=True):
         cdf(axes, run, title, times, if_empty)
     legend_above(figure)
@@ -118,6 +113,7 @@ def cdf(axes: Any, run: FailoverResults, title: str, times: Series, if_empty: st
         axes.text(0.5, 0.5, if_empty, ha="center", transform=axes.transAxes)
     axes.set_xlim(left=-0.02 * axes.get_xlim()[1])  # so that the axis does not hide a curve at 0
     axes.set(xlabel=f"{title}, s", ylabel="share of trials", ylim=(0, 1.02))
+    name_columns(axes, x=f"{title}, s", y="share of trials")
 
 
 def throughput(axes: Any, run: FailoverResults, found: Timeline, protocols: Sequence[str] = ()) -> None:
@@ -150,6 +146,7 @@ def throughput_lanes(figure: Figure, run: FailoverResults, fault: str) -> None:
         axes.label_outer()
     axes.set_xlabel(f"time since the fault, s (bins of {found.width})")
     figure.supylabel("throughput, ops/s", fontsize="medium")
+    name_columns(axes, x=f"time since the fault, s (bins of {found.width})", y="throughput, ops/s")
 
 
 def chart_caption(run: FailoverResults, name: str, fault: str) -> str:
@@ -174,16 +171,14 @@ def timeline_caption(run: FailoverResults) -> str:
 
 def draw_timeline(run: FailoverResults, fault: str) -> Figure:
     """Draw total throughput and latency over time, with the injected faults below them."""
-    import matplotlib.pyplot as plt
-
     found = timeline_of(run, fault)
     looks = Looks(run.protocols)
     faults = typical(with_cities(found.faults, run.places))
     has_latency = found.bins["median_ms"].notna().any()
     kinds = (mixed_kinds(run.outages) or ("",)) if has_latency else ()
     heights = [*[2.0] * (1 + len(kinds)), 0.15 + 0.25 * faults["kind"].nunique()]
-    width, height = plt.rcParams["figure.figsize"]
-    figure, (*charts, below) = plt.subplots(
+    width, height = figure_inches()
+    figure, (*charts, below) = subplots(
         len(heights), sharex=True, layout="constrained", height_ratios=heights, figsize=(width, height + len(kinds))
     )
     for protocol in run.protocols:

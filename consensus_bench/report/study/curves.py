@@ -32,6 +32,7 @@ from consensus_bench.report.common.style import (
     mark_saturated,
     paper_style,
     small_points,
+    subplots,
 )
 from consensus_bench.report.study.measures import Measure
 from consensus_bench.report.study.metrics import is_trial_time, unit_of, uses_medians
@@ -330,15 +331,12 @@ class Curves(NamedTuple):
 
         ``labels`` overrides the display names of protocols, lines, ``x`` and ``y``.
         """
-        import matplotlib.pyplot as plt
-
         labels = self.with_line_labels(labels or {})
         line_chars = int(width * 72 / (0.7 * font_size))
         with literal_text(paper_style(font_size) | {"figure.figsize": (width, 0.62 * width)}):
-            figure, axes = plt.subplots(layout="constrained")
+            figure, axes = subplots(layout="constrained")
             self.draw_on(axes, labels, line_chars)
             _legend(figure, max(0.9 * font_size, small_points()), [line in labels for line in self.values])
-        plt.close(figure)
         return figure
 
     def draw_on(self, axes: Any, labels: Mapping[str, str], line_chars: int = 60) -> None:

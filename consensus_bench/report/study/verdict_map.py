@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.formatting import display_name, filled, joined
-from consensus_bench.report.common.style import BOUND, PANEL, RC, literal_text
+from consensus_bench.report.common.style import BOUND, PANEL, RC, literal_text, subplots
 from consensus_bench.report.common.verdicts import weaker, with_tolerance
 from consensus_bench.report.study.configuration import fixed_conditions
 from consensus_bench.report.study.curves import LABELS
@@ -74,8 +74,6 @@ def verdict_map(study: StudyValues) -> Figure | None:
 
     Returns None unless exactly two settings vary, and some combination has enough operations for a verdict.
     """
-    import matplotlib.pyplot as plt
-
     keys = map_axes(study)
     if len(keys) != 2 or math.prod(study.results[keys].nunique()) > _MAX_CELLS:
         return None
@@ -86,10 +84,9 @@ def verdict_map(study: StudyValues) -> Figure | None:
     ticks = {key: ordered((value,) for value in study.results[key].unique().tolist()) for key in keys}
     cells = {_cell_of(point, study.keys, ticks): verdict for point, verdict in found.items()}
     with literal_text(RC | PANEL | {"hatch.linewidth": 0.5}):
-        figure, axes = plt.subplots(figsize=_INCHES, layout="constrained")
+        figure, axes = subplots(figsize=_INCHES, layout="constrained")
         _draw_axes(axes, study, ticks)
         _draw_regions(axes, cells, _regions(cells, Looks(study.protocols)))
-    plt.close(figure)
     return figure
 
 

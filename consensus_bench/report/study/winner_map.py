@@ -9,7 +9,7 @@ from statistics import fmean
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.report.common.colours import Looks
-from consensus_bench.report.common.style import PANEL, RC, literal_text
+from consensus_bench.report.common.style import PANEL, RC, literal_text, subplots
 from consensus_bench.report.study.ranking import Ranking, Rankings, lines_along, value_words, winners_text
 
 if TYPE_CHECKING:
@@ -29,7 +29,6 @@ def winner_map(found: Rankings, protocols: Sequence[str]) -> Figure | None:
 
     Returns None if only one setting varies, or if the map would be illegible.
     """
-    import matplotlib.pyplot as plt
     import numpy as np
     from matplotlib.patches import Patch
 
@@ -54,7 +53,7 @@ def winner_map(found: Rankings, protocols: Sequence[str]) -> Figure | None:
     if is_upright:
         height += 0.8
     with literal_text(RC | PANEL):
-        figure, axes = plt.subplots(figsize=(PANEL["figure.figsize"][0], height), layout="constrained")
+        figure, axes = subplots(figsize=(PANEL["figure.figsize"][0], height), layout="constrained")
         axes.imshow(image, origin="lower", aspect="auto", interpolation="none")
         if (len(row_labels), len(column_labels)) == (len(rows), len(columns)):
             _label_cells(axes, cells, image)
@@ -66,7 +65,6 @@ def winner_map(found: Rankings, protocols: Sequence[str]) -> Figure | None:
         axes.spines[:].set_visible(False)
         patches = [Patch(color=colour, label=textwrap.fill(winners_text(t), 50)) for t, colour in colours.items()]
         figure.legend(handles=patches, loc="outside upper left", fontsize="small", title=found.best, alignment="left")
-    plt.close(figure)
     return figure
 
 

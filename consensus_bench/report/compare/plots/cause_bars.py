@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 from consensus_bench.experiments.comparison.causes import Split
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.style import mark_omitted
+from consensus_bench.report.common.style import mark_omitted, name_columns
 from consensus_bench.report.compare.samples.workloads import by_workload
 from consensus_bench.report.compare.text.causes import PARTS, Part, split_of
 from consensus_bench.report.load import ComparisonFolder
@@ -82,4 +82,5 @@ def draw_causes(axes: Any, run: ComparisonFolder, tail: bool = False) -> None:
     axes.tick_params(axis="y", length=0)
     axes.set(xlim=(0, 1.15 * max(left) or 1), ylim=(len(lines) - 0.3, -0.6))
     axes.set_xlabel(f"{' or '.join(statistics)} response time, ms")
+    name_columns(axes, x=f"{' or '.join(statistics)} response time, ms")
     axes.grid(visible=False)

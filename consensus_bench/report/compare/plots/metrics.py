@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.faults import shade
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.style import PANEL, drawing, legend_above, save
+from consensus_bench.report.common.style import PANEL, drawing, figure_inches, legend_above, new_figure, save
 from consensus_bench.report.load import ComparisonFolder
 
 if TYPE_CHECKING:
@@ -42,12 +42,10 @@ def charted_series(run: ComparisonFolder) -> list[tuple[str, str]]:
 
 
 def _figure(run: ComparisonFolder, series: list[tuple[str, str]]) -> Figure:
-    import matplotlib.pyplot as plt
-
-    width = plt.rcParams["figure.figsize"][0]
+    width = figure_inches()[0]
     columns = max(1, min(len(series), int(width / 3.3)))
     rows = math.ceil(len(series) / columns)
-    figure = plt.figure(figsize=(width, 0.3 + 2.5 * rows), layout="constrained")
+    figure = new_figure(figsize=(width, 0.3 + 2.5 * rows), layout="constrained")
     for number, (metric, site) in enumerate(series, 1):
         _chart(figure.add_subplot(rows, columns, number), run, metric, site)
     legend_above(figure)

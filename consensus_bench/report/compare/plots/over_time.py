@@ -10,7 +10,7 @@ from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.faults import FAULT, shade
 from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import Table, latency_cell
-from consensus_bench.report.common.style import BOUND, legend_above
+from consensus_bench.report.common.style import BOUND, figure_inches, legend_above, subplots
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.load import ComparisonFolder
 
@@ -31,15 +31,13 @@ def _latencies(run: ComparisonFolder) -> Frame:
 
 def latency_timeline(run: ComparisonFolder) -> Figure:
     """Draw each site's mean latency by the time of arrival, with a panel per protocol."""
-    import matplotlib.pyplot as plt
-
     duration_s = run.recorded.scenario.duration
     count = len(run.protocols)
     rows = _latencies(run)
     step_s = duration_s / _BINS
     rows = rows.assign(time_s=(rows["due_ns"] / NS_PER_S // step_s + 0.5) * step_s)
-    size = (plt.rcParams["figure.figsize"][0], max(3.2, 0.8 + 1.2 * count))
-    figure, grid = plt.subplots(count, figsize=size, layout="constrained", sharex=True, sharey=True, squeeze=False)
+    size = (figure_inches()[0], max(3.2, 0.8 + 1.2 * count))
+    figure, grid = subplots(count, figsize=size, layout="constrained", sharex=True, sharey=True, squeeze=False)
     looks = Looks(run.client_sites)
     city = Places(run.recorded).city
     for protocol, axes in zip(run.protocols, grid.flat, strict=True):
