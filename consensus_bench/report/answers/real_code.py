@@ -3,9 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Final
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.contention import hot_write_share, quorum_round_ms
+from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.winners.decision import Decision
+
+_STALLING_WRITES: Final = 20
+"""The writes to one key per quorum round trip at which the published order stalls: 180/s at the default sites."""
+_REGION_MS: Final = 3
+"""A quorum that is this near is within one region, where no such limit was found."""
 
 
 def best_cases(manifest: Manifest, protocols: Iterable[str]) -> list[str]:
@@ -23,6 +31,22 @@ def latency_caveats(manifest: Manifest, winners: Iterable[str]) -> tuple[str, ..
     if not any(_is_epaxos(manifest, name) for name in best_cases(manifest, winners)):
         return ()
     return ("This EPaxos is a best case; the preset epaxos-imdea models real code.",)
+
+
+def throughput_caveats(run: ComparisonFolder, *decisions: Decision) -> tuple[str, ...]:
+    """Say if EPaxos wins one of the ``decisions`` at a load that its hot key bears only with this project's order."""
+    manifest = run.recorded
+    maxima = []
+    for decision in decisions:
+        winners = [name for name in best_cases(manifest, decision.winners) if _is_epaxos(manifest, name)]
+        maxima += [decision.values["maximum"][name] for name in winners]
+    if not maxima:
+        return ()
+
+    round_ms = quorum_round_ms(manifest)
+    if round_ms > _REGION_MS and max(maxima) * hot_write_share(run) * round_ms / 1000 > _STALLING_WRITES:
+        return ("With the papers' execution order, EPaxos' hot key stalls at a lower load.",)
+    return ()
 
 
 def failover_caveats(manifest: Manifest, decision: Decision) -> tuple[str, ...]:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from consensus_bench.report.answers.answer import Answer, names_of
 from consensus_bench.report.answers.bottlenecks import operation_name, short_causes
+from consensus_bench.report.answers.real_code import throughput_caveats
 from consensus_bench.report.answers.throughput import lone_leader_verdict, maximum_verdict
 from consensus_bench.report.common.formatting import under_each
 from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima, printed_maxima
@@ -29,7 +30,7 @@ _CONDITIONS: Final[dict[Choice, str]] = {
     "unbatched": "Without batching",
     "thrifty": "With thrifty quorums and no batching",
     "batched": "With batching and clients at the leader",
-    "forwarded": "With batching at every replica",
+    "forwarded": "If followers batch too",
 }
 
 
@@ -37,13 +38,16 @@ def maximum_answer(run: ComparisonFolder) -> Answer:
     """The causes explain the row on which the verdict rests."""
     decision = throughput_decision(run)
     choice = deciding_choice(run)
+    stated = [decision, choice_decision(run, choice)] if choice else [decision]
+    caveats = throughput_caveats(run, *stated)
+    limits: tuple[str, ...]
     if choice and not decision.winners:
         searches = searches_by_choice(run)[choice]
         cited = choice_decision(run, choice)
         text = _conditional_verdict(run, choice, cited)
         causes = _causes(run, explained_maxima(searches, run.protocols))
         limits = (_end_of_lead(run, choice), *_doubts(run))
-        return Answer("throughput", decision, text, {"options": "best"}, causes, limits, cited=cited)
+        return Answer("throughput", decision, text, {"options": "best"}, causes, limits, caveats, cited)
 
     cited = decision
     if decision.kind == "not ranked":
@@ -56,7 +60,8 @@ def maximum_answer(run: ComparisonFolder) -> Answer:
     is_about_best = decision.leaders.get(ANY_OPTIONS) == ()
     causes = _causes(run, printed_maxima(run, best=is_about_best))
     exceptions = (_conditional_verdict(run, choice, choice_decision(run, choice)),) if choice else ()
-    return Answer("throughput", decision, text, {"options": "best"}, causes, (*exceptions, *_doubts(run)), cited=cited)
+    limits = (*exceptions, *_doubts(run))
+    return Answer("throughput", decision, text, {"options": "best"}, causes, limits, caveats, cited)
 
 
 def _conditional_verdict(run: ComparisonFolder, choice: Choice, decision: Decision) -> str:
