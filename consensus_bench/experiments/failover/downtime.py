@@ -74,12 +74,12 @@ def with_downtimes(found: Outage, table: Table, events: TrialEvents) -> Outage:
 def _downtime_in(table: Table, events: TrialEvents, usual_ms: float | None, after_ms: float | None) -> float:
     """The latency at the time of the gap makes it ordinary too. Otherwise a protocol that ends a slowdown would have
     downtime, and one that stays slow would have none."""
-    gap = _longest_gap(table, events)
+    gap = longest_gap(table, events)
     latencies_ms = (after_ms, _passing_latency_ms(table, gap, events))
     return min(downtime_ms(len(gap) / NS_PER_MS, usual_ms or 0.0, ms) for ms in latencies_ms)
 
 
-def _longest_gap(table: Table, events: TrialEvents) -> range:
+def longest_gap(table: Table, events: TrialEvents) -> range:
     """Return the longest gap after the fault. During a failover, the response to a retry does not end one.
 
     A replica repeats a result without a leader, and a leader whose disk stalls still commits some later operations.

@@ -17,6 +17,11 @@ STEADY_STATES: Final = ("recovered", "slower")
 _LEAST_CHANGE: Final = 0.1
 _LEAST_CHANGE_MS: Final = 20
 _STANDARD_ERRORS: Final = 3
+_SLOPE_ERRORS: Final = 5
+"""More than ``_STANDARD_ERRORS``, because a slope rests on few batches, and neighbouring ones are correlated."""
+_FEWEST_BATCHES: Final = 6
+_STEP_FACTOR: Final = 15
+"""A change between two batches is a step if it exceeds the median change by this factor."""
 _BACKLOG_FACTOR: Final = 1.5
 """A backlog remains if the latency exceeds this multiple of its final value."""
 SHORTEST_TREND_NS: Final = 3 * NS_PER_S
@@ -47,9 +52,31 @@ def end_state(
         return "unsettled"
 
     trend = latency_trend(_latest(table, middle_ns, span_ns), last)
+    if trend and _only_fluctuates(table, Window(middle_ns - span_ns, after.end_ns), span_ns if cycle_ns else 0):
+        return "slower"
     if trend > 0 and open_loop:
         return "backlogged"
     return "unsettled" if trend < 0 or math.isinf(_mean_ms(last)) else "slower"
+
+
+def _only_fluctuates(table: Table, window: Window, cycle_ns: int) -> bool:
+    """Whether the mean latencies of consecutive batches, or of whole cycles, show neither a slope nor a step.
+
+    Operations that share an fsync or a round are not independent, so two seconds can differ widely by chance.
+    """
+    import numpy as np
+
+    length_ns = window.end_ns - window.start_ns
+    batch_ns = cycle_ns or min(NS_PER_S, length_ns // _FEWEST_BATCHES)
+    ends_ns = [window.end_ns - number * batch_ns for number in range(length_ns // batch_ns)]
+    means_ms = [_mean_ms(_latest(table, end_ns, batch_ns)) for end_ns in ends_ns]
+    if len(means_ms) < _FEWEST_BATCHES or math.inf in means_ms:
+        return False
+
+    changes_ms = np.abs(np.diff(means_ms))
+    has_step = changes_ms.max() > _STEP_FACTOR * np.median(changes_ms)
+    (slope, _), covariance = np.polyfit(range(len(means_ms)), means_ms, 1, cov=True)
+    return not has_step and bool(abs(slope) < _SLOPE_ERRORS * math.sqrt(covariance[0, 0]))
 
 
 def latency_trend(earlier: Table, later: Table) -> int:

@@ -26,6 +26,7 @@ from consensus_bench.experiments.elections.resolve import Prepared
 from consensus_bench.experiments.elections.resolve import prepare as prepare_elections
 from consensus_bench.experiments.elections.run import elect_ns
 from consensus_bench.experiments.failover import scenario as failover
+from consensus_bench.experiments.failover.retry_waits import with_retry_waits
 from consensus_bench.experiments.failover.run import trial_command
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
 from consensus_bench.experiments.failover.trial import Trial, run_trial, trials
@@ -221,6 +222,7 @@ class FaultTrial(msgspec.Struct, frozen=True):
 
     def do(self, stop: Callable[[], bool]) -> tuple[Rows, Sequence[Check]]:
         result, _ = run_trial(self.trial, stop)
+        result = with_retry_waits(self.trial, result, stop)
         rows = () if result.cost is None else rows_of_trial(self.trial, result.cost)
         of_trial = (_tolerated(self.trial.settings), _spread_ms(self.trial.settings))
         return [(*row, *of_trial) for row in rows], result.verdict.checks
