@@ -39,7 +39,7 @@ def test_a_protocol_pools_each_prediction_of_a_real_system():
     raft = values[values["experiment"].str.match("etcd|logcabin") & values["quantity"].str.endswith("throughput_ops")]
     assert sorted(pooled["Raft", "Throughput"]) == pytest.approx(sorted(raft["error"]), abs=1e-4)
 
-    for protocol, worst in (("Multi-Paxos", "Replicant"), ("EPaxos", "frankenpaxos")):  # the README names them
+    for protocol, worst in (("Multi-Paxos", "Replicant"), ("EPaxos", "Summerset")):  # docs/validation.md names them
         own = values[values["experiment"].eq("independent-failover") & values["quantity"].str.startswith(protocol)]
         assert sorted(pooled[protocol, "Failover"]) == pytest.approx(sorted(own["error"]), abs=1e-4)
         assert worst in own.loc[own["error"].abs().idxmax(), "quantity"]
@@ -47,20 +47,12 @@ def test_a_protocol_pools_each_prediction_of_a_real_system():
 
 
 @pytest.mark.slow
-def test_the_worst_error_without_a_code_base_is_that_of_the_other():
-    values = pd.read_csv(RESULTS / "reproduce/reproduce.csv").query("experiment == 'independent-failover'")
-    sizes = (values["simulated"] / values["published"] - 1).abs()
-    remaining = accuracy.worst_without_outliers()
-    for outlier, other in (("frankenpaxos", "EPaxos, Summerset"), ("Replicant", "Multi-Paxos, Summerset")):
-        assert remaining[outlier] == pytest.approx(sizes[values["quantity"].str.startswith(other)].max(), abs=1e-4)
-
-
-@pytest.mark.slow
 def test_the_published_medians_omit_the_measurements_in_virtual_time():
     values = pd.read_csv(RESULTS / "reproduce/reproduce.csv").query("not fitted")
     values["size"] = (values["simulated"] / values["published"] - 1).abs()
     latency = values[values["quantity"].str.contains("_ms")]
-    raft = latency.query("experiment in ('etcd-performance', 'etcd-zones', 'yugabyte-regions')")
+    is_omnipaxos = latency["quantity"].str.startswith("OmniPaxos")
+    raft = latency[latency["experiment"].str.match("etcd-|yugabyte-|raft-aws-") & ~is_omnipaxos]
     epaxos = latency[(latency["experiment"] == "epaxos-latency") & latency["quantity"].str.startswith("EPaxos")]
 
     medians = accuracy.published_latency_medians()

@@ -87,7 +87,8 @@ def _with_paths(data: dict[str, Any], path: Path) -> dict[str, Any]:
     if "profile" in data:
         data["profile"] = inlined(data["profile"], path.parent)
     if path.parent == SHIPPED and "protocols" in data:
-        return data | {"protocols": [_in_manual(spec) for spec in data["protocols"]]}
+        protocols = [_in_manual(spec) for spec in data.pop("protocols")]
+        return resolve_paths(data, path) | {"protocols": protocols}
     return resolve_paths(data, path)
 
 

@@ -32,7 +32,7 @@ MEASURES: Final[dict[Kind, dict[str, str]]] = {
         "throughput_ops": "throughput",
         "available": "exact",
     },
-    "failover": {"recovery_ms": "failover", "downtime_ms": "failover"},
+    "failover": dict.fromkeys(("recovery_ms", "downtime_ms", "stalled_percent", "stall_ms"), "failover"),
     "elections": {f"election_{name}_ms": "failover" for name in ("mean", "p10", "p50", "p90", "p99", "p999")},
 }
 """For each kind of run, maps its metrics to the ``Tolerance`` field that applies, or to "exact"."""

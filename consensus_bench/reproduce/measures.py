@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
 
 MAX_OUTAGE_NS: Final = NS_PER_S
-"""A run counts as available if every outage in its measured interval is shorter."""
+"""A run counts as available if every outage in its measured interval is shorter. A longer one is a stall."""
 
 
 class Simulated(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -119,10 +119,21 @@ def _failover(task: Task, setup: Setup, stop: Callable[[], bool]) -> dict[str, f
         if result.cost is not None:  # otherwise the fault had no effect
             costs.append(result.cost)
     return {
-        quantity: median_low(_from_trial(name, ALL if site is None else setup.client_sites[site], c) for c in costs)
+        quantity: _over_trials(name, ALL if site is None else setup.client_sites[site], costs)
         for quantity, (name, site) in task.quantities.items()
         if costs
     }
+
+
+def _over_trials(name: str, site: str, costs: list[FaultImpact]) -> float | None:
+    """If about half of the trials stall, the median of all is a coin toss. The stalls' share and length are stable."""
+    times_ms = [_from_trial(name, site, cost) for cost in costs]
+    stalls_ms = [ms for ms in times_ms if ms >= MAX_OUTAGE_NS / NS_PER_MS]
+    if name == "stalled_percent":
+        return 100 * len(stalls_ms) / len(times_ms)
+    if name == "stall_ms":
+        return median_low(stalls_ms) if stalls_ms else None
+    return median_low(times_ms)
 
 
 def _from_trial(name: str, site: str, cost: FaultImpact) -> float:

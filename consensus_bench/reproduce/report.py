@@ -25,6 +25,11 @@ if TYPE_CHECKING:
     from rich.console import Console
 
 _SCORES: Final = ("Not fitted", "Median error", "Fitted")
+_SCOPES: Final = {
+    "throughput_ops": "throughput",
+    "fast_path_percent": "the fast-path share",
+    "stalled_percent": "the share of stalls",
+}
 
 
 class Reproduction(Folder):
@@ -126,7 +131,7 @@ def _number(number: float | None, unit: str) -> str:
 def _tolerance(value: Value) -> str:
     measure = value.measure.partition("@")[0]
     group = next(groups[measure] for groups in MEASURES.values() if measure in groups)
-    scope = "throughput" if group == "throughput" else "the fast-path share" if "fast_path" in measure else "times"
+    scope = _SCOPES.get(measure, "times")
     return "none for yes/no outcomes" if group == "exact" else f"{100 * value.tolerance:g} % for {scope}"
 
 

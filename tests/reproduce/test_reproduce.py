@@ -6,6 +6,7 @@ import json
 import math
 import tomllib
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pandas as pd
@@ -20,6 +21,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.reproduce import run
 from consensus_bench.reproduce.cases import prepare_case
 from consensus_bench.reproduce.experiment import Tolerance, read_experiment, shipped
+from consensus_bench.reproduce.measures import _over_trials
 from consensus_bench.reproduce.report import Reproduction
 from consensus_bench.reproduce.run import reproduce
 from consensus_bench.reproduce.values import Value
@@ -80,6 +82,22 @@ def test_failover_takes_an_election_timeout_and_a_client_timeout_at_the_leaders_
     scenario = {"protocols": ["multi-paxos"], "at": 2, "duration": 7}  # unlike Raft, it has no split votes
     values = simulated({"scenario": scenario, "published": published}, kind="failover")
     assert values == [pytest.approx(1800, abs=600), pytest.approx(3200, abs=200)]
+
+
+@pytest.mark.parametrize(
+    ("gaps_ms", "expected"),
+    [([300, 2400, 999, 1800, 200, 1000, 100, 350], [350, 37.5, 1800]), ([300], [300, 0, None])],
+)
+def test_stalls_are_the_gaps_of_a_second_or_more(gaps_ms: list[float], expected: list[float | None]) -> None:
+    trials: Any = [SimpleNamespace(outages={"EU": SimpleNamespace(ongoing=False, unavailable_ms=ms)}) for ms in gaps_ms]
+    assert [_over_trials(name, "EU", trials) for name in ("downtime_ms", "stalled_percent", "stall_ms")] == expected
+
+
+def test_a_shipped_experiment_finds_its_matrix_from_any_folder() -> None:
+    path = shipped()["etcd-regions"]
+    experiment = read_experiment(path)
+    setup: Any = prepare_case("", experiment.cases[0], experiment, path).settings
+    assert "dallas" in setup.client_sites
 
 
 def test_an_election_takes_a_timeout_and_a_round_trip() -> None:

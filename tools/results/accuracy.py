@@ -11,7 +11,7 @@ from typing import Final, TypeAlias
 
 import pandas as pd
 
-from consensus_bench.report.common.formatting import joined, plural
+from consensus_bench.report.common.formatting import plural
 from consensus_bench.reproduce.experiment import MEASURED
 from consensus_bench.reproduce.report import Reproduction
 from consensus_bench.reproduce.values import Value
@@ -20,6 +20,8 @@ from tools.results.pages import RESULTS, table
 
 _PUBLISHED: Final = {
     "etcd": ("etcd-performance", "etcd-zones"),
+    "etcd and OmniPaxos in five regions": ("etcd-regions",),
+    "Jetpack's Raft": ("raft-aws-tail",),
     "The EPaxos paper's EPaxos and Multi-Paxos": ("epaxos-latency", "epaxos-throughput"),
     "The EPaxos paper's Mencius": ("mencius-latency",),
     "frankenpaxos": ("frankenpaxos",),
@@ -29,6 +31,8 @@ _PUBLISHED: Final = {
     "The Atlas paper's Atlas": ("atlas",),
 }
 """The experiments of ``reproduce`` that measured each system."""
+_BLIND: Final = {"etcd-regions": "Yes", "raft-aws-tail": "At the lowest load"}
+"""The published experiments that were simulated before their values were seen."""
 _AUTHORS: Final = {
     "Paxos, ": ("[Paxos of efficient/epaxos and IMDEA](#the-authors-code)", "Yes"),
     "EPaxos, Revisited, 2": ("EPaxos Revisited", "Yes"),
@@ -36,6 +40,7 @@ _AUTHORS: Final = {
     "EPaxos, IMDEA": ("IMDEA's EPaxos", "No; nothing fitted"),
     "EPaxos, Original, without": ("efficient/epaxos", "Yes"),
     "EPaxos, Original, not": ("efficient/epaxos, simulated with batches", "No; options chosen afterwards"),
+    "EPaxos, Original, open": ("efficient/epaxos, in an open loop", "Yes"),
     "SwiftPaxos, 2": ("SwiftPaxos, simulated by SwiftRaft", "Yes"),
 }
 """The system and the blindness of the cases of the experiment authors-code, by the start of their names."""
@@ -52,12 +57,6 @@ _INDEPENDENT: Final = {
     "EPaxos, frankenpaxos": "frankenpaxos' EPaxos",
 }
 """The system of the cases of the experiment independent-failover, by the start of their names."""
-_OUTLIERS: Final = {
-    ("EPaxos", "Failover"): ("frankenpaxos", "EPaxos, frankenpaxos"),
-    ("Multi-Paxos", "Failover"): ("Replicant", "Multi-Paxos, Replicant"),
-    ("EPaxos", "Latency"): ("efficient/epaxos", "EPaxos, Original"),
-}
-"""The README's cells with the largest errors, each with the code base that causes it and the start of its cases."""
 _CATEGORIES: Final = {"Latency": ("wan", "lan"), "Failover": ("failover",), "Throughput": ("throughput",)}
 """The keys of ``MEASURED`` that each column counts."""
 _PROTOCOLS: Final = {
@@ -159,7 +158,8 @@ def _published() -> Iterator[Sequence[str]]:
         predicted = [value for value in values if not value.fitted]
         groups = ([MEASURED[key] for key in keys] for keys in _CATEGORIES.values())
         cells = [_published_cell([value for value in predicted if value.category in group]) for group in groups]
-        yield [system, "Published", "No; fitted to its other values" if len(predicted) < len(values) else "No", *cells]
+        not_blind = "No; fitted to its other values" if len(predicted) < len(values) else "No"
+        yield [system, "Published", _BLIND.get(experiments[0], not_blind), *cells]
 
 
 def _authors_code() -> Iterator[Sequence[str]]:
@@ -177,25 +177,20 @@ def _authors_code() -> Iterator[Sequence[str]]:
 def _independent_failover() -> Iterator[Sequence[str]]:
     measured = Reproduction(RESULTS / "reproduce").of("independent-failover")
     for start, system in _INDEPENDENT.items():
-        errors = error_cell(value.deviation for value in measured if value.case.startswith(start))
-        yield [system, "In virtual time", "Yes", "", f"p50: {errors}", ""]
+        values = [value for value in measured if value.case.startswith(start)]
+        errors = error_cell(value.deviation for value in values)
+        if any(value.measure.startswith("stalled_percent") for value in values):
+            blind = "Yes; one statistic changed afterwards"
+            yield [system, "In virtual time", blind, "", f"p50, share of stalls: {errors}", ""]
+        else:
+            yield [system, "In virtual time", "Yes", "", f"p50: {errors}", ""]
 
 
 def table_by_system() -> str:
     """Return the table of docs/validation.md, with a row for each comparison."""
     rows = [_hashicorp(blind=True), _hashicorp(blind=False), _etcd(), _etcd_stalls()]
     rows += [*_authors_code(), *_independent_failover(), *_published()]
-    return f"{table(('System', 'Measured', 'Blind', *_CATEGORIES), rows, texts=3)}\n\n{_outlier_note()}"
-
-
-def _outlier_note() -> str:
-    remaining = worst_without_outliers()
-    clauses = [
-        f"{100 * remaining[code_base]:.0f} % for the {column.lower()} of {protocol} without {code_base}"
-        for (protocol, column), (code_base, _) in _OUTLIERS.items()
-    ]
-    note = f"Each of the README's three worst errors is due to one code base. The worst is {joined(clauses)}."
-    return textwrap.fill(note, 120)
+    return table(("System", "Measured", "Blind", *_CATEGORIES), rows, texts=3)
 
 
 def _simulated_protocol(run: Reproduction, value: Value) -> str:
@@ -240,21 +235,6 @@ def published_latency_medians() -> dict[str, float]:
         if column == "Latency" and value.experiment in published and value.deviation is not None:
             sizes[protocol].append(abs(value.deviation))
     return {protocol: median(found) for protocol, found in sizes.items()}
-
-
-def worst_without_outliers() -> dict[str, float]:
-    """Return, for each code base that causes one of the largest errors, the worst of its cell's other errors."""
-    worst = {cell: max(abs(each or 0) for each in errors) for cell, errors in errors_by_protocol().items()}
-    largest = sorted(worst, key=worst.__getitem__, reverse=True)[: len(_OUTLIERS)]
-    predictions = [*_predictions()]
-
-    remaining = {}
-    for cell, (code_base, start) in _OUTLIERS.items():
-        others = [value for at, value in predictions if at == cell and not value.case.startswith(start)]
-        remaining[code_base] = max(abs(value.deviation or 0) for value in others)
-        if cell not in largest or remaining[code_base] > worst[cell] / 2:
-            raise ValueError(f"the results do not support that {code_base} causes one of the largest errors")
-    return remaining
 
 
 def summary_cell(errors: Sequence[float | None]) -> str:
