@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Generator
+from heapq import heappush
 from importlib import import_module
 from typing import Any, Final, TypeAlias
 
@@ -58,7 +59,7 @@ class Clock(simpy.Environment):
     def push(self, at_ns: int, event: Any) -> None:
         """Schedule a lightweight event at an absolute time. Every message takes this path."""
         event.callbacks = (event.callback,)
-        _enqueue(self, event, NORMAL, at_ns - self._now)
+        heappush(self._queue, (at_ns, NORMAL, next(self._eid), event))  # type: ignore[misc]
 
     def schedule(self, event: Any, priority: int = NORMAL, delay: Any = 0) -> None:
         """Schedule a SimPy event or a lightweight event after ``delay``, rounded to nanoseconds."""

@@ -23,16 +23,22 @@ def conflicts(position: Any, decision: Any, noops: set[Any]) -> list[Any]:
     deps = getattr(decision, "deps", None)
     if not deps:
         return []
+
+    own = position[0] if type(position) is tuple else None
     if type(deps) is tuple and type(deps[0]) is int:
-        if deps.count(-1) == len(deps):
+        rows = len(deps) - deps.count(-1)
+        if rows == 0:
+            return []
+        if rows == 1 and deps.index(max(deps)) == own:  # usually the client's previous write
             return []
         deps = [(row, number) for row, number in enumerate(deps) if number >= 0]
-    own = position[0] if type(position) is tuple else None
     return [other for other in deps if other not in noops and not (type(other) is tuple and other[0] == own)]
 
 
 def commands_in(value: Any) -> list[Command]:
     """Return all commands nested in ``value``."""
+    if isinstance(value, Command):
+        return [value]
     found: list[Command] = []
     _collect_commands(value, found)
     return found

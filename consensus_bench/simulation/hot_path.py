@@ -764,7 +764,14 @@ class SimulatorContext(Context):
 
     # --- commits and execution ----------------------------------------------------------------------------------------
 
-    def commit(self, position: Any, command: Command, decision: Any = None) -> None:
+    def commit(
+        self, position: Any = None, command: Command | None = None, decision: Any = None, place: Any = None
+    ) -> None:
+        if place is not None:  # the former keyword; the wrapper of an alias would slow down every commit
+            position = place
+        if command is None:
+            raise TypeError("commit() needs a position and a command")
+
         committed = self._committed  # a stored function is faster to call through a local
         committed(self._me, position, command, decision)
         if self._is_new_leader:

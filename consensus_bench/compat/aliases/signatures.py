@@ -68,7 +68,7 @@ KEYWORDS: Final = {
     "report.failover.sections": {"counts": {"study": "run"}, "summary_text": {"study": "run"}},
     "report.failover.tables": {"rows_of": {"study": "run"}},
     "report.study.query": {"curves": {"question": "spec"}},
-    "simulation.hot_path": {f"SimulatorContext.{method}": renamed for method, renamed in _CONTEXT.items()},
+    "simulation.hot_path": {f"SimulatorContext.{method}": _CONTEXT[method] for method in ("take_snapshot", "note")},
     "topology.readers.headers": {"statistic": {"header": "title"}},
     "topology.matrix": {"Topology.select": {"sites": "replicas"}},
 }
