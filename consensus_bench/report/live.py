@@ -99,7 +99,7 @@ def _table(fault: str, rows: list[dict[str, str]], places: Places) -> Table:
         deviation = f"{float(row['deviation']):+.1%}" if row["deviation"] else MISSING
         cells.append([row["protocol"], label, median_text(row, "simulated"), median_text(row, "measured"), deviation])
     interval = " (95 % confidence interval)" if any(row["measured_low_ms"] for row in rows) else ""
-    caption = f"{fault}: median over trials{interval}, ms." if fault else "Median execution latency, ms."
+    caption = f"{fault}: median over trials{interval}, ms." if fault else "Median response time, ms."
     if ",every=" in fault:
         caption += " Downtime is the longest outage of a trial; the other times count from its first fault."
     columns = ["protocol", "metric" if fault else "site", "simulated", "measured", "deviation"]

@@ -6,14 +6,13 @@ from typing import Final
 
 from consensus_bench.report.common.page import Card, Section, Table, number
 from consensus_bench.report.compare.plots.cause_bars import Bar, cause_bars, has_causes, shown_parts
-from consensus_bench.report.compare.text.causes import PARTS, write_rate
+from consensus_bench.report.compare.text.causes import write_rate
+from consensus_bench.report.compare.text.part_names import part_names
 from consensus_bench.report.load import ComparisonFolder
 
 _NOTE: Final = (
-    "Each statistic is evaluated three times. Distance: on each operation's network minimum. Other waits: what the "
-    "operations without a conflict take beyond that, such as CPU time, disk writes, timers and queues. Conflicts: what "
-    "all operations take beyond those; a small negative value is noise. An operation has a conflict if another client "
-    "uses its key at about the same time, and either writes."
+    "Conflicts: what all operations take beyond those without a conflict; a small negative value is noise. An "
+    "operation has a conflict if another client uses its key at about the same time, and either writes."
 )
 
 
@@ -35,18 +34,20 @@ def cause_cards(run: ComparisonFolder) -> list[Card]:
 
 def causes_section(run: ComparisonFolder) -> Section:
     """Build the section. The run must have causes."""
-    tables = [_table(bars) for bars in (cause_bars(run, False), cause_bars(run, True)) if bars]
-    return Section("causes", "Causes", tables=tables, figures=_figures(run), notes=[_NOTE])
+    tables = [_table(run, bars) for bars in (cause_bars(run, False), cause_bars(run, True)) if bars]
+    figures = [figure for figure in _figures(run) if figure[0] != "causes"]  # the first screen has the means
+    return Section("causes", "Causes", tables=tables, figures=figures, notes=[_NOTE])
 
 
-def _table(bars: list[Bar]) -> Table:
+def _table(run: ComparisonFolder, bars: list[Bar]) -> Table:
     parts = shown_parts(bars)
+    names = part_names(run)
     statistics = " or ".join(dict.fromkeys(bar.split.statistic for bar in bars))
     rows = []
     for workload, split in bars:
         # Adding 0.0 turns a rounded -0.0 into 0.0.
         cells = [number(round(getattr(split, name), 1) + 0.0) for name in ("total_ms", *parts)]
         rows.append([workload, split.protocol, *cells, write_rate(split)])
-    columns = ["workload", "protocol", statistics, *(PARTS[part] for part in parts), "writes/s to the hottest key"]
-    caption = f"Parts of the {statistics} latency, ms."
+    columns = ["workload", "protocol", statistics, *(names[part] for part in parts), "writes/s to the hottest key"]
+    caption = f"Parts of the {statistics} response time, ms."
     return Table(caption, columns, rows, texts=2, grouped=True, collapsed="Parts by workload", data_file="causes.csv")

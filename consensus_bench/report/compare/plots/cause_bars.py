@@ -11,6 +11,7 @@ from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.style import mark_omitted, name_columns
 from consensus_bench.report.compare.samples.workloads import by_workload
 from consensus_bench.report.compare.text.causes import PARTS, Part, split_of
+from consensus_bench.report.compare.text.part_names import part_names
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 
@@ -64,7 +65,7 @@ def draw_causes(axes: Any, run: ComparisonFolder, tail: bool = False) -> None:
     left = [0.0] * len(bars)
     for part in shown_parts(bars):
         right = [start + max(0, getattr(bar.split, part)) for start, bar in zip(left, bars, strict=True)]
-        axes.hlines(ys, left, right, color=PART_COLOURS[part], lw=9, capstyle="butt", label=PARTS[part])
+        axes.hlines(ys, left, right, color=PART_COLOURS[part], lw=9, capstyle="butt", label=part_names(run)[part])
         left = right
 
     beside = {"textcoords": "offset points", "va": "center", "fontsize": "small"}

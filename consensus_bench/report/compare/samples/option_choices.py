@@ -14,6 +14,15 @@ from consensus_bench.report.winners.throughput import Capacity
 
 Choice: TypeAlias = Literal["best", "configured", "unbatched", "thrifty", "batched", "forwarded"]
 """All but the first two are variants of the search (docs/throughput.md#estimates)."""
+VARIANT_NAMES: Final = {
+    "configured": "as configured",
+    "unbatched": "without batching",
+    "thrifty": "unbatched, thrifty quorums",
+    "batched": "batched, clients at the leader",
+    "forwarded": "followers batch too",
+    "tuned": "followers batch too, thrifty quorums",
+}
+"""What the scorecard and the charts call each variant."""
 _CPU_MISMATCH: Final = 0.08
 """An estimate and the load that fills the CPU usually differ by half of this, or less."""
 

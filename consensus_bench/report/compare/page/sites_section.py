@@ -1,0 +1,70 @@
+"""The Sites section of a comparison's report: the response time at each client site, and the round-trip times."""
+
+from __future__ import annotations
+
+import math
+
+from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.report.common.caveats import FULL_AVAILABILITY, infinite_labels
+from consensus_bench.report.common.formatting import Places
+from consensus_bench.report.common.page import MISSING, Section, Table
+from consensus_bench.report.compare.samples.noise import noisy_ranges
+from consensus_bench.report.compare.samples.stale_reads import labelled
+from consensus_bench.report.compare.samples.summary import availability_label, sites_of
+from consensus_bench.report.compare.samples.workloads import by_workload
+from consensus_bench.report.frames import Row, indexed_rows, split_by
+from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.winners.latency import tail_for
+
+
+def sites_section(run: ComparisonFolder) -> Section:
+    """Build the section. It marks no lead, because a few seeds cannot rank the tails of one site."""
+    return Section("by-site", "Sites", headline=[_response_times(run), _round_trips(run)])
+
+
+def _response_times(run: ComparisonFolder) -> Table:
+    """As in the scorecard, a row with too few operations for the caption's tail names its own."""
+    by_site = split_by(sites_of(run), "site")
+    tails = {site: tail_for(own.loc[own["count"] > 0, "count"].min()) for site, own in by_site.items()}
+    usual = max(tails.values())  # "p99" sorts after "p90"
+    city = Places(run.recorded).city
+
+    rows = []
+    is_noisy = False
+    for site in filter(by_site.__contains__, run.client_sites):
+        tail = tails[site]
+        noisy = noisy_ranges(run, "execute", tail, site)
+        is_noisy |= bool(noisy)
+        label = city(site) if tail == usual else f"{city(site)} ({tail or 'mean'})"
+        found = indexed_rows(run.by_protocol(by_site[site]))
+        cells = [_cell(row, tail, infinite_labels(run)[name], is_noisy=name in noisy) for name, row in found.items()]
+        rows.append([label, *cells])
+
+    statistics = f"mean / {usual}" if usual else "mean"
+    caption = f"Response time, {by_workload(run)[0].label}: {statistics}, ms."
+    columns = ["clients in", *(labelled(run, name) for name in run.protocols)]
+    return Table(caption, columns, rows, footnote="A value with ~ is uncertain." if is_noisy else "")
+
+
+def _cell(row: Row, tail: str, infinite: str, *, is_noisy: bool) -> str:
+    """An outage hardly moves the latency of a closed loop, so a site that had one also gets its availability."""
+    text = _ms(row["mean_ms"], infinite)
+    if tail and math.isfinite(row["mean_ms"]):
+        text += f" / {'~' if is_noisy else ''}{_ms(row[f'{tail}_ms'], infinite)}"
+    return f"{text} ({availability_label(row)})" if row["in_time_share"] < FULL_AVAILABILITY else text
+
+
+def _ms(value: float, infinite: str = MISSING) -> str:
+    if math.isnan(value):
+        return MISSING
+    return infinite if math.isinf(value) else rounded(value)
+
+
+def _round_trips(run: ComparisonFolder) -> Table:
+    recorded = run.recorded
+    city = Places(recorded).city
+    rows = []
+    for site in dict.fromkeys([*run.client_sites, *recorded.sites]):
+        cells = ["" if site == replica else _ms(recorded.topology.rtt(site, replica)) for replica in recorded.sites]
+        rows.append([city(site), *cells])
+    return Table("Round-trip time to each replica, ms.", ["from", *map(city, recorded.sites)], rows)
