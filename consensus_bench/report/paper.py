@@ -51,6 +51,9 @@ _HANDLE_LENGTH: Final = 2.6
 _HATCHES: Final = ("", "////", "....", "xxxx", "\\\\\\\\", "----", "||||")
 _METRICS: Final = {
     "throughput": "throughput",
+    "searches": "throughput",
+    "cpu": "throughput",
+    "cpu_by_options": "throughput",
     "failover": "failover",
     "crash": "failover",
     "load": "load",

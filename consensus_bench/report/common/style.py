@@ -195,6 +195,12 @@ def column_names(axes: Any) -> dict[str, str]:
     return headers
 
 
+def released_labels(axes: Any) -> dict[str, str]:
+    """Map each reworded label of a line or a row to its name in the CSV file of ``plot``. A chart adds its own."""
+    labels: dict[str, str] = vars(axes).setdefault("_released_labels", {})
+    return labels
+
+
 def save(figure: Figure, folder: Path, name: str, dpi: int = 150) -> str:
     """Write ``name.png`` and ``name.svg``, and return the SVG element with its hover values.
 

@@ -61,10 +61,12 @@ def _ms(value: float, infinite: str = MISSING) -> str:
 
 
 def _round_trips(run: ComparisonFolder) -> Table:
+    """A message takes half of its own direction's measurement, so a round trip is the mean of the two."""
     recorded = run.recorded
+    rtt = recorded.topology.rtt
     city = Places(recorded).city
     rows = []
     for site in dict.fromkeys([*run.client_sites, *recorded.sites]):
-        cells = ["" if site == replica else _ms(recorded.topology.rtt(site, replica)) for replica in recorded.sites]
+        cells = ["" if to == site else _ms((rtt(site, to) + rtt(to, site)) / 2) for to in recorded.sites]
         rows.append([city(site), *cells])
     return Table("Round-trip time to each replica, ms.", ["from", *map(city, recorded.sites)], rows)

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 from consensus_bench.experiments.comparison.causes import Split
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.style import mark_omitted, name_columns
+from consensus_bench.report.common.style import mark_omitted, name_columns, released_labels
 from consensus_bench.report.compare.samples.workloads import by_workload
 from consensus_bench.report.compare.text.causes import PARTS, Part, split_of
 from consensus_bench.report.compare.text.part_names import part_names
@@ -62,10 +62,12 @@ def draw_causes(axes: Any, run: ComparisonFolder, tail: bool = False) -> None:
     lines = [*product(workloads, [None, *run.protocols])]  # None stands for the heading
     ys = [lines.index((bar.workload, bar.split.protocol)) for bar in bars]
 
+    labels = part_names(run)
+    released_labels(axes).update({label: PARTS[part] for part, label in labels.items()})
     left = [0.0] * len(bars)
     for part in shown_parts(bars):
         right = [start + max(0, getattr(bar.split, part)) for start, bar in zip(left, bars, strict=True)]
-        axes.hlines(ys, left, right, color=PART_COLOURS[part], lw=9, capstyle="butt", label=part_names(run)[part])
+        axes.hlines(ys, left, right, color=PART_COLOURS[part], lw=9, capstyle="butt", label=labels[part])
         left = right
 
     beside = {"textcoords": "offset points", "va": "center", "fontsize": "small"}
