@@ -100,11 +100,19 @@ def _city(site: str, place: str) -> str:
     return first if known_location(site) or place_words(first) & place_words(place) else site
 
 
-class Places:
-    """Maps the sites in a run's manifest to city names."""
+def _cloud_cities(sites: Iterable[str]) -> dict[str, str]:
+    from consensus_bench.topology.loading import known_locations
 
-    def __init__(self, manifest: AnyManifest) -> None:
-        cities = {}
+    known = known_locations()
+    regions = (split_zone(site)[0] for site in sites)
+    return {region: _city(region, known[region].name) for region in regions if region in known}
+
+
+class Places:
+    """Maps the sites in a run's manifest to city names, and any cloud regions among ``others``."""
+
+    def __init__(self, manifest: AnyManifest, others: Iterable[str] = ()) -> None:
+        cities = _cloud_cities(others) if others else {}
         for site, location in Manifest.of(manifest).topology.sites.items():
             # An availability zone is stored under its region: us-east-1a under us-east-1.
             name = site if location.place == site else split_zone(site)[0]
